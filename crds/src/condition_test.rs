@@ -45,7 +45,8 @@ fn conditions_are_sorted_by_type() {
         ConditionUpdate::unknown(ConditionType::Degraded, Reason::MetricsUnavailable, ""),
         ready(""),
     ];
-    let (mut forwards, mut backwards) = (Vec::new(), Vec::new());
+    let mut forwards = Vec::new();
+    let mut backwards = Vec::new();
     for update in updates.iter().cloned() {
         record(&mut forwards, update, None, at(1));
     }

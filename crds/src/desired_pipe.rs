@@ -437,7 +437,8 @@ fn check_on_failure(spec: &PipeSpec) -> Result<(), InvalidSpec> {
     };
     let is_one = destination.stream.is_some() != destination.s3.is_some();
     check(is_one, "spec.onFailure", refusal::FAILURE_DESTINATION)?;
-    let (stream, path) = (destination.stream.as_deref(), "spec.onFailure.stream");
+    let stream = destination.stream.as_deref();
+    let path = "spec.onFailure.stream";
     let is_stream = stream.is_none_or(is_stream_name);
     check(is_stream, path, refusal::PIPE_STREAM)?;
     let is_other = stream != Some(&spec.stream);

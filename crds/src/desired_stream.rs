@@ -168,7 +168,8 @@ fn check_shards(object: &DataStream) -> Result<(), InvalidSpec> {
     let Some(autoscaling) = &object.spec.autoscaling else {
         return Ok(());
     };
-    let (least, most) = (autoscaling.min_shards, autoscaling.max_shards);
+    let least = autoscaling.min_shards;
+    let most = autoscaling.max_shards;
     if !ALLOWED.contains(&least) {
         return Err(invalid("spec.autoscaling.minShards", refusal::SHARDS));
     }

@@ -59,10 +59,8 @@ fn schema(kind: &str) -> Value {
 
 /// The difference between the expected and the actual result, if there is one.
 fn difference(row: &Row, rules: &CompiledSchema) -> Option<String> {
-    let (object, old) = (
-        row.object(&row.spec),
-        row.old.as_ref().map(|old| row.object(old)),
-    );
+    let object = row.object(&row.spec);
+    let old = row.old.as_ref().map(|old| row.object(old));
     let result = Validator::new().validate_compiled(rules, &object, old.as_ref());
     let is_right = match (&row.refused, &result) {
         (None, Ok(())) => true,
@@ -72,7 +70,9 @@ fn difference(row: &Row, rules: &CompiledSchema) -> Option<String> {
             .any(|error| error.message == *sentence),
         _ => false,
     };
-    let (kind, spec, refused) = (&row.kind, &row.spec, &row.refused);
+    let kind = &row.kind;
+    let spec = &row.spec;
+    let refused = &row.refused;
     (!is_right).then(|| format!("{kind} {spec}: {result:?} instead of {refused:?}"))
 }
 

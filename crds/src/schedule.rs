@@ -91,7 +91,8 @@ impl Schedule {
         let Some(now) = millis.and_then(|it| Timestamp::from_millisecond(it).ok()) else {
             return ScheduleState::default();
         };
-        let (mut active, mut later) = (Vec::new(), Vec::new());
+        let mut active = Vec::new();
+        let mut later = Vec::new();
         for window in &self.windows {
             for (start, end) in window.occurrences(now).filter(|(_, end)| now < *end) {
                 let is_active = start.duration_since(now) <= window.lead_time;
@@ -136,7 +137,8 @@ impl Window {
         }
         let lead_time = SignedDuration::from_secs(spec.lead_time_seconds.into());
         if lead_time > DAY {
-            let (seconds, refusal) = (spec.lead_time_seconds, refusal::WINDOW_LEAD_TIME);
+            let seconds = spec.lead_time_seconds;
+            let refusal = refusal::WINDOW_LEAD_TIME;
             return Err(invalid("leadTimeSeconds", &seconds, refusal));
         }
         let zone = time_zone(&spec.time_zone)
@@ -189,7 +191,8 @@ impl Dates {
     fn between(start: WallClock, end: WallClock, spec: &ScheduleWindow) -> Option<Self> {
         match (start, end) {
             ((Some(first), start), (Some(last), end)) => {
-                let (start, end) = (on(first, start)?, on(last, end)?);
+                let start = on(first, start)?;
+                let end = on(last, end)?;
                 (start < end).then_some(Self::Once(start, end))
             }
             ((None, start), (None, end)) if start != end => Some(Self::Weekly {

@@ -113,7 +113,8 @@ fn a_change_of_the_clocks_neither_skips_nor_interrupts_a_window() {
         } else {
             "2027-10-30T12:00"
         };
-        let (first, last) = (format!("{day}{first}"), format!("{day}{last}"));
+        let first = format!("{day}{first}");
+        let last = format!("{day}{last}");
         assert_next(&night, noon_before, &first, &last);
     }
 }
@@ -146,10 +147,8 @@ fn an_invalid_window_is_reported_and_the_others_apply() {
         let [invalid] = both.invalid() else {
             panic!("{fields}: {:?}", both.invalid());
         };
-        let (text, expected) = (
-            invalid.to_string(),
-            format!("spec.autoscaling.schedule[1]: {expected}"),
-        );
+        let text = invalid.to_string();
+        let expected = format!("spec.autoscaling.schedule[1]: {expected}");
         assert!(text.starts_with(&expected), "{text}");
         assert_eq!(minimum(&both, "2027-01-04T08:30"), Some(8));
     }

@@ -72,10 +72,8 @@ fn instead<'a>(name: &str, known: impl Iterator<Item = &'a String> + Clone) -> S
 
 /// The Levenshtein distance, ignoring case.
 fn distance(left: &str, right: &str) -> usize {
-    let (left, right) = (
-        left.to_ascii_lowercase().into_bytes(),
-        right.to_ascii_lowercase().into_bytes(),
-    );
+    let left = left.to_ascii_lowercase().into_bytes();
+    let right = right.to_ascii_lowercase().into_bytes();
     let mut row: Vec<usize> = (0..=right.len()).collect();
     for (i, left_byte) in left.iter().enumerate() {
         let mut diagonal = row[0];

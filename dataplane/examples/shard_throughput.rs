@@ -74,17 +74,20 @@ async fn run(args: &Args, dir: &Path) -> anyhow::Result<()> {
     for number in 0..args.shards {
         append(&shard(number), args).await?;
     }
-    let (began, cpu) = (Instant::now(), cpu_time()?);
+    let began = Instant::now();
+    let cpu = cpu_time()?;
     let until = began + Duration::from_secs(args.seconds);
     let producers = (0..args.producers).map(|number| {
-        let (shard, args) = (shard(number % args.shards), args.records_of());
+        let shard = shard(number % args.shards);
+        let args = args.records_of();
         tokio::spawn(async move { produce(&shard, args, until).await })
     });
     let mut times = Vec::new();
     for producer in producers.collect::<Vec<_>>() {
         times.extend(producer.await??);
     }
-    let (elapsed, cpu) = (began.elapsed(), cpu_time()?.saturating_sub(cpu));
+    let elapsed = began.elapsed();
+    let cpu = cpu_time()?.saturating_sub(cpu);
     report(args, &times, elapsed, cpu);
     registry.stop().await;
     Ok(())

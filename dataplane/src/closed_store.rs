@@ -98,7 +98,8 @@ impl ClosedStore {
             let Some(shard) = encrypted else {
                 return Ok(self);
             };
-            let (shard, file) = (ShardNames::read(&self.catalog).of(shard), key_file.display());
+            let shard = ShardNames::read(&self.catalog).of(shard);
+let file = key_file.display();
             anyhow::bail!(
                 "the key file {file} is missing or empty, and {shard} has encrypted records. Put the file back, or name it with \
                  --encryption-keys. To start without the encrypted records, write a new key into it: `default: ` and the output of \

@@ -31,7 +31,8 @@ pub(crate) async fn check_standalone(
     addresses.extend(options.tls.as_ref().map(|tls| tls.listen));
     let pipes = manifests.iter().flat_map(|manifests| &manifests.pipes);
     let functions = pipes.filter(|pipe| pipe.function().is_some_and(|it| it.port.is_none()));
-    let (host, first) = (options.runtime_api.ip(), options.runtime_api.port());
+    let host = options.runtime_api.ip();
+    let first = options.runtime_api.port();
     // With port 0, the system chooses the first one.
     let ports = (first..=u16::MAX).take(if first == 0 { 0 } else { functions.count() });
     addresses.extend(ports.map(|port| SocketAddr::new(host, port)));

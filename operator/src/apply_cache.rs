@@ -41,7 +41,8 @@ impl ApplyCache {
         generation: Option<i64>,
     ) -> Result<bool, kube::Error> {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let (api_version, kind) = (text(&object["apiVersion"]), text(&object["kind"]));
+        let api_version = text(&object["apiVersion"]);
+        let kind = text(&object["kind"]);
         let name = text(&object["metadata"]["name"]);
         let key = format!("{kind} {name}");
         if !self.is_due(&key, object, generation) {
@@ -89,7 +90,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_unchanged_object_is_applied_again_after_a_while() {
         let applied = ApplyCache::default();
-        let (one, two) = (json!({ "replicas": 1 }), json!({ "replicas": 2 }));
+        let one = json!({ "replicas": 1 });
+        let two = json!({ "replicas": 2 });
         assert!(applied.is_due("set", &one, None));
         applied.record("set", &one, Some(1));
         assert!(!applied.is_due("set", &one, Some(1)));

@@ -154,7 +154,8 @@ mod tests {
 
     #[test]
     fn only_a_failure_that_lasts_is_reported() {
-        let (failures, start) = (Failures::default(), Instant::now());
+        let failures = Failures::default();
+        let start = Instant::now();
         let at = |second| start + Duration::from_secs(second);
         for second in [0, 5, 10] {
             failures.record(Some("orders"), "a reshard", &"no leader", at(second));
@@ -184,7 +185,8 @@ mod tests {
 
     #[test]
     fn slow_attempts_are_one_failure_and_a_success_ends_it_at_once() {
-        let (failures, start) = (Failures::default(), Instant::now());
+        let failures = Failures::default();
+        let start = Instant::now();
         let at = |second| start + Duration::from_secs(second);
         for second in [0, 25] {
             for stream in ["a", "b", "c"] {

@@ -109,7 +109,8 @@ impl Tasks {
             Arc::clone(&addresses),
         );
         let disks = DiskMonitor::new(Arc::clone(catalog), Arc::clone(pods), addresses);
-        let (health, disks) = (Arc::new(health), Arc::new(disks));
+        let health = Arc::new(health);
+        let disks = Arc::new(disks);
         let publisher = HealthPublisher {
             catalog: Arc::clone(catalog),
             monitor: Arc::clone(&health),
@@ -138,7 +139,8 @@ impl Tasks {
             metrics,
         };
         let status = Arc::new(ConsumerLagStatus::default());
-        let (catalog, reported) = (Arc::clone(catalog), Arc::clone(&status));
+        let catalog = Arc::clone(catalog);
+        let reported = Arc::clone(&status);
         let snapshot = move || catalog.snapshot();
         let for_scaling = Arc::new(ConsumerLags::default());
         let measured = Arc::clone(&for_scaling);
@@ -289,7 +291,8 @@ impl Namespace {
         tasks.group.spawn_finite("events", send_events);
         let known_addresses = Arc::new(KnownAddresses::new(self.name.clone(), settings.shard_port));
         tasks.follow_addresses(client.clone(), self.name.clone(), &known_addresses);
-        let (connector, keys) = (connector_for(self.tls.as_ref()), KeyFile::none().ring());
+        let connector = connector_for(self.tls.as_ref());
+        let keys = KeyFile::none().ring();
         let addresses = PodAddresses::Known(Arc::clone(&known_addresses));
         let remote = Arc::new(RemoteShards::with_connector(connector, addresses, keys));
         let reports = (metrics.health.clone(), &failures);
@@ -409,7 +412,8 @@ impl Namespace {
             new_streams: NewStreamDefaults::default(),
         };
         // Quotas apply to API requests. The gateway has enforced them already.
-        let (client, limits) = (self.process.client.clone(), Limits::unlimited());
+        let client = self.process.client.clone();
+        let limits = Limits::unlimited();
         let account = self.settings.account()?;
         Ok(KubernetesCatalog::new(
             client, place, clock, account, limits,
@@ -424,7 +428,8 @@ async fn reconcile_streams_and_pools(
     metrics: &NamespaceMetrics,
 ) {
     let catalog = &streams.catalog;
-    let (mut versions, mut faults) = (catalog.subscribe(), streams.health.subscribe());
+    let mut versions = catalog.subscribe();
+    let mut faults = streams.health.subscribe();
     let mut pool_conditions = None;
     loop {
         versions.mark_unchanged();

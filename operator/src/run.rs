@@ -114,7 +114,8 @@ async fn run_as_leader(
 ) -> anyhow::Result<()> {
     let shutdown = tasks.stop_token();
     let own = options.namespace.clone();
-    let (settings, watch) = (options.settings.clone(), options.watch);
+    let settings = options.settings.clone();
+    let watch = options.watch;
     let process = Arc::new(Process {
         client,
         options,

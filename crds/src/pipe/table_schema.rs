@@ -181,7 +181,8 @@ impl<'a> Reader<'a> {
 
     /// Each property of any part becomes a field, so that no value which the schema names is dropped.
     fn object(&mut self, parts: &[Part<'a>], depth: usize) -> Result<FieldType, InvalidSchema> {
-        let (mut names, mut properties) = (Vec::new(), HashMap::<_, Vec<_>>::new());
+        let mut names = Vec::new();
+        let mut properties = HashMap::<_, Vec<_>>::new();
         for part in parts {
             for (name, node) in part.node["properties"].as_mapping().into_iter().flatten() {
                 let known = properties.entry(name).or_default();

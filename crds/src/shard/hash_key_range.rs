@@ -32,7 +32,8 @@ pub struct HashKeyRange {
 impl HashKeyRange {
     /// The share of all hash keys, such as `25%` or `0.4%`. `None` if the fields are not a valid range.
     pub fn share(&self) -> Option<String> {
-        let (start, end): (u128, u128) = (self.start.parse().ok()?, self.end.parse().ok()?);
+        let start: u128 = self.start.parse().ok()?;
+        let end: u128 = self.end.parse().ok()?;
         let width = end.checked_sub(start)?;
         // In units of 2^-32, rounded up: exact for every shard of a uniformly split stream.
         let parts = (width >> 96) + 1;

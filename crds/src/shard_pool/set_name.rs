@@ -44,7 +44,8 @@ mod tests {
         assert_eq!(set_name("orders.v1"), "orders-v1-5f966793-shards");
         assert!(set_name("2024").starts_with("p-2024-"));
         assert_ne!(set_name("a.b-c"), set_name("a-b.c"));
-        let (one, other) = (set_name(&"a".repeat(49)), set_name(&"a".repeat(63)));
+        let one = set_name(&"a".repeat(49));
+        let other = set_name(&"a".repeat(63));
         assert_ne!(one, other);
         assert_eq!(other.len(), SET_NAME_LEN_MAX);
     }

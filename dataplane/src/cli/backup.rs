@@ -126,7 +126,8 @@ struct Lacks {
 async fn lacks_of(bucket: &Bucket, point: &Point) -> Result<Lacks, BackupError> {
     let found = match restore::open(bucket, point.clone(), None).await {
         Err(error) if error.is_loss() => {
-            let (loss, secrets) = (Some(error.to_string()), None);
+            let loss = Some(error.to_string());
+            let secrets = None;
             return Ok(Lacks { loss, secrets });
         }
         found => found?,
@@ -243,7 +244,8 @@ async fn verify(bucket: &Bucket, output: &OutputArgs) -> anyhow::Result<(String,
     let bar = output.progress(None, "bytes");
     let verified = restore::verify(bucket, &found, &|bytes| bar.inc(bytes)).await;
     bar.finish_and_clear();
-    let (objects, point) = (verified?, &found.point);
+    let objects = verified?;
+    let point = &found.point;
     let time = describe_time(point.name.time);
     let mut lines = vec![format!(
         "the restore point of {time} is intact: {objects} objects with records"

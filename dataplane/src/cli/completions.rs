@@ -50,7 +50,8 @@ pub(super) fn run(args: &CompletionsArgs) -> Result<Outcome, Failure> {
         Shell::Powershell => &Powershell,
         Shell::Zsh => &Zsh,
     };
-    let (program, mut script) = ("anabranch", Vec::new());
+    let program = "anabranch";
+    let mut script = Vec::new();
     shell.write_registration(VARIABLE, program, program, program, &mut script)?;
     std::io::stdout().lock().write_all(&script)?;
     Ok(Outcome::Done)

@@ -75,7 +75,8 @@ fn finish(status: std::process::ExitStatus) -> Result<Outcome, Failure> {
 
 /// Splits the options of kubectl from the command. `pause PIPE` is short for `pipe pause PIPE`.
 fn split(arguments: &[OsString]) -> (Vec<OsString>, Vec<OsString>) {
-    let (mut options, mut command) = (Vec::new(), Vec::new());
+    let mut options = Vec::new();
+    let mut command = Vec::new();
     let mut arguments = arguments.iter();
     while let Some(argument) = arguments.next() {
         let text = argument.to_string_lossy();

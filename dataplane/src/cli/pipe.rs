@@ -284,7 +284,8 @@ async fn try_pipes(args: TryArgs) -> Result<Outcome, Failure> {
                 Preview::Sent(effect) => format!("would {effect}"),
                 Preview::Refused(reason) => format!("rejected: {reason}"),
             };
-            let (shard, number) = (record.shard, record.sequence_number);
+            let shard = record.shard;
+            let number = record.sequence_number;
             let data = Destination::stdout().field(&data);
             let result = Destination::stdout().field(&result);
             // The output may be closed.

@@ -149,7 +149,8 @@ async fn list(
         Output::Text if queues.is_empty() => output.print_status("no queues"),
         Output::Text => {
             let rows = queues.iter().map(|it| {
-                let (name, status) = (it.queue_name.as_str(), it.queue_status.as_str());
+                let name = it.queue_name.as_str();
+                let status = it.queue_status.as_str();
                 let cells = [name, stream_name(it), status, it.queue_arn.as_str()];
                 cells.map(str::to_owned).to_vec()
             });

@@ -66,7 +66,9 @@ pub(super) async fn run(args: RecordsArgs) -> Result<Outcome, Failure> {
         contains: args.contains.clone(),
         ..SearchInput::default()
     };
-    let (mut found, mut searched, mut incomplete) = (0, 0, 0);
+    let mut found = 0;
+    let mut searched = 0;
+    let mut incomplete = 0;
     let mut misrouted = 0;
     loop {
         input.limit = Some(args.limit - found);
@@ -80,7 +82,8 @@ pub(super) async fn run(args: RecordsArgs) -> Result<Outcome, Failure> {
         misrouted += page.misrouted_records;
         let is_done = page.is_at_end || found >= args.limit || searched >= args.search;
         if is_done {
-            let (searched, left) = (group_digits(searched), group_digits(page.remaining_records));
+            let searched = group_digits(searched);
+            let left = group_digits(page.remaining_records);
             args.output.print_status(&format!(
                 "{found} found; searched {searched} records, {left} left"
             ));

@@ -58,7 +58,8 @@ pub(super) fn run(args: &RestoreArgs) -> Result<Outcome, Failure> {
 }
 
 fn verify_and_copy(args: &RestoreArgs) -> anyhow::Result<Report> {
-    let (source, target) = (&args.source, &args.data_dir);
+    let source = &args.source;
+    let target = &args.data_dir;
     restore::check_target(source, target)?;
     let checking = || format!("check {}", source.display());
     // Its lock keeps servers out of the backup until the copy is complete.

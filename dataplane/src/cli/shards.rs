@@ -65,10 +65,8 @@ fn rows(shards: &[Shard]) -> Vec<Vec<String>> {
             "closed"
         };
         let range = &line.shard.hash_key_range;
-        let (first, last) = (
-            range.starting_hash_key.clone(),
-            range.ending_hash_key.clone(),
-        );
+        let first = range.starting_hash_key.clone();
+        let last = range.ending_hash_key.clone();
         vec![name, state.to_owned(), share(line.shard), first, last]
     });
     std::iter::once(header).chain(rows).collect()

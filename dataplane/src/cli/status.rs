@@ -157,7 +157,8 @@ fn backup(backup: Backup) -> String {
             format!("{} s ago", group_digits(it))
         })
     };
-    let (age, check_age) = (ago(backup.age_seconds), ago(backup.check_age_seconds));
+    let age = ago(backup.age_seconds);
+    let check_age = ago(backup.check_age_seconds);
     let age = format!("{age}. Last check of object names and sizes: {check_age}");
     match backup.error {
         Some(error) => format!(
@@ -169,7 +170,8 @@ fn backup(backup: Backup) -> String {
 }
 
 fn describe(details: &StreamDetails) -> String {
-    let (stream, to) = (&details.stream, Destination::stdout());
+    let stream = &details.stream;
+    let to = Destination::stdout();
     let Rates {
         incoming_bytes,
         incoming_records,
@@ -225,7 +227,8 @@ fn describe(details: &StreamDetails) -> String {
 fn autoscaler(it: &Autoscaling, to: Destination) -> String {
     let time = |millis: u64| rfc3339(Timestamp(i64::try_from(millis).unwrap_or(i64::MAX)));
     let window = |it: &ScheduledWindow| {
-        let (start, end) = (time(it.start), time(it.end));
+        let start = time(it.start);
+        let end = time(it.end);
         format!(
             "{}, at least {} shards from {start} to {end}",
             it.name, it.min_shards

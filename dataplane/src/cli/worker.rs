@@ -117,7 +117,8 @@ pub(super) fn run_function(args: &FunctionArgs) -> Result<Outcome, Failure> {
     let threads = args.process.worker_threads.or(Some(1));
     standalone::block_on(threads, async {
         logging::install(&args.process.log())?;
-        let (runtime, invoke) = (bind(args.runtime_api).await?, bind(args.listen).await?);
+        let runtime = bind(args.runtime_api).await?;
+        let invoke = bind(args.listen).await?;
         let host = FunctionHost::new(FunctionSettings {
             name: args.name.clone(),
             timeout: args.timeout,

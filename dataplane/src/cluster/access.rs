@@ -58,7 +58,8 @@ pub(super) async fn create_authenticator(
             });
     }
     let account = services.snapshot().account.id;
-    let (region, skew) = (&options.region, options.clock_skew_max);
+    let region = &options.region;
+    let skew = options.clock_skew_max;
     let tasks = &process.background;
     let authenticator = if let Some(method) = &options.authentication {
         authenticator(method, account, region, skew, tasks)?
@@ -67,8 +68,10 @@ pub(super) async fn create_authenticator(
         if let Some(secrets) = cached {
             keys.replace(secrets);
         }
-        let (followed, namespace) = (Arc::clone(&keys), namespace.clone());
-        let (client, state_cache) = (client.clone(), state_cache.clone());
+        let followed = Arc::clone(&keys);
+        let namespace = namespace.clone();
+        let client = client.clone();
+        let state_cache = state_cache.clone();
         process.background.spawn("access key watch", async move {
             follow_secrets(client, &namespace, |secrets| {
                 state_cache.save(KEYS, &secrets);

@@ -66,7 +66,8 @@ fn changes(
     catalog: &Snapshot,
     horizon: impl Fn(u32) -> Timestamp,
 ) -> Changes {
-    let (mut changes, mut listed) = (Changes::default(), HashSet::new());
+    let mut changes = Changes::default();
+    let mut listed = HashSet::new();
     let streams = catalog.streams.values().map(|it| (it.uid, &**it));
     let streams: HashMap<StreamUid, &Stream> = streams.collect();
     for stream in streams.values() {
@@ -119,7 +120,8 @@ impl Archiver {
     ) -> Self {
         let horizons = Arc::new(Horizons::default());
         let listed: Weak<KubernetesCatalog> = Arc::downgrade(catalog);
-        let (known, guarded) = (Arc::clone(&horizons), Arc::clone(clock));
+        let known = Arc::clone(&horizons);
+        let guarded = Arc::clone(clock);
         served.registry.find_archives_with(move |wanted| {
             let snapshot = listed.upgrade()?.snapshot();
             let stream = snapshot.streams.get(&wanted.stream)?;
@@ -163,7 +165,8 @@ impl Archiver {
     }
 
     async fn round(&mut self) -> anyhow::Result<()> {
-        let (catalog, manifest) = (self.catalog.snapshot(), Arc::clone(&self.manifest));
+        let catalog = self.catalog.snapshot();
+        let manifest = Arc::clone(&self.manifest);
         let serving = catalog.streams.values().filter(|it| it.is_serving());
         let streams: HashSet<_> = serving.map(|it| it.uid).collect();
         self.horizons.lock().retain(|uid, _| streams.contains(uid));
@@ -184,7 +187,8 @@ impl Archiver {
     }
 
     async fn drop_logs(&mut self, streams: &HashSet<StreamUid>) {
-        let (copy, now) = (self.manifest.archive_copy(), Instant::now());
+        let copy = self.manifest.archive_copy();
+        let now = Instant::now();
         let earlier = std::mem::take(&mut self.due);
         for (uid, _) in self.served.registry.registered() {
             let Some(stored) = copy.get(uid) else {

@@ -23,7 +23,8 @@ fn archive(start_index: u64) -> Archive {
 
 /// With a stream that keeps records for 24 hours, and has one archived shard before `change`.
 fn catalog(change: impl FnOnce(&mut Stream)) -> Snapshot {
-    let (id, region) = ("000000000000".parse(), "us-east-1".parse());
+    let id = "000000000000".parse();
+    let region = "us-east-1".parse();
     let account = Account::new(id.expect("an account"), region.expect("a region"));
     let create = CreateStream {
         name: "orders".parse().expect("a name"),
@@ -104,7 +105,8 @@ impl Clock for Hours {
 
 #[test]
 fn a_longer_retention_brings_back_no_record_but_a_corrected_clock_does() {
-    let (horizons, clock) = (Horizons::default(), Hours(AtomicU64::new(0)));
+    let horizons = Horizons::default();
+    let clock = Hours(AtomicU64::new(0));
     for (now, retention, horizon) in [(100, 24, 76), (101, 48, 76), (130, 48, 82), (60, 48, 12)] {
         clock.0.store(now, Ordering::Relaxed);
         let found = horizons.advance(STREAM, hours(retention), &clock);

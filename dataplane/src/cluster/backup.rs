@@ -154,13 +154,12 @@ impl BackupServer {
 
     /// The manifest comes last, so that no request finds the shard empty.
     async fn adopt(&self, request: pb::AdoptArchivedRequest) -> anyhow::Result<()> {
-        let (registry, end) = (
-            &self.served.registry,
-            backup_messages::end_from(request.end)?,
-        );
+        let registry = &self.served.registry;
+        let end = backup_messages::end_from(request.end)?;
         ensure!(registry.tier().is_some(), "the pod has no bucket");
         let shard_ref = messages::shard_from(request.shard.as_ref())?;
-        let (uid, shard) = (shard_ref.uid, request.shard.unwrap_or_default());
+        let uid = shard_ref.uid;
+        let shard = request.shard.unwrap_or_default();
         let bootstrap = messages::bootstrap_from(&shard, &self.own)?;
         if self.manifest.has(uid) {
             return Ok(());
@@ -196,7 +195,8 @@ impl BackupServer {
             let missing = || format!("the pod has no encryption key {}", request.key_id);
             log.set_encryption_key(Some(key.with_context(missing)?));
         }
-        let (_one_at_a_time, ring) = (self.replaying.lock().await, self.keys.ring());
+        let _one_at_a_time = self.replaying.lock().await;
+        let ring = self.keys.ring();
         let mut replay = Replay::begin(&log, &ring, anabranch_tables::pipe_identities()).await?;
         let mut chunks = pin!(chunk_entries(tier.bucket(), source, &end));
         while let Some(entries) = tier.backup_activity().during(chunks.try_next()).await? {

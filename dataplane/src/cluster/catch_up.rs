@@ -24,7 +24,8 @@ impl Readiness {
     /// Fails `/readyz` until [`Self::follow_catch_up`] allows it.
     pub(super) fn guard(admin: &mut Admin) -> Self {
         let own = Self(Arc::new(Mutex::new(Err("the pod is starting".to_owned()))));
-        let (state, of_store) = (Arc::clone(&own.0), Arc::clone(&admin.readiness));
+        let state = Arc::clone(&own.0);
+        let of_store = Arc::clone(&admin.readiness);
         admin.readiness = Arc::new(move || {
             of_store()?;
             state.lock().unwrap_or_else(PoisonError::into_inner).clone()

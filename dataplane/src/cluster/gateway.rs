@@ -161,7 +161,8 @@ fn follow_cluster(
     process
         .background
         .spawn("catalog watch", async move { followed.follow().await });
-    let (followed, asked) = (Arc::clone(catalog), client.clone());
+    let followed = Arc::clone(catalog);
+    let asked = client.clone();
     let following = async move { followed.follow_operator(asked).await };
     process.background.spawn("operator watch", following);
     if options.follows_backup {
@@ -234,10 +235,8 @@ async fn services(
             namespace: options.cluster.namespace.clone(),
             name,
         });
-    let (path, delay) = (
-        options.token_key_file.clone(),
-        options.cluster.key_activation_delay,
-    );
+    let path = options.token_key_file.clone();
+    let delay = options.cluster.key_activation_delay;
     let cache = StateCache::new(options.state_dir.clone());
     let token_key = follow_token_key(path, secret, delay, cache, process).await?;
     let catalog = HandoverCatalog::new(
@@ -355,7 +354,8 @@ async fn serve_admin(
 }
 
 fn admin(process: &Process, registry: Registry, catalog: &Arc<KubernetesCatalog>) -> Admin {
-    let (catalog, ending) = (Arc::clone(catalog), process.requests.stop_token());
+    let catalog = Arc::clone(catalog);
+    let ending = process.requests.stop_token();
     Admin {
         registry,
         // Ready even if the Kubernetes API is unavailable, because reads and writes work without it.

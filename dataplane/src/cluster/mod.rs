@@ -52,11 +52,9 @@ fn watch_pod_addresses(
         let pods = pods.filter_map(|(pod, address)| Some((pod.parse().ok()?, address)));
         known.replace(pods.collect());
     }
-    let (client, namespace, watched) = (
-        client.clone(),
-        cluster.namespace.clone(),
-        Arc::clone(&known),
-    );
+    let client = client.clone();
+    let namespace = cluster.namespace.clone();
+    let watched = Arc::clone(&known);
     let state_cache = state_cache.clone();
     process.background.spawn("pod address watch", async move {
         follow_pod_addresses(client, &namespace, |pods| {

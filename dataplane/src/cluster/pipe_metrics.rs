@@ -100,7 +100,8 @@ impl PipeMetrics {
         self.pipes
             .set(i64::try_from(running.count()).unwrap_or(i64::MAX));
         for (pipe, report) in &*reports {
-            let (labels, health) = (&[pipe.as_str()], report.health());
+            let labels = &[pipe.as_str()];
+            let health = report.health();
             if report.speaks_for_pipe() {
                 let ready = self.ready.with_label_values(labels);
                 ready.set(i64::from(health.is_ready()));

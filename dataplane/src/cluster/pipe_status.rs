@@ -78,7 +78,8 @@ impl StatusWriter {
             (Ok(pipe), Some(report)) => {
                 let replicas = match pipe.function() {
                     Some(function) => {
-                        let (now, batch_time) = (Instant::now(), report.batch_time());
+                        let now = Instant::now();
+                        let batch_time = report.batch_time();
                         let before = object.status.function_replicas;
                         let scaler = scalers.entry(object.name.clone()).or_insert_with(|| {
                             let replicas = before.unwrap_or(function.scale.min);

@@ -147,9 +147,12 @@ mod tests {
             })
         };
         let stopped = SystemClock.now().minus(100 * DAY);
-        let (created, old) = (stopped.minus(100 * DAY), new_volume());
+        let created = stopped.minus(100 * DAY);
+        let old = new_volume();
         old.resume(ClockHistory::starting_at(stopped));
-        let (old, new, silent) = (answer(&old), answer(&new_volume()), Err(String::new()));
+        let old = answer(&old);
+        let new = answer(&new_volume());
+        let silent = Err(String::new());
         for (answers, waited, earliest) in [
             (vec![&new, &silent, &old], Duration::ZERO, stopped),
             (vec![&new, &silent], Duration::ZERO, Timestamp::EPOCH),
@@ -157,8 +160,8 @@ mod tests {
             (vec![&new], Duration::ZERO, created),
             (vec![], Duration::ZERO, created),
         ] {
-            let (clock, answers): (_, Vec<_>) =
-                (new_volume(), answers.into_iter().cloned().collect());
+            let clock: _ = new_volume();
+            let answers: Vec<_> = answers.into_iter().cloned().collect();
             take_answers(&clock, &answers, created, waited);
             let range = earliest..earliest.plus(Duration::from_mins(1));
             assert!(range.contains(&clock.earliest()), "{answers:?}");

@@ -98,7 +98,8 @@ pub async fn run_shard_pod(options: ShardOptions) -> anyhow::Result<()> {
     let states = local_states(&options, &served, &keys, &keeper, &registry)?;
     let connections = ConnectionMetrics::register(&registry)?;
     let shards = Arc::clone(&served.registry);
-    let (metrics, all_metrics) = (store_metrics.clone(), registry.clone());
+    let metrics = store_metrics.clone();
+    let all_metrics = registry.clone();
     let mut pages = admin(Arc::clone(&store), shards, metrics, all_metrics);
     let readiness = Readiness::guard(&mut pages);
     let pages = pages.service_with_liveness(AdminPages::new(), liveness(Arc::clone(&store)));
@@ -250,7 +251,8 @@ async fn open_store(
     metrics: &StoreMetrics,
 ) -> anyhow::Result<Arc<dyn Store>> {
     account(&options.account_id, &options.region)?;
-    let (directory, storage) = (&options.data_dir, &options.storage);
+    let directory = &options.data_dir;
+    let storage = &options.storage;
     let closed = ClosedStore::inspect(directory, storage, metrics, Owner::ShardPod).await?;
     let manifest = ShardManifest::open(closed.catalog(), 0).await;
     manifest.context("read the shard manifest of this disk")?;
@@ -356,8 +358,10 @@ async fn start_background_tasks(
         let following = pod_clock::follow_restores(states, keeper.clone());
         tasks.spawn("restore watch", following);
     }
-    let (asked, of) = (client.clone(), options.cluster.namespace.clone());
-    let (own, registry) = (options.pod.clone(), Arc::clone(&served.registry));
+    let asked = client.clone();
+    let of = options.cluster.namespace.clone();
+    let own = options.pod.clone();
+    let registry = Arc::clone(&served.registry);
     let addresses = PodAddresses::Known(Arc::clone(&known));
     let pods = RemoteShards::with_connector(connector, addresses, KeyFile::none().ring());
     let pods = Arc::new(pods);
@@ -380,7 +384,8 @@ async fn start_background_tasks(
     tasks.spawn("catalog watch", following);
     let applying = apply_shard_settings(Arc::clone(&catalog), Arc::clone(served));
     tasks.spawn("shard settings", applying);
-    let (guarded, own) = (Arc::clone(&keeper.clock), options.pod.clone());
+    let guarded = Arc::clone(&keeper.clock);
+    let own = options.pod.clone();
     let inheriting = pod_clock::inherit(guarded, Arc::clone(&catalog) as _, own, others);
     tasks.spawn_finite("clock history", inheriting);
     let keeping = keeper.run(Arc::clone(&catalog) as _, tasks.stop_token());
@@ -399,7 +404,8 @@ async fn start_background_tasks(
         options.storage.retention_interval,
     );
     tasks.spawn("retention of orphaned logs", trimming);
-    let (is_ours, shards) = (Arc::clone(manifest), Arc::clone(&served.registry));
+    let is_ours = Arc::clone(manifest);
+    let shards = Arc::clone(&served.registry);
     let tiering =
         tiering::tier_periodically(Arc::clone(&catalog) as _, shards, move |it| is_ours.has(it));
     tasks.spawn_finite("tiered storage", tiering);

@@ -42,12 +42,14 @@ struct Deletion {
 impl DeletedPipes {
     /// Runs until the future is dropped. The first check finds the pipes that were deleted while no worker ran.
     pub(crate) async fn run(mut self) {
-        let (mut known, mut deletions) = (BTreeSet::new(), BTreeMap::new());
+        let mut known = BTreeSet::new();
+        let mut deletions = BTreeMap::new();
         let mut is_current = false;
         loop {
             let names = self.names.borrow_and_update().clone();
             for name in known.difference(&names) {
-                let (seen, is_checked) = (Instant::now(), false);
+                let seen = Instant::now();
+                let is_checked = false;
                 deletions.insert(name.clone(), Deletion { seen, is_checked });
             }
             deletions.retain(|name, it| {

@@ -46,7 +46,8 @@ impl LocalFunctions {
 
     /// For `Environment::function_url`.
     pub(super) fn urls(&self) -> Box<dyn Fn(&str) -> String + Send + Sync> {
-        let (addresses, keeps_open) = (Arc::clone(&self.addresses), Arc::clone(&self.keeps_open));
+        let addresses = Arc::clone(&self.addresses);
+        let keeps_open = Arc::clone(&self.keeps_open);
         Box::new(move |pipe| {
             let _captured = &keeps_open;
             let addresses = addresses.lock().unwrap_or_else(PoisonError::into_inner);

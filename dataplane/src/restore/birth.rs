@@ -87,7 +87,8 @@ fn mark(directory: &Path, path_line: &str) {
 
 /// A new file, so that a backup that is copied over it brings another time.
 fn renew(directory: &Path, path_line: &str) -> io::Result<()> {
-    let (new, path) = (directory.join(NEW_FILE), directory.join(FILE));
+    let new = directory.join(NEW_FILE);
+    let path = directory.join(FILE);
     let mut file = File::create(&new)?;
     if let Some(nanos) = birth_nanos(&file) {
         file.write_all(format!("{nanos}\n{path_line}").as_bytes())?;

@@ -125,7 +125,8 @@ fn copy_file(source: &Path, target: &Path, mode: u32) -> io::Result<()> {
         .create_new(true)
         .mode(mode)
         .open(target)?;
-    let (mut block, zeros) = (vec![0; BLOCK_BYTES], vec![0; BLOCK_BYTES]);
+    let mut block = vec![0; BLOCK_BYTES];
+    let zeros = vec![0; BLOCK_BYTES];
     let mut offset = 0;
     loop {
         let length = source.read(&mut block)?;

@@ -88,7 +88,8 @@ impl BucketRestore {
         };
         let path = self.key_file.as_deref().unwrap_or(Path::new(KEY_FILE));
         let keys = key_file.as_ref().map(|text| KeyFile::parse(text, path));
-        let (mut survey, mut missing) = (Survey::of(&self.bucket, &found.point).await?, Vec::new());
+        let mut survey = Survey::of(&self.bucket, &found.point).await?;
+        let mut missing = Vec::new();
         if self.allows_missing && found.leave_out_foreign_state(&survey) {
             let text = "the lease tables and the positions of pipes, because their log was rewound after the point";
             missing.push(text.to_owned());
@@ -200,7 +201,8 @@ impl BucketRestore {
         progress: Progress<'_>,
     ) -> anyhow::Result<()> {
         let bucket = drill::view(self.bucket.clone(), &self.target)?;
-        let (found, keys) = (&prepared.found, &prepared.keys);
+        let found = &prepared.found;
+        let keys = &prepared.keys;
         if !self.is_drill {
             restore::hold(&bucket, &found.point, SystemClock.now()).await?;
         }
@@ -210,7 +212,8 @@ impl BucketRestore {
             ensure!(self.allows_missing, "{damage}: {WAY_ON}");
             prepared.missing.push(damage);
         }
-        let (entropy, now) = (Arc::new(SystemEntropy::new()), SystemClock.now());
+        let entropy = Arc::new(SystemEntropy::new());
+        let now = SystemClock.now();
         let plan = plan_restore(&found.snapshot, &found.point.shards, now, &mut || {
             entropy.random_u128()
         });
@@ -273,7 +276,8 @@ impl BucketRestore {
         store: &dyn Store,
     ) -> anyhow::Result<()> {
         let id = u64::try_from(SystemEntropy::new().random_u128() >> 64).expect("64 bits");
-        let (name, claimed_at) = (owner_name(&self.target), SystemClock.now());
+        let name = owner_name(&self.target);
+        let claimed_at = SystemClock.now();
         let claim = owners::take_over(&self.bucket, id, Owner { name, claimed_at }).await;
         let claim = claim.context("take the prefix over")?;
         failpoints::pass(AFTER_CLAIM)?;

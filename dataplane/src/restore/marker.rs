@@ -86,14 +86,12 @@ mod tests {
     #[test]
     fn the_stored_form_is_stable_and_another_version_is_rejected() {
         let directory = tempfile::tempdir().unwrap();
-        let (directory, marker) = (
-            directory.path(),
-            Marker {
-                version: 1,
-                id: 7,
-                is_replaced: false,
-            },
-        );
+        let directory = directory.path();
+        let marker = Marker {
+            version: 1,
+            id: 7,
+            is_replaced: false,
+        };
         assert_eq!(Marker::read(directory).unwrap(), None);
         marker.write(directory).unwrap();
         let stored = fs::read_to_string(directory.join(FILE)).unwrap();

@@ -62,7 +62,8 @@ async fn protect_copy(
     options: &StandaloneOptions,
     components: &Components,
 ) -> anyhow::Result<()> {
-    let (snapshot, mut streams) = (components.services.snapshot(), Vec::new());
+    let snapshot = components.services.snapshot();
+    let mut streams = Vec::new();
     let mut is_at_risk = false;
     for stream in snapshot.streams.values() {
         let may_be_outdated = !options.keeps_shards

@@ -70,7 +70,8 @@ impl Staging {
         );
         check_target(&target)?;
         let prepare = || {
-            let (format, folder) = (target.join(FORMAT), target.join(FOLDER));
+            let format = target.join(FORMAT);
+            let folder = target.join(FOLDER);
             if !format.exists() {
                 let mut file = File::create_new(&format)?;
                 file.write_all(FORMAT_OF_PARTIAL_COPY.as_bytes())?;
@@ -116,7 +117,8 @@ impl Staging {
 
     /// The store must be closed.
     pub(super) fn finish(self) -> anyhow::Result<()> {
-        let (store, target) = (self.store(), &self.target);
+        let store = self.store();
+        let target = &self.target;
         let finish = || {
             for path in entries(&store)?.iter().filter(|it| !it.ends_with(FORMAT)) {
                 fs::rename(path, target.join(path.file_name().unwrap_or_default()))?;

@@ -24,7 +24,8 @@ pub(crate) fn read(path: &Path) -> io::Result<String> {
 
 /// The caller has locked the directory.
 pub(super) fn read_or_create(directory: &Path, entropy: &dyn Entropy) -> io::Result<String> {
-    let (path, new) = (directory.join(FILE), directory.join(NEW_FILE));
+    let path = directory.join(FILE);
+    let new = directory.join(NEW_FILE);
     match read(&path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         result => return result,

@@ -63,7 +63,8 @@ pub(super) async fn assemble(
     let store_metrics = StoreMetrics::register(&registry)?;
     let account = account(&options.account_id, &options.region)?;
     let limits = limits::limits(&options.limits);
-    let (directory, storage) = (&options.data_dir, &options.storage);
+    let directory = &options.data_dir;
+    let storage = &options.storage;
     // Up to the opening, a start that fails leaves the directory as it was.
     let closed =
         ClosedStore::inspect(directory, storage, &store_metrics, Owner::SingleServer).await?;
@@ -102,7 +103,8 @@ pub(super) async fn assemble_on(
     } = machine;
     let account = account(&options.account_id, &options.region)?;
     let limits = limits::limits(&options.limits);
-    let (directory, storage) = (&options.data_dir, &options.storage);
+    let directory = &options.data_dir;
+    let storage = &options.storage;
     let keeper = ClockKeeper::new(
         Arc::clone(&clock),
         StateCache::new(Some(directory.clone())),
@@ -235,7 +237,8 @@ pub(crate) fn restore_tables(account: &Account, table_bytes_max: u64) -> Arc<dyn
 }
 
 pub(crate) fn shard_limits(storage: &StorageOptions, inflight_bytes: usize) -> ShardLimits {
-    let (memory, defaults) = (storage.memory, ShardLimits::default());
+    let memory = storage.memory;
+    let defaults = ShardLimits::default();
     ShardLimits {
         tail_cache_bytes_max: memory.tail_cache(storage.tail_cache_bytes),
         total_inflight_bytes_max: inflight_bytes,

@@ -98,7 +98,8 @@ impl ServerBackup {
         options: &StandaloneOptions,
         components: &Components,
     ) -> anyhow::Result<Option<Self>> {
-        let (shards, directory) = (&components.served.registry, &options.data_dir);
+        let shards = &components.served.registry;
+        let directory = &options.data_dir;
         let tier = shards.tier();
         if drill::is_drill(directory) {
             if let Some(tier) = tier {
@@ -160,7 +161,8 @@ impl ServerBackup {
             recovery_key,
             name: owner_name(directory),
         };
-        let (bucket, clock) = (tier.bucket().clone(), Arc::clone(&components.keeper.clock));
+        let bucket = tier.bucket().clone();
+        let clock = Arc::clone(&components.keeper.clock);
         let backup = Backup::new(
             bucket,
             stored.claim,

@@ -142,7 +142,8 @@ impl ClockKeeper {
     }
 
     pub(crate) async fn save(&self) {
-        let (cache, history) = (self.cache.clone(), self.clock.history());
+        let cache = self.cache.clone();
+        let history = self.clock.history();
         // The cache logs a failure.
         let _ = tokio::task::spawn_blocking(move || cache.save(HISTORY, &history)).await;
     }
@@ -158,7 +159,8 @@ impl ClockKeeper {
 
 fn log(doubt: Option<ClockDoubt>) {
     if let Some(doubt) = doubt {
-        let (reason, advice) = (doubt.reason(), doubt.advice());
+        let reason = doubt.reason();
+        let advice = doubt.advice();
         warn!(reason, %doubt, advice, "the system clock may be wrong");
     } else {
         info!("retention follows the system clock again");

@@ -96,7 +96,8 @@ impl PipeRunner {
             (ports.get(pipe)).is_some_and(|wanted| wanted.is_none_or(|it| it == 0 || it == open))
         };
         self.functions.retain(is_needed).await;
-        let (mut pipes, mut problems) = (Vec::new(), BTreeMap::new());
+        let mut pipes = Vec::new();
+        let mut problems = BTreeMap::new();
         for object in objects {
             let problem = match &object.desired {
                 Ok(pipe) => match self.functions.open(pipe, port(object)).await {

@@ -158,7 +158,8 @@ impl Horizons {
         let is_waiting = matches!(clock.doubt(), Some(ClockDoubt::Stopped(_)));
         let now = clock.now();
         let earlier = std::mem::take(&mut self.pending);
-        let (mut targets, mut withheld) = (Vec::new(), HashMap::new());
+        let mut targets = Vec::new();
+        let mut withheld = HashMap::new();
         let streams = snapshot.streams.values();
         for stream in streams.filter(|stream| !stream.name.is_internal()) {
             let retention = Duration::from_hours(u64::from(stream.retention_hours));

@@ -50,7 +50,8 @@ async fn scrub(
     };
     let mut scrubber = Scrubber::new(shards);
     let mut pause = START_DELAY.min(options.interval);
-    let (mut round_bytes, mut round_lost) = (0, 0);
+    let mut round_bytes = 0;
+    let mut round_lost = 0;
     while stop.run_until_cancelled(sleep(pause)).await.is_some() {
         pause = match scrubber.step().await {
             Ok(read) => {
@@ -65,7 +66,8 @@ async fn scrub(
                             "records lost: corrupt entries have no intact replica"
                         );
                     }
-                    (round_bytes, round_lost) = (0, 0);
+                    round_bytes = 0;
+                    round_lost = 0;
                     options.interval
                 } else {
                     Duration::from_millis(read.bytes.saturating_mul(1_000) / rate)

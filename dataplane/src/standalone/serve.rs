@@ -87,7 +87,8 @@ impl RunningServer {
             &tasks,
         )?;
         let own_key = own_key(&*components.services.entropy);
-        let (id, secret) = (&own_key.access_key_id, &own_key.secret_access_key);
+        let id = &own_key.access_key_id;
+        let secret = &own_key.secret_access_key;
         let services = &components.services;
         let identity = web_identity(&options.web_identity, "anabranch", services, &tasks)?;
         let authenticator = authenticator
@@ -154,10 +155,8 @@ impl RunningServer {
             self.tasks.stop_token(),
         );
         self.tasks.spawn_graceful("retention", trimming);
-        let (catalog, shards) = (
-            Arc::clone(&services.catalog),
-            Arc::clone(&components.served.registry),
-        );
+        let catalog = Arc::clone(&services.catalog);
+        let shards = Arc::clone(&components.served.registry);
         let tiering = crate::tiering::tier_periodically(catalog, shards, |_| true);
         self.tasks.spawn_finite("tiered storage", tiering);
         let expiring = anabranch_shard::expire_tokens(Arc::clone(&components.served.registry));
@@ -307,7 +306,8 @@ impl RunningServer {
             components.store_metrics.clone(),
             components.registry.clone(),
         );
-        let (is_started, readiness) = (Arc::clone(&self.is_started), pages.readiness);
+        let is_started = Arc::clone(&self.is_started);
+        let readiness = pages.readiness;
         pages.readiness = Arc::new(move || {
             if is_started.load(Ordering::Relaxed) {
                 readiness()
@@ -315,7 +315,8 @@ impl RunningServer {
                 Err("the server is starting".to_owned())
             }
         });
-        let (of_pipes, of_store) = (Arc::clone(&self.update_pipe_metrics), pages.before_scrape);
+        let of_pipes = Arc::clone(&self.update_pipe_metrics);
+        let of_store = pages.before_scrape;
         pages.before_scrape = Arc::new(move || {
             of_store();
             if let Some(update) = of_pipes.get() {

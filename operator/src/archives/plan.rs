@@ -45,7 +45,8 @@ pub(super) struct Schedule {
 impl Schedule {
     pub(super) fn round(&mut self, catalog: &Snapshot, now: Timestamp) -> Vec<Due> {
         let (since, before) = self.last.take().unwrap_or((now, HashMap::new()));
-        let (earlier, mut all) = (std::mem::take(&mut self.owed), Vec::new());
+        let earlier = std::mem::take(&mut self.owed);
+        let mut all = Vec::new();
         let streams = || catalog.streams.values().filter(|it| it.is_serving());
         for stream in streams().filter(|it| !it.name.is_internal()) {
             let horizon = trim_horizon(now, stream.retention_hours);

@@ -50,7 +50,8 @@ fn catalog(retention_hours: u32, archive: Option<Archive>) -> Snapshot {
         ..open
     };
     stream.shards.insert(closed.id, closed.into());
-    (stream.status, stream.retention_hours) = (StreamStatus::Active, retention_hours);
+    stream.status = StreamStatus::Active;
+    stream.retention_hours = retention_hours;
     catalog.streams.insert(name, stream.into());
     catalog
 }
@@ -88,7 +89,8 @@ fn a_shard_is_asked_about_after_the_retries_of_puts_and_while_its_records_expire
 #[test]
 fn a_raised_retention_and_the_daily_audit_are_asked_until_a_pod_answers() {
     let known = Some(archive(Timestamp::EPOCH));
-    let (short, long) = (catalog(24, known), catalog(100, known));
+    let short = catalog(24, known);
+    let long = catalog(100, known);
     let mut schedule = Schedule::default();
     assert_eq!(ask(&mut schedule, &short, hour(25)), None);
     for (now, question) in [
@@ -104,7 +106,8 @@ fn a_raised_retention_and_the_daily_audit_are_asked_until_a_pod_answers() {
 
 #[test]
 fn all_replicas_must_report_the_same_records() {
-    let (one, later) = (archive(hour(1)), archive(hour(2)));
+    let one = archive(hour(1));
+    let later = archive(hour(2));
     let shorter = Archive {
         next_ordinal: 4,
         ..one

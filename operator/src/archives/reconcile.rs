@@ -34,7 +34,8 @@ pub(crate) struct ArchiveController {
 impl ArchiveController {
     /// Runs until dropped.
     pub(crate) async fn run(self) {
-        let (mut schedule, mut attempts) = (Schedule::default(), HashMap::new());
+        let mut schedule = Schedule::default();
+        let mut attempts = HashMap::new();
         loop {
             if let Err(failure) = self.round(&mut schedule, &mut attempts).await {
                 warn!(%failure, "archived shards not written, retrying");
@@ -68,9 +69,11 @@ impl ArchiveController {
             questions.push(async move { (due, self.ask(due).await) });
         }
         let answers = stream::iter(questions).buffer_unordered(CONCURRENT_SHARDS);
-        let (mut answered, mut writes) = (Vec::new(), Vec::new());
+        let mut answered = Vec::new();
+        let mut writes = Vec::new();
         for (due, answer) in answers.collect::<Vec<_>>().await {
-            let (stream, shard) = (&due.stream.name, &*due.shard);
+            let stream = &due.stream.name;
+            let shard = &*due.shard;
             match answer {
                 Ok(archive) => {
                     answered.push(due);
@@ -118,7 +121,8 @@ impl ArchiveController {
         let shard = with_serving_pods(&due.stream, &due.shard);
         let target = (&*due.stream, &*shard);
         let is_audit = due.question == Question::Audit;
-        let (mut answers, mut failure) = (Vec::new(), "no pod knows the shard".to_owned());
+        let mut answers = Vec::new();
+        let mut failure = "no pod knows the shard".to_owned();
         for pod in &shard.replicas {
             let answer = self.pods.describe_archive(target, pod, is_audit).await;
             match (shard.archive, answer) {

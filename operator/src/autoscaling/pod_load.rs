@@ -174,7 +174,8 @@ mod tests {
 
     #[test]
     fn the_newer_source_counts_and_without_one_the_load_is_unknown() {
-        let (older, earlier) = (scraped(OWN, 40, 1.0), Err(NoReports::EarlierRelease));
+        let older = scraped(OWN, 40, 1.0);
+        let earlier = Err(NoReports::EarlierRelease);
         for (mut samples, response, expected) in [
             (Some(scraped(OWN, 97, 1.0)), None, reading(97, 1.0)),
             (
@@ -197,7 +198,8 @@ mod tests {
 
     #[test]
     fn a_shard_without_a_report_is_idle_unless_it_opened_after_the_sample() {
-        let (mut pod, other) = (known_pod(), ShardUid::from_bits(8));
+        let mut pod = known_pod();
+        let other = ShardUid::from_bits(8);
         pod.update(Some(&mut scraped(OWN, 40, 1.0)), SILENT, at(100));
         assert_eq!(pod.reading(other, at(40)), reading(40, 0.0));
         assert_eq!(pod.reading(other, at(41)), None);

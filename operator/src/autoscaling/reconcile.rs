@@ -206,7 +206,8 @@ impl Autoscaling {
 
     /// Gives each stream's autoscaler the readings of its shards, and the lag of its consumers if that is new.
     fn observe(&mut self, scaled: &[ScaledStream<'_>], free: &Free) -> Vec<Observation> {
-        let (snapshot, now) = (self.catalog.snapshot(), self.clock.now());
+        let snapshot = self.catalog.snapshot();
+        let now = self.clock.now();
         let mut lags = self.lags.take_new();
         let observations = scaled.iter().map(|it| {
             let state = self.streams.entry(it.stream.uid);
@@ -229,8 +230,10 @@ impl Autoscaling {
         sketches: &Sketches,
         free: &mut Free,
     ) {
-        let (object, stream) = (scaled.object, &scaled.stream);
-        let (name, now) = (object.name_any(), self.clock.now());
+        let object = scaled.object;
+        let stream = &scaled.stream;
+        let name = object.name_any();
+        let now = self.clock.now();
         let target = scaled.target(&self.catalog.snapshot(), free);
         let state = self.streams.entry(stream.uid);
         let state = state.or_insert_with(|| StreamState::resume(object, now));

@@ -114,7 +114,8 @@ fn metrics(plan: &Plan, sources: &Sources) -> ConditionUpdate {
     // Without a silent pod, only a new shard is unmeasured, and only until the next round.
     let silent = sources.pod_without_reports.as_ref();
     let unknown = silent.filter(|_| plan.unmeasured > 0).map(|(pod, cause)| {
-        let (unknown, open) = (plan.unmeasured, plan.open_shards);
+        let unknown = plan.unmeasured;
+let open = plan.open_shards;
         format!("the load of {unknown} of {open} open shards is unknown, so no shards are merged: pod {pod} {cause}")
     });
     let fallback = sources.prometheus_failure.as_ref();

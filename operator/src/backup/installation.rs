@@ -132,11 +132,13 @@ impl Installation for ClusterInstallation {
     }
 
     async fn resources(&self) -> Result<Resources, String> {
-        let (client, namespace) = (&self.client, &self.namespace);
+        let client = &self.client;
+        let namespace = &self.namespace;
         let mut streams = self.catalog.data_streams();
         streams.retain(|it| self.catalog.owns_stream_name(&it.name_any()));
         for object in &streams {
-            let (name, status) = (object.name_any(), object.status.as_ref());
+            let name = object.name_any();
+            let status = object.status.as_ref();
             let has_shards = status.is_some_and(|it| it.stream_uid.is_some());
             if has_shards
                 && object.metadata.deletion_timestamp.is_none()
@@ -201,7 +203,8 @@ impl Installation for ClusterInstallation {
                 }
             }
         }
-        let (generation, round) = (request.generation, request.round);
+        let generation = request.generation;
+        let round = request.round;
         let mut calls = FuturesUnordered::new();
         for (pod, shards) in by_pod {
             calls.push(async move {
@@ -221,7 +224,8 @@ impl Installation for ClusterInstallation {
                 (pod, report.unwrap_or_else(failed))
             });
         }
-        let (mut ends, mut errors) = (BTreeMap::new(), BTreeMap::<_, BTreeMap<_, _>>::new());
+        let mut ends = BTreeMap::new();
+        let mut errors = BTreeMap::<_, BTreeMap<_, _>>::new();
         while ends.len() < asked.len()
             && let Some((pod, report)) = calls.next().await
         {

@@ -94,7 +94,8 @@ pub(super) async fn create(
     let mut streams = Vec::new();
     for manifest in manifests {
         let mut object: DynamicObject = serde_json::from_value(manifest.clone())?;
-        (object.metadata.uid, object.metadata.namespace) = (None, None);
+        object.metadata.uid = None;
+        object.metadata.namespace = None;
         let name = object.name_any();
         let api = match manifest["kind"].as_str() {
             Some("ShardPool") => api::<ShardPool>(client, namespace),
@@ -120,7 +121,8 @@ pub(super) async fn create_queues(
     manifests: &[Value],
     streams: &[DataStream],
 ) -> anyhow::Result<Vec<String>> {
-    let (api, mut names) = (api::<Queue>(client, namespace), Vec::new());
+    let api = api::<Queue>(client, namespace);
+    let mut names = Vec::new();
     for manifest in manifests.iter().filter(|it| it["kind"] == "Queue") {
         if streams
             .iter()

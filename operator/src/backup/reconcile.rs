@@ -47,7 +47,8 @@ type Answers = Vec<(PodName, Result<PodBucket, String>)>;
 impl BackupController {
     /// What creates the logs of new and restored shards.
     pub(crate) fn logs(&self, pods: &Arc<RemoteShards>) -> Option<Arc<dyn ShardLogs>> {
-        let (pods, plan) = (Arc::clone(pods), self.restored.clone()?);
+        let pods = Arc::clone(pods);
+        let plan = self.restored.clone()?;
         Some(Arc::new(RestoredLogs { pods, plan }))
     }
 
@@ -117,7 +118,8 @@ impl BackupController {
             sleep(POD_INTERVAL).await;
         }
         loop {
-            let (state, catalog) = (self.state.get().await, self.catalog.snapshot());
+            let state = self.state.get().await;
+            let catalog = self.catalog.snapshot();
             let mut restored = self
                 .restored
                 .iter()
@@ -153,7 +155,8 @@ impl BackupController {
         installation: &Arc<ClusterInstallation>,
         clock: &Arc<dyn Clock>,
     ) {
-        let (bucket, options) = (self.bucket.clone(), self.options.clone());
+        let bucket = self.bucket.clone();
+        let options = self.options.clone();
         let backup = Backup::new(
             bucket,
             claim,
@@ -237,7 +240,8 @@ impl BackupController {
             info!(%owner, %claim, "took the prefix over");
             // The user has chosen these volumes instead of a restore.
             let own = |it: &mut BucketState| {
-                (it.claim, it.report.refused_restore) = (Some(claim), None);
+                it.claim = Some(claim);
+                it.report.refused_restore = None;
             };
             self.state.update(own).await?;
         }

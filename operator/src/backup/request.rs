@@ -30,14 +30,16 @@ impl BackupController {
         let request = args.restore_if_empty.then_some(RestoreRequest { to });
         // The value may stay in the chart after its restore.
         let is_new = request != state.restore_request || state.report.refused_restore.is_some();
-        let (mut running, mut refusal) = (None, None);
+        let mut running = None;
+        let mut refusal = None;
         if request.is_some() && (is_new || state.claim.is_none()) {
             match self.content().await? {
                 None => {
                     if state.report.refused_restore.is_some() {
                         // Its cause is gone, also if no point can be chosen. The request stays new.
                         let reopen = |it: &mut BucketState| {
-                            (it.restore_request, it.report.refused_restore) = (None, None);
+                            it.restore_request = None;
+                            it.report.refused_restore = None;
                         };
                         self.state.update(reopen).await?;
                     }
@@ -50,9 +52,11 @@ impl BackupController {
             warn!(refusal, "nothing is restored");
         }
         let answer = |it: &mut BucketState| {
-            (it.restore_request, it.report.refused_restore) = (request, refusal);
+            it.restore_request = request;
+            it.report.refused_restore = refusal;
             if running.is_some() {
-                (it.restore, it.claim) = (running, None);
+                it.restore = running;
+                it.claim = None;
                 it.report.status = BackupStatus::default();
             }
         };
@@ -84,12 +88,14 @@ impl BackupController {
     /// The `ConfigMap` outlives the release. An installation that has lost everything must not write the newest points.
     async fn drop_stale_claim(&self) -> anyhow::Result<()> {
         let state = self.state.get().await;
-        let (status, is_restoring) = (&state.report.status, state.restore.is_some());
+        let status = &state.report.status;
+        let is_restoring = state.restore.is_some();
         let has_written = status.newest_point.is_some() && !status.is_superseded;
         if has_written && !is_restoring && self.content().await?.is_none() {
             warn!("the namespace has no shards and no volumes, so it no longer owns the prefix");
             let forget = |it: &mut BucketState| {
-                (it.claim, it.report.status) = (None, BackupStatus::default());
+                it.claim = None;
+                it.report.status = BackupStatus::default();
             };
             self.state.update(forget).await?;
         }

@@ -75,7 +75,8 @@ impl Installation for Catalog {
 }
 
 fn account() -> Account {
-    let (id, region) = ("000000000000".parse(), "us-east-1".parse());
+    let id = "000000000000".parse();
+    let region = "us-east-1".parse();
     Account::new(id.expect("an ID"), region.expect("a region"))
 }
 
@@ -110,11 +111,13 @@ impl Site {
 
     /// An installation that has written a point with the stream `orders`, and whose objects are gone.
     async fn emptied() -> Self {
-        let (site, claim) = (Self::new(), Claim::first(1));
+        let site = Self::new();
+        let claim = Claim::first(1);
         site.write_point(claim, true).await;
         let written = |it: &mut BucketState| {
             let now = Some(SystemClock.now());
-            (it.claim, it.report.status.newest_point) = (Some(claim), now);
+            it.claim = Some(claim);
+            it.report.status.newest_point = now;
             it.report.status.newest_complete_point = now;
         };
         let operator = site.operator().await;
@@ -138,7 +141,8 @@ impl Site {
             let created = catalog.apply(&create.into(), SystemClock.now());
             catalog = created.expect("created").0;
         }
-        let (bucket, catalog) = (self.bucket.clone(), Arc::new(Catalog(Arc::new(catalog))));
+        let bucket = self.bucket.clone();
+        let catalog = Arc::new(Catalog(Arc::new(catalog)));
         let backup = Backup::new(bucket, claim, catalog, options(), Arc::new(SystemClock));
         backup.now().await.expect("a point");
     }
@@ -175,21 +179,21 @@ impl Site {
                 Ok::<_, Infallible>(response.expect("a response"))
             }
         });
-        let (client, namespace) = (kube::Client::new(service, "streams"), "streams".to_owned());
+        let client = kube::Client::new(service, "streams");
+        let namespace = "streams".to_owned();
         let config = CatalogConfig {
             namespace: namespace.clone(),
             role: Role::Operator,
             new_streams: NewStreamDefaults::default(),
         };
-        let (clock, limits) = (Arc::new(SystemClock), Limits::unlimited());
+        let clock = Arc::new(SystemClock);
+        let limits = Limits::unlimited();
         let catalog = KubernetesCatalog::new(client.clone(), config, clock, account(), limits);
         let streams = self.objects().streams.clone();
         let listed = json!({ "streams": streams, "shards": [], "reshards": [], "consumers": [] });
         catalog.load_cached(serde_json::from_value(listed).expect("objects"));
-        let (catalog, api) = (
-            Arc::new(catalog),
-            BucketStates::new(client.clone(), &namespace),
-        );
+        let catalog = Arc::new(catalog);
+        let api = BucketStates::new(client.clone(), &namespace);
         let state = api.read().await.expect("a state").state;
         BackupController {
             client,
@@ -269,7 +273,8 @@ async fn a_refusal_ends_with_its_cause_also_if_no_point_can_be_chosen() {
 #[tokio::test]
 async fn a_request_without_a_backup_may_stay_in_the_values() {
     for is_empty in [true, false] {
-        let (site, claim) = (Site::new(), Claim::first(1));
+        let site = Site::new();
+        let claim = Claim::first(1);
         if !is_empty {
             site.create_volume();
         }

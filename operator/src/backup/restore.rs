@@ -106,7 +106,8 @@ impl BackupController {
             {
                 continue;
             }
-            let (name, spec) = (object.name_any(), DesiredStream::of(&object)?);
+            let name = object.name_any();
+            let spec = DesiredStream::of(&object)?;
             ensure!(
                 spec.retention_hours >= stream.retention_hours,
                 "the DataStream {name} has a shorter retention than in the backup: set it to {}h, or delete the object",
@@ -142,7 +143,8 @@ impl BackupController {
 
     /// Returns when the watch has the objects. The import would otherwise create others.
     async fn create_queues(&self, manifests: &[serde_json::Value]) -> anyhow::Result<()> {
-        let (client, streams) = (&self.client, self.catalog.data_streams());
+        let client = &self.client;
+        let streams = self.catalog.data_streams();
         let created = manifests::create_queues(client, &self.namespace, manifests, &streams).await;
         let mut missing = created.context("create the Queue objects of the backup")?;
         let seen = async {
@@ -197,7 +199,8 @@ impl BackupController {
     }
 
     fn check_settings(&self, found: &Found) -> anyhow::Result<()> {
-        let (own, theirs) = (&self.catalog.snapshot().account, &found.snapshot.account);
+        let own = &self.catalog.snapshot().account;
+        let theirs = &found.snapshot.account;
         ensure!(
             (own.id, &own.region) == (theirs.id, &theirs.region),
             "the ARNs of the backup need the values accountId \"{}\" and region {}",
@@ -224,7 +227,8 @@ impl BackupController {
         let point = self.held_point(running).await?;
         let found = restore::open(&self.bucket, point, self.options.recovery_key.as_ref()).await?;
         let mut random = fastrand::Rng::with_seed(running.seed);
-        let (ends, now) = (&found.point.shards, running.started_at);
+        let ends = &found.point.shards;
+        let now = running.started_at;
         let plan = plan_restore(&found.snapshot, ends, now, &mut || random.u128(..))?;
         if running.has_objects {
             return Ok(Some(plan));
@@ -237,7 +241,8 @@ impl BackupController {
             |state: &mut BucketState| (state.claim, state.has_sole_copies) = (Some(claim), true);
         self.state.update(own).await?;
         restore::record_lost_shards(&self.bucket, claim, &plan.catalog).await?;
-        let (client, namespace) = (&self.client, &self.namespace);
+        let client = &self.client;
+        let namespace = &self.namespace;
         if let Some(found) = &found.secrets {
             let all = secrets::to_objects(found, self.keys_secret.as_deref())?;
             let created = secrets::create(client, namespace, all, claim.generation).await;
@@ -267,7 +272,8 @@ impl BackupController {
         }
         let partial = (!missing.is_empty()).then_some(PartialRestore { time: now, missing });
         let note = |it: &mut BucketState| {
-            (it.restore, it.report.partial_restore) = (Some(running), partial);
+            it.restore = Some(running);
+            it.report.partial_restore = partial;
         };
         self.state.update(note).await?;
         info!(

@@ -47,7 +47,8 @@ impl RestoredLogs {
     }
 
     async fn open_log(&self, target: ShardTarget<'_>) -> Result<(), LogsError> {
-        let (shard, stream) = (target.shard, self.plan.catalog.streams.get(target.stream));
+        let shard = target.shard;
+        let stream = self.plan.catalog.streams.get(target.stream);
         let is_restored = |it: &&Arc<anabranch_domain::catalog::Stream>| {
             it.shards
                 .get(&shard.id)

@@ -114,7 +114,8 @@ pub(super) fn to_objects(secrets: &Secrets, key_file: Option<&str>) -> anyhow::R
             .into_iter()
             .map(|(key, text)| (key, ByteString(text.into_bytes())));
         let mut secret = Secret::default();
-        (secret.metadata.name, secret.data) = (Some(name.to_owned()), Some(data.collect()));
+        secret.metadata.name = Some(name.to_owned());
+        secret.data = Some(data.collect());
         secret
     };
     let mut objects: Vec<Secret> = serde_json::from_value(json!(secrets.of_cluster))?;

@@ -26,7 +26,8 @@ pub(crate) async fn start(
     let Some(args) = namespace.backup_args() else {
         return Ok(None);
     };
-    let (client, bucket) = (&namespace.process.client, args.bucket.open()?);
+    let client = &namespace.process.client;
+    let bucket = args.bucket.open()?;
     let api = BucketStates::new(client.clone(), &namespace.name);
     let stored = loop {
         match api.read().await {

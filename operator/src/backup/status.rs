@@ -104,11 +104,12 @@ mod tests {
         report.status.newest_complete_point = Some(Timestamp::from_secs(100));
         report.status.loss = Some("tails/1".to_owned());
         report.status.unsaved_secrets = Some("no recovery key".to_owned());
-        let (time, missing) = (Timestamp::from_secs(90), vec!["shard 7".to_owned()]);
+        let time = Timestamp::from_secs(90);
+        let missing = vec!["shard 7".to_owned()];
         report.partial_restore = Some(anabranch_catalog::PartialRestore { time, missing });
         for (now, has_restore) in [(100, true), (90_000, false)] {
-            let (mut conditions, now) =
-                (Vec::new(), Time::from_millis(now * 1_000).expect("a time"));
+            let mut conditions = Vec::new();
+            let now = Time::from_millis(now * 1_000).expect("a time");
             amend(&mut conditions, Some(&report), Some(time), (None, now));
             assert_eq!(conditions[0].status, ConditionStatus::False);
             assert!(conditions[0].message.contains("tails/1"));

@@ -193,7 +193,8 @@ mod tests {
 
     #[test]
     fn each_step_of_a_merge_causes_an_event() {
-        let (stream, uid) = (name(), StreamUid::from_bits(1));
+        let stream = name();
+        let uid = StreamUid::from_bits(1);
         let shard = |index| ShardId::new(index).expect("small");
         let idle = two_shards();
         let accepted = apply(
@@ -234,11 +235,9 @@ mod tests {
                 }],
             },
         );
-        let (first, second, third) = (
-            "shardId-000000000000",
-            "shardId-000000000001",
-            "shardId-000000000002",
-        );
+        let first = "shardId-000000000000";
+        let second = "shardId-000000000001";
+        let third = "shardId-000000000002";
         assert_eq!(
             events(&idle, &accepted),
             [format!(

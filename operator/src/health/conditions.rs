@@ -19,7 +19,8 @@ pub(crate) fn not_ready(shards: &[&ObservedShard]) -> Option<ConditionUpdate> {
     let causes = shards.clone().map(|it| it.lasting_writes);
     let worst = causes.filter(|it| *it != Writes::Accepted).max()?;
     let affected: Vec<_> = shards.filter(|it| it.lasting_writes == worst).collect();
-    let (names, faults) = (shard_names(&affected), faults(&affected));
+    let names = shard_names(&affected);
+    let faults = faults(&affected);
     let (reason, text) = match worst {
         Writes::Accepted => return None,
         Writes::StorageLow => (

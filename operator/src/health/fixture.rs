@@ -155,7 +155,8 @@ impl Observer {
 }
 
 pub(crate) fn empty_catalog() -> Snapshot {
-    let (id, region) = ("000000000000".parse(), "us-east-1".parse());
+    let id = "000000000000".parse();
+    let region = "us-east-1".parse();
     let account = Account::new(id.expect("an account"), region.expect("a region"));
     Snapshot::new(account, Limits::unlimited())
 }

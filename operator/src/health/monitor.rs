@@ -69,7 +69,8 @@ impl HealthMonitor {
     pub async fn run(self: Arc<Self>) {
         self.wait_for_addresses().await;
         let mut tracker = Tracker::default();
-        let (mut requests, mut waiting) = (FuturesUnordered::new(), BTreeSet::new());
+        let mut requests = FuturesUnordered::new();
+        let mut waiting = BTreeSet::new();
         let mut round_timeout = FIRST_ROUND_TIMEOUT;
         let mut versions = self.catalog.subscribe();
         loop {

@@ -48,7 +48,8 @@ impl HealthPublisher {
             loop {
                 if let Err(failure) = self.write_statuses().await {
                     warn!(%failure, "health not written to the status of a shard, retrying");
-                    let (error, now) = (with_causes(failure.as_ref()), Instant::now());
+                    let error = with_causes(failure.as_ref());
+                    let now = Instant::now();
                     self.failures.record(None, WORK, &error, now.into_std());
                 } else {
                     self.failures.end(None, WORK);
@@ -81,7 +82,8 @@ impl HealthPublisher {
         });
         let mut outdated: Vec<_> = differences.collect();
         outdated.sort_unstable();
-        let (start, mut result) = (Instant::now(), Ok(()));
+        let start = Instant::now();
+        let mut result = Ok(());
         for batch in outdated.chunks(HEALTH_WRITES_MAX) {
             let time_max = match batch[0].0 {
                 Difference::Outage | Difference::Availability => URGENT_WRITES_TIME_MAX,
@@ -187,7 +189,8 @@ mod tests {
 
     #[test]
     fn an_outage_is_written_before_a_new_leader_and_details() {
-        let (mut observer, mut status) = (Observer::new(), ShardStatus::default());
+        let mut observer = Observer::new();
+        let mut status = ShardStatus::default();
         let healthy = update_after(&mut observer, 1);
         let now = Time::from_millis(1_000).expect("a time");
         for condition in &healthy.conditions {

@@ -80,8 +80,8 @@ impl HealthReport {
                  health,
                  ..
              }| {
-                let (caught_up, voters) =
-                    (health.caught_up(), health.voters.len().max(health.assigned));
+                let caught_up = health.caught_up();
+                let voters = health.voters.len().max(health.assigned);
                 let text = format!(
                     "{stream}/{}: {caught_up} of {voters} voters are caught up",
                     shard.id

@@ -90,7 +90,8 @@ impl Tracker {
         let mut report = self.report_of_pods(now);
         let is_early_enough = |at: Instant| at + LAG_ALLOWED <= report.observed_since;
         let earlier = self.ordinals.iter().rfind(|(at, _)| is_early_enough(*at));
-        let (mut ordinals, mut all_faults) = (HashMap::new(), HashMap::new());
+        let mut ordinals = HashMap::new();
+        let mut all_faults = HashMap::new();
         for stream in catalog.streams.values() {
             let known_voters = known_voters(&stream.name);
             let handed_over = self.handed_over(stream);

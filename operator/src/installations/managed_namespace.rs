@@ -39,7 +39,8 @@ impl ManagedNamespace {
         previous: Option<JoinHandle<()>>,
         shutdown: CancellationToken,
     ) -> Self {
-        let (task_settings, task_shutdown) = (settings.clone(), shutdown.clone());
+        let task_settings = settings.clone();
+        let task_shutdown = shutdown.clone();
         let failures = Arc::<Failures>::default();
         let task_failures = Arc::clone(&failures);
         let managing = async move {

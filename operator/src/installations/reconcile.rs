@@ -59,7 +59,8 @@ pub async fn run(
     tasks: &Tasks,
 ) -> anyhow::Result<()> {
     let shutdown = tasks.stop_token();
-    let (client, pod) = (process.client.clone(), process.options.pod_name.clone());
+    let client = process.client.clone();
+    let pod = process.options.pod_name.clone();
     let (events, send_events) = EventRecorder::new(client.clone(), &pod, shutdown.clone());
     tasks.spawn_finite("events of installations", send_events);
     let (sender, mut installations) = watch::channel(None);

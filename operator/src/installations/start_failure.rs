@@ -30,11 +30,13 @@ pub(crate) async fn report(client: &kube::Client, namespace: &str, failure: &str
 
 /// A failed write does not keep the others from being made.
 async fn write_all(api: &kube::Api<DynamicObject>, text: &str) -> anyhow::Result<()> {
-    let (now, mut result) = (Time::from_millis(SystemClock.now().as_millis())?, Ok(()));
+    let now = Time::from_millis(SystemClock.now().as_millis())?;
+    let mut result = Ok(());
     for object in api.list(&ListParams::default()).await? {
         let stored = object.data["status"]["conditions"].clone();
         let stored: Vec<Condition> = serde_json::from_value(stored).unwrap_or_default();
-        let (kind, mut conditions) = (ConditionType::Reconciled, stored.clone());
+        let kind = ConditionType::Reconciled;
+        let mut conditions = stored.clone();
         let update = ConditionUpdate::does_not_hold(kind, Reason::ReconcileFailed, text);
         record(&mut conditions, update, object.metadata.generation, now);
         if conditions != stored {
@@ -42,7 +44,8 @@ async fn write_all(api: &kube::Api<DynamicObject>, text: &str) -> anyhow::Result
                 "metadata": { "resourceVersion": object.resource_version() },
                 "status": { "conditions": conditions },
             }));
-            let (name, params) = (object.name_any(), PatchParams::default());
+            let name = object.name_any();
+            let params = PatchParams::default();
             result = result.and(api.patch_status(&name, &params, &patch).await.map(drop));
         }
     }

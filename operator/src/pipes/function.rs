@@ -289,7 +289,8 @@ mod tests {
         let mut labels = selector("score");
         labels["team"] = json!("all");
         assert_eq!(template["metadata"]["labels"], labels);
-        let (pod, container) = (&template["spec"], &template["spec"]["containers"][0]);
+        let pod = &template["spec"];
+        let container = &template["spec"]["containers"][0];
         assert_eq!(pod["serviceAccountName"], "score");
         assert_eq!(pod["automountServiceAccountToken"], false);
         let token = &pod["volumes"][1]["projected"]["sources"][0]["serviceAccountToken"];

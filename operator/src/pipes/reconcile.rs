@@ -85,7 +85,8 @@ impl PipeController {
 
     /// Deletes a pod, so that its Deployment starts another one at once.
     fn replace(&self, pod: &str) {
-        let (pods, pod) = (self.api::<Pod>(), pod.to_owned());
+        let pods = self.api::<Pod>();
+        let pod = pod.to_owned();
         tokio::spawn(async move {
             match pods
                 .delete(&pod, &DeleteParams::default().grace_period(2))
@@ -134,7 +135,8 @@ impl PipeController {
         let lag = self.lags.of_pipe(&pipe.spec.stream, &pipe.name_any());
         if lag.is_some() && lag != pipe.status.as_ref().and_then(|it| it.lag.clone()) {
             let body = Patch::Merge(json!({ "status": { "lag": lag } }));
-            let (pipes, params) = (self.api::<Pipe>(), PatchParams::default());
+            let pipes = self.api::<Pipe>();
+            let params = PatchParams::default();
             pipes.patch_status(&pipe.name_any(), &params, &body).await?;
         }
         if (self.lags).has_lost_workers(&pipe.spec.stream, &pipe.name_any()) {
@@ -166,7 +168,8 @@ impl PipeController {
             "metadata": { "resourceVersion": pipe.resource_version() },
             "status": { "state": NO_WORKER, "rate": null, "conditions": conditions },
         }));
-        let (pipes, params) = (self.api::<Pipe>(), PatchParams::default());
+        let pipes = self.api::<Pipe>();
+        let params = PatchParams::default();
         match pipes.patch_status(&pipe.name_any(), &params, &body).await {
             // The change starts the next reconcile.
             Err(kube::Error::Api(status)) if status.code == 409 => Ok(()),
@@ -201,7 +204,8 @@ impl PipeController {
                 "metadata": { "resourceVersion": pipe.resource_version() },
                 "status": { "conditions": conditions },
             }));
-            let (pipes, params) = (self.api::<Pipe>(), PatchParams::default());
+            let pipes = self.api::<Pipe>();
+            let params = PatchParams::default();
             pipes.patch_status(&pipe.name_any(), &params, &body).await?;
         }
         Ok(())

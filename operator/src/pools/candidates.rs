@@ -47,7 +47,8 @@ impl ObservedPods<'_> {
         if self.disks.contains_key(name) {
             return None;
         }
-        let (pod, claim) = (self.pod(name), self.claim(name));
+        let pod = self.pod(name);
+        let claim = self.claim(name);
         let Some(claim) = claim else {
             // Without pod and claim, the pod never existed.
             return pod.map(|_| "its PersistentVolumeClaim is deleted");
@@ -261,9 +262,11 @@ mod tests {
         use PodHealth::{Lost, Unreachable, Up};
         let scheduled = json!({ "containers": [], "nodeName": "one" });
         let unscheduled = json!({ "containers": [] });
-        let (pod_0, bound) = (pod(&scheduled, false), claim("Bound"));
+        let pod_0 = pod(&scheduled, false);
+        let bound = claim("Bound");
         let after = |pods: &[Pod], claims: &[_], disk| health_after(pods, claims, disk, LONG);
-        let (one, bound) = (std::slice::from_ref(&pod_0), std::slice::from_ref(&bound));
+        let one = std::slice::from_ref(&pod_0);
+        let bound = std::slice::from_ref(&bound);
         assert_eq!(after(one, bound, Some(disk(1))), (Up, Up, true));
         assert_eq!(after(one, bound, Some(disk(0))), (Up, Up, false));
         // It may be crash-looping. Its disk is intact, so the user has to fix the pod.

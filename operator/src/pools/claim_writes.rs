@@ -33,7 +33,8 @@ impl PoolController {
         placements: &mut Vec<(ShardUid, Vec<PodName>)>,
     ) {
         let pool = observed.pool.name_any();
-        let (set, shards) = (set_name(&pool), self.catalog.shards_in_pool(&pool));
+        let set = set_name(&pool);
+        let shards = self.catalog.shards_in_pool(&pool);
         let planned: HashMap<_, _> = placements.iter().cloned().collect();
         let mut assigned = HashMap::<&PodName, BTreeSet<&str>>::new();
         for it in &shards {
@@ -79,7 +80,8 @@ impl PoolController {
     }
 
     async fn patch_claim(&self, name: &str, patch: Value) -> kube::Result<()> {
-        let (claims, params) = (self.api::<PersistentVolumeClaim>(), PatchParams::default());
+        let claims = self.api::<PersistentVolumeClaim>();
+        let params = PatchParams::default();
         let patched = claims.patch(name, &params, &Patch::Merge(patch)).await;
         is_done(patched).map(drop)
     }
@@ -103,7 +105,8 @@ impl PoolController {
                 is_done(self.api::<Pod>().delete(pod.as_str(), &params).await)?;
             }
         }
-        let (pool, pools) = (&observed.pool, self.api::<ShardPool>());
+        let pool = &observed.pool;
+        let pools = self.api::<ShardPool>();
         if let Some(pods) = &plan.retired_pods {
             for pod in pods {
                 if !self.delete_claim(observed, pod).await? {

@@ -27,7 +27,8 @@ impl PoolController {
             let (Ok(pool), Some(report)) = (guarded.0, self.health.latest()) else {
                 continue;
             };
-            let (name, previous) = (pool.name_any(), pool.status.clone().unwrap_or_default());
+            let name = pool.name_any();
+            let previous = pool.status.clone().unwrap_or_default();
             let shards = self.catalog.shards_in_pool(&name).into_iter();
             let shards = shards.filter_map(|it| report.shards.get(&it.shard.uid));
             let shards = shards.filter_map(|it| Some((it, *factors.get(&it.stream)?)));
@@ -54,7 +55,8 @@ impl PoolController {
 
     /// `Reconciled` for a lasting failure of the work on `pool`, unless its `conditions` name a problem already.
     pub(super) fn failure(&self, pool: &str, conditions: &[Condition]) -> Option<ConditionUpdate> {
-        let (kind, reason) = (ConditionType::Reconciled, Reason::ReconcileFailed);
+        let kind = ConditionType::Reconciled;
+        let reason = Reason::ReconcileFailed;
         if find(conditions, kind).is_some_and(|it| it.status == ConditionStatus::False) {
             return None;
         }

@@ -101,7 +101,8 @@ pub(super) async fn observe(
         });
         let users = u32::try_from(users.count()).unwrap_or(u32::MAX);
         let shards = shards.into_iter().filter_map(|it| {
-            let (stream, load) = (streams.get(&it.stream), load(it.shard.uid));
+            let stream = streams.get(&it.stream);
+            let load = load(it.shard.uid);
             let is_own = it.pool == name;
             let placed = placed_shard(it, stream, load)?;
             Some(if is_own { placed } else { departing(placed) })
@@ -137,7 +138,8 @@ fn has_owner_left(
     catalog: &KubernetesCatalog,
     placements: &BTreeMap<String, PlacementSpec>,
 ) -> bool {
-    let (name, owners) = (pool.name_any(), pool.owner_references());
+    let name = pool.name_any();
+    let owners = pool.owner_references();
     let stream = (!owners.is_empty() && !pool.annotations().contains_key(HELM_RELEASE))
         .then(|| catalog.object(&name));
     stream.flatten().is_some_and(|stream| {

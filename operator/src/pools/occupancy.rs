@@ -124,7 +124,9 @@ mod tests {
             epoch: it.epoch,
             last_arrival: Timestamp::EPOCH,
         });
-        let (stream, uid, reshard) = (name(), UID, running.id);
+        let stream = name();
+        let uid = UID;
+        let reshard = running.id;
         if running.running.is_empty() {
             let operations = operations.collect();
             apply(

@@ -55,7 +55,8 @@ pub(super) fn plan_for_load(
         kept,
         ..LoadPlan::default()
     };
-    let (rate, pods_max) = (load.write_bytes_per_second, load.bounds.1);
+    let rate = load.write_bytes_per_second;
+    let pods_max = load.bounds.1;
     if load.overloaded.is_empty() {
         return plan;
     }
@@ -75,7 +76,8 @@ pub(super) fn plan_for_load(
             write_bytes_per_second: rate,
             kept_until,
         });
-        let (cause, before) = (cause(load), load.pods);
+        let cause = cause(load);
+        let before = load.pods;
         plan.growth = Some(format!("{cause}: growing from {before} to {pods} pods"));
         return plan;
     };

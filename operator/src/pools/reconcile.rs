@@ -137,7 +137,8 @@ impl PoolController {
         let pod_health = self.pod_health.lock();
         let mut pod_health = pod_health.unwrap_or_else(PoisonError::into_inner);
         let replace_after = self.timeouts.replace_after;
-        let (pods, set) = (candidate_count(observed), set_name(&name));
+        let pods = candidate_count(observed);
+        let set = set_name(&name);
         let (candidates, lost_pods) =
             pod_health.candidates(&set, pods, &observed_pods, replace_after, now);
         let period = self.timeouts.rebalance_after;
@@ -151,7 +152,8 @@ impl PoolController {
 
     /// `all` has the pods of every pool, because a stream can arrive from any.
     fn plan(&self, observed: &ObservedPool, own: &PoolPods, all: &[PoolPods]) -> Plan {
-        let (name, known) = (observed.pool.name_any(), all.iter());
+        let name = observed.pool.name_any();
+        let known = all.iter();
         let known = known.flat_map(|it| &it.candidates);
         let mut candidates = own.candidates.clone();
         candidates.extend(foreign_candidates(
@@ -207,10 +209,12 @@ pub async fn reconcile(
         .disks
         .latest()
         .filter(|report| report.finished_at.elapsed() < DISK_REPORT_AGE_MAX);
-    let (guarded, claims) = (pools.api(), pools.api());
+    let guarded = pools.api();
+    let claims = pools.api();
     let pods = (&pools.api(), &pools.api());
     let load = |shard| pools.disks.write_rate(shard);
-    let (start, work) = (Instant::now(), "listing the pools");
+    let start = Instant::now();
+    let work = "listing the pools";
     let skip = |pool: &str, error: &str| {
         for (stream, _) in placements.iter().filter(|(_, it)| it.pool == pool) {
             let failures = &pools.failures;
@@ -237,7 +241,8 @@ pub async fn reconcile(
         }
     };
     pools.failures.end(None, work);
-    let (mut all_conditions, mut free_capacity) = (Conditions::new(), BTreeMap::new());
+    let mut all_conditions = Conditions::new();
+    let mut free_capacity = BTreeMap::new();
     observed.retain(|it| it.pool.metadata.deletion_timestamp.is_none());
     let all_pods = observed.iter();
     let all_pods = all_pods.map(|it| pools.observe_pods(it, disk_report.as_deref()));
@@ -310,7 +315,8 @@ async fn reconcile_pool(
         apply_pool(pools, observed, plan, snapshot).await.map(Some)
     };
     // The next requests may hang. Meanwhile, `write_health` shows the failure.
-    let (name, failures) = (observed.pool.name_any(), &pools.failures);
+    let name = observed.pool.name_any();
+    let failures = &pools.failures;
     match &applied {
         Ok(_) => failures.end_pool(&name, APPLYING),
         Err(error) => failures.report_pool(&name, APPLYING, &with_causes(error.as_ref())),
@@ -343,11 +349,13 @@ async fn apply_pool(
     plan: &Plan,
     snapshot: &Snapshot,
 ) -> anyhow::Result<(VolumeState, Option<StatefulSet>)> {
-    let (pool, settings) = (&observed.pool, &pools.pod_settings);
+    let pool = &observed.pool;
+    let settings = &pools.pod_settings;
     let volumes = expand_volumes(pools, observed).await;
     let volumes = volumes.context("expand the volumes")?;
     // Pods lose their addresses if the Service is deleted.
-    let (set_name, health) = (set_name(&pool.name_any()), pools.health.latest());
+    let set_name = set_name(&pool.name_any());
+    let health = pools.health.latest();
     if health.is_some_and(|it| {
         it.unreachable
             .iter()

@@ -143,7 +143,8 @@ impl Model {
     /// Applies plans until nothing changes. Returns the last one.
     fn settle(&mut self) -> Plan {
         for _ in 0..1_000 {
-            let (plan, class) = (self.plan(), desired_class(&self.observed).to_owned());
+            let plan = self.plan();
+            let class = desired_class(&self.observed).to_owned();
             let mut is_settled = plan.placements.is_empty()
                 && plan.replacement.discarded.is_empty()
                 && plan.pods == current_pods(&self.observed);
@@ -152,7 +153,8 @@ impl Model {
                 let shard = shard.expect("a shard of the pool");
                 let kept = pods.iter().filter(|pod| shard.voters.contains(pod));
                 assert!(kept.count() >= shard.factor as usize, "a copy comes first");
-                (shard.replicas, shard.voters) = (pods.clone(), pods.clone());
+                shard.replicas = pods.clone();
+                shard.voters = pods.clone();
                 shard.leader = pods.first().cloned();
             }
             for pod in &plan.replacement.discarded {
@@ -285,7 +287,8 @@ fn a_move_waits_for_room_and_says_so() {
     let mut small = Model::new(1, shards(&[3], "old", 3));
     assert_eq!(small.settle().moves.blocked_shards, 1);
     let mut full = Model::new(1, shards(&[1], "old", 1));
-    let (used_bytes, free_bytes) = (9, 1);
+    let used_bytes = 9;
+    let free_bytes = 1;
     full.volumes.insert(
         pod("p", 0),
         Volume {
@@ -302,7 +305,8 @@ fn a_pool_that_its_stream_has_left_is_deleted_only_if_every_volume_is_empty() {
     let mut departing = shard(0, "p", 1, 1);
     departing.stage = ShardStage::Retained;
     let mut model = Model::new(1, vec![departing]);
-    (model.observed.has_owner_left, model.observed.is_named) = (true, false);
+    model.observed.has_owner_left = true;
+    model.observed.is_named = false;
     model.observed.claims.push(provisioned("p-shards-1"));
     assert_eq!(model.settle().retired_pods, None);
     model.observed.shards.clear();

@@ -54,7 +54,8 @@ pub(super) fn is_class_changed(observed: &ObservedPool) -> bool {
 
 /// The claims that a change of the class affects. Without a change, a claim may have any class: a restore chooses its own.
 pub(super) fn claims_to_mark(observed: &ObservedPool) -> Vec<String> {
-    let (class, set) = (desired_class(observed), observed.set.as_ref());
+    let class = desired_class(observed);
+    let set = observed.set.as_ref();
     let previous = set.map_or(class, template_class);
     let is_affected = |claim: &&PersistentVolumeClaim| {
         let is_other = match class {

@@ -55,7 +55,8 @@ impl PoolController {
         set: Option<&StatefulSet>,
         may_restart: bool,
     ) -> Result<Option<Rollout>, kube::Error> {
-        let (pool, now) = (observed.pool.name_any(), Instant::now());
+        let pool = observed.pool.name_any();
+        let now = Instant::now();
         let unchanged_since = self.rollouts().unchanged_since(&pool, &observed.pods, now);
         let is_replicated = observed.shards.iter().any(|shard| shard.factor > 1);
         let (Some(set), Some(health)) = (set, self.health.latest()) else {

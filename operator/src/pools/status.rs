@@ -142,10 +142,8 @@ fn unless_stalled(
     let Some(cause) = not_ready(&moving).filter(|_| is_stalled) else {
         return progress;
     };
-    let (kind, text) = (
-        progress.kind,
-        format!("no replica can move, because {}", cause.message),
-    );
+    let kind = progress.kind;
+    let text = format!("no replica can move, because {}", cause.message);
     match &plan.replacement.progress {
         // The condition stays true, because clients wait for the end of that change.
         Some(change) => ConditionUpdate::holds(kind, progress.reason, format!("{change}; {text}")),
@@ -154,7 +152,8 @@ fn unless_stalled(
 }
 
 fn other_progress(volumes: &VolumeState, plan: &Plan) -> ConditionUpdate {
-    let (kind, moves) = (ConditionType::Progressing, &plan.moves);
+    let kind = ConditionType::Progressing;
+    let moves = &plan.moves;
     if let Some(text) = &plan.replacement.progress {
         return ConditionUpdate::holds(kind, Reason::MovingReplicas, text.clone());
     }
@@ -248,7 +247,9 @@ fn shard_faults(
             let conditions = &observed.pool.status.as_ref()?.conditions;
             let it = (conditions.iter())
                 .find(|it| it.reason == reason && it.kind != ConditionType::Progressing)?;
-            let (kind, status, message) = (it.kind, it.status, it.message.clone());
+            let kind = it.kind;
+            let status = it.status;
+            let message = it.message.clone();
             Some(ConditionUpdate {
                 kind,
                 status,
@@ -350,7 +351,8 @@ fn record_zones(conditions: &mut Vec<Condition>, observed: &ObservedPool, now: T
     let zones = single_points(observed, |pod| pod.labels().get(ZONE));
     let at_risk = |points: &[(Option<&String>, bool)], place: &str, advice: &str| {
         let names: Vec<_> = points.iter().filter_map(|(it, _)| it.cloned()).collect();
-        let (count, all) = (names.len(), points.len());
+        let count = names.len();
+        let all = points.len();
         let names = list(names.into_iter());
         (count > 0).then(|| format!("{count} of {all} replicated shards lose their majority with one {place} ({names}): {advice}"))
     };

@@ -69,7 +69,8 @@ fn status_of(observed: &ObservedPool, health: &HealthReport) -> ShardPoolStatus 
 
 #[test]
 fn a_pool_with_ready_pods_is_ready_unless_a_shard_has_lost_its_majority() {
-    let (observed, mut monitor) = (pool_in(&["a", "b", "c"]), Observer::new());
+    let observed = pool_in(&["a", "b", "c"]);
+    let mut monitor = Observer::new();
     let healthy = monitor.rounds(3);
     let before = status_of(&observed, &healthy);
     assert_eq!(reason(&before, ConditionType::Ready), Reason::AsExpected);
@@ -87,7 +88,8 @@ fn a_pool_with_ready_pods_is_ready_unless_a_shard_has_lost_its_majority() {
 
 #[test]
 fn replicas_do_not_move_without_a_majority() {
-    let (mut observed, mut monitor) = (pool_in(&["a", "b", "c"]), Observer::new());
+    let mut observed = pool_in(&["a", "b", "c"]);
+    let mut monitor = Observer::new();
     observed.shards[0].voters.pop();
     let mut plan = plan(&empty_pool("p"), Vec::new(), Vec::new(), false, false);
     plan.moves.moving_shards = 1;

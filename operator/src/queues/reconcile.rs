@@ -47,7 +47,8 @@ impl QueueController {
         let (sender, mut measurements) = watch::channel(None);
         let report = |all: &[Measured]| {
             let queues = all.iter().map(|it| (it.uid, Observed::of(&it.backlog)));
-            let (at, queues) = (Instant::now(), Arc::new(queues.collect()));
+            let at = Instant::now();
+            let queues = Arc::new(queues.collect());
             sender.send_replace(Some(Measurements { at, queues }));
         };
         let writing = async {
@@ -93,7 +94,8 @@ impl QueueController {
     /// Replaces the whole status, so that no outdated figure stays.
     async fn write(&self, mut object: Queue, status: QueueStatus) {
         object.status = Some(status);
-        let (name, params) = (object.name_any(), PostParams::default());
+        let name = object.name_any();
+        let params = PostParams::default();
         match self.api.replace_status(&name, &params, &object).await {
             Ok(_) => {}
             // The next reconcile sees the newer object.

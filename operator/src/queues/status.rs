@@ -39,10 +39,8 @@ pub(super) fn of(
     account: &Account,
     now: Time,
 ) -> QueueStatus {
-    let (before, generation) = (
-        object.status.clone().unwrap_or_default(),
-        object.metadata.generation,
-    );
+    let before = object.status.clone().unwrap_or_default();
+    let generation = object.metadata.generation;
     let mut status = QueueStatus {
         observed_generation: generation,
         conditions: before.conditions,
@@ -100,7 +98,8 @@ fn record_measurement(status: &mut QueueStatus, observed: Option<&Observed>) -> 
         None => unknown("the queue has no recent measurement"),
         Some(Observed::Failed(failure)) => unknown(failure),
         Some(Observed::NotOpen(reason)) => {
-            (status.phase, status.starting_timestamp) = (Some(QueuePhase::Creating), None);
+            status.phase = Some(QueuePhase::Creating);
+            status.starting_timestamp = None;
             not_ready(Reason::Creating, reason)
         }
         Some(Observed::Open(backlog)) => {
@@ -143,7 +142,8 @@ mod tests {
             "us-east-1".parse().expect("a region"),
         );
         let spec = serde_json::from_value(json!({ "stream": "orders" })).expect("a spec");
-        let (mut object, mut millis) = (Queue::new("work", spec), 0..);
+        let mut object = Queue::new("work", spec);
+        let mut millis = 0..;
         let mut observe = |standing: &QueueStanding, observed: Option<Observed>| {
             let now = Time::from_millis(millis.next().expect("endless")).expect("a time");
             let status = of(&object, standing, observed.as_ref(), &account, now);
@@ -172,14 +172,14 @@ mod tests {
                 limit,
             }))
         };
-        let (id, uid) = (QueueId::from_bits(1), QueueUid::from_bits(2));
+        let id = QueueId::from_bits(1);
+        let uid = QueueUid::from_bits(2);
         let accepted = QueueStanding::Accepted { id, uid };
-        let (yes, no, unknown) = (
-            ConditionStatus::True,
-            ConditionStatus::False,
-            ConditionStatus::Unknown,
-        );
-        let (creating, active) = (Some(QueuePhase::Creating), Some(QueuePhase::Active));
+        let yes = ConditionStatus::True;
+        let no = ConditionStatus::False;
+        let unknown = ConditionStatus::Unknown;
+        let creating = Some(QueuePhase::Creating);
+        let active = Some(QueuePhase::Active);
         for (observed, expected) in [
             (None, (unknown, Reason::NotMeasured, creating, None, true)),
             (

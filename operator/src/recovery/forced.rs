@@ -34,7 +34,8 @@ impl RecoveryController {
     ) -> anyhow::Result<()> {
         match next_step(stream, volumes) {
             Step::Force(shards) => {
-                let (mut forced, mut outcome) = (Vec::new(), Ok(()));
+                let mut forced = Vec::new();
+                let mut outcome = Ok(());
                 for (lost, closing) in &shards {
                     match self
                         .remote

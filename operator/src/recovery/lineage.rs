@@ -299,7 +299,8 @@ fn link_parents(members: &mut Members<'_>) {
             })
         };
         if let (Some(child), Some((first, second))) = (members.get_mut(&id), parents) {
-            (child.shard.parent, child.shard.adjacent_parent) = (Some(first), second);
+            child.shard.parent = Some(first);
+            child.shard.adjacent_parent = second;
             child.shard.epoch = epoch;
         }
     }
@@ -309,11 +310,13 @@ fn link_parents(members: &mut Members<'_>) {
 fn set_creation_times(members: &mut Members<'_>, numbers: &[SequenceNumber]) -> Vec<ShardId> {
     // The catalog opens siblings together, after the last of them is activated, and gives them one time.
     let operation = |it: &Shard| it.parent.unwrap_or(it.id);
-    let (mut activations, mut known, mut likely) =
-        (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    let mut activations = BTreeMap::new();
+    let mut known = BTreeMap::new();
+    let mut likely = BTreeMap::new();
     let mut unknown = Vec::new();
     for member in members.values().filter(|it| it.is_child) {
-        let (shard, siblings) = (&member.shard, member.shard.parent.ok_or(member.shard.id));
+        let shard = &member.shard;
+        let siblings = member.shard.parent.ok_or(member.shard.id);
         let last = activations.entry(operation(shard)).or_insert(None);
         *last = member.log.and_then(|log| log.activated_at).max(*last);
         if member.is_created_final || is_open_by_status(members, member) {
@@ -360,10 +363,8 @@ pub(super) fn outdated_children(objects: &[Shard], logs: &[&StoredLog]) -> Vec<S
         let chosen = logs.iter().filter(|log| is_chosen(log));
         chosen.map(|log| log.uid).collect()
     };
-    let (found, closed) = (
-        uids(|_| true),
-        uids(|it| it.summary.phase == ShardPhase::Closed),
-    );
+    let found = uids(|_| true);
+    let closed = uids(|it| it.summary.phase == ShardPhase::Closed);
     // Records alone prove nothing about a child that gateways may open. Only the catalog gives a log its entry.
     let used = uids(|it| {
         it.entry.is_some()
@@ -383,7 +384,8 @@ pub(super) fn outdated_children(objects: &[Shard], logs: &[&StoredLog]) -> Vec<S
 
 /// The creation time in a number of this shard. A number of another stream usually has one that the log rules out.
 fn given_time(member: &Member<'_>, numbers: &[SequenceNumber]) -> Option<Timestamp> {
-    let (shard, log) = (&member.shard, member.log?);
+    let shard = &member.shard;
+    let log = member.log?;
     let latest = shard.created.max(log.summary.last_arrival);
     let possible = shard.created..=latest.plus(CLOCK_SKEW_MAX);
     let own = numbers.iter().filter(|it| it.shard() == shard.id);
@@ -414,7 +416,8 @@ fn close_parents(members: &mut Members<'_>) -> Result<(), Gap> {
             Some(_) => continue,
             // Its children have expired too.
             None => {
-                let (own, later) = (member.shard.range, members.range(*id..).skip(1));
+                let own = member.shard.range;
+                let later = members.range(*id..).skip(1);
                 let overlaps =
                     |it: HashKeyRange| it.start() <= own.end() && own.start() <= it.end();
                 let later = later.map(|(_, it)| it);

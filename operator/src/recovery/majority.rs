@@ -70,7 +70,8 @@ pub(super) fn lost_majorities<'a>(
 /// An open shard is split first, so that its log can be closed in the same write that lets it lead. Its children are then
 /// merged again.
 pub(super) fn next_step<'a>(stream: &'a Stream, volumes: &'a Volumes) -> Step<'a> {
-    let (mut forced, mut open) = (Vec::new(), Vec::new());
+    let mut forced = Vec::new();
+    let mut open = Vec::new();
     for lost in lost_majorities(stream, volumes) {
         match lost.shard.status {
             // No client has a position in these.
@@ -99,7 +100,8 @@ pub(super) fn next_step<'a>(stream: &'a Stream, volumes: &'a Volumes) -> Step<'a
         let (added, removed) = (Vec::new(), added.clone());
         return Step::Reshard { added, removed };
     }
-    let (mut added, mut removed) = (Vec::new(), Vec::new());
+    let mut added = Vec::new();
+    let mut removed = Vec::new();
     for shard in open.iter().take(CHANGED_BOUNDARIES_MAX) {
         match shard.range.even_split(TWO) {
             Some(halves) => added.push(halves[1].start()),
@@ -148,7 +150,9 @@ pub(super) fn describe(lost: &[LostMajority<'_>]) -> String {
     let mut sorted = lost.to_vec();
     sorted.sort_by_key(|it| (is_complete(it), end(it)));
     let named = sorted.iter().take(NAMED_MAX).map(|it| {
-        let (id, pod, summary) = (it.shard.id, &it.survivor.holder.pod, &it.survivor.summary);
+        let id = it.shard.id;
+        let pod = &it.survivor.holder.pod;
+        let summary = &it.survivor.summary;
         let count = summary.next_ordinal;
         match Time::from_millis(summary.last_arrival.as_millis()) {
             Ok(time) if count > 0 => {

@@ -61,7 +61,8 @@ impl Findings {
         let (Some(never_read), Some(_)) = (&self.never_read, self.at) else {
             return;
         };
-        let (name, generation) = (object.name_any(), object.metadata.generation);
+        let name = object.name_any();
+        let generation = object.metadata.generation;
         let before = find(conditions, KIND).cloned();
         let unread = never_read_text(never_read).filter(|_| has_started_empty(object));
         let may_last = before.is_some_and(|it| {
@@ -220,7 +221,8 @@ mod tests {
 
     #[test]
     fn an_empty_start_is_reported_until_no_claim_is_unread() {
-        let (both, text) = (["a", "b"], never_read_text(&["a".to_owned()]));
+        let both = ["a", "b"];
+        let text = never_read_text(&["a".to_owned()]);
         assert_eq!(
             amend(&mut stream_with([]), &findings(None, &both), at(2)),
             None
@@ -248,7 +250,8 @@ mod tests {
             closed: vec![ShardId::FIRST],
             ..Need::new(Reason::Unsafe, "a command".to_owned())
         };
-        let (mut object, findings) = (stream_with([]), findings(Some(need), &[]));
+        let mut object = stream_with([]);
+        let findings = findings(Some(need), &[]);
         for second in [2, 3] {
             amend(&mut object, &findings, at(second));
             let conditions = &object.status.get_or_insert_default().conditions;

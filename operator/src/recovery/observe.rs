@@ -65,7 +65,8 @@ impl Volumes {
     }
 
     pub(super) fn of_pool(&self, pool: &str) -> Self {
-        let (set, volumes) = (set_name(pool), self.by_pod.iter());
+        let set = set_name(pool);
+        let volumes = self.by_pod.iter();
         let volumes = volumes.filter(|(pod, _)| pod.stateful_set() == set);
         Self::new(volumes.map(|(pod, it)| (pod.clone(), it.clone())).collect())
     }
@@ -79,14 +80,16 @@ impl Volumes {
 
 /// The disks of the pods of `pool` that have answered.
 pub(super) fn disks_of<'a>(report: &'a DiskReport, pool: &str) -> BTreeMap<&'a PodName, &'a Disk> {
-    let (set, disks) = (set_name(pool), report.disks.iter());
+    let set = set_name(pool);
+    let disks = report.disks.iter();
     disks.filter(|(pod, _)| pod.stateful_set() == set).collect()
 }
 
 impl RecoveryController {
     pub(super) async fn read_volumes(&self, pods: Vec<PodName>) -> Volumes {
         let answers = join_all(pods.iter().map(|pod| self.remote.stored_logs(pod))).await;
-        let (mut by_pod, mut errors) = (BTreeMap::new(), BTreeMap::new());
+        let mut by_pod = BTreeMap::new();
+        let mut errors = BTreeMap::new();
         for (pod, answer) in pods.into_iter().zip(answers) {
             match answer {
                 Ok(logs) => drop(by_pod.insert(pod, logs)),

@@ -116,7 +116,8 @@ impl RecoveryController {
         let current = listing(orphans, listed, silent, &streams.collect());
         if previous != Some(&current) {
             let patch = Patch::Merge(json!({ "status": { "orphanedLogs": current } }));
-            let (pools, params) = (self.api::<ShardPool>(), PatchParams::default());
+            let pools = self.api::<ShardPool>();
+            let params = PatchParams::default();
             pools
                 .patch_status(&pool.name_any(), &params, &patch)
                 .await?;

@@ -55,7 +55,8 @@ impl RecoveryController {
     /// Looks for the records of `object` on all volumes, and writes the `Shard` objects that they need. The stream moves to
     /// `pool` after it has adopted them.
     pub async fn prepare(&self, object: &DataStream, pool: &str) -> anyhow::Result<Start> {
-        let (name, spec) = (object.name_any(), DesiredStream::of(object)?);
+        let name = object.name_any();
+        let spec = DesiredStream::of(object)?;
         let stream: StreamName = spec.stream_name.parse()?;
         // The adoption reports objects of another stream. Own ones are from an interrupted creation.
         let retained = self.catalog.retained_shards(&name)?;
@@ -67,7 +68,8 @@ impl RecoveryController {
             return Ok(Start::Ready(None));
         };
         let survey = self.survey().await?;
-        let (no_disks, no_volumes) = (BTreeMap::new(), Volumes::default());
+        let no_disks = BTreeMap::new();
+        let no_volumes = Volumes::default();
         let disks = survey.report.as_ref().map_or(&no_disks, |it| &it.disks);
         let holds = |disk: &Disk| disk.streams.contains(stream.as_str());
         let volumes = if disks.values().any(holds) {
@@ -118,7 +120,8 @@ impl RecoveryController {
     async fn warn_of_empty_start(&self, object: &DataStream, text: String) -> anyhow::Result<bool> {
         let status = object.status.as_ref();
         let mut conditions = status.map(|it| it.conditions.clone()).unwrap_or_default();
-        let (update, generation) = (unknown_need(text.clone()), object.metadata.generation);
+        let update = unknown_need(text.clone());
+        let generation = object.metadata.generation;
         let now = Time::from_millis(SystemClock.now().as_millis())?;
         record(&mut conditions, update, generation, now);
         let status = json!({ "conditions": conditions, "startedEmpty": true });
@@ -296,7 +299,8 @@ impl RecoveryController {
             return Ok(false);
         }
         let closed = |shards: &[Shard]| shards.iter().filter(|it| it.status.is_closed()).count();
-        let (all, closed_now) = (lineage.shards.len(), closed(&lineage.shards));
+        let all = lineage.shards.len();
+        let closed_now = closed(&lineage.shards);
         if (all, closed_now) == (before.shards.len(), closed(&before.shards)) {
             return Ok(true);
         }

@@ -119,7 +119,8 @@ impl RecoveryController {
     }
 
     async fn round(&self, inventory: &Inventory, report: &DiskReport) {
-        let (pools, restored) = (&inventory.pools, inventory.restored_without_pool());
+        let pools = &inventory.pools;
+        let restored = inventory.restored_without_pool();
         let streams = self.catalog.data_streams().into_iter();
         let streams: Vec<_> = streams.filter_map(|it| self.running(it)).collect();
         let uids: HashSet<_> = streams.iter().map(|it| it.uid).collect();
@@ -153,7 +154,8 @@ impl RecoveryController {
         }
         let start = Instant::now();
         for pool in pools {
-            let (name, own) = (pool.name_any(), volumes.of_pool(&pool.name_any()));
+            let name = pool.name_any();
+            let own = volumes.of_pool(&pool.name_any());
             let orphans = orphans(&own, &in_use, &origins);
             let done = self.reconcile_pool((pool, inventory), &own, &orphans, report, &in_use);
             let error = done.await.err().map(|it| with_causes(it.as_ref()));
@@ -179,7 +181,8 @@ impl RecoveryController {
         });
         let mut findings = self.findings();
         findings.unobserved = unobserved.map(|it| it.object.name_any()).collect();
-        (findings.at, findings.needs) = (Some(Instant::now()), needs);
+        findings.at = Some(Instant::now());
+        findings.needs = needs;
     }
 
     /// Adds or removes the condition `RecoveryNeeded`.
@@ -234,7 +237,8 @@ impl RecoveryController {
         let mut volumes = self.read_volumes(pods).await;
         let unused = volumes.logs().filter(|log| !in_use.contains(&log.uid));
         let unused: HashSet<_> = unused.map(|log| log.stream.clone()).collect();
-        let (mut affected, mut sets) = (Vec::new(), HashSet::new());
+        let mut affected = Vec::new();
+        let mut sets = HashSet::new();
         for running in streams {
             let stream = report.catalog_before.streams.get(&running.name);
             let shards = || stream.into_iter().flat_map(|stream| stream.shards.values());
@@ -357,7 +361,8 @@ impl RecoveryController {
     }
 
     fn may_lack_parents(&self, running: &Running) -> bool {
-        let (expired, none) = (self.expired_parents(), BTreeSet::new());
+        let expired = self.expired_parents();
+        let none = BTreeSet::new();
         !running
             .missing_parents
             .is_subset(expired.get(&running.uid).unwrap_or(&none))
@@ -399,10 +404,8 @@ impl RecoveryController {
     {
         let version = object.resource_version();
         let metadata = json!({ "resourceVersion": version, "annotations": { name: null } });
-        let (patch, params) = (
-            Patch::Merge(json!({ "metadata": metadata })),
-            PatchParams::default(),
-        );
+        let patch = Patch::Merge(json!({ "metadata": metadata }));
+        let params = PatchParams::default();
         match self
             .api::<T>()
             .patch(&object.name_any(), &params, &patch)

@@ -48,7 +48,8 @@ impl Server {
 }
 
 async fn serve(connection: TcpStream, server: &Mutex<Server>) {
-    let (mut connection, mut head) = (BufReader::new(connection), String::new());
+    let mut connection = BufReader::new(connection);
+    let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
         assert!(connection.read_line(&mut head).await.expect("a line") > 0);
     }
@@ -86,15 +87,18 @@ async fn controller() -> (RecoveryController, Arc<Mutex<Server>>, Arc<Failures>)
     });
     let _ = rustls::crypto::ring::default_provider().install_default();
     let client = kube::Client::try_from(kube::Config::new(url.parse().expect("a URL")));
-    let (client, namespace) = (client.expect("a client"), "streams".to_owned());
+    let client = client.expect("a client");
+    let namespace = "streams".to_owned();
     let config = CatalogConfig {
         namespace: namespace.clone(),
         role: Role::Operator,
         new_streams: NewStreamDefaults::default(),
     };
-    let (id, region) = ("000000000000".parse(), "us-east-1".parse());
+    let id = "000000000000".parse();
+    let region = "us-east-1".parse();
     let account = Account::new(id.expect("an account"), region.expect("a region"));
-    let (clock, limits) = (Arc::new(SystemClock), Limits::unlimited());
+    let clock = Arc::new(SystemClock);
+    let limits = Limits::unlimited();
     let catalog = Arc::new(KubernetesCatalog::new(
         client.clone(),
         config,
@@ -103,10 +107,8 @@ async fn controller() -> (RecoveryController, Arc<Mutex<Server>>, Arc<Failures>)
         limits,
     ));
     let known = Arc::new(KnownAddresses::new(namespace.clone(), 1));
-    let (addresses, keys) = (
-        PodAddresses::Known(Arc::clone(&known)),
-        KeyFile::none().ring(),
-    );
+    let addresses = PodAddresses::Known(Arc::clone(&known));
+    let keys = KeyFile::none().ring();
     let remote = Arc::new(RemoteShards::with_connector(
         connector_for(None),
         addresses,

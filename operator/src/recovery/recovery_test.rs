@@ -55,7 +55,8 @@ struct History {
 
 impl History {
     fn new(uid: u128, shards: u128) -> Self {
-        let (account, region) = ("000000000000".parse(), "us-east-1".parse());
+        let account = "000000000000".parse();
+        let region = "us-east-1".parse();
         let account = Account::new(account.expect("an account"), region.expect("a region"));
         let days = u64::try_from(uid).expect("small");
         let mut history = Self {
@@ -115,7 +116,9 @@ impl History {
                 child_uids,
             });
         }
-        let (stream, uid, reshard) = (name(), self.stream().uid, reshard.id);
+        let stream = name();
+        let uid = self.stream().uid;
+        let reshard = reshard.id;
         self.apply(BeginOperations {
             stream,
             uid,
@@ -130,7 +133,9 @@ impl History {
             epoch: it.epoch,
             last_arrival: Timestamp::EPOCH,
         });
-        let (stream, uid, finished) = (name(), self.stream().uid, finished.collect());
+        let stream = name();
+        let uid = self.stream().uid;
+        let finished = finished.collect();
         self.apply(FinishOperations {
             stream,
             uid,
@@ -261,7 +266,8 @@ fn rebuilt(objects: &[Shard], logs: &[StoredLog]) -> Result<Lineage, Gap> {
 /// What `ListShards` shows, and the epoch that groups siblings.
 fn listed(shards: &[Shard]) -> Vec<String> {
     let line = |it: &Shard| {
-        let (first, last) = (it.starting_sequence_number(), it.ending_sequence_number());
+        let first = it.starting_sequence_number();
+        let last = it.ending_sequence_number();
         let lineage = it
             .parent
             .map(|parent| (parent, it.adjacent_parent, it.epoch));
@@ -307,7 +313,8 @@ fn archive(history: &History, chosen: u64, has_leftovers: bool) -> (Vec<Shard>, 
     let mut archived = history.objects();
     archived.retain(|it| it.status.is_closed() && chosen & (1 << (it.id.index() % 64)) != 0);
     for shard in &mut archived {
-        (shard.replicas, shard.archive) = (Vec::new(), Some(Archive::default()));
+        shard.replicas = Vec::new();
+        shard.archive = Some(Archive::default());
     }
     let mut logs = history.logs(true);
     logs.retain(|log| {
@@ -387,12 +394,14 @@ fn a_split_into_sixteen_comes_back_and_says_which_times_are_estimated() {
 fn records_of_an_earlier_release_never_get_other_numbers_unasked() {
     let mut history = History::new(1, 1);
     history.toggle([MIDDLE]);
-    let (objects, mut logs) = (history.objects(), history.logs(false));
+    let objects = history.objects();
+    let mut logs = history.logs(false);
     // The catalog opened the children in a later second than the logs show.
     for log in logs.iter_mut().filter(|log| !log.is_child) {
         log.summary.last_arrival = history.now.minus(Duration::from_secs(1));
     }
-    let (same, unknown) = (Ok(listed(&objects[1..])), Err(Gap::UnknownTime(id(1), 2)));
+    let same = Ok(listed(&objects[1..]));
+    let unknown = Err(Gap::UnknownTime(id(1), 2));
     assert_eq!(rebuilt_exactly(&[], &logs, &[]), unknown);
 
     let of_sibling = objects[2].starting_sequence_number();
@@ -449,7 +458,8 @@ fn logs_of_slow_split(history: &History, backup: &[Shard]) -> Vec<StoredLog> {
 #[test]
 fn objects_from_any_write_of_a_split_prove_no_time() {
     let (history, backup) = slow_split(Duration::from_mins(1));
-    let (current, logs) = (history.objects(), logs_of_slow_split(&history, &backup));
+    let current = history.objects();
+    let logs = logs_of_slow_split(&history, &backup);
     // An earlier attempt to finish the split was interrupted after one child, or after both.
     let attempt = slow_split(Duration::ZERO).0.objects();
     let after = |children: usize| {
@@ -467,10 +477,8 @@ fn objects_from_any_write_of_a_split_prove_no_time() {
                 rebuilt_exactly(&objects, &logs, &[]),
                 Err(Gap::UnknownTime(id(1), 2))
             );
-            let (number, same) = (
-                current[1].starting_sequence_number(),
-                Ok(listed(&current[1..])),
-            );
+            let number = current[1].starting_sequence_number();
+            let same = Ok(listed(&current[1..]));
             assert_eq!(rebuilt_exactly(&objects, &logs, &[number]), same);
             assert_eq!(rebuilt_exactly(&objects, &history.logs(true), &[]), same);
         }
@@ -480,7 +488,8 @@ fn objects_from_any_write_of_a_split_prove_no_time() {
 #[test]
 fn a_closed_parent_or_an_added_replica_proves_the_time() {
     let (history, backup) = slow_split(Duration::from_mins(1));
-    let (current, mut logs) = (history.objects(), logs_of_slow_split(&history, &backup));
+    let current = history.objects();
+    let mut logs = logs_of_slow_split(&history, &backup);
     let same = Ok(listed(&current[1..]));
     for log in logs.iter_mut().filter(|log| log.is_child) {
         log.created = log.created.plus(Duration::from_mins(5));
@@ -521,7 +530,8 @@ fn a_running_stream_notices_objects_from_the_middle_of_a_split() {
     assert_eq!(outdated(&history.objects(), &logs), []);
 
     for log in logs.iter_mut().filter(|log| log.is_child) {
-        (log.entry, log.summary.next_ordinal) = (None, 0);
+        log.entry = None;
+        log.summary.next_ordinal = 0;
         log.summary.phase = ShardPhase::AwaitingActivation;
     }
     assert_eq!(outdated(&backup, &logs), [], "the split is running");
@@ -662,7 +672,8 @@ async fn children_get_their_first_pods_only_while_the_log_of_their_parent_is_ope
 fn a_command_deletes_no_more_logs_than_its_author_could_see() {
     let mut history = History::new(1, 1);
     history.toggle([MIDDLE]);
-    let (logs, no_origins) = (history.logs(true), BTreeMap::new());
+    let logs = history.logs(true);
+    let no_origins = BTreeMap::new();
     let volumes = volumes(&logs, &[0, 1, 2], &[]);
     let in_use = logs.iter().filter(|it| it.is_child).map(|it| it.uid);
     let leftover = orphans(&volumes, &in_use.collect(), &no_origins);
@@ -677,7 +688,8 @@ fn a_command_deletes_no_more_logs_than_its_author_could_see() {
     let changed = |change: fn(&mut StoredLog)| {
         let mut logs: Vec<_> = leftover[0].1.logs.iter().copied().cloned().collect();
         logs.iter_mut().for_each(change);
-        let (uid, logs) = (leftover[0].1.uid, logs.iter().collect());
+        let uid = leftover[0].1.uid;
+        let logs = logs.iter().collect();
         is_shown(&Incarnation { uid, logs }, &shown)
     };
     assert!(changed(|_| {}));
@@ -697,11 +709,9 @@ fn a_command_deletes_no_more_logs_than_its_author_could_see() {
 
 #[test]
 fn a_full_list_has_the_logs_that_a_stream_waits_for_and_allows_no_others_to_be_deleted() {
-    let (logs, name, wanted) = (
-        History::new(1, 1).logs(true),
-        name(),
-        "zulu".parse().expect("a name"),
-    );
+    let logs = History::new(1, 1).logs(true);
+    let name = name();
+    let wanted = "zulu".parse().expect("a name");
     let found = |number| Incarnation {
         uid: StreamUid::from_bits(number),
         logs: logs.iter().collect(),
@@ -795,7 +805,8 @@ fn an_object_whose_log_has_expired_since_the_backup_is_dropped() {
 
 #[test]
 fn streams_with_one_name_are_kept_apart() {
-    let (mut old, mut new) = (History::new(1, 2), History::new(2, 1));
+    let mut old = History::new(1, 2);
+    let mut new = History::new(2, 1);
     old.toggle([MIDDLE]);
     new.toggle([MIDDLE / 2]);
     for (old_entries, new_entries) in [(false, false), (false, true), (true, true)] {
@@ -877,7 +888,8 @@ fn a_majority_is_lost_only_if_its_pods_answer_without_the_log() {
 fn an_open_shard_is_closed_when_it_is_forced_and_its_range_gets_a_new_shard() {
     let mut history = History::new(1, 1);
     let left = volumes(&history.logs(true), &[0, 1, 2], &[1, 2]);
-    let (middle, none) = (vec![HashKey::new(MIDDLE)], Vec::new());
+    let middle = vec![HashKey::new(MIDDLE)];
+    let none = Vec::new();
     let split = Step::Reshard {
         added: middle.clone(),
         removed: none.clone(),

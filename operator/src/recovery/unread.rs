@@ -206,7 +206,8 @@ mod tests {
             pools: ["shared", "blue"].map(read_once).into(),
             sets: ["shared", "blue"].map(|it| (set_name(it), 1)).into(),
         };
-        let (object, stream) = ("orders", "orders");
+        let object = "orders";
+        let stream = "orders";
         let new = NewStream {
             object,
             stream,

@@ -18,7 +18,8 @@ impl ReplicaController {
         target: ShardTarget<'_>,
         action: ReplicaAction,
     ) -> Result<bool, LogsError> {
-        let (stream, shard) = (target.stream, target.shard.id);
+        let stream = target.stream;
+        let shard = target.shard.id;
         match action {
             ReplicaAction::None => Ok(false),
             ReplicaAction::ChangeReplicas { join, desired } => {
@@ -63,7 +64,8 @@ impl ReplicaController {
                 if let Err(failure) = self.catalog.report_voters(reports).await {
                     let stream = &reports[0].stream;
                     warn!(%stream, %failure, "voters not written to status, retrying");
-                    let (stream, error) = (Some(stream.as_str()), with_causes(&failure));
+                    let stream = Some(stream.as_str());
+                    let error = with_causes(&failure);
                     self.failures.record(stream, WORK, &error, Instant::now());
                 }
             }

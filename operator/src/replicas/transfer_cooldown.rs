@@ -74,7 +74,8 @@ mod tests {
 
     #[test]
     fn leadership_goes_to_steady_pods_and_not_back_and_forth() {
-        let (one, two) = (ShardUid::from_bits(1), ShardUid::from_bits(2));
+        let one = ShardUid::from_bits(1);
+        let two = ShardUid::from_bits(2);
         let pod: PodName = "p-0".parse().expect("a name");
         let disk = |node| Disk {
             node,

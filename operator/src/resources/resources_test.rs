@@ -265,7 +265,8 @@ fn tls_between_pods_mounts_the_certificates() {
     let secret = volumes.iter().find(|it| it.name == "internal-tls");
     let secret = secret.and_then(|it| it.secret.as_ref()).expect("a Secret");
     assert_eq!(secret.secret_name.as_deref(), Some("between-pods"));
-    let (args, mounts) = (&pod.containers[0].args, &pod.containers[0].volume_mounts);
+    let args = &pod.containers[0].args;
+    let mounts = &pod.containers[0].volume_mounts;
     let mounted = mounts.iter().flatten();
     let mounted = mounted.filter(|it| it.name == "internal-tls");
     let mounted: Vec<_> = mounted.map(|it| it.mount_path.as_str()).collect();

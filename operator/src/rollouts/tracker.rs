@@ -114,7 +114,8 @@ mod tests {
 
     #[test]
     fn a_long_wait_is_reported_until_the_next_restart() {
-        let (mut tracker, start) = (RolloutTracker::default(), Instant::now());
+        let mut tracker = RolloutTracker::default();
+        let start = Instant::now();
         let mut is_blocked = |step, waits| {
             let rollout = tracker.record("p", step, start + WAIT_MAX * waits);
             matches!(rollout, Rollout::Blocked(_))
@@ -133,7 +134,8 @@ mod tests {
 
     #[test]
     fn a_pod_that_is_not_created_soon_blocks_the_rollout() {
-        let (mut tracker, start) = (RolloutTracker::default(), Instant::now());
+        let mut tracker = RolloutTracker::default();
+        let start = Instant::now();
         let mut is_blocked = |step, waits| {
             let rollout = tracker.record("p", step, start + CREATION_WAIT_MAX * waits);
             matches!(rollout, Rollout::Blocked(_))
@@ -147,7 +149,8 @@ mod tests {
 
     #[test]
     fn a_replaced_pod_outdates_earlier_answers() {
-        let (mut tracker, start) = (RolloutTracker::default(), Instant::now());
+        let mut tracker = RolloutTracker::default();
+        let start = Instant::now();
         let pods = |uid| -> [Pod; 1] {
             [serde_json::from_value(json!({ "metadata": { "uid": uid } })).expect("a pod")]
         };

@@ -41,7 +41,8 @@ pub(super) async fn create_or_adopt(
     streams: &StreamController,
     object: &DataStream,
 ) -> anyhow::Result<Decision> {
-    let (catalog, name) = (&streams.catalog, object.name_any());
+    let catalog = &streams.catalog;
+    let name = object.name_any();
     let created = match streams.recovery.prepare(object, &pool(object)).await? {
         Start::Ready(created) => created,
         Start::Waiting(text) => return Ok(Decision::AwaitAdoption(text)),
@@ -116,7 +117,8 @@ async fn has_current_pods(
     object: &DataStream,
     retained: &[(RetainedShard, LogPresence)],
 ) -> anyhow::Result<bool> {
-    let (client, namespace) = (&streams.client, &streams.namespace);
+    let client = &streams.client;
+    let namespace = &streams.namespace;
     let pools = kube::Api::<ShardPool>::namespaced(client.clone(), namespace);
     let sets = kube::Api::<StatefulSet>::namespaced(client.clone(), namespace);
     let pods = kube::Api::<Pod>::namespaced(client.clone(), namespace);
@@ -175,7 +177,8 @@ pub(super) async fn write_status(
     }
     let stream = streams.catalog.stream_of(name);
     let mut health = observed_health(streams, object, stream.as_deref(), pools, &report);
-    let (desired, no_pools) = (PlacementSpec::of(object), Conditions::new());
+    let desired = PlacementSpec::of(object);
+    let no_pools = Conditions::new();
     let moving = stream.as_ref().and_then(|stream| {
         let voters = streams.catalog.reported_voters(&stream.name);
         let is_unreachable = |pod: &_| report.unreachable.contains(pod);
@@ -287,7 +290,8 @@ async fn patch_status(
         record(&mut conditions, update, object.metadata.generation, now);
     }
     streams.recovery.amend(object, &mut conditions, now);
-    let (backup, created) = (streams.catalog.backup(), stream.map(|it| it.created));
+    let backup = streams.catalog.backup();
+    let created = stream.map(|it| it.created);
     let at = (object.metadata.generation, now);
     crate::backup::amend(&mut conditions, backup.as_deref(), created, at);
     let previous = object.status.clone().unwrap_or_default();

@@ -19,7 +19,8 @@ pub(super) async fn note_encryption(
     let Some(uses) = status.map(|it| &it.recent_uses) else {
         return Ok(());
     };
-    let (starts, stops) = (&uses.encryption_starts, &uses.encryption_stops);
+    let starts = &uses.encryption_starts;
+    let stops = &uses.encryption_stops;
     let now = SystemClock.now().as_millis();
     let Some(uses) = missing_use(object.spec.encryption.is_some(), starts, stops, now) else {
         return Ok(());
@@ -28,7 +29,8 @@ pub(super) async fn note_encryption(
         "metadata": { "resourceVersion": object.resource_version() },
         "status": { "recentUses": uses },
     }));
-    let (name, params) = (object.name_any(), PatchParams::default());
+    let name = object.name_any();
+    let params = PatchParams::default();
     match api.patch_status(&name, &params, &body).await {
         Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => Ok(()),
         patched => patched.map(drop),
@@ -42,7 +44,8 @@ fn missing_use(
     stops: &[Time],
     now_millis: u64,
 ) -> Option<Value> {
-    let (start, stop) = (starts.iter().max(), stops.iter().max());
+    let start = starts.iter().max();
+    let stop = stops.iter().max();
     let (name, uses) = match (is_encrypted, start > stop) {
         (true, false) => ("encryptionStarts", starts),
         (false, true) => ("encryptionStops", stops),

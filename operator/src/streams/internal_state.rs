@@ -50,7 +50,8 @@ pub(super) async fn follow_factor(
         "spec": { "replication": { "factor": factor } },
     });
     let api = kube::Api::<DataStream>::namespaced(streams.client.clone(), &streams.namespace);
-    let (name, params) = (object.name_any(), PatchParams::default());
+    let name = object.name_any();
+    let params = PatchParams::default();
     match api.patch(&name, &params, &Patch::Merge(patch)).await {
         Ok(_) => info!(
             stream = name,

@@ -26,7 +26,8 @@ pub(super) fn observe_move(
     pools: &Conditions,
     is_unreachable: impl Fn(&PodName) -> bool,
 ) -> Option<Move> {
-    let (set, factor) = (set_name(pool), *factor as usize);
+    let set = set_name(pool);
+    let factor = *factor as usize;
     let assigned = || stream.shards.values().flat_map(|shard| &shard.replicas);
     let mut pods = assigned().chain(voters.values().flatten());
     let source = pods.find(|pod| pod.stateful_set() != set)?.stateful_set();
@@ -36,7 +37,8 @@ pub(super) fn observe_move(
         arrived.count().min(factor)
     });
     let moving = stream.shards.values().filter(|it| it.archive.is_none());
-    let (arrived, all) = (arrived.sum::<usize>(), moving.count() * factor);
+    let arrived = arrived.sum::<usize>();
+    let all = moving.count() * factor;
     let problem = |pool: &String, kind, status| {
         let found = find(pools.get(pool)?, kind).filter(|it| it.status == status)?;
         Some(format!("ShardPool {pool}: {}", found.message))

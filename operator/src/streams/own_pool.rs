@@ -69,7 +69,8 @@ pub(super) async fn reopen_own_pool(
 ) -> anyhow::Result<()> {
     let mut pods = PodTemplate::default();
     pods.storage.size = size;
-    let (name, pool) = (object.name_any(), own_pool(object, &pods, false)?);
+    let name = object.name_any();
+    let pool = own_pool(object, &pods, false)?;
     let api = kube::Api::<ShardPool>::namespaced(streams.client.clone(), &streams.namespace);
     if api.get_metadata_opt(&name).await?.is_none() {
         let params = PatchParams::apply(FIELD_MANAGER);

@@ -107,11 +107,10 @@ pub async fn reconcile(
     pools: Option<&Conditions>,
 ) -> ReconciledStreams {
     streams.recovery.reconcile().await;
-    let (objects, pending) = (
-        streams.catalog.data_streams(),
-        streams.catalog.pending_reshards(),
-    );
-    let (start, starting) = (Instant::now(), "starting a Reshard");
+    let objects = streams.catalog.data_streams();
+    let pending = streams.catalog.pending_reshards();
+    let start = Instant::now();
+    let starting = "starting a Reshard";
     for reshard in pending {
         match streams.catalog.accept_reshard(&reshard).await {
             Ok(None) => {}
@@ -155,7 +154,8 @@ pub async fn reconcile(
     });
     let reconciles: Vec<_> = reconciles.collect();
     let results = stream::iter(reconciles).buffer_unordered(CONCURRENT_STREAMS);
-    let (mut decisions, mut errors) = (Vec::new(), Vec::new());
+    let mut decisions = Vec::new();
+    let mut errors = Vec::new();
     for (name, result) in results.collect::<Vec<_>>().await {
         match result {
             Ok(decision) => decisions.extend(decision.map(|decision| (name, decision))),

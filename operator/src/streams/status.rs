@@ -222,7 +222,8 @@ fn ready_while_serving(
     if let Some(not_ready) = &health.not_ready {
         return not_ready.clone();
     }
-    let (kind, open) = (ConditionType::Ready, stream.open_shard_count());
+    let kind = ConditionType::Ready;
+    let open = stream.open_shard_count();
     let taking = open.saturating_sub(health.unobserved + health.closed_parents);
     if health.unobserved == 0 {
         let text = if taking == open {
@@ -439,9 +440,11 @@ mod tests {
 
     #[test]
     fn between_reconciles_only_faults_and_their_end_are_written() {
-        let (observer, now) = (Observer::new(), Time::from_millis(1_000).expect("a time"));
+        let observer = Observer::new();
+        let now = Time::from_millis(1_000).expect("a time");
         let object = DataStream::new("clicks", DataStreamSpec::default());
-        let (stream, mut health) = (observer.stream(), ObservedHealth::default());
+        let stream = observer.stream();
+        let mut health = ObservedHealth::default();
         let healthy = conditions(&object, Some(stream), &Decision::None, &health, now);
         health.unobserved = 1;
         assert_eq!(with_health(&healthy, stream, &health, now), healthy);
@@ -454,9 +457,11 @@ mod tests {
 
     #[test]
     fn a_stream_that_does_not_serve_is_not_ready_before_its_reconcile_ends() {
-        let (observer, now) = (Observer::new(), Time::from_millis(1_000).expect("a time"));
+        let observer = Observer::new();
+        let now = Time::from_millis(1_000).expect("a time");
         let object = DataStream::new("clicks", DataStreamSpec::default());
-        let (mut stream, health) = (observer.stream().clone(), ObservedHealth::default());
+        let mut stream = observer.stream().clone();
+        let health = ObservedHealth::default();
         let healthy = conditions(&object, Some(&stream), &Decision::None, &health, now);
         for (status, before, reason) in [
             (StreamStatus::Creating, &[][..], Reason::Creating),

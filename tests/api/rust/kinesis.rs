@@ -47,7 +47,8 @@ async fn read_all(client: &Client, stream: &str, shard: &str) -> Vec<Record> {
         .send()
         .await
         .expect("get an iterator");
-    let (mut position, mut records) = (start.shard_iterator, Vec::new());
+    let mut position = start.shard_iterator;
+let mut records = Vec::new();
     while let Some(iterator) = position {
         let page = client.get_records().shard_iterator(iterator).send().await.expect("read a page");
         if page.records.is_empty() && page.millis_behind_latest == Some(0) {
@@ -116,7 +117,8 @@ async fn paginators_walk_every_page() {
     }
     assert!(names.contains(&stream));
 
-    let (mut shards, mut token) = (Vec::new(), None);
+    let mut shards = Vec::new();
+let mut token = None;
     loop {
         let page = client.list_shards().max_results(2);
         let page = if token.is_some() { page.set_next_token(token) } else { page.stream_name(&stream) };
@@ -155,7 +157,9 @@ async fn a_subscription_pushes_records_until_its_shard_ends() {
         let answer = client.put_record().stream_name(&stream).partition_key("a").data(Blob::new(i.to_string())).send().await;
         put.push(answer.expect("put a record").sequence_number);
     }
-    let (mut pushed, mut children, mut split) = (Vec::new(), Vec::new(), false);
+    let mut pushed = Vec::new();
+let mut children = Vec::new();
+let mut split = false;
     while let Some(event) = events.recv().await.expect("the next event") {
         let SubscribeToShardEventStream::SubscribeToShardEvent(event) = event else { panic!("unexpected event {event:?}") };
         pushed.extend(event.records.into_iter().map(|record| record.sequence_number));

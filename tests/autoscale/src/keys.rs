@@ -121,7 +121,8 @@ impl Keys {
         if first == after {
             return range.start();
         }
-        let (low, high) = (self.below[first], self.below[after]);
+        let low = self.below[first];
+        let high = self.below[after];
         let wanted = low + random.f64() * (high - low);
         let place = self.below.partition_point(|below| *below <= wanted);
         HashKey::new(self.hashes[place.clamp(first + 1, after) - 1])
@@ -130,6 +131,7 @@ impl Keys {
 
 /// The part of `one` that lies in `other`.
 fn overlap(one: HashKeyRange, other: HashKeyRange) -> f64 {
-    let (start, end) = (one.start().max(other.start()), one.end().min(other.end()));
+    let start = one.start().max(other.start());
+    let end = one.end().min(other.end());
     HashKeyRange::new(start, end).map_or(0.0, |both| both.span() as f64 / one.span() as f64)
 }

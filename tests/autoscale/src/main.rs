@@ -64,8 +64,11 @@ struct Report {
 /// `anabranch-autoscale-report [--seeds 101,102] [--only NAME] [--skew 1.0] [--ours] [--traces DIR] OUT.json`
 fn main() -> anyhow::Result<()> {
     let mut arguments = std::env::args().skip(1);
-    let (mut seeds, mut traces, mut out) = (vec![101, 102, 103], None, None);
-    let (mut only, mut rules) = (None, Rule::ALL.to_vec());
+    let mut seeds = vec![101, 102, 103];
+    let mut traces = None;
+    let mut out = None;
+    let mut only = None;
+    let mut rules = Rule::ALL.to_vec();
     let mut skews = SKEWS.to_vec();
     while let Some(argument) = arguments.next() {
         let mut value = || arguments.next().context("a value is missing");
@@ -97,7 +100,8 @@ fn main() -> anyhow::Result<()> {
 }
 
 fn run(scenarios: &[Scenario], rules: &[Rule], seeds: Vec<u64>, skews: Vec<f64>) -> Report {
-    let (mut rows, mut courses) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut courses = Vec::new();
     for scenario in scenarios {
         // Traces are long: one seed is as much as many of the others.
         let seeds = &seeds[..if scenario.is_trace() { 1 } else { seeds.len() }];

@@ -57,7 +57,8 @@ impl Producers {
         random: &mut fastrand::Rng,
     ) -> Taken {
         for shard in shards.iter_mut() {
-            (shard.bucket, shard.offered) = (1.0, 0.0);
+            shard.bucket = 1.0;
+            shard.offered = 0.0;
         }
         self.waiting
             .retain(|(.., since)| second - since <= RETRY_SECS);
@@ -90,7 +91,8 @@ impl Producers {
     ) -> Taken {
         let all = anabranch_domain::HashKeyRange::ALL;
         let mix = keys.shares(all, 1.0, shape);
-        let (mut taken, mut drawn) = (Taken::default(), Vec::new());
+        let mut taken = Taken::default();
+        let mut drawn = Vec::new();
         for _ in 0..(load / size + random.f64()) as usize {
             let key = keys.draw(all, mix, shape, random);
             drawn.push(key);
@@ -130,10 +132,8 @@ impl Producers {
         let random = &mut random.fork();
         let does_retry = self.habits.retries_a_second > 0;
         for shard in shards {
-            let (range, mix) = (
-                shard.range,
-                keys.shares(shard.range, shard.background, shape),
-            );
+            let range = shard.range;
+            let mix = keys.shares(shard.range, shard.background, shape);
             let mean = mix.iter().sum::<f64>() * load;
             let first = single.partition_point(|(key, _)| *key < range.start());
             let after = single.partition_point(|(key, _)| *key <= range.end());

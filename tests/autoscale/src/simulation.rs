@@ -45,7 +45,8 @@ pub(crate) fn simulate(scenario: &Scenario, rule: Rule, skew: f64, seed: u64) ->
     let mut stream = SimulatedStream::new(keys, shards, rule == Rule::Anabranch);
     let mut producers = Producers::new(scenario.habits);
     let mut policy = rule.start(seed, scenario);
-    let (mut drift, mut reshards_before) = (0.0, 0);
+    let mut drift = 0.0;
+    let mut reshards_before = 0;
     let mut seconds = Vec::with_capacity(scenario.seconds);
     for second in 0..WARM_UP + scenario.seconds {
         drift = 0.95 * drift + 0.015 * normal(&mut random);

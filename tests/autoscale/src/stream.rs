@@ -89,9 +89,11 @@ impl SimulatedStream {
         } else {
             2
         };
-        let (mut starts, mut may_merge) = (BTreeSet::new(), false);
+        let mut starts = BTreeSet::new();
+        let mut may_merge = false;
         for shard in &self.shards {
-            let (start, end) = (shard.range.start(), shard.range.end());
+            let start = shard.range.start();
+            let end = shard.range.end();
             let cuts: Vec<_> = wanted
                 .range(start..=end)
                 .filter(|it| **it != start)

@@ -64,7 +64,9 @@ pub(crate) struct SdkHeaders {
 impl SdkHeaders {
     pub(crate) fn random() -> Self {
         let digits = format!("{:016x}", RandomState::new().hash_one(()));
-        let (first, second, third) = (&digits[..8], &digits[8..12], &digits[12..]);
+        let first = &digits[..8];
+        let second = &digits[8..12];
+        let third = &digits[12..];
         Self {
             prefix: format!("{first}-{second}-4000-{third}"),
             calls: 0,

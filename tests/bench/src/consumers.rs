@@ -89,7 +89,8 @@ async fn sources(
     target: &Target,
     delivery: Delivery,
 ) -> Result<Vec<Source>, Failure> {
-    let (kinesis, stream) = (run.client.connect()?, run.stream_name());
+    let kinesis = run.client.connect()?;
+    let stream = run.stream_name();
     let consumer_arn = match delivery {
         Delivery::Poll => None,
         Delivery::Subscribe => {

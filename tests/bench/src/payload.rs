@@ -60,7 +60,8 @@ mod tests {
     #[test]
     fn records_have_the_requested_size_and_differ() {
         let mut payload = Payload::new(0, 1001);
-        let (first, second) = (payload.record(), payload.record());
+        let first = payload.record();
+        let second = payload.record();
         assert_eq!((first.data.len(), second.data.len()), (1001, 1001));
         assert_ne!(first, second);
         assert_eq!(Payload::new(0, 1001).record(), first);

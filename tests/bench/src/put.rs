@@ -273,7 +273,8 @@ impl Writes<'_> {
         window: &Window,
         tally: &RefCell<Tally>,
     ) {
-        let (mut connection, mut head) = (None, Vec::new());
+        let mut connection = None;
+        let mut head = Vec::new();
         let mut sdk_headers = self.has_sdk_headers.then(SdkHeaders::random);
         let sizes: Vec<u64> = calls.iter().map(|call| call.records).collect();
         while window.take() {

@@ -143,11 +143,9 @@ mod tests {
 
     #[test]
     fn the_next_call_takes_all_records_that_became_due() {
-        let (queue, sizes, started) = (
-            RecordQueue::new(1_000),
-            RecordQueue::sizes(5),
-            Instant::now(),
-        );
+        let queue = RecordQueue::new(1_000);
+        let sizes = RecordQueue::sizes(5);
+        let started = Instant::now();
         let first = queue.try_take(&sizes, started).expect("one is due");
         assert_eq!((first.size_index, &first.due[..]), (0, &[started][..]));
         drop(first);
@@ -167,7 +165,8 @@ mod tests {
 
     #[test]
     fn a_concurrent_call_waits_for_the_linger_time_or_a_full_batch() {
-        let (queue, started) = (RecordQueue::new(1_000), Instant::now());
+        let queue = RecordQueue::new(1_000);
+        let started = Instant::now();
         let after = |ms| started + ms * MILLISECOND;
         let in_flight = queue
             .try_take(&RecordQueue::sizes(500), started)

@@ -54,7 +54,8 @@ pub(crate) fn record_count(codec: Codec, body: &[u8], record_bytes: u64) -> u64 
     let Some(mut at) = finder.find(body) else {
         return 0;
     };
-    let (mut count, mut distance) = (1, 0);
+    let mut count = 1;
+    let mut distance = 0;
     loop {
         let may_expect = (distance_min..distance_min.saturating_mul(2)).contains(&distance);
         if !(may_expect && is_name(at.saturating_add(distance))) {

@@ -57,7 +57,9 @@ pub(crate) fn run(args: &UpdateItemArgs) -> Result<Outcome, Failure> {
         args.clients,
         args.run.server_pid,
         |client, tally| {
-            let (target, window, update) = (&target, &window, update(&table, client));
+            let target = &target;
+            let window = &window;
+            let update = update(&table, client);
             Box::pin(async move { renew(target, update, args.every, window, &tally).await })
         },
     );

@@ -50,7 +50,8 @@ pub fn fuzz<T: Debug>(
     let examples = mutator.corpus.len();
     let watchdog = duration.map(|_| Watchdog::start());
     let mut outcomes = HashSet::new();
-    let (started, mut inputs) = (Instant::now(), 0);
+    let started = Instant::now();
+    let mut inputs = 0;
     while duration.map_or(inputs < examples + SHORT_RUN_INPUTS, |it| {
         started.elapsed() < it
     }) {

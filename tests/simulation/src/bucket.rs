@@ -102,8 +102,10 @@ impl SimulatedBucket {
             chunk_bytes: 1 << random.within(11..=15),
         };
         let tier = Arc::clone(registry.set_bucket(self.client(), settings));
-        let (shards, manifest) = (Arc::clone(registry), Arc::clone(manifest));
-        let (catalog, name) = (Arc::clone(&self.catalog), pod.clone());
+        let shards = Arc::clone(registry);
+        let manifest = Arc::clone(manifest);
+        let catalog = Arc::clone(&self.catalog);
+        let name = pod.clone();
         tokio::spawn(async move {
             loop {
                 let targets = tier_targets(&catalog.snapshot(), |shard| manifest.has(shard));
@@ -118,7 +120,8 @@ impl SimulatedBucket {
         let (calls, mut received) = mpsc::channel::<TailCall>(1);
         let mut pods = self.pods.lock().unwrap_or_else(PoisonError::into_inner);
         pods.insert(pod.clone(), calls);
-        let (registry, pod) = (Arc::clone(registry), pod.clone());
+        let registry = Arc::clone(registry);
+        let pod = pod.clone();
         tokio::spawn(async move {
             while let Some((request, reply)) = received.recv().await {
                 let _ = reply.send(upload_tail(&registry, pod.as_str(), &request).await);
@@ -160,13 +163,15 @@ impl Installation for SimulatedBucket {
             .unwrap_or_else(PoisonError::into_inner)
             .clone();
         let calls = pods.into_values().map(|pod| {
-            let ((reply, report), request) = (oneshot::channel(), request.clone());
+            let (reply, report) = oneshot::channel();
+            let request = request.clone();
             timeout(TAIL_TIMEOUT, async move {
                 pod.send((request, reply)).await.ok()?;
                 report.await.ok()
             })
         });
-        let (mut calls, mut ends) = (calls.collect::<FuturesUnordered<_>>(), BTreeMap::new());
+        let mut calls = calls.collect::<FuturesUnordered<_>>();
+        let mut ends = BTreeMap::new();
         while ends.len() < request.shards.len()
             && let Some(report) = calls.next().await
         {

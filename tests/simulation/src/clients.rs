@@ -38,7 +38,8 @@ pub(crate) async fn produce(
 ) {
     wait_for(&state, Phase::Load).await;
     let pause_ms_max = random.within(1..=150);
-    let (keys, mut number) = (key_count(state.size), 0_u64);
+    let keys = key_count(state.size);
+    let mut number = 0_u64;
     while state.phase() == Phase::Load {
         let first_key = random.below(keys);
         // Each key at most once in a batch, so that records of one key are put sequentially.

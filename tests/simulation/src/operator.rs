@@ -84,7 +84,8 @@ pub(crate) async fn create_stream(
 }
 
 async fn reconcile_replicas(state: &SharedState, remote: &RemoteShards) {
-    let (snapshot, disturbances) = (state.catalog.snapshot(), state.disturbances());
+    let snapshot = state.catalog.snapshot();
+    let disturbances = state.disturbances();
     let is_serving = |stream: &Stream| stream.is_serving();
     if !state.catalog.stream().as_deref().is_some_and(is_serving) {
         return;
@@ -107,7 +108,8 @@ async fn reconcile_replicas(state: &SharedState, remote: &RemoteShards) {
             Ok(is_stable) => are_stable &= is_stable,
             Err(failure) => {
                 let failure = failure_text(&failure);
-                let (stream, shard) = (&stream.name, shard.id.index());
+                let stream = &stream.name;
+                let shard = shard.id.index();
                 trace::note(|| format!("replicas of {stream} {shard}: {failure}"));
                 are_stable = false;
             }

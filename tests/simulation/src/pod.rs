@@ -167,7 +167,8 @@ impl PodHost {
             String::new(),
             Arc::clone(&clock),
         );
-        let (is_ours, stop) = (Arc::clone(&manifest), CancellationToken::new());
+        let is_ours = Arc::clone(&manifest);
+        let stop = CancellationToken::new();
         let ending = CancellationToken::new();
         let trimming = standalone::trim_periodically(
             Arc::clone(&self.catalog) as Arc<dyn Catalog>,

@@ -114,12 +114,15 @@ impl Worker {
             visibility: Some(self.random.millis(300..=2_000)),
             bytes_max: usize::MAX,
         };
-        let (queues, invoked) = (&self.services.queues, trace::moment());
+        let queues = &self.services.queues;
+        let invoked = trace::moment();
         let deliveries = queues.receive(&stream, &queue, receive).await?;
-        let (mut entries, mut acknowledgements) = (Vec::new(), Vec::new());
+        let mut entries = Vec::new();
+        let mut acknowledgements = Vec::new();
         for delivery in deliveries {
             let data = String::from_utf8_lossy(&delivery.data).into_owned();
-            let (record_id, count) = (delivery.record_id, delivery.receive_count);
+            let record_id = delivery.record_id;
+            let count = delivery.receive_count;
             trace::note(|| format!("{} receives {data} as {record_id}, {count}", self.name));
             let mut history = self.state.recorder.lock();
             history.queue_deliveries.push(QueueDelivery {

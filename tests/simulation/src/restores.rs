@@ -88,7 +88,8 @@ impl Disasters {
             .start_paused(true)
             .build()
             .expect("a runtime");
-        let (random, mut counts) = (SeededRandom::new(seed, "restores"), (0, 0));
+        let random = SeededRandom::new(seed, "restores");
+        let mut counts = (0, 0);
         for disaster in &self.all {
             let checked = runtime.block_on(async {
                 let Some(restored) = Restored::after(disaster, &random).await? else {
@@ -143,7 +144,8 @@ impl Restored {
             lose_every: 100,
             ..Faults::default()
         });
-        let (bucket, mut attempts) = (disaster.bucket.client(), 1..ATTEMPTS_MAX);
+        let bucket = disaster.bucket.client();
+        let mut attempts = 1..ATTEMPTS_MAX;
         let found = loop {
             match prepare(&bucket).await {
                 Err(BackupError::Bucket(error))
@@ -154,7 +156,8 @@ impl Restored {
         let Some(found) = found.filter(|it| it.snapshot.stream(STREAM).is_some()) else {
             return Ok(None);
         };
-        let (point, clock) = (found.point, Arc::<MachineClock>::default());
+        let point = found.point;
+        let clock = Arc::<MachineClock>::default();
         let plan = plan_restore(&found.snapshot, &point.shards, disaster.time, &mut || {
             random.random_u128()
         })?;
@@ -198,7 +201,8 @@ impl Restored {
             records_max: 10_000,
             bytes_max: 10 << 20,
         };
-        let (mut from, mut all) = (ReadFrom::TrimHorizon, Vec::new());
+        let mut from = ReadFrom::TrimHorizon;
+        let mut all = Vec::new();
         for _ in 0..ATTEMPTS_MAX {
             let batch = match log.read(from, limits).await {
                 Err(ReadError::Unavailable(_)) => continue,
@@ -227,9 +231,11 @@ impl Restored {
         complete_before: u64,
     ) -> anyhow::Result<()> {
         let stream = &self.plan.catalog.streams[STREAM];
-        let (mut restored, expired) = (BTreeMap::new(), history.expired());
+        let mut restored = BTreeMap::new();
+        let expired = history.expired();
         for shard in stream.shards.values().filter(|it| it.status.is_closed()) {
-            let (read, index) = (self.read(shard).await?, shard.id.index());
+            let read = self.read(shard).await?;
+            let index = shard.id.index();
             let stored = audit.shards.get(&index).map_or(&[][..], |it| &it.records);
             let stored: BTreeMap<_, _> = stored.iter().map(|(at, _, data)| (*at, data)).collect();
             ensure!(

@@ -220,10 +220,8 @@ impl Simulation<'_> {
             handovers.run()?;
         }
         let ends = self.sim.elapsed() + self.fault_duration;
-        let (bucket, random) = (
-            self.state.bucket.clone(),
-            SeededRandom::new(self.state.seed, "bucket"),
-        );
+        let bucket = self.state.bucket.clone();
+        let random = SeededRandom::new(self.state.seed, "bucket");
         let mut bucket_changes_at = Duration::ZERO;
         while self.sim.elapsed() < ends || self.faults.is_rolling_back(self.sim.elapsed()) {
             let now = self.step()?;
@@ -280,7 +278,9 @@ fn gateways(sim: &mut Sim<'_>, state: &Arc<SharedState>) -> Vec<GatewayHost> {
             let view = CatalogView::of(&state.catalog);
             let random = Arc::new(SeededRandom::new(state.seed, &name));
             let starts = Arc::new(std::sync::atomic::AtomicU32::new(0));
-            let (state, its_clock, called) = (Arc::clone(state), Arc::clone(&clock), name.clone());
+            let state = Arc::clone(state);
+            let its_clock = Arc::clone(&clock);
+            let called = name.clone();
             let its_view = Arc::clone(&view);
             sim.host(name.clone(), move || {
                 let start = starts.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
@@ -315,14 +315,13 @@ async fn serve(
     )?);
     for producer in 0..PRODUCERS {
         let name = format!("{name}.p{producer}");
-        let (state, gateway, random) = (
-            Arc::clone(&state),
-            Arc::clone(&gateway),
-            Arc::clone(&random),
-        );
+        let state = Arc::clone(&state);
+        let gateway = Arc::clone(&gateway);
+        let random = Arc::clone(&random);
         tokio::spawn(clients::produce(state, gateway, name, random));
     }
-    let (of, through) = (Arc::clone(&state), Arc::clone(&gateway));
+    let of = Arc::clone(&state);
+    let through = Arc::clone(&gateway);
     let worker = lease_workers::work(of, through, format!("{name}.w"), Arc::clone(&random));
     // Its fsyncs would leave a power loss little to take, and a handover does not concern it.
     if !matches!(state.scenario, Scenario::PowerLoss | Scenario::Handover) {
@@ -336,9 +335,11 @@ async fn serve(
         tokio::spawn(reading);
     }
     let consumer = format!("{name}.c");
-    let (of, through) = (Arc::clone(&state), Arc::clone(&gateway));
+    let of = Arc::clone(&state);
+    let through = Arc::clone(&gateway);
     tokio::spawn(clients::consume(of, through, consumer, Arc::clone(&random)));
-    let (of, through) = (Arc::clone(&state), Arc::clone(&gateway));
+    let of = Arc::clone(&state);
+    let through = Arc::clone(&gateway);
     tokio::spawn(fan_out::follow(of, through, format!("{name}.f"), random));
     if name.starts_with("gateway-0") {
         tokio::spawn(clients::audit(state, gateway));
@@ -359,9 +360,12 @@ fn host_operator(
     let shards = NonZeroU32::new(shards).expect("at least one");
     let clock = Arc::<MachineClock>::default();
     let random = Arc::new(SeededRandom::new(state.seed, OPERATOR));
-    let (state, view) = (Arc::clone(state), Arc::clone(view));
+    let state = Arc::clone(state);
+    let view = Arc::clone(view);
     sim.host(OPERATOR, move || {
-        let (state, clock, random) = (Arc::clone(&state), Arc::clone(&clock), Arc::clone(&random));
+        let state = Arc::clone(&state);
+        let clock = Arc::clone(&clock);
+        let random = Arc::clone(&random);
         let view = Arc::clone(&view);
         async move {
             if state.catalog.stream().is_none() {

@@ -5,8 +5,10 @@ use anabranch_domain::catalog::{Change, SetShardBoundaries, Shard, SplitShard, S
 
 /// Splits a shard with an even index in two, and one with an odd index in four.
 pub(crate) fn split(stream: &Stream, shard: &Shard) -> Change {
-    let (start, span) = (shard.range.start().value(), shard.range.span());
-    let (stream, reason) = (stream.name.clone(), "the simulation".to_owned());
+    let start = shard.range.start().value();
+    let span = shard.range.span();
+    let stream = stream.name.clone();
+    let reason = "the simulation".to_owned();
     if shard.id.index().is_multiple_of(2) {
         return Change::from(SplitShard {
             stream,

@@ -71,7 +71,8 @@ pub(crate) fn pipe_name(channel: &str) -> String {
 }
 
 pub(crate) fn arn(account: &Account, id: &str) -> String {
-    let (region, account) = (&account.region, account.id);
+    let region = &account.region;
+    let account = account.id;
     let partition = region.partition();
     format!("arn:{partition}:kinesis:{region}:{account}:channel/{id}")
 }

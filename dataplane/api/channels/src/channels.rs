@@ -92,7 +92,8 @@ impl Channels {
         input: CreateChannelInput,
         new: NewChannel<'_>,
     ) -> Result<Channel, ApiError> {
-        let (account, stream) = (new.account, new.stream);
+        let account = new.account;
+        let stream = new.stream;
         let id = format!("{:016x}", new.random >> 64);
         let (mut settings, freshness) = request::settings(input, &id, self.freshness_min)?;
         settings.created_at = new.now.as_millis().cast_signed();
@@ -121,7 +122,8 @@ impl Channels {
     }
 
     async fn insert(&self, account: &Account, channel: &Channel) -> Result<(), ApiError> {
-        let (name, account) = (&channel.settings.name, account.id);
+        let name = &channel.settings.name;
+        let account = account.id;
         let exists = || {
             let message = format!("Channel {name} under account {account} already exists.");
             ApiError::new(ErrorKind::ResourceInUseException, message)
@@ -132,7 +134,8 @@ impl Channels {
         if others.iter().any(|it| it.settings.name == *name) {
             return Err(exists());
         }
-        let (stream, kind) = (channel.stream(), channel.settings.destination.kind());
+        let stream = channel.stream();
+        let kind = channel.settings.destination.kind();
         if (others.iter()).any(|it| it.stream() == stream && it.settings.destination.kind() == kind)
         {
             let message = format!(

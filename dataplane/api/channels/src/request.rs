@@ -29,10 +29,8 @@ pub(crate) fn settings(
         let message = "StreamConfigurationList must contain exactly one stream.";
         return Err(validation(message));
     };
-    let (records, role) = (
-        &stream.record_configuration,
-        input.service_execution_role_arn,
-    );
+    let records = &stream.record_configuration;
+    let role = input.service_execution_role_arn;
     let (destination, mut dead_letters, seconds) = match (
         input.s3_destination_configuration,
         input.s3_tables_destination_configuration,
@@ -203,7 +201,8 @@ pub(crate) fn update(
         }
     }
     if let Some(given) = input.logging_configuration.clone() {
-        let (given, before) = (given.cloud_watch_logs, channel.settings.logging.clone());
+        let given = given.cloud_watch_logs;
+        let before = channel.settings.logging.clone();
         channel.settings.logging = CloudWatchLogs {
             enabled: given.enabled,
             log_group_name: given.log_group_name.or(before.log_group_name),

@@ -31,7 +31,8 @@ pub(crate) fn role_secret(arn: &str) -> String {
 /// The Secret and its entry for `arn:aws:glue:REGION:ACCOUNT:schema/REGISTRY/NAME`.
 pub(crate) fn schema_entry(arn: &str) -> (String, &str) {
     let mut parts = arn.rsplit('/');
-    let (name, registry) = (parts.next(), parts.next().unwrap_or_default());
+    let name = parts.next();
+    let registry = parts.next().unwrap_or_default();
     let secret = secret_name("channel-schemas-", registry);
     (secret, name.unwrap_or_default())
 }
@@ -51,7 +52,8 @@ impl Role {
         caller: &Caller,
         account: &Account,
     ) -> Result<Self, ApiError> {
-        let (secret, user) = (role_secret(arn), caller.user_arn().as_str());
+        let secret = role_secret(arn);
+        let user = caller.user_arn().as_str();
         let callers = entries.as_ref().and_then(|it| it.get("callers"));
         let callers = callers.map_or("", String::as_str);
         let names_caller = |pattern: &str| {

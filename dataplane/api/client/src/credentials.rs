@@ -78,7 +78,9 @@ impl Credentials {
     /// Reads one section of the shared credentials file.
     fn from_profile(text: &str, profile: &str) -> Option<Self> {
         let mut inside = false;
-        let (mut id, mut secret, mut session_token) = (None, None, None);
+        let mut id = None;
+        let mut secret = None;
+        let mut session_token = None;
         for line in text.lines().map(str::trim) {
             if let Some(section) = line
                 .strip_prefix('[')

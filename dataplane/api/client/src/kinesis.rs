@@ -205,7 +205,8 @@ impl Kinesis {
         let operation = Action::PutRecords.into();
         let response = self.send(operation, self.encode(operation, input)).await?;
         let output: PutRecordsOutput = self.decode(operation, response.body())?;
-        let (results, records) = (output.records.len(), input.records.len());
+        let results = output.records.len();
+        let records = input.records.len();
         if results != records {
             return Err(CallError::Unreadable {
                 action: operation.name,

@@ -42,7 +42,8 @@ pub async fn wait_until_active(
             return Ok(stream);
         }
         if started.elapsed() > wait {
-            let (status, seconds) = (stream.stream_status, group_digits(wait.as_secs()));
+            let status = stream.stream_status;
+            let seconds = group_digits(wait.as_secs());
             return Err(Failure::Other(anyhow::anyhow!(
                 "{name} is still {status} after {seconds} s"
             )));

@@ -68,7 +68,8 @@ pub(crate) async fn guard(
     request: Request,
     next: Next,
 ) -> Response {
-    let (console, headers) = (&state.console, request.headers());
+    let console = &state.console;
+    let headers = request.headers();
     let is_anonymous = console.gateway.authenticator.anonymous_caller().is_some();
     if let Err(denial) = console.hosts.check(request.uri(), headers, is_anonymous) {
         return refused(&denial);

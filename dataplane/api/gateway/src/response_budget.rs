@@ -69,7 +69,8 @@ impl ResponseBudget {
 
     /// Like [`Self::count`]. `None` if `bytes` are large and do not fit beside the others.
     pub(crate) fn admit(&self, bytes: Bytes) -> Option<Bytes> {
-        let (length, counted) = (bytes.len(), self.count(bytes));
+        let length = bytes.len();
+        let counted = self.count(bytes);
         let fits = self.unsent.load(Relaxed) <= self.bytes_max.max(length);
         (fits || length <= SMALL_RESPONSE_BYTES).then_some(counted)
     }

@@ -152,7 +152,8 @@ mod tests {
     fn gateways_open_each_others_tokens_whenever_the_new_key_reaches_them() {
         let start = Instant::now();
         let at = |minute| start + Duration::from_mins(minute);
-        let (old, new) = (secrets(1, None), secrets(2, Some(1)));
+        let old = secrets(1, None);
+        let new = secrets(2, Some(1));
         // The third gateway starts with the new key.
         let mut gateways = [old, old, new].map(|it| TokenKeyRotation::new(it, DELAY, at(0)));
         let mut tokens = Vec::new();

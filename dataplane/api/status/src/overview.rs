@@ -50,7 +50,10 @@ pub async fn list_streams(
     let lags = by_stream(readers.lags.iter(), |it| Some(it.stream.as_ref()?.as_str()));
     let pipes = by_stream(readers.pipes.iter(), |it| Some(&it.stream_name));
     let servers = &servers;
-    let (histories, lags, pipes, queues) = (&histories, &lags, &pipes, &queues);
+    let histories = &histories;
+    let lags = &lags;
+    let pipes = &pipes;
+    let queues = &queues;
     let statuses = streams.iter().map(|stream| {
         let status = async move {
             let name = stream.name.as_str();

@@ -31,7 +31,8 @@ pub fn with_pipe_objects(reported: Vec<Pipe>, objects: &[PipeObject]) -> Vec<Pip
             batch_window: Duration::ZERO,
         });
         if let Some(problem) = desired.err().or(object.status.state.as_ref()) {
-            (pipe.level, pipe.state) = (Level::Error, problem.clone());
+            pipe.level = Level::Error;
+            pipe.state = problem.clone();
             pipe.has_only_rejections = false;
         }
     }

@@ -111,7 +111,8 @@ fn reported(health: &StoredPipeHealth, silence: Duration) -> (Level, String) {
     if silence < LATE_AFTER {
         return (level, health.state.clone());
     }
-    let (seconds, state) = (silence.as_secs(), &health.state);
+    let seconds = silence.as_secs();
+    let state = &health.state;
     let state = format!("its worker last reported {seconds} s ago: {state}");
     (level.max(Level::Warning), state)
 }

@@ -69,7 +69,8 @@ async fn measure_one(
     visible: &VisibleQueue<'_>,
     deadline: Instant,
 ) -> Option<MeasuredQueue> {
-    let (stream, queue) = (visible.stream, visible.queue);
+    let stream = visible.stream;
+    let queue = visible.queue;
     let observed = if Instant::now() < deadline {
         match timeout_at(deadline, sources.queues.backlog(stream, queue)).await {
             Ok(Ok(Some(backlog))) => Observed::Open(backlog),

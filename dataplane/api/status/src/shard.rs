@@ -88,7 +88,8 @@ fn neighbours<'a>(stream: &'a Stream, shard: &Shard) -> [Option<&'a Arc<Shard>>;
     let find = |is_neighbour: &dyn Fn(&Shard) -> bool| {
         open_shards(stream).find(|candidate| is_neighbour(candidate))
     };
-    let (start, end) = (shard.range.start(), shard.range.end());
+    let start = shard.range.start();
+    let end = shard.range.end();
     [
         find(&|it| it.range.end().successor() == Some(start)),
         find(&|it| end.successor() == Some(it.range.start())),
@@ -97,7 +98,8 @@ fn neighbours<'a>(stream: &'a Stream, shard: &Shard) -> [Option<&'a Arc<Shard>>;
 
 /// Halves the load, or the hash keys if their load is unknown. `None` if the shard has one key.
 fn split(shard: &Shard, sketch: Option<&LoadSketch>, now: Timestamp) -> Option<Split> {
-    let (start, end) = (shard.range.start(), shard.range.end());
+    let start = shard.range.start();
+    let end = shard.range.end();
     let sketch = sketch.filter(|sketch| sketch.is_informed(now));
     let by_load = sketch.and_then(|sketch| {
         let key = sketch.cuts(2).first().copied()?;

@@ -124,7 +124,8 @@ impl KubernetesCatalog {
     /// All shards of a pool, including those of deleted streams, and those that move away and still have a replica in it.
     /// An archived shard is in no pool.
     pub fn shards_in_pool(&self, pool: &str) -> Vec<PoolShard> {
-        let (view, set) = (self.shared.view(), set_name(pool));
+        let view = self.shared.view();
+        let set = set_name(pool);
         let is_of_pool = |pod: &String| pod.rsplit_once('-').is_some_and(|(of, _)| of == set);
         let members = view.objects.shards.values().filter(|it| {
             let voters = it.status.iter().flat_map(|status| &status.voters);

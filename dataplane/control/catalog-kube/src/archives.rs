@@ -91,7 +91,8 @@ fn write(object: &ShardObject, verb: Verb) -> Write {
 
 fn archiving(view: &View, it: &Archiving<'_>) -> Option<Write> {
     let (_, object) = view.shard(it.stream, it.shard.id)?;
-    let (known, asked) = (projection::stored_shard(object).ok()?, it.shard);
+    let known = projection::stored_shard(object).ok()?;
+    let asked = it.shard;
     let is_same =
         (known.uid, known.archive, &known.replicas) == (asked.uid, asked.archive, &asked.replicas);
     let patch = json!({ "spec": { "archive": rendering::archive(it.archive) } });

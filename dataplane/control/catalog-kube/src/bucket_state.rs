@@ -218,7 +218,8 @@ mod tests {
             let object = serde_json::from_value(object).expect("a ConfigMap");
             parse(&object).expect("a state").state
         };
-        let (own, copy) = (read("one"), read("other"));
+        let own = read("one");
+        let copy = read("other");
         assert_eq!(own.claim.map(|it| (it.generation, it.id)), Some((2, 255)));
         assert!(own.is_on_all_pods);
         assert_eq!((copy.claim, copy.is_on_all_pods), (None, false));

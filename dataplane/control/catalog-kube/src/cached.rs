@@ -46,7 +46,8 @@ impl KubernetesCatalog {
         if missing < watch_objects::kinds(self.shared.config.role).len() {
             return;
         }
-        let (streams, shards) = (objects.streams.len(), objects.shards.len());
+        let streams = objects.streams.len();
+        let shards = objects.shards.len();
         let unlisted = std::mem::take(&mut view.unlisted);
         let touched = view
             .objects

@@ -307,7 +307,8 @@ async fn a_change_that_has_taken_effect_succeeds_although_the_operator_changes_i
         (scale.into(), 4, Some("shardCountUpdates")),
         (encrypt.into(), 2, Some("encryptionStarts")),
     ] {
-        let (server, path) = (Server::default(), format!("{STREAMS}/clicks"));
+        let server = Server::default();
+        let path = format!("{STREAMS}/clicks");
         create_data_stream(&server, &json!({}));
         initialized(&server).await;
         for (path, phase) in [
@@ -336,10 +337,8 @@ async fn replicas_are_not_reassigned_from_outdated_pods() {
     let server = Server::default();
     create_data_stream(&server, &json!({}));
     let catalog = initialized(&server).await;
-    let (stream, shard) = (
-        "clicks".parse().expect("a valid name"),
-        ShardId::new(0).expect("a valid index"),
-    );
+    let stream = "clicks".parse().expect("a valid name");
+    let shard = ShardId::new(0).expect("a valid index");
     for pod in ["clicks-shards-0", "clicks-shards-1"] {
         let pod = pod.parse().expect("a valid pod name");
         let assignment = Assignment {
@@ -520,7 +519,8 @@ async fn a_new_shard_takes_two_writes_and_all_assignments_make_one_snapshot() {
     );
     let catalog = initialized(&server).await;
     let before = catalog.snapshot();
-    let (stream, pods) = (&before.streams["clicks"], ["p-0".parse().expect("a pod")]);
+    let stream = &before.streams["clicks"];
+    let pods = ["p-0".parse().expect("a pod")];
     let assignments = stream.shards.keys().map(|shard| Assignment {
         stream: &stream.name,
         shard: *shard,
@@ -557,7 +557,8 @@ async fn a_lease_that_cannot_be_listed_shows_no_operator() {
 async fn a_deletion_that_was_interrupted_between_two_shards_ends() {
     let server = Server::default();
     create_data_stream(&server, &json!({}));
-    let (catalog, path) = (initialized(&server).await, format!("{STREAMS}/clicks"));
+    let catalog = initialized(&server).await;
+    let path = format!("{STREAMS}/clicks");
     let deleting = json!({
         "metadata": { "deletionTimestamp": "2023-11-15T00:00:00Z" },
         "spec": { "deletionPolicy": "Delete" },
@@ -568,7 +569,8 @@ async fn a_deletion_that_was_interrupted_between_two_shards_ends() {
     server.handle(&Method::DELETE, &format!("{SHARDS}/clicks-0"), Value::Null);
     list(&catalog, &server);
     let stream = Arc::clone(&catalog.snapshot().streams["clicks"]);
-    let (name, uid) = (stream.name.clone(), stream.uid);
+    let name = stream.name.clone();
+    let uid = stream.uid;
     let deleted = catalog.commit(StreamDeleted { name, uid }.into()).await;
     deleted.expect("written");
     assert_eq!(server.object(&format!("{SHARDS}/clicks-1")), Value::Null);

@@ -124,7 +124,8 @@ impl ChannelStore for ChannelPipes {
     /// `after` has the version of `before`.
     fn replace(&self, _: Pipe, after: Pipe) -> Answer<'_, bool> {
         Box::pin(async move {
-            let (name, params) = (after.name_any(), PostParams::default());
+            let name = after.name_any();
+            let params = PostParams::default();
             let replaced = self.objects.replace(&name, &params, &after).await;
             Ok(unless_outdated(replaced, &[404, 409])?.is_some())
         })

@@ -43,7 +43,8 @@ pub(crate) fn stages(writes: Vec<Write>) -> Vec<Vec<Chain>> {
     };
     let is_creation = |chain: &Chain| matches!(chain[0].verb, Verb::Create(_));
     let first_creation = chains.iter().position(is_creation);
-    let (mut stages, mut previous) = (Vec::<Vec<Chain>>::new(), None);
+    let mut stages = Vec::<Vec<Chain>>::new();
+    let mut previous = None;
     for (index, chain) in chains.into_iter().enumerate() {
         let is_alone = chain[0].kind != Kind::Shard || Some(index) == first_creation;
         let class = (!is_alone).then(|| chain.iter().any(is_closing));
@@ -101,7 +102,8 @@ impl Shared {
             running.push(self.execute_chain(chain, HashMap::from_iter(own), &has_failed));
         }
         let mut running = stream::iter(running).buffer_unordered(concurrent_max);
-        let (mut events, mut result) = (Vec::new(), Ok(()));
+        let mut events = Vec::new();
+        let mut result = Ok(());
         while let Some((responses, written, outcome)) = running.next().await {
             events.extend(responses);
             versions.extend(written);

@@ -137,7 +137,8 @@ fn shard_writes(
     stream: &Stream,
     shards: &[&Shard],
 ) -> Vec<Write> {
-    let (owner, pool) = (object.name_any(), names.pool(&object.name_any()));
+    let owner = object.name_any();
+    let pool = names.pool(&object.name_any());
     let mut all = Vec::new();
     for shard in shards {
         let name = shard_object(&owner, shard.id);
@@ -170,7 +171,8 @@ fn last_writes(
     catalog: &Snapshot,
     stream: &Stream,
 ) -> Vec<Write> {
-    let (owner, mut all) = (object.name_any(), Vec::new());
+    let owner = object.name_any();
+    let mut all = Vec::new();
     let consumers = stream.consumers.values();
     for consumer in consumers.filter(|it| it.status != ConsumerStatus::Deleting) {
         let name = names.consumer(&owner, consumer.name.as_str());

@@ -23,7 +23,8 @@ fn restored_stream(account: &Account) -> Stream {
         warm_throughput_mibps: None,
         record_distribution: None,
     };
-    let (now, mut uids) = (Timestamp::from_secs(1_700_000_000), OPEN..);
+    let now = Timestamp::from_secs(1_700_000_000);
+    let mut uids = OPEN..;
     let empty = Snapshot::new(account.clone(), Limits::unlimited());
     let (backup, _) = empty.apply(&create.into(), now).expect("created");
     let mut random = || uids.next().expect("endless");
@@ -75,7 +76,8 @@ async fn a_closed_shard_takes_one_write_until_its_stream_is_active() {
     let active = json!({ "status": { "phase": "Active" } });
     server.handle(&Method::PATCH, &format!("{STREAMS}/clicks"), active);
     list(&catalog, &server);
-    let (before, version) = (patches(), catalog.snapshot().version);
+    let before = patches();
+    let version = catalog.snapshot().version;
     for _ in 0..2 {
         catalog
             .clear_replicas_of_archived_shards()
@@ -130,10 +132,8 @@ async fn snapshots_share_the_shards_that_have_not_changed() {
     let tags = json!({ "spec": { "tags": { "team": "shop" } } });
     server.handle(&Method::PATCH, &format!("{STREAMS}/clicks"), tags);
     list(&catalog, &server);
-    let (before, after) = (
-        &before.streams["clicks"],
-        &catalog.snapshot().streams["clicks"],
-    );
+    let before = &before.streams["clicks"];
+    let after = &catalog.snapshot().streams["clicks"];
     assert!(before.tags != after.tags && before.shards.ptr_eq(&after.shards));
 }
 

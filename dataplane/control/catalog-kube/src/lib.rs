@@ -346,7 +346,8 @@ impl Shared {
     /// Applies events in order, and publishes one snapshot with their effects.
     fn apply(&self, events: impl IntoIterator<Item = Event>) {
         let mut view = self.view();
-        let (mut touched, mut has_new_voters) = (BTreeSet::new(), false);
+        let mut touched = BTreeSet::new();
+        let mut has_new_voters = false;
         for event in events {
             let is_account = matches!(event, Event::Account(_));
             has_new_voters |= view.objects.changes_voters(&event);
@@ -445,7 +446,8 @@ impl Shared {
         let before = self.newest.load();
         let (after, touched) = before.apply(change, self.clock.now())?;
         view.check_queue_change(change)?;
-        let (role, new) = (self.config.role, &self.config.new_streams);
+        let role = self.config.role;
+        let new = &self.config.new_streams;
         let mut streams = touched.iter().filter_map(ObjectKey::stream);
         // The operator validates the changes of a gateway again. Nothing validates the changes of the operator.
         if let Some(inconsistent) = streams.find(|name| view.inconsistent.contains(*name))

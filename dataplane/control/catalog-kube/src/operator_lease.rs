@@ -26,7 +26,8 @@ impl KubernetesCatalog {
         self.note_lease(None);
         let api = kube::Api::<Lease>::namespaced(client, &self.shared.config.namespace);
         let filter = Config::default().fields(&format!("metadata.name={LEASE_NAME}"));
-        let (key, read) = (Lease::name_any, Lease::resource_version);
+        let key = Lease::name_any;
+        let read = Lease::resource_version;
         follow_all(api, filter, "the operator's Lease", key, read, |all| {
             self.note_lease(all.get(LEASE_NAME).cloned().flatten());
         })

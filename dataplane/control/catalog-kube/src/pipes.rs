@@ -55,7 +55,8 @@ impl Pipes {
     /// The UID of the client's `ServiceAccount`. A restore of the namespace changes it together with the UIDs of all pipes, so
     /// that no pipe counts as created again.
     async fn scope(&self) -> Result<Option<String>, kube::Error> {
-        let (params, review) = (PostParams::default(), SelfSubjectReview::default());
+        let params = PostParams::default();
+        let review = SelfSubjectReview::default();
         match self.reviews.create(&params, &review).await {
             Ok(review) => Ok(review.status.and_then(|it| it.user_info?.uid)),
             Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => Ok(None),
@@ -125,7 +126,8 @@ impl Pipes {
         let data = entries.into_iter();
         let data = data.map(|(key, text)| (key, ByteString(text.into_bytes())));
         let mut secret = Secret::default();
-        (secret.metadata.name, secret.data) = (Some(name.to_owned()), Some(data.collect()));
+        secret.metadata.name = Some(name.to_owned());
+        secret.data = Some(data.collect());
         let before = self.secrets.get_opt(name).await?;
         let params = PatchParams::apply(FIELD_MANAGER).force();
         let after = (self.secrets.patch(name, &params, &Patch::Apply(&secret))).await?;
@@ -135,7 +137,8 @@ impl Pipes {
 
     /// Replaces the whole spec. A server-side apply would keep the fields that kubectl has set.
     async fn apply_pipe(&self, pipe: &Pipe) -> Result<Applied, kube::Error> {
-        let (name, params) = (pipe.name_any(), PostParams::default());
+        let name = pipe.name_any();
+        let params = PostParams::default();
         let Some(before) = self.objects.get_opt(&name).await? else {
             self.objects.create(&params, &portable(pipe)).await?;
             return Ok(Applied::new("pipe", &name, ApplyOutcome::Created));

@@ -344,7 +344,8 @@ fn operations(
             by_epoch.entry(shard.epoch).or_default().push(shard);
         }
     }
-    let (mut complete, mut orphaned) = (Vec::new(), BTreeSet::new());
+    let mut complete = Vec::new();
+    let mut orphaned = BTreeSet::new();
     for (epoch, mut children) in by_epoch {
         children.sort_unstable_by_key(|child| child.range.start());
         let ids = children.iter().map(|child| child.id).collect();

@@ -236,7 +236,8 @@ impl TestCatalog {
         let Some(reshard) = self.stream().running_reshard().cloned() else {
             return false;
         };
-        let (stream, uid) = (Self::name(), StreamUid::from_bits(1));
+        let stream = Self::name();
+        let uid = StreamUid::from_bits(1);
         if !reshard.running.is_empty() {
             let finished = reshard.running.iter().map(|it| FinishedOperation {
                 epoch: it.epoch,

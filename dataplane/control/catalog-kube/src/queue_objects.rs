@@ -94,7 +94,8 @@ impl QueueObjects {
             return object.clone();
         }
         let plain = object_name(queue.name.as_str());
-        let (mut name, mut number) = (plain.clone(), 1_u64);
+        let mut name = plain.clone();
+        let mut number = 1_u64;
         while self.members.get(&name).is_some() {
             number += 1;
             name = format!("{plain}-{number}");
@@ -115,7 +116,8 @@ fn claims<'a>(objects: impl Iterator<Item = &'a anabranch_crds::Queue>) -> BTree
     let live = objects.filter(|it| it.metadata.deletion_timestamp.is_none());
     let mut live: Vec<_> = live.collect();
     live.sort_by_key(|it| created(*it));
-    let (mut names, mut ids) = (BTreeMap::new(), BTreeMap::new());
+    let mut names = BTreeMap::new();
+    let mut ids = BTreeMap::new();
     let mut claims = BTreeMap::new();
     for object in live {
         let claim = match parse(object) {

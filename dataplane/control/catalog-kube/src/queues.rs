@@ -41,9 +41,12 @@ impl KubernetesCatalog {
     }
 
     pub fn queue_objects(&self) -> Vec<QueueObject> {
-        let (view, snapshot) = (self.shared.view(), self.shared.newest.load());
+        let view = self.shared.view();
+        let snapshot = self.shared.newest.load();
         let standing = |object: &anabranch_crds::Queue, queue: &Queue| {
-            let (stream, id, uid) = (&object.spec.stream, queue.id, queue.uid);
+            let stream = &object.spec.stream;
+            let id = queue.id;
+            let uid = queue.uid;
             let name = view.name_of.get(stream).filter(|name| {
                 view.object_of(name).is_some_and(|it| {
                     it.name_any() == *stream && it.metadata.deletion_timestamp.is_none()

@@ -54,7 +54,8 @@ async fn the_snapshot_after_each_change_of_a_queue_has_that_change() {
         &json!({ "stream": "clicks", "queueName": "other" }),
     );
     let gateway = gateway(&server).await;
-    let (new, id) = (create("work"), QueueId::from_bits(7));
+    let new = create("work");
+    let id = QueueId::from_bits(7);
     let created = gateway.commit(new.clone().into()).await.expect("created");
     let (_, queue) = created.queue(id).expect("a queue");
     assert_eq!(

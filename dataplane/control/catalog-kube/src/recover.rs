@@ -105,7 +105,8 @@ impl KubernetesCatalog {
     pub async fn delete_retained_shards(&self, uid: StreamUid) -> Result<(), CatalogError> {
         let _guard = self.shared.write_lock.lock().await;
         let planned = {
-            let (view, uid) = (self.shared.view(), uid.to_string());
+            let view = self.shared.view();
+            let uid = uid.to_string();
             let shards = view.objects.shards.values();
             let shards = shards.filter(|it| it.spec.stream_uid == uid && !is_in_use(&view, it));
             let writes = shards.map(|it| deletion(Kind::Shard, it.name_any(), &it.spec.stream));

@@ -129,7 +129,8 @@ pub(crate) fn new_shard_spec(
 ) -> Value {
     let mut spec = shard_spec(shard);
     let parents: Vec<_> = shard.parents().map(|id| id.to_string()).collect();
-    let (start, end) = (shard.range.start(), shard.range.end());
+    let start = shard.range.start();
+    let end = shard.range.end();
     for (field, value) in [
         ("stream", Value::from(object)),
         ("streamName", Value::from(stream.as_str())),

@@ -57,7 +57,8 @@ impl KubernetesCatalog {
     /// Removes the leader and the conditions of some shards that outlive their stream. Nobody observes them.
     pub async fn clear_health_of_retained_shards(&self) -> Result<(), CatalogError> {
         let planned = || {
-            let (view, snapshot) = (self.shared.view(), self.shared.newest.load());
+            let view = self.shared.view();
+            let snapshot = self.shared.newest.load();
             let outdated = view.objects.shards.values().filter(|it| {
                 let stream = view.name_of.get(&it.spec.stream);
                 stream.is_none_or(|name| !snapshot.streams.contains_key(name))

@@ -80,7 +80,8 @@ impl TokenReviews {
             error => format!("The Kubernetes API does not answer: {error}"),
         };
         let reviews: Api<SelfSubjectReview> = Api::all(client.clone());
-        let (defaults, review) = (PostParams::default(), SelfSubjectReview::default());
+        let defaults = PostParams::default();
+        let review = SelfSubjectReview::default();
         let review = reviews.create(&defaults, &review).await.map_err(refused)?;
         let user = review.status.and_then(|status| status.user_info);
         let user = user.and_then(|user| user.username).unwrap_or_default();

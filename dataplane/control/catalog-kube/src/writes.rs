@@ -177,8 +177,8 @@ impl<'a> Planner<'a> {
                             self.push(Kind::Consumer, consumer, &stream, Verb::Delete);
                         }
                         (Some(old), Some(new)) => {
-                            let (old, new) =
-                                (rendering::consumer_spec(old), rendering::consumer_spec(new));
+                            let old = rendering::consumer_spec(old);
+                            let new = rendering::consumer_spec(new);
                             let spec = merge_patch(&old, &new);
                             self.patch(Kind::Consumer, &consumer, &stream, spec);
                         }
@@ -282,13 +282,15 @@ impl<'a> Planner<'a> {
     }
 
     fn write_statuses(&mut self, touched: &[ObjectKey]) {
-        let (mut closed, mut last) = (Vec::new(), Vec::new());
+        let mut closed = Vec::new();
+        let mut last = Vec::new();
         for object in touched {
             match object {
                 ObjectKey::Shard(name, id) => {
                     let (before, after) = self.streams(name);
                     let of = |stream: Option<&'a Stream>| stream?.shards.get(id).map(|it| &**it);
-                    let (old, new) = (of(before), of(after));
+                    let old = of(before);
+                    let new = of(after);
                     let is_closed = new.is_some_and(|new| new.status.is_closed());
                     if is_closed {
                         closed.push((name, old, new));
@@ -408,10 +410,8 @@ impl<'a> Planner<'a> {
                 if old.status == ReshardStatus::Running && new.status != old.status {
                     self.write_deferred_phases(name);
                 }
-                let (old, new) = (
-                    rendering::reshard_status(old),
-                    rendering::reshard_status(new),
-                );
+                let old = rendering::reshard_status(old);
+                let new = rendering::reshard_status(new);
                 let status = (old != new).then_some(new);
                 self.patch_status(Kind::Reshard, &object, &stream, status);
             }

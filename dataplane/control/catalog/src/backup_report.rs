@@ -150,7 +150,8 @@ mod tests {
 
     #[test]
     fn a_rollback_ends_the_current_state_at_once() {
-        let (mut report, now) = (report(HOUR, Some(HOUR)), Timestamp::from_secs(HOUR));
+        let mut report = report(HOUR, Some(HOUR));
+        let now = Timestamp::from_secs(HOUR);
         report.status.last_error = Some("lost".to_owned());
         assert_eq!(report.state(now), BackupState::Current);
         report.status.rolled_back = [anabranch_domain::StreamUid::from_bits(1)].into();
@@ -178,10 +179,8 @@ mod tests {
     #[test]
     fn a_point_in_the_future_has_no_age() {
         let report = report(5 * HOUR, Some(5 * HOUR));
-        let (close, early) = (
-            Timestamp::from_secs(5 * HOUR - 60),
-            Timestamp::from_secs(HOUR),
-        );
+        let close = Timestamp::from_secs(5 * HOUR - 60);
+        let early = Timestamp::from_secs(HOUR);
         assert_eq!(report.state(close), BackupState::Current);
         assert!(is_unknown(&report.state(early), "clock"));
         assert_eq!((report.age(early), report.check_age(early)), (None, None));
@@ -189,7 +188,8 @@ mod tests {
 
     #[test]
     fn a_new_stream_waits_for_its_point_whatever_clock_has_created_it() {
-        let (mut report, now) = (report(5 * HOUR, None), Timestamp::from_secs(5 * HOUR + 5));
+        let mut report = report(5 * HOUR, None);
+        let now = Timestamp::from_secs(5 * HOUR + 5);
         for created in [HOUR, 5 * HOUR - 1, 9 * HOUR] {
             report.status.newest_stream = Some(Timestamp::from_secs(created));
             assert!(report.has_stream(Timestamp::from_secs(created), now));

@@ -21,10 +21,8 @@ pub enum StreamChange<'a> {
 
 /// All streams that differ, in the order of their names.
 pub fn stream_changes<'a>(before: &'a Snapshot, after: &'a Snapshot) -> Vec<StreamChange<'a>> {
-    let (mut old, mut new) = (
-        before.streams.values().peekable(),
-        after.streams.values().peekable(),
-    );
+    let mut old = before.streams.values().peekable();
+    let mut new = after.streams.values().peekable();
     let mut changes = Vec::new();
     loop {
         let order = match (old.peek(), new.peek()) {

@@ -253,14 +253,10 @@ fn invalid_rules_are_refused_with_a_correction() {
 fn permissions_and_policy_decide_together() {
     use DenialReason::{ExplicitDeny, NoIdentityPolicy, NoResourcePolicy};
     let everything = Permissions::everything;
-    let (alice, mallory) = (
-        r#"{"AWS": "arn:aws:iam::111122223333:user/alice"}"#,
-        r#"{"AWS": "arn:aws:iam::444455556666:user/mallory"}"#,
-    );
-    let (own_account, other_account) = (
-        r#"{"AWS": "111122223333"}"#,
-        r#"{"AWS": ["arn:aws:iam::444455556666:root"]}"#,
-    );
+    let alice = r#"{"AWS": "arn:aws:iam::111122223333:user/alice"}"#;
+    let mallory = r#"{"AWS": "arn:aws:iam::444455556666:user/mallory"}"#;
+    let own_account = r#"{"AWS": "111122223333"}"#;
+    let other_account = r#"{"AWS": ["arn:aws:iam::444455556666:root"]}"#;
     let table = [
         // In its own account the caller needs one allow …
         (owner(everything()), None, None),

@@ -105,7 +105,8 @@ impl Caller {
     /// A session of this role: `arn:aws:sts::123456789012:assumed-role/ROLE/SESSION`.
     #[must_use]
     pub fn in_session(&self, session: &str) -> Self {
-        let (account, role) = (self.account, self.principal_arn());
+        let account = self.account;
+        let role = self.principal_arn();
         let name = role.as_str().rsplit('/').next().unwrap_or_default();
         Self {
             account,

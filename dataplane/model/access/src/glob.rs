@@ -14,7 +14,8 @@ pub(super) fn matches_ignoring_case(pattern: &str, text: &str) -> bool {
 }
 
 fn matches_by(pattern: &str, text: &str, same: impl Fn(char, char) -> bool) -> bool {
-    let (mut pattern, mut text) = (pattern.chars(), text.chars());
+    let mut pattern = pattern.chars();
+    let mut text = text.chars();
     // Where to continue after a mismatch: behind the last `*`, which then matches one more character.
     let mut retry = None;
     loop {

@@ -63,7 +63,8 @@ fn a_plan_states_its_reason_in_numbers() {
 #[test]
 fn a_flapping_boundary_stays_twice_as_long() {
     let mut simulation = Simulation::new(policy(1, 100), 2);
-    let (quiet, busy) = (even(0.2), even(1.4));
+    let quiet = even(0.2);
+    let busy = even(1.4);
     let lifetime = |simulation: &mut Simulation| {
         let since = simulation.now;
         while simulation.count() > 1 {
@@ -368,7 +369,8 @@ fn by_default_idle_shards_are_merged_after_four_hours_in_one_reshard_at_the_anno
     let idle_since = simulation.now;
     simulation.run(10 * MINUTE, &even(0.2));
     let loads = simulation.loads(&even(0.2));
-    let (policy, history) = (&simulation.policy, &simulation.history);
+    let policy = &simulation.policy;
+    let history = &simulation.history;
     let announced = next_merge_at(policy, &loads, history, simulation.now).expect("a time");
     while simulation.count() == 16 {
         simulation.run(EVERY, &even(0.2));

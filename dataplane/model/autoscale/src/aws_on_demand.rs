@@ -21,7 +21,8 @@ const AGE_MIN: Duration = Duration::from_mins(1);
 pub(super) fn split(inputs: Inputs<'_>, room: &mut Room, plan: &mut Plan) {
     let over = inputs.loads.shards.iter().filter_map(|shard| {
         let history = inputs.measured(shard)?;
-        let (averages, report) = (history.averages, history.report());
+        let averages = history.averages;
+        let report = history.report();
         if inputs.now.saturating_since(shard.opened_at) < AGE_MIN || averages.slow <= HALF_FULL {
             return None;
         }

@@ -45,7 +45,8 @@ impl Consumers {
         lags: impl IntoIterator<Item = (String, Duration)>,
         now: Timestamp,
     ) {
-        let (mut before, start) = (std::mem::take(&mut self.lags), now.minus(LAG_WINDOW));
+        let mut before = std::mem::take(&mut self.lags);
+        let start = now.minus(LAG_WINDOW);
         self.lagging = None;
         for (consumer, lag) in lags {
             let mut series = before.remove(&consumer).unwrap_or_default();

@@ -89,7 +89,8 @@ impl Simulation {
             return;
         }
         self.resharded += 1;
-        let (added, removed) = (plan.added_boundaries(), plan.removed_boundaries());
+        let added = plan.added_boundaries();
+        let removed = plan.removed_boundaries();
         let Headroom {
             stream,
             account,

@@ -133,7 +133,8 @@ impl History {
             // A hot key is throttled all the time, which says nothing about the bursts of other shards.
             let is_counted = history.is_settled(reading.at()) && history.averages.slow <= 1.0;
             if let Some(passed) = passed.filter(|_| is_counted) {
-                let (report, secs) = (reading.report(), passed.min(THROTTLING_WINDOW));
+                let report = reading.report();
+                let secs = passed.min(THROTTLING_WINDOW);
                 self.throttled += report.throttled * secs.as_secs_f64();
                 self.offered += (report.accepted + report.throttled) * secs.as_secs_f64();
             }

@@ -49,7 +49,8 @@ fn offered(period: &LoadPeriod) -> impl Fn(HashKeyRange) -> f64 {
         anabranch_domain::HashKey::new(period.front),
         anabranch_domain::HashKey::new(period.front + u128::MAX / 16),
     );
-    let (front, load) = (front.expect("the end is after the start"), period.load);
+    let front = front.expect("the end is after the start");
+    let load = period.load;
     move |range| {
         let start = front.start().max(range.start());
         let end = front.end().min(range.end());
@@ -69,7 +70,8 @@ fn any_headroom() -> impl Strategy<Value = Headroom> {
 
 /// The catalog's rules for boundaries. [`Simulation::execute`] checks the headroom.
 fn is_valid(plan: &Plan, loads: &StreamLoads) -> bool {
-    let (added, removed) = (plan.added_boundaries(), plan.removed_boundaries());
+    let added = plan.added_boundaries();
+    let removed = plan.removed_boundaries();
     let is_start = |key: &HashKey| loads.shards.iter().any(|it| it.range.start() == *key);
     let is_distinct = |keys: &[HashKey]| keys.is_sorted_by(|one, other| one < other);
     added.len() + removed.len() <= CHANGED_BOUNDARIES_MAX

@@ -210,7 +210,8 @@ pub fn next_merge_at(
         now,
     };
     let is_due = |at| merging::due_at(inputs, at).is_some();
-    let (mut early, mut late) = (now, now.plus(policy.loads_kept()));
+    let mut early = now;
+    let mut late = now.plus(policy.loads_kept());
     if policy.is_paused || !inputs.may_remove_boundaries() || is_due(early) || !is_due(late) {
         return None;
     }

@@ -19,7 +19,8 @@ pub(super) fn merge(inputs: Inputs<'_>, plan: &mut Plan) {
     if !inputs.may_remove_boundaries() {
         return;
     }
-    let (open, allowed) = (plan.open_shards, room::removable(inputs));
+    let open = plan.open_shards;
+    let allowed = room::removable(inputs);
     let maximum = inputs.policy.max_shards;
     if open > maximum {
         plan.desired_shards = plan.desired_shards.min(maximum);
@@ -99,7 +100,8 @@ impl Proposal {
 
 /// The merges that are due at `at`, if the load stays as it is until then.
 pub(super) fn due_at(inputs: Inputs<'_>, at: Timestamp) -> Option<Proposal> {
-    let (open, floor) = (inputs.loads.open_shards(), inputs.policy.floor());
+    let open = inputs.loads.open_shards();
+    let floor = inputs.policy.floor();
     if open <= floor {
         return None;
     }
@@ -121,12 +123,14 @@ pub(super) fn due_at(inputs: Inputs<'_>, at: Timestamp) -> Option<Proposal> {
 /// The highest loads of a shard in the last `windows` stabilization windows before `at`. `None` if they are not known.
 fn usage(inputs: Inputs<'_>, shard: &ShardLoad, at: Timestamp, windows: u32) -> Option<Usage> {
     let window = inputs.history.merge_window(inputs.policy, shard, at);
-    let (history, start) = (inputs.measured(shard)?, at.minus(window * windows));
+    let history = inputs.measured(shard)?;
+    let start = at.minus(window * windows);
     (history.has_settled() && history.is_known_since(start)).then(|| history.usage_since(start))
 }
 
 fn propose(inputs: Inputs<'_>, at: Timestamp, windows: u32) -> Proposal {
-    let (floor, width_max) = (inputs.policy.floor(), reserve::width_max(inputs));
+    let floor = inputs.policy.floor();
+    let width_max = reserve::width_max(inputs);
     let usage = |shard: &ShardLoad| usage(inputs, shard, at, windows);
     let mut spare = inputs
         .loads
@@ -136,7 +140,8 @@ fn propose(inputs: Inputs<'_>, at: Timestamp, windows: u32) -> Proposal {
             Strategy::AwsOnDemand => floor.max(aws_on_demand::shards_to_keep(inputs.history)),
         });
     let may_reach_floor = spare + floor == inputs.loads.open_shards();
-    let (mut runs, mut current) = (Vec::new(), None::<Run>);
+    let mut runs = Vec::new();
+    let mut current = None::<Run>;
     for shard in &inputs.loads.shards {
         match (&mut current, usage(shard)) {
             (Some(run), Some(next))
@@ -202,7 +207,8 @@ pub(super) fn join_cheapest(
     let width_cost = 0.1 * f64::from(count(runs.len()));
     for _ in 0..number {
         let pairs = runs.windows(2).enumerate().filter_map(|(index, pair)| {
-            let (left, right) = (pair[0].as_ref()?, pair[1].as_ref()?);
+            let left = pair[0].as_ref()?;
+            let right = pair[1].as_ref()?;
             let usage = left.usage.plus(right.usage);
             let cost = usage.mean.max(usage.peak) + width_cost * (left.width + right.width);
             is_allowed(usage).then_some((index, cost))

@@ -30,7 +30,9 @@ impl Plan {
         }
         let is_server = what == Overloaded::Server;
         if self.is_for_low_load() || is_server && !self.is_for_shard_count() {
-            (self.splits, self.merges, self.moves) = (Vec::new(), Vec::new(), Vec::new());
+            self.splits = Vec::new();
+            self.merges = Vec::new();
+            self.moves = Vec::new();
             self.desired_shards = self.open_shards;
         }
         if is_server {
@@ -54,7 +56,8 @@ mod tests {
     }
 
     fn split(why: SplitReason) -> Plan {
-        let (shard, at) = (shard(), vec![HashKey::new(7)]);
+        let shard = shard();
+        let at = vec![HashKey::new(7)];
         Plan {
             splits: vec![Split { shard, at, why }],
             ..Plan::default()
@@ -62,7 +65,8 @@ mod tests {
     }
 
     fn merge(why: MergeReason) -> Plan {
-        let (shards, at) = (vec![shard(), shard()], vec![HashKey::new(7)]);
+        let shards = vec![shard(), shard()];
+        let at = vec![HashKey::new(7)];
         Plan {
             merges: vec![Merge { shards, at, why }],
             ..Plan::default()
@@ -72,7 +76,11 @@ mod tests {
     #[test]
     fn a_full_shard_is_split_on_a_full_pod_but_not_on_a_full_server() {
         let pod = Overloaded::Pod("pool-0".parse().expect("a name"));
-        let (peak, slow, sum, quiet_secs, window) = (2.0, 0.5, 0.1, 9, None);
+        let peak = 2.0;
+        let slow = 0.5;
+        let sum = 0.1;
+        let quiet_secs = 9;
+        let window = None;
         let idle = MergeReason::Idle {
             sum,
             peak,

@@ -107,7 +107,9 @@ fn neighbourhood<'a, 's>(
     index: usize,
 ) -> Option<Vec<&'a Source<'s>>> {
     let load_of = |index: Option<usize>| Some(sources.get(index?)?.as_ref()?.load);
-    let (mut first, mut last, mut load) = (index, index, load_of(Some(index))?);
+    let mut first = index;
+    let mut last = index;
+    let mut load = load_of(Some(index))?;
     while load > LOAD_MAX * f64::from(count(last - first + 1))
         && last - first + 1 < SPREAD_SHARDS_MAX
     {
@@ -161,7 +163,8 @@ fn even_out(sources: &[&Source<'_>]) -> Option<Move> {
 fn key_at(sources: &[&Source<'_>], mut load: f64) -> Option<HashKey> {
     for source in sources {
         if load < source.load {
-            let (range, fraction) = (source.shard.range, load / source.load);
+            let range = source.shard.range;
+            let fraction = load / source.load;
             return match source.sketch {
                 Some(sketch) => sketch.cuts_at([fraction]).pop().or(Some(range.start())),
                 None => Some(key_in(range, fraction)),

@@ -24,7 +24,8 @@ pub(super) fn width_max(inputs: Inputs<'_>) -> f64 {
 
 /// Adds splits of the shards that are too wide to the plan.
 pub(super) fn split(inputs: Inputs<'_>, room: &mut Room, plan: &mut Plan) {
-    let (floor, width_max) = (inputs.policy.floor(), width_max(inputs));
+    let floor = inputs.policy.floor();
+    let width_max = width_max(inputs);
     plan.desired_shards = plan.desired_shards.max(floor);
     let missing = floor.saturating_sub(plan.shards_after());
     let changed = plan.changed_shards();

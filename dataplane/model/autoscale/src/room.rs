@@ -21,7 +21,8 @@ pub(super) struct Room {
 
 impl Room {
     pub(super) fn of(inputs: Inputs<'_>) -> Self {
-        let (policy, headroom) = (inputs.policy, inputs.loads.headroom);
+        let policy = inputs.policy;
+        let headroom = inputs.loads.headroom;
         let by_policy = policy.max_shards.saturating_sub(inputs.loads.open_shards());
         let by_policy = (by_policy, Limit::MaxShards(policy.max_shards));
         let others = [

@@ -119,7 +119,8 @@ impl ShardHistory {
 
     /// How long `children` shards need for the records that producers have kept for retries.
     fn backlog_time(&self, children: u32) -> Duration {
-        let (report, children) = (self.report(), f64::from(children));
+        let report = self.report();
+        let children = f64::from(children);
         let mut load = self
             .averages
             .demand()
@@ -143,7 +144,8 @@ impl ShardHistory {
         reading: Reading,
         now: Timestamp,
     ) -> Option<Duration> {
-        let (at, report) = (reading.at(), reading.report());
+        let at = reading.at();
+        let report = reading.report();
         let before = self.reading;
         if before.is_some_and(|before| at <= before.at()) {
             return None;
@@ -227,7 +229,8 @@ impl ShardHistory {
 
     /// The load that the shard needs room for now. The peak of a smooth load that has ended does not count.
     pub(super) fn current_load(&self) -> f64 {
-        let (report, averages) = (self.report(), self.averages);
+        let report = self.report();
+        let averages = self.averages;
         let is_recent = report.peak_age_secs <= 2.0 * RATE_WINDOW.as_secs_f64();
         if is_recent || averages.slow < 0.3 * report.peak {
             averages.fast.max(report.peak)

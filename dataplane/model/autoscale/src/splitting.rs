@@ -65,7 +65,8 @@ fn overload<'a>(
     shard: &'a ShardLoad,
     history: &'a ShardHistory,
 ) -> Option<Overload<'a>> {
-    let (policy, report) = (inputs.policy, history.report());
+    let policy = inputs.policy;
+    let report = history.report();
     let stabilization = policy.scale_up.stabilization;
     let is_stable = |since: Timestamp| inputs.now.saturating_since(since) >= stabilization;
     let bursts = history.bursts.filter(|it| are_serious(inputs, it));
@@ -241,7 +242,8 @@ impl Overload<'_> {
     }
 
     fn reason(&self, inputs: Inputs<'_>, sketches: &Sketches) -> SplitReason {
-        let (report, averages) = (self.history.report(), self.history.averages);
+        let report = self.history.report();
+        let averages = self.history.averages;
         match self.cause {
             Cause::Load | Cause::NearLoad => SplitReason::Load {
                 fast: averages.fast,

@@ -192,7 +192,8 @@ fn retries_at_most_double_the_shards() {
             assert!(waiting.iter().all(Vec::is_empty));
             (stream.count(), stream.simulation.resharded)
         };
-        let (without, with) = (run(false), run(true));
+        let without = run(false);
+        let with = run(true);
         assert!(
             with.0 <= 2 * without.0 && with.1 <= 2,
             "{records}: {without:?} {with:?}"
@@ -212,7 +213,8 @@ fn a_producer_that_holds_records_back_gets_its_shards_in_few_reshards() {
         (40, 60, 3),
     ] {
         for start in (320..370).step_by(7) {
-            let (mut stream, mut waiting) = (Stream::new(Policy::new(1, 1_000), 1), Vec::new());
+            let mut stream = Stream::new(Policy::new(1, 1_000), 1);
+            let mut waiting = Vec::new();
             for tick in 0..2_000 {
                 waiting.extend(stream.new_keys(if tick < start { 1 } else { records }));
                 let later = waiting.split_off(window.min(waiting.len()));
@@ -220,7 +222,8 @@ fn a_producer_that_holds_records_back_gets_its_shards_in_few_reshards() {
                 waiting.extend(later);
             }
             // Without retries, it gets at least a shard for two records per tick.
-            let (shards, reshards) = (stream.count(), stream.simulation.resharded);
+            let shards = stream.count();
+            let reshards = stream.simulation.resharded;
             assert!(
                 waiting.is_empty() && u64::from(shards) <= records + 1 && reshards <= reshards_max,
                 "{records} {window} {start}: {shards} {reshards}"
@@ -238,7 +241,8 @@ fn a_step_takes_one_reshard_wherever_it_starts_between_two_readings() {
             let throttled = stream.put(keys, 1);
             assert!(throttled.is_empty() || tick <= start + 70, "{start} {tick}");
         }
-        let (shards, reshards) = (stream.count(), stream.simulation.resharded);
+        let shards = stream.count();
+        let reshards = stream.simulation.resharded;
         assert!(
             (14..=32).contains(&shards) && reshards == 1,
             "{start}: {shards} {reshards}"
@@ -308,7 +312,8 @@ fn at_the_maximum_the_boundaries_follow_the_load() {
     ] {
         let mut stream = Stream::new(Policy::new(4, 4), 4);
         for quarters in phases {
-            let (mut throttled, mut reshards) = (0, 0);
+            let mut throttled = 0;
+            let mut reshards = 0;
             for tick in 0..6_000 {
                 let mut keys = Vec::new();
                 for (quarter, count) in (0_u128..).zip(quarters) {
@@ -317,7 +322,8 @@ fn at_the_maximum_the_boundaries_follow_the_load() {
                 }
                 throttled += stream.put(keys, 1).len();
                 if tick == 4_000 {
-                    (throttled, reshards) = (0, stream.simulation.resharded);
+                    throttled = 0;
+                    reshards = stream.simulation.resharded;
                 }
             }
             assert!(throttled < 300, "{quarters:?}: {throttled}");

@@ -290,7 +290,8 @@ mod tests {
             ..LoadCounts::default()
         };
         let mut history = LoadHistory::default();
-        let (week, recent) = (7 * 24 * 3_600, 1_000);
+        let week = 7 * 24 * 3_600;
+        let recent = 1_000;
         for second in (0..week)
             .step_by(60)
             .chain((week..week + recent).step_by(5))

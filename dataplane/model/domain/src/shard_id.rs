@@ -37,7 +37,8 @@ impl ShardId {
 
     /// The ID as the API prints it, in ASCII. Faster than `to_string`, for responses with hundreds of shards.
     pub fn text(self) -> [u8; Self::TEXT_LEN] {
-        let (mut text, mut rest) = (*b"shardId-000000000000", self.0);
+        let mut text = *b"shardId-000000000000";
+        let mut rest = self.0;
         for digit in text.iter_mut().rev().take(10) {
             *digit += (rest % 10).to_le_bytes()[0];
             rest /= 10;

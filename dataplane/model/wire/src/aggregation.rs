@@ -85,7 +85,8 @@ impl Aggregate {
             return None;
         }
         let message = data.0.slice(MAGIC.len()..MAGIC.len() + end);
-        let (mut rest, mut records) = (&message[..], 0);
+        let mut rest = &message[..];
+        let mut records = 0;
         while !rest.is_empty() {
             let (tag, content) = next_field(&mut rest)?;
             if tag == RECORD {
@@ -149,7 +150,8 @@ impl Aggregate {
     /// Replaces the data of each record, or removes the record.
     #[must_use]
     pub fn filter_map(self, mut change: impl FnMut(Blob) -> Option<Blob>) -> Self {
-        let (mut message, mut records) = (Vec::new(), 0);
+        let mut message = Vec::new();
+        let mut records = 0;
         for table in [PARTITION_KEY, EXPLICIT_HASH_KEY] {
             for (tag, key) in self.fields().filter(|(tag, _)| *tag == table) {
                 encode_table_entry(tag, key, &mut message);
@@ -183,7 +185,8 @@ impl Aggregate {
     }
 
     fn packed_records(&self) -> impl ExactSizeIterator<Item = PackedRecord> + use<> {
-        let (message, mut at) = (self.message.clone(), 0);
+        let message = self.message.clone();
+        let mut at = 0;
         (0..self.records).map(move |_| {
             let mut rest = &message[at..];
             let mut fields = std::iter::from_fn(|| next_field(&mut rest));

@@ -15,7 +15,10 @@ const OBJECTS_MAX: usize = 200_000;
 
 /// Counts the parts of a request. What is not JSON passes: the decoder names the error, and limits the depth to 128.
 pub fn check(body: &[u8]) -> Result<(), String> {
-    let (mut values, mut objects, mut depth, mut entry_bytes) = (0, 0, 0, 0);
+    let mut values = 0;
+    let mut objects = 0;
+    let mut depth = 0;
+    let mut entry_bytes = 0;
     let mut rest = body;
     while let Some(&byte) = rest.split_off_first() {
         match byte {

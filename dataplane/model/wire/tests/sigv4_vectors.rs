@@ -44,7 +44,9 @@ impl Document {
     }
 
     fn verify(&self, vector: &Vector, body: &[u8]) -> Result<(), SignatureError> {
-        let (method, uri, headers) = (vector.method(), vector.uri(), vector.headers());
+        let method = vector.method();
+        let uri = vector.uri();
+        let headers = vector.headers();
         let head = RequestHead {
             method: &method,
             uri: &uri,

@@ -271,7 +271,8 @@ mod tests {
 
     #[test]
     fn pipes_are_spread_and_only_those_of_a_lost_worker_move() {
-        let (pipes, mut workers) = (names("pipe", 2000), names("worker", 4));
+        let pipes = names("pipe", 2000);
+        let mut workers = names("worker", 4);
         let mut leases = BTreeMap::new();
         assert_eq!(settle(&pipes, &mut leases, &workers), 2000);
         let count = |leases: &BTreeMap<String, PipeLease>, worker: &str| {
@@ -292,7 +293,8 @@ mod tests {
 
     #[test]
     fn after_two_early_crashes_a_new_worker_has_to_run_for_a_minute() {
-        let (mut liveness, mut beats) = (Liveness::default(), BTreeMap::new());
+        let mut liveness = Liveness::default();
+        let mut beats = BTreeMap::new();
         let mut time = 0;
         let mut run = |worker: &str, looks: u32| {
             for _ in 0..looks {

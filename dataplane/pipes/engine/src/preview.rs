@@ -235,7 +235,8 @@ impl PipePreview {
                 Err(error) => return Err(error.to_string()),
             };
         }
-        let (count, mut checked) = (found.len(), Vec::new());
+        let count = found.len();
+        let mut checked = Vec::new();
         for Decoded { mut record, error } in found {
             if let Err(reason) = error.map_or_else(|| self.target.check(&mut record), Err) {
                 if record.is_blank() {

@@ -76,7 +76,9 @@ pub async fn replay(
     // Each read keeps the lowest dead letters from `first` on. A shard has a higher ID than its ancestors.
     let mut first = None;
     loop {
-        let (mut window, mut bytes, mut end) = (BTreeMap::new(), 0, None);
+        let mut window = BTreeMap::new();
+        let mut bytes = 0;
+        let mut end = None;
         let mut letters = read(until);
         replayed.incomplete = 0;
         while let Some(Arrived { letter, number, .. }) = letters.try_next().await? {
@@ -92,7 +94,8 @@ pub async fn replay(
                 && window.len() > 1
                 && let Some((key, letter)) = window.pop_last()
             {
-                (bytes, end) = (bytes - memory(&letter), key);
+                bytes = bytes - memory(&letter);
+                end = key;
             }
         }
         for letter in window.values() {
@@ -137,7 +140,8 @@ async fn put(kinesis: &Arc<Kinesis>, letter: &DeadLetter) -> Result<(), String> 
         stream_arn: letter.stream_arn.clone(),
         region: String::new(),
     };
-    let (mut rest, mut progressed) = (&letter.records[..], Instant::now());
+    let mut rest = &letter.records[..];
+    let mut progressed = Instant::now();
     while !rest.is_empty() {
         let mut bytes = 0;
         let fitting = rest.iter().take(RECORDS_MAX).take_while(|record| {
@@ -156,7 +160,8 @@ async fn put(kinesis: &Arc<Kinesis>, letter: &DeadLetter) -> Result<(), String> 
             }
             Err(error) => return Err(format!("records not put into {stream}: {error}")),
         };
-        (rest, progressed) = (&rest[done..], Instant::now());
+        rest = &rest[done..];
+        progressed = Instant::now();
     }
     Ok(())
 }

@@ -183,7 +183,8 @@ impl PipeReport {
         let mut facts = self.lock();
         facts.troubles.clear();
         facts.unmapped_by_target = (0, String::new());
-        (facts.has_started, facts.is_paused) = (false, false);
+        facts.has_started = false;
+        facts.is_paused = false;
         (facts.load, facts.fill) = Default::default();
         facts.problem = problem;
     }
@@ -215,14 +216,17 @@ impl PipeReport {
     /// Notes that the pipe was told to stop.
     pub(crate) fn stopping(&self) {
         let mut facts = self.lock();
-        (facts.has_started, facts.is_paused) = (false, false);
+        facts.has_started = false;
+        facts.is_paused = false;
         facts.load = Load::default();
     }
 
     /// Notes that the pipe has started.
     pub(crate) fn started(&self, window: Duration) {
         let mut facts = self.lock();
-        (facts.problem, facts.is_paused, facts.has_started) = (None, false, true);
+        facts.problem = None;
+        facts.is_paused = false;
+        facts.has_started = true;
         facts.fill = Fill::since(Instant::now(), window);
         facts.batch_window = window;
     }
@@ -267,7 +271,8 @@ impl PipeReport {
     /// Takes the number of open shards of each worker.
     pub(crate) fn listed(&self, open_shards: Vec<usize>, writes_files: bool) {
         let load = &mut self.lock().load;
-        (load.open_shards, load.writes_files) = (open_shards, writes_files);
+        load.open_shards = open_shards;
+        load.writes_files = writes_files;
     }
 
     /// Counts files that have this part of the largest batch.
@@ -288,7 +293,8 @@ impl PipeReport {
     /// What a member tells the owner.
     pub(crate) fn share(&self, configured: &ConfiguredPipe, epoch: u64) -> ShareReport {
         let health = self.health_in(&configured.pipe.stream);
-        let (mut facts, now) = (self.lock(), Instant::now());
+        let mut facts = self.lock();
+        let now = Instant::now();
         let fill_percent = facts.fill.measure(now).filter(|_| facts.load.writes_files);
         ShareReport {
             epoch,
@@ -508,7 +514,8 @@ impl Trouble {
         let for_target = || "waiting for the target".to_owned();
         let (phase, what) = match &self.cause {
             Cause::Record(record) => {
-                let (shard, number) = (&record.shard_id, &record.sequence_number);
+                let shard = &record.shard_id;
+                let number = &record.sequence_number;
                 let what = format!("{shard} is blocked at record {number}");
                 (PipePhase::Blocked, what)
             }
@@ -649,7 +656,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_owner_counts_the_batches_and_records_of_all_workers() {
-        let (report, other) = (PipeReport::default(), share(PipePhase::Running, "running"));
+        let report = PipeReport::default();
+        let other = share(PipePhase::Running, "running");
         report.set_others(&[("b", Some(&other)), ("c", Some(&other))]);
         assert_eq!(report.health().rate, None);
         let _own = report.batch();

@@ -84,7 +84,8 @@ impl Policy {
             mut records,
             verdict,
         } = part;
-        let (count, before) = (records.len(), verdict.rejections);
+        let count = records.len();
+        let before = verdict.rejections;
         let mut delivered = Vec::new();
         let steps = match rejection {
             Rejection::TooLarge(_) if count > 1 => halves(records),
@@ -134,7 +135,8 @@ impl Policy {
         mut reasons: BTreeMap<usize, String>,
     ) -> Vec<Step<T>> {
         let before = if records.len() == 1 { before } else { 0 };
-        let (mut steps, mut good) = (Vec::new(), Vec::new());
+        let mut steps = Vec::new();
+        let mut good = Vec::new();
         for (offset, record) in records.into_iter().enumerate() {
             let Some(reason) = reasons.remove(&offset) else {
                 good.push(record);

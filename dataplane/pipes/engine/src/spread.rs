@@ -90,7 +90,8 @@ impl Layout {
     /// Adds the shards that no worker has. An open one goes to the worker with the fewest.
     pub(crate) fn extend(&mut self, stream: &str, listed: &[Shard]) {
         self.stream = Some(stream.to_owned());
-        let (open, mut counts) = (open_shards(listed), self.open_shards(listed));
+        let open = open_shards(listed);
+        let mut counts = self.open_shards(listed);
         for id in listed.iter().map(|it| it.shard_id.as_str()) {
             if self.share_of_shard(id).is_some() {
                 continue;
@@ -209,7 +210,8 @@ impl Balancer {
         }
         let wanted = self.workers(pipe, me, seen.workers);
         let counts = seen.load.open_shards.iter();
-        let (fewest, most) = (counts.clone().min(), counts.max());
+        let fewest = counts.clone().min();
+        let most = counts.max();
         let is_uneven = fewest.zip(most).is_some_and(|(a, b)| b - a > 1);
         // A pipe that has not listed its shards is paused, or may need long to start.
         let is_outdated = most.is_some() && (is_uneven || wanted.len() != seen.others.len() + 1);
@@ -309,7 +311,8 @@ mod tests {
         others: &[(&str, bool)],
         open_shards: &[usize],
     ) -> Option<(u64, usize)> {
-        let (mut balancer, start) = (Balancer::default(), Instant::now());
+        let mut balancer = Balancer::default();
+        let start = Instant::now();
         let second = (0..60).find(|second| {
             let seen = Observation {
                 now: start + Duration::from_secs(*second),
@@ -328,7 +331,8 @@ mod tests {
 
     #[test]
     fn a_pipe_restarts_at_once_only_for_shards_that_nobody_runs() {
-        let (two, three) = (group(&["a", "b"]), group(&["a", "b", "c"]));
+        let two = group(&["a", "b"]);
+        let three = group(&["a", "b", "c"]);
         let mixed = Workers {
             has_old: true,
             ..group(&["a", "b", "c"])

@@ -264,7 +264,8 @@ impl PipeState {
         let conditions = PipeEntries::from([(key(LEASES), expected)]);
         if layout.is_some() {
             // The shards of unfinished files have to stay together.
-            let (mut conditions, mut entries) = (conditions.clone(), entries.clone());
+            let mut conditions = conditions.clone();
+            let mut entries = entries.clone();
             conditions.insert(key(FILES), Value::Null);
             entries.insert(key(LAYOUTS), json!(layout));
             if self.store.write(conditions, entries).await? {
@@ -384,7 +385,8 @@ impl PipeState {
             return Err(DeleteError::Unknown(pipe.to_owned()));
         }
         if let Some(worker) = state.recent_owner(pipe, now) {
-            let (pipe, worker) = (pipe.to_owned(), worker.to_owned());
+            let pipe = pipe.to_owned();
+            let worker = worker.to_owned();
             return Err(DeleteError::Running { pipe, worker });
         }
         Ok(self.remove(pipe, PipeEntries::new()).await?)
@@ -401,7 +403,8 @@ impl PipeState {
 
     /// The positions and the plan of one moment.
     pub(crate) async fn progress(&self, pipe: &str) -> Result<StoredProgress, ReadError> {
-        let (positions, plan) = (format!("{PIPE_POSITIONS}{pipe}/"), format!("{FILES}{pipe}"));
+        let positions = format!("{PIPE_POSITIONS}{pipe}/");
+        let plan = format!("{FILES}{pipe}");
         let listed = self.store.list(vec![positions.clone(), plan.clone()]);
         let mut progress = StoredProgress::default();
         for (key, stored) in &listed.await? {
@@ -427,7 +430,8 @@ impl PipeState {
 
 impl SharedState {
     fn of(entries: PipeEntries) -> Self {
-        let (mut state, mut identities) = (Self::default(), Vec::new());
+        let mut state = Self::default();
+        let mut identities = Vec::new();
         for (key, value) in entries {
             let (prefix, name) = key.split_at(key.find('/').map_or(0, |slash| slash + 1));
             let name = name.to_owned();

@@ -52,7 +52,8 @@ impl HeadTimer {
 impl Timer for HeadTimer {
     fn sleep(&self, limit: Duration) -> Pin<Box<dyn Sleep>> {
         let has_begun = self.is_first_request.swap(false, Ordering::Relaxed);
-        let (reads, mut waiting) = (self.reads.clone(), self.waiting.clone());
+        let reads = self.reads.clone();
+        let mut waiting = self.waiting.clone();
         let before = reads.count();
         // Needs no waker: the task that reads the connection polls this after each read.
         let first_byte = poll_fn(move |_| {

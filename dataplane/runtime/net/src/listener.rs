@@ -106,7 +106,9 @@ impl Connections {
             let Some(slot) = self.slot().await else {
                 return;
             };
-            let (connections, handler, tls) = (self.clone(), handler.clone(), tls.clone());
+            let connections = self.clone();
+            let handler = handler.clone();
+            let tls = tls.clone();
             self.tasks.spawn(async move {
                 let _slot = slot;
                 match tls {
@@ -250,7 +252,8 @@ mod tests {
 
     async fn connect(connections: &Connections) -> DuplexStream {
         let (client, server) = tokio::io::duplex(4096);
-        let (slot, connections) = (connections.slot().await, connections.clone());
+        let slot = connections.slot().await;
+        let connections = connections.clone();
         let handler = service_fn(|_| async { Ok::<_, Infallible>(Response::new(Body::empty())) });
         tokio::spawn(async move {
             let _slot = slot;

@@ -198,7 +198,8 @@ mod tests {
 
         /// `offered` and `capacity` are for each step. No work is finished before `latency`.
         async fn run(&mut self, secs: u32, load: (usize, usize), latency: Duration) -> Counts {
-            let ((offered, capacity), mut counts) = (load, Counts::default());
+            let (offered, capacity) = load;
+            let mut counts = Counts::default();
             for _ in 0..secs * 100 {
                 for _ in 0..offered {
                     if self.admission.check(BYTES).is_ok() {

@@ -38,7 +38,8 @@ static JOBS: LazyLock<mpsc::Sender<Job>> = LazyLock::new(|| {
 pub(crate) async fn run<T: Send + 'static>(
     scrape: impl FnOnce() -> T + Send + 'static,
 ) -> Option<T> {
-    let (runtime, (sender, result)) = (Handle::current(), oneshot::channel());
+    let runtime = Handle::current();
+    let (sender, result) = oneshot::channel();
     let job = move || {
         if !sender.is_closed() {
             let _context = runtime.enter();

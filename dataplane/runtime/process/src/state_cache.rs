@@ -51,7 +51,8 @@ impl StateCache {
 
 fn write(directory: &Path, name: &str, value: &impl Serialize) -> anyhow::Result<()> {
     use std::os::unix::fs::OpenOptionsExt as _;
-    let (temporary, path) = (directory.join(format!("{name}.new")), directory.join(name));
+    let temporary = directory.join(format!("{name}.new"));
+    let path = directory.join(name);
     let mut options = std::fs::OpenOptions::new();
     // The state may include access keys.
     options.write(true).create(true).truncate(true).mode(0o600);

@@ -8,7 +8,8 @@ pub(crate) fn to_yaml(text: &str) -> Option<String> {
         return None;
     }
     let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
-    let (mut yaml, mut start) = (String::with_capacity(text.len()), 0);
+    let mut yaml = String::with_capacity(text.len());
+    let mut start = 0;
     while let Some(value) = values.next() {
         value.ok()?;
         let spaced = &text[start..values.byte_offset()];

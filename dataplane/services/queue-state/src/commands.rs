@@ -93,7 +93,9 @@ fn is_last_attempt(take: &Take, attempt: u32) -> bool {
 /// Takes records that have been delivered before, beginning with the one that has waited longest. Those with too many receives
 /// become dead letters instead.
 fn take_returned(edit: &mut Edit<'_>, take: &Take, turn: Turn) -> Result<Vec<Taken>, StateError> {
-    let (mut taken, now, state) = (Vec::new(), edit.now(), edit.state);
+    let mut taken = Vec::new();
+    let now = edit.now();
+    let state = edit.state;
     for id in state.index.visible_pages(take.is_dead).take(TAKE_PAGES_MAX) {
         if taken.len() as u64 >= turn.limit {
             break;
@@ -135,7 +137,8 @@ fn deliver(slot: &mut Slot, at: (u32, u32, u64), take: &Take, now: u64) -> Taken
     let (shard, epoch, ordinal) = at;
     slot.receive_count = slot.receive_count.saturating_add(1);
     slot.had_last_attempt = is_last_attempt(take, slot.receive_count);
-    (slot.received, slot.token) = (now, take.token);
+    slot.received = now;
+    slot.token = take.token;
     slot.due = now.saturating_add(take.visibility.min(FLIGHT_MAX_MS));
     Taken {
         handle: Handle {
@@ -151,7 +154,8 @@ fn deliver(slot: &mut Slot, at: (u32, u32, u64), take: &Take, now: u64) -> Taken
 }
 
 pub(crate) fn settle(edit: &mut Edit<'_>, settle: &Settle) -> Executed {
-    let (mut outcomes, now) = (Vec::<i32>::new(), edit.now());
+    let mut outcomes = Vec::<i32>::new();
+    let now = edit.now();
     for (position, entry) in settle.entries.iter().enumerate() {
         let Handle { shard, ordinal, .. } = entry.handle;
         let same = settle.entries[..position].iter().position(|it| it == entry);
@@ -188,7 +192,8 @@ fn apply(place: &mut Option<Slot>, action: Action, entry: &Entry, now: u64) -> O
         // The work is done, even if the record has been delivered again since.
         Action::Acknowledge => *place = None,
         Action::Restore if slot.is_dead => {
-            (slot.is_dead, slot.receive_count) = (false, 0);
+            slot.is_dead = false;
+            slot.receive_count = 0;
             slot.land();
         }
         // A retry, or another caller has restored it.
@@ -212,11 +217,14 @@ fn release(slot: &mut Slot, now: u64, due: u64) {
 }
 
 fn end_flight(slot: &mut Slot, now: u64, due: u64) {
-    (slot.token, slot.received, slot.due) = (0, now, due);
+    slot.token = 0;
+    slot.received = now;
+    slot.due = due;
 }
 
 pub(crate) fn abandon(edit: &mut Edit<'_>, token: u64) -> Executed {
-    let (now, state) = (edit.now(), edit.state);
+    let now = edit.now();
+    let state = edit.state;
     for id in state.index.pages_of_receive(token) {
         let slots = edit.page(id)?.slots(id).filter_map(|it| it.1.as_mut());
         for slot in slots.filter(|it| it.token == token) {
@@ -227,7 +235,8 @@ pub(crate) fn abandon(edit: &mut Edit<'_>, token: u64) -> Executed {
 }
 
 pub(crate) fn trim(edit: &mut Edit<'_>, trim: &Trim) -> Executed {
-    let (before, clock) = (trim.first.unwrap_or(u64::MAX), edit.clock);
+    let before = trim.first.unwrap_or(u64::MAX);
+    let clock = edit.clock;
     let pages = edit.pages_from(trim.shard, 0);
     let mut pages = pages.take_while(|it| it.first_ordinal() < before);
     let mut expired = 0;
@@ -256,8 +265,10 @@ pub(crate) fn trim(edit: &mut Edit<'_>, trim: &Trim) -> Executed {
 pub(crate) fn rewind(edit: &mut Edit<'_>, rewind: &Rewind) -> Executed {
     let cursor = edit.cursor(rewind.shard);
     if cursor.epoch == rewind.epoch && rewind.end < cursor.end {
-        (cursor.next, cursor.end) = (cursor.next.min(rewind.end), rewind.end);
-        (cursor.epoch, cursor.is_closed) = (cursor.epoch.wrapping_add(1), false);
+        cursor.next = cursor.next.min(rewind.end);
+        cursor.end = rewind.end;
+        cursor.epoch = cursor.epoch.wrapping_add(1);
+        cursor.is_closed = false;
         for id in edit.pages_from(rewind.shard, rewind.end) {
             for (_, slot) in edit.page(id)?.slots(id).filter(|it| it.0 >= rewind.end) {
                 *slot = None;

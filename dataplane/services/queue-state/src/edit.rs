@@ -62,7 +62,9 @@ impl QueueState {
             pages: BTreeMap::new(),
         };
         let mut response = command(&mut edit)?;
-        let (header, cursors, pages) = (edit.header, edit.cursors, edit.pages);
+        let header = edit.header;
+        let cursors = edit.cursors;
+        let pages = edit.pages;
         let mut changes = Vec::new();
         for (id, page) in pages {
             changes.extend(self.replace_page(id, &page));
@@ -82,7 +84,8 @@ impl QueueState {
             changes.push(self.header_change());
         }
         response.set_standing(Standing::Open);
-        (response.began, response.expired) = (self.header.began, self.header.expired);
+        response.began = self.header.began;
+        response.expired = self.header.expired;
         (response.normal, response.dead) = (self.index.counts(false), self.index.counts(true));
         response.last_expiry = self.header.last_expiry;
         response.state_bytes = self.index.bytes();
@@ -94,7 +97,8 @@ impl QueueState {
         if after == page.before {
             return None;
         }
-        let (key, value) = (Key::Page(id).encode(self.id()), after.value());
+        let key = Key::Page(id).encode(self.id());
+        let value = after.value();
         let index = &mut self.index;
         index.remove(id, &page.before, page.before.encoded_len());
         index.add(id, &after, value.as_ref().map_or(0, Bytes::len));

@@ -188,7 +188,9 @@ impl Machine {
     fn open(&mut self, identity: Identity, open: &Open, values: &Values, clock: u64) -> Changed {
         let id = u128::from(identity.id);
         let earlier = self.queues.get(&id).map(|it| it.header.clone());
-        let (mut changes, mut replaced, mut is_restored) = (Vec::new(), Vec::new(), false);
+        let mut changes = Vec::new();
+        let mut replaced = Vec::new();
+        let mut is_restored = false;
         if let Some(earlier) = earlier {
             let is_recent = clock.abs_diff(earlier.opened) < OUTDATED_CATALOG_MAX_MS;
             if is_recent && open.created < earlier.created {

@@ -51,7 +51,8 @@ impl Replica {
 
     /// Executes a command without storing its changes.
     fn execute(&mut self, command: Command) -> (Response, Vec<Change>) {
-        let (queue, command) = (self.identity, Some(command));
+        let queue = self.identity;
+        let command = Some(command);
         let request = StateRequest {
             operation: OPERATION.to_owned(),
             body: Request { queue, command }.encode_to_vec().into(),
@@ -155,8 +156,10 @@ const RECEIVES_MAX: u32 = 3;
 impl Model {
     fn take(&mut self, replica: &mut Replica, is_dead: bool, limit: u32, visibility: u64) {
         let mut take = replica.take_of(&self.ends, limit, visibility);
-        (take.is_dead, take.max_receive_count) = (is_dead, Some(RECEIVES_MAX));
-        let (token, now) = (take.token, self.now);
+        take.is_dead = is_dead;
+        take.max_receive_count = Some(RECEIVES_MAX);
+        let token = take.token;
+        let now = self.now;
         let response = replica.send(Command::Take(take));
         let is_visible = |it: &Record| it.due <= now;
         let is_spent = |it: &Record| it.is_dead || it.count >= RECEIVES_MAX;
@@ -198,7 +201,9 @@ impl Model {
             }
             (Action::Release, true) => {
                 assert!(is_last);
-                (record.count, record.due, record.token) = (record.count - 1, self.now + time, 0);
+                record.count = record.count - 1;
+                record.due = self.now + time;
+                record.token = 0;
             }
             // It may have become a dead letter.
             (Action::Release, false) => assert!(!is_last || record.count >= RECEIVES_MAX),
@@ -241,7 +246,8 @@ impl Model {
                 self.settle(replica, handle, action, random.u64(..2) * 700);
             }
             16 if random.u32(..8) == 0 => {
-                let (first, before) = (random.u64(..=end), self.records.len());
+                let first = random.u64(..=end);
+                let before = self.records.len();
                 self.records.retain(|it, _| it.0 != shard || it.1 >= first);
                 self.expired += (before - self.records.len()) as u64;
                 let first = Some(first);
@@ -260,7 +266,8 @@ impl Model {
             }
             _ => {
                 let time = random.u64(..400);
-                (replica.clock, self.now) = (replica.clock + time, self.now + time);
+                replica.clock = replica.clock + time;
+                self.now = self.now + time;
             }
         }
     }
@@ -287,7 +294,8 @@ impl Model {
 #[test]
 fn random_operations_agree_with_a_plain_map() {
     for seed in 0..40 {
-        let (mut replica, mut model) = (Replica::opened(), Model::default());
+        let mut replica = Replica::opened();
+        let mut model = Model::default();
         let mut random = fastrand::Rng::with_seed(seed);
         for _ in 0..1500 {
             model.step(&mut replica, &mut random);
@@ -297,7 +305,8 @@ fn random_operations_agree_with_a_plain_map() {
             }
         }
         for _ in 0..5000 {
-            (replica.clock, model.now) = (replica.clock + 1000, model.now + 1000);
+            replica.clock = replica.clock + 1000;
+            model.now = model.now + 1000;
             model.handles.clear();
             model.take(&mut replica, false, 10, 1);
             model.take(&mut replica, true, 10, 1);
@@ -374,7 +383,8 @@ fn fill(replica: &mut Replica) -> Response {
 #[test]
 fn queues_share_the_limit_of_the_state_and_each_has_a_reserve() {
     let mut replica = Replica::opened();
-    let (large, state) = (replica.identity, fill(&mut replica));
+    let large = replica.identity;
+    let state = fill(&mut replica);
     assert!(state.is_full && state.state_bytes >= STATE_BYTES_MAX);
     replica.identity.id = 2.into();
     replica.open(1);
@@ -413,7 +423,8 @@ fn ordinals_that_a_shard_uses_again_are_delivered_again() {
         ordinals(&replica.send(Command::Take(take)).taken)
     };
     assert!(offer(&mut replica, 0).is_empty(), "unchecked");
-    let (shard, epoch) = (0, 0);
+    let shard = 0;
+    let epoch = 0;
     for end in [2, 1] {
         replica.send(Command::Rewind(Rewind { shard, epoch, end }));
     }
@@ -427,7 +438,8 @@ fn a_new_incarnation_starts_afresh_and_a_restored_one_continues() {
     let mut replica = Replica::opened();
     replica.take(3, 10, HOUR);
     let first = replica.identity;
-    (replica.identity.uid, replica.identity.scope) = (2.into(), 2.into());
+    replica.identity.uid = 2.into();
+    replica.identity.scope = 2.into();
     assert_eq!(replica.describe().standing(), Standing::NotOpen);
     assert_eq!(replica.open(2), Standing::Open);
     assert_eq!(replica.describe().normal.in_flight, 3);

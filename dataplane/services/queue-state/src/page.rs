@@ -60,7 +60,9 @@ pub(crate) struct Slot {
 impl Slot {
     /// Makes the record visible, and forgets its last receive so that it shares a run with more neighbours.
     pub(crate) const fn land(&mut self) {
-        (self.received, self.due, self.token) = (0, 0, 0);
+        self.received = 0;
+        self.due = 0;
+        self.token = 0;
         self.had_last_attempt = false;
     }
 }

@@ -209,7 +209,8 @@ impl View {
             shard.claimed = shard.claimed.saturating_sub(records);
             let mut cursors = response.iter().flat_map(|it| &it.cursors);
             if let Some(cursor) = cursors.find(|it| it.shard == offer.shard) {
-                let (known, cursor) = (shard.cursor, cursor.cursor);
+                let known = shard.cursor;
+                let cursor = cursor.cursor;
                 // Responses arrive in any order, but a cursor is before where it was at the claim only if the state has gone back.
                 let order = |it: Cursor| (it.epoch, it.next, it.end);
                 if order(cursor) >= order(known) || cursor.next < next {
@@ -294,7 +295,8 @@ mod tests {
 
     fn at(next: u64, end: u64) -> Response {
         let mut cursor = ShardCursor::default();
-        (cursor.cursor.next, cursor.cursor.end) = (next, end);
+        cursor.cursor.next = next;
+        cursor.cursor.end = end;
         Response {
             cursors: vec![cursor],
             ..Response::default()
@@ -335,7 +337,8 @@ mod tests {
     #[test]
     fn a_late_response_does_not_hide_a_returned_record() {
         let now = Instant::now();
-        let (mut view, mut response) = (view(&[], now), Response::default());
+        let mut view = view(&[], now);
+        let mut response = Response::default();
         response.dead = Counts {
             visible: 0,
             in_flight: 1,

@@ -48,7 +48,8 @@ impl QueueMonitor {
         let catalog = &self.queues.catalog;
         let uids = |it: &Snapshot| it.queues().map(|it| it.1.uid).collect::<HashSet<_>>();
         loop {
-            let (snapshot, next_round) = (catalog.snapshot(), Instant::now() + INTERVAL);
+            let snapshot = catalog.snapshot();
+            let next_round = Instant::now() + INTERVAL;
             let all: Vec<_> = snapshot.queues().map(|it| self.measure(it)).collect();
             let all: Vec<_> = stream::iter(all)
                 .buffered(CONCURRENT_QUEUES)

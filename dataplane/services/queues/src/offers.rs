@@ -45,7 +45,8 @@ impl Queues {
             };
             if let Some(end) = lost_from {
                 warn!(queue = %queue.name, shard = %shard.id, end, "shard has lost records, rewinding the queue");
-                let (shard, epoch) = (offer.shard, cursor.epoch);
+                let shard = offer.shard;
+                let epoch = cursor.epoch;
                 let rewind = Command::Rewind(Rewind { shard, epoch, end });
                 let cursors = self.command(stream, queue, rewind).await?.cursors;
                 return Ok(Observed::Rewound(
@@ -65,7 +66,8 @@ impl Queues {
         shard: &Shard,
         cursor: Cursor,
     ) -> Result<Option<u64>, QueueError> {
-        let (shards, known) = (&self.shards, Timestamp::from_millis(cursor.arrival));
+        let shards = &self.shards;
+        let known = Timestamp::from_millis(cursor.arrival);
         let later = ReadFrom::Timestamp(known.plus(Duration::from_millis(1)));
         let first_later = ask(shards.locate(stream, shard, later)).await?.ordinal;
         if first_later >= cursor.end {

@@ -147,7 +147,8 @@ impl Queues {
     }
 
     async fn open_all(&self) {
-        let (mut versions, mut open) = (self.catalog.subscribe(), HashSet::new());
+        let mut versions = self.catalog.subscribe();
+        let mut open = HashSet::new();
         loop {
             versions.mark_unchanged();
             let snapshot = self.catalog.snapshot();

@@ -180,7 +180,8 @@ impl Queues {
             operation: OPERATION.to_owned(),
             body: Request { queue, command }.encode_to_vec().into(),
         };
-        let (deadline, mut pause) = (Instant::now() + TIME_LIMIT, BACKOFF);
+        let deadline = Instant::now() + TIME_LIMIT;
+        let mut pause = BACKOFF;
         loop {
             let failure = match self.attempt(id, request.clone(), deadline).await {
                 Ok(response) => return Ok(response),

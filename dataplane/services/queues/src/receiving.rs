@@ -83,7 +83,8 @@ impl Queues {
             queue: queue.clone(),
             receive,
         });
-        let (deadline, mut failure) = (Instant::now() + receive.wait, None);
+        let deadline = Instant::now() + receive.wait;
+        let mut failure = None;
         while let Some(claim) = call.claim(deadline).await? {
             // A task goes on when the caller leaves, and then releases what it has taken.
             let taking = tokio::spawn(Arc::clone(&call).take(claim)).await;
@@ -138,7 +139,9 @@ impl Queues {
         let Ok(runtime) = tokio::runtime::Handle::try_current() else {
             return;
         };
-        let (queues, stream, queue) = (Arc::clone(self), Arc::clone(stream), queue.clone());
+        let queues = Arc::clone(self);
+        let stream = Arc::clone(stream);
+        let queue = queue.clone();
         runtime.spawn(async move {
             if let Err(failure) = queues.command(&stream, &queue, command).await {
                 debug!(queue = %queue.name, %failure, "records stay in flight until their timeout");
@@ -208,8 +211,11 @@ impl Call {
 
     /// Fails only if no record can be delivered, and never because of a damaged record.
     async fn read(self: Arc<Self>, all: &[Taken]) -> Result<Undelivered, QueueError> {
-        let (mut deliveries, mut bytes) = (Vec::with_capacity(all.len()), 0);
-        let (mut unreadable, mut failed_shards, mut failure) = (Vec::new(), BTreeSet::new(), None);
+        let mut deliveries = Vec::with_capacity(all.len());
+        let mut bytes = 0;
+        let mut unreadable = Vec::new();
+        let mut failed_shards = BTreeSet::new();
+        let mut failure = None;
         let mut damaged = Vec::new();
         for (position, taken) in all.iter().enumerate() {
             let shard = taken.handle.shard;
@@ -283,7 +289,8 @@ impl Call {
     }
 
     async fn read_one(&self, taken: &Taken, remaining: &[Taken]) -> Result<Read, QueueError> {
-        let (queues, index) = (&self.queues, taken.handle.shard);
+        let queues = &self.queues;
+        let index = taken.handle.shard;
         let snapshot = queues.catalog.snapshot();
         let stream = snapshot.streams.get(&self.stream.name);
         let stream = stream.filter(|it| it.uid == self.stream.uid);
@@ -324,7 +331,8 @@ impl Call {
     }
 
     fn delivery(&self, shard: ShardUid, taken: &Taken, record: Record) -> Delivery {
-        let (queue, handle) = (self.queue.uid, taken.handle);
+        let queue = self.queue.uid;
+        let handle = taken.handle;
         // A data directory that was restored by copying uses ordinals again, but for records that arrive later.
         let shard = shard.to_bits() ^ u128::from(record.arrival.as_millis());
         let key = record.partition_key.as_deref().map(String::from_utf8_lossy);

@@ -42,7 +42,8 @@ struct Watchers {
 impl Queues {
     /// The feed of a queue. Starts it if it does not run.
     pub(crate) fn feed(self: &Arc<Self>, stream: &Arc<Stream>, queue: &Queue) -> Arc<Feed> {
-        let (now, mut feeds) = (Instant::now(), lock(&self.feeds));
+        let now = Instant::now();
+        let mut feeds = lock(&self.feeds);
         let feed = feeds.entry(Identity::of(stream, queue)).or_insert_with(|| {
             let feed = Arc::new(Feed::new(now));
             let watchers = Arc::new(Watchers {
@@ -139,7 +140,8 @@ impl Watchers {
             }
         };
         lock(&self.feed.view).forget_shards();
-        let (mut versions, mut tasks) = (self.queues.catalog.subscribe(), JoinSet::new());
+        let mut versions = self.queues.catalog.subscribe();
+        let mut tasks = JoinSet::new();
         while let Some(stream) = self.current_stream() {
             while tasks.try_join_next().is_some() {}
             self.start_watchers(&stream, &cursors, &mut tasks);
@@ -203,7 +205,8 @@ impl Watchers {
 
     /// Offers the records of a shard until its last one is delivered, or until it leaves the catalog.
     async fn watch_shard(self: Arc<Self>, id: ShardId, changed: Arc<Notify>) {
-        let (index, mut last_end) = (id.index(), None);
+        let index = id.index();
+        let mut last_end = None;
         while let Some(stream) = self.current_stream()
             && let Some(shard) = stream.shards.get(&id)
             && let Some(cursor) = self.with_shard(index, |it| it.cursor)

@@ -34,7 +34,8 @@ pub(crate) async fn read_log(log: &dyn StateLog) -> Result<StoredState, StateErr
             if record.ordinal != state.next_ordinal {
                 // The log was trimmed since the last read. The skipped records may have deleted keys, and no value from before
                 // them is needed.
-                (state, appended) = (StoredState::default(), None);
+                state = StoredState::default();
+                appended = None;
             }
             let bytes = record.data.len() as u64;
             state.next_ordinal = record.ordinal + 1;
@@ -54,8 +55,9 @@ pub(crate) async fn read_log(log: &dyn StateLog) -> Result<StoredState, StateErr
                 Ok(Stored::NeededSince(since)) => needed_since = since,
                 Err(error) => {
                     unknown = Some((record.ordinal, error, latest_arrival));
-                    (state, appended, needed_since) =
-                        (StoredState::default(), None, Timestamp::EPOCH);
+                    state = StoredState::default();
+                    appended = None;
+                    needed_since = Timestamp::EPOCH;
                     continue;
                 }
             }

@@ -90,7 +90,8 @@ impl<'a> Replay<'a> {
         if count > 0 {
             self.log.append(self.stored, records).await?;
         }
-        (self.stored, self.pending_bytes) = (self.stored + count, 0);
+        self.stored = self.stored + count;
+        self.pending_bytes = 0;
         Ok(())
     }
 }

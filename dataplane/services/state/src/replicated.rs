@@ -104,7 +104,8 @@ impl ReplicatedState {
             let executed = if let Some(executed) = at_once {
                 executed
             } else {
-                let (executing, request) = (Arc::clone(&loaded), Arc::clone(&request));
+                let executing = Arc::clone(&loaded);
+                let request = Arc::clone(&request);
                 let execute = move || executing.execute(executing.lock(), &request, now);
                 run(&*self.log, execute).await?
             };
@@ -368,7 +369,8 @@ impl State {
 
     fn record(&mut self, first_ordinal: u64, change: Change, records: &mut Vec<Record>) {
         let ordinal = first_ordinal + records.len() as u64;
-        let (key, is_set) = (change.key.clone(), change.value.is_some());
+        let key = change.key.clone();
+        let is_set = change.value.is_some();
         let record = Stored::Change(change).encode();
         let bytes = record.data.len() as u64;
         if is_set {
@@ -403,7 +405,8 @@ async fn write_changes(loaded: Arc<Loaded>, log: Arc<dyn StateLog>, clock: Arc<d
             return;
         }
         if Instant::now() >= next_expiry {
-            let (expiring, now) = (Arc::clone(&loaded), clock.earliest());
+            let expiring = Arc::clone(&loaded);
+            let now = clock.earliest();
             if run(&*log, move || expiring.expire(now)).await.is_err() {
                 return;
             }

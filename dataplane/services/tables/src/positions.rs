@@ -26,7 +26,8 @@ pub(crate) fn leases(
     now: Timestamp,
 ) -> Result<Executed, StateError> {
     let workers = running_workers(values, now);
-    let (mut of_tables, mut listed) = (Vec::new(), Vec::new());
+    let mut of_tables = Vec::new();
+    let mut listed = Vec::new();
     for (key, value) in values {
         match stored_keys::parse(key) {
             // Each form of a lease has a checkpoint. Other items need no parser.

@@ -72,7 +72,8 @@ impl Tables {
     /// Returns the keys of the items beyond the limits as `UnprocessedKeys`.
     pub(crate) fn batch_get(&self, body: &[u8], values: &Values) -> Changed {
         let mut request: batch_get_item::BatchGetItemRequest = parse(body)?;
-        let (mut items, mut unprocessed) = (ReadItems::default(), HashMap::new());
+        let mut items = ReadItems::default();
+        let mut unprocessed = HashMap::new();
         request.request_items.retain(|table, get| {
             let fits = |key: &_| {
                 self.key(table, key)

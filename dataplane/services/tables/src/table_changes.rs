@@ -62,7 +62,8 @@ impl Tables {
         document: &Value,
     ) -> Result<Value, Refusal> {
         use TableOperation as Op;
-        let (storage, vectors) = (&self.database.storage, &self.database.vector_indexes);
+        let storage = &self.database.storage;
+        let vectors = &self.database.vector_indexes;
         match operation {
             Op::CreateTable => {
                 let request = parse(body)?;

@@ -59,7 +59,8 @@ impl<'a> Update<'a> {
     }
 
     pub(crate) fn check(&self) -> Result<(), Refusal> {
-        let (mut written, mut comparisons) = (Size::default(), 0);
+        let mut written = Size::default();
+        let mut comparisons = 0;
         for (clause, action) in &self.actions {
             let mut rest = action.as_slice();
             let (target, level) = self.operand(&mut rest);

@@ -131,7 +131,8 @@ impl Tables {
         {
             return Ok((output, Vec::new()));
         }
-        let (mut written, mut checked) = (Vec::new(), Vec::new());
+        let mut written = Vec::new();
+        let mut checked = Vec::new();
         for action in actions {
             written.extend(
                 action

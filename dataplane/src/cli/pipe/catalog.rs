@@ -181,17 +181,16 @@ pub(super) async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
         let location = &skipped.location;
         print_message(&format!("{location} skipped: not a Pipe or a Secret"));
     }
-    let (pipes, secrets) = (manifests.pipe_objects, manifests.secrets);
+    let pipes = manifests.pipe_objects;
+    let secrets = manifests.secrets;
     let applied = if let Some(namespace) = &args.catalog.namespace {
         let applied = objects(namespace).await?.apply(pipes, secrets).await;
         applied.map_err(anyhow::Error::msg)?
     } else {
         let server = &args.catalog.server;
         let pipes = pipes.iter().map(|pipe| json!(pipe)).collect();
-        let (admin, input) = (
-            server.connect_as_admin()?,
-            ApplyPipesInput { pipes, secrets },
-        );
+        let admin = server.connect_as_admin()?;
+        let input = ApplyPipesInput { pipes, secrets };
         let output = admin.call(Operation::APPLY_PIPES, &input).await;
         let output: ApplyPipesOutput = output.map_err(|error| server.explain(error))?;
         output.applied
@@ -211,7 +210,8 @@ fn describe(applied: &Applied) -> String {
     };
     let port = applied.runtime_api_port;
     let port = port.map(|port| format!("; its Runtime API has the port {port}"));
-    let (kind, name) = (&applied.kind, &applied.name);
+    let kind = &applied.kind;
+    let name = &applied.name;
     format!("{kind}/{name} {outcome}{}", port.unwrap_or_default())
 }
 
@@ -293,7 +293,8 @@ pub(super) async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {
     match deleted {
         Ok(_) => wait_until_removed(&kinesis, pipe).await?,
         Err(error) if error.kind().is_some_and(|it| not_in_catalog.contains(&it)) => {
-            let (state, now) = (PipeState::new(Arc::new(kinesis)), SystemTime::now());
+            let state = PipeState::new(Arc::new(kinesis));
+            let now = SystemTime::now();
             let deleted = state.delete_pipe(pipe, timestamp(now).as_millis()).await;
             deleted.map_err(anyhow::Error::new)?;
         }

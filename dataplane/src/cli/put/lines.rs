@@ -76,7 +76,8 @@ mod tests {
     use super::*;
 
     async fn all(input: &[u8]) -> io::Result<Vec<Vec<u8>>> {
-        let (mut lines, mut found) = (Lines::new(input), Vec::new());
+        let mut lines = Lines::new(input);
+        let mut found = Vec::new();
         while let Some((line, _)) = lines.next().await? {
             found.push(line);
         }

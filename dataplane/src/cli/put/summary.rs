@@ -43,10 +43,8 @@ impl Summary<'_> {
                 .filter(move |it| it.may_be_written == may_be_written);
             records.map(|it| it.line)
         };
-        let (unwritten, unknown) = (
-            ranges(lines(false), self.next_line),
-            ranges(lines(true), None),
-        );
+        let unwritten = ranges(lines(false), self.next_line);
+        let unknown = ranges(lines(true), None);
         let (reason, hint) = match &self.stop {
             Some(Stop::Failed { reason, hint }) => (Some(reason), hint.as_ref()),
             _ => (None, None),
@@ -59,10 +57,12 @@ impl Summary<'_> {
                 "unwrittenLines": unwritten, "unknownLines": unknown,
             }));
         }
-        let (written, bytes) = (group_digits(tally.written), group_digits(tally.bytes));
+        let written = group_digits(tally.written);
+        let bytes = group_digits(tally.bytes);
         output.print_status(&format!("{written} records written ({bytes} bytes)"));
         for (warning, lines) in self.warnings.iter().filter(|(_, lines)| **lines > 1) {
-            let (lines, text) = (group_digits(*lines), warning.text());
+            let lines = group_digits(*lines);
+            let text = warning.text();
             print_message(&format!("warning: {lines} lines in all: {text}"));
         }
         if tally.maybe_twice > 0 {

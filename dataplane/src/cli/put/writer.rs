@@ -64,7 +64,8 @@ impl<'a> Writer<'a> {
     /// Writes the whole batch. After an error, the batch has the records that are left.
     pub(super) async fn flush(&mut self) -> Result<(), Stop> {
         // Attempts since a record was last written.
-        let (mut attempts, mut written) = (0, self.tally.written);
+        let mut attempts = 0;
+        let mut written = self.tally.written;
         while let Some(first) = self.batch.records().first() {
             let line = first.line;
             let (failed, reason, hint) = match self.call().await {
@@ -85,7 +86,8 @@ impl<'a> Writer<'a> {
                 }
             };
             if self.tally.written > written {
-                (attempts, written) = (0, self.tally.written);
+                attempts = 0;
+                written = self.tally.written;
             }
             if attempts == self.args.retries {
                 let reason = format!("{reason} (after {attempts} retries)");

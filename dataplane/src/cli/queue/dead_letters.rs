@@ -133,7 +133,8 @@ async fn print_each(args: &DeadArgs, in_flight: &mut InFlight<'_>) -> Result<Out
         verbose: args.verbose,
         with_handle: true,
     };
-    let (mut seen, mut repeated) = (HashSet::new(), 0);
+    let mut seen = HashSet::new();
+    let mut repeated = 0;
     while seen.len() < args.limit {
         let mut records = in_flight.receive(args.limit - seen.len()).await?;
         let received = records.len();
@@ -184,7 +185,8 @@ pub(super) async fn restore_all(target: &Target) -> Result<Outcome, Failure> {
 async fn restore_each(in_flight: &mut InFlight<'_>, tally: &mut Tally) -> Result<Outcome, Failure> {
     let started = timestamp(SystemTime::now());
     // Hashes, because there may be millions of IDs. A collision leaves a dead letter, which is reported.
-    let (hasher, mut seen) = (RandomState::new(), HashSet::new());
+    let hasher = RandomState::new();
+    let mut seen = HashSet::new();
     let mut last_progress = Instant::now();
     while !tally.is_stopped {
         let mut records = in_flight.receive(BATCH_MAX).await?;

@@ -47,7 +47,8 @@ async fn settle_input(queue: &Queue, tally: &mut Tally) -> io::Result<()> {
     // `tokio::io::stdin` needs a feature that only the crates of the tests enable.
     let stdin = std::fs::File::from(io::stdin().as_fd().try_clone_to_owned()?);
     let mut input = BufReader::with_capacity(64 << 10, tokio::fs::File::from_std(stdin));
-    let (mut batch, mut line) = (Vec::new(), Vec::new());
+    let mut batch = Vec::new();
+    let mut line = Vec::new();
     let mut reader = HandleReader::default();
     loop {
         line.clear();
@@ -196,7 +197,8 @@ impl Tally {
                 printed?;
             }
         }
-        let (succeeded, failed) = (self.succeeded, self.failed.len() as u64);
+        let succeeded = self.succeeded;
+        let failed = self.failed.len() as u64;
         let done = format!("{} {verb}", group_digits(succeeded));
         output.print_status(&match failed {
             0 => done,

@@ -60,7 +60,8 @@ pub(super) async fn run(args: &ReceiveArgs) -> Result<Outcome, Failure> {
     let mut tally = Tally::new(Settlement::Acknowledge);
     let mut seen = HashSet::new();
     let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
-    let (started, mut printed) = (Instant::now(), 0);
+    let started = Instant::now();
+    let mut printed = 0;
     while printed < args.limit.get() {
         let wait = match printed {
             0 => args.wait.saturating_sub(started.elapsed()),

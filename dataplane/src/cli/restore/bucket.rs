@@ -144,10 +144,8 @@ fn start_command(
     prepared: &Prepared,
 ) -> String {
     let shown = |path: &Path| path.display().to_string();
-    let (account, credentials) = (
-        &prepared.found.snapshot.account,
-        target.join(CREDENTIALS_FILE),
-    );
+    let account = &prepared.found.snapshot.account;
+    let credentials = target.join(CREDENTIALS_FILE);
     let credentials = if credentials.exists() {
         shown(&credentials)
     } else {

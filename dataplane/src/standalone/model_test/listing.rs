@@ -41,7 +41,8 @@ impl Run<'_> {
     }
 
     fn learn(&mut self, name: &'static str, listed: &Value) {
-        let (id, numbers) = (text(&listed["ShardId"]), &listed["SequenceNumberRange"]);
+        let id = text(&listed["ShardId"]);
+        let numbers = &listed["SequenceNumberRange"];
         let key = |member| {
             text(&listed["HashKeyRange"][member])
                 .parse::<u128>()

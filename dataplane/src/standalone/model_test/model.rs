@@ -213,10 +213,8 @@ impl Stream {
             .iter()
             .filter(|(_, shard)| shard.parents.contains(parent));
         let children = children.map(|(id, shard)| {
-            let (start, end) = (
-                shard.range.start().to_string(),
-                shard.range.end().to_string(),
-            );
+            let start = shard.range.start().to_string();
+            let end = shard.range.end().to_string();
             json!({
                 "ShardId": id,
                 "ParentShards": shard.parents,

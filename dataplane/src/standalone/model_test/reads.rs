@@ -74,7 +74,8 @@ impl Run<'_> {
     fn start(&mut self, name: &'static str) -> Start {
         let shards = &self.model.streams[name].shards;
         let (id, shard) = self.random.choice(shards).expect("it has shards");
-        let (id, count) = (id.clone(), shard.records.len());
+        let id = id.clone();
+        let count = shard.records.len();
         let (position, cursor) = match self.random.u8(..8) {
             0 => (
                 json!({ "Type": "TRIM_HORIZON" }),
@@ -202,7 +203,8 @@ impl Run<'_> {
 
     async fn read_with(&mut self, iterator: ShardIterator, request: &Value, limit: usize) {
         let cursor = iterator.cursor;
-        let (before, fate) = (self.server.now(), self.model.fate(&cursor));
+        let before = self.server.now();
+        let fate = self.model.fate(&cursor);
         let was_closed = fate == Fate::Valid && self.model.shard(&cursor).ending.is_some();
         // To a clock that went back, an iterator can look like one from before a restore.
         let may_be_expired =
@@ -238,7 +240,8 @@ impl Run<'_> {
         limit: usize,
         was_closed: bool,
     ) -> Option<Cursor> {
-        let (shard, records) = (self.model.shard(cursor), list(&batch["Records"]));
+        let shard = self.model.shard(cursor);
+        let records = list(&batch["Records"]);
         // Until a stop counts, an open shard hides its records if all have expired. A put brings them back.
         let may_hide =
             self.machine.may_doubt_stop() && shard.may_have_expired == shard.records.len();
@@ -352,7 +355,8 @@ impl Run<'_> {
             .map(|(name, id)| self.model.cursor(name, id, 0))
             .collect();
         for cursor in cursors {
-            let (position, fate) = (json!({ "Type": "TRIM_HORIZON" }), self.model.fate(&cursor));
+            let position = json!({ "Type": "TRIM_HORIZON" });
+            let fate = self.model.fate(&cursor);
             if let Some(iterator) = self
                 .iterator(Start {
                     position,

@@ -209,7 +209,8 @@ impl Server {
             "--shard-count-updates-per-day=off",
             "--shard-count-update-factor=off",
         ]);
-        let (store, clock) = (Arc::clone(&machine.store), Arc::clone(&machine.clock));
+        let store = Arc::clone(&machine.store);
+        let clock = Arc::clone(&machine.clock);
         let simulated = assemble::Machine {
             store,
             clock,

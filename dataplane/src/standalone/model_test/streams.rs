@@ -123,9 +123,11 @@ impl Run<'_> {
             .collect();
         open.sort_by_key(|(_, shard)| *shard.range.start());
         let at = self.random.usize(..open.len());
-        let (id, range) = (open[at].0, &open[at].1.range);
+        let id = open[at].0;
+        let range = &open[at].1.range;
         if open.len() < 4 && self.random.u8(..4) == 0 {
-            let (start, fifth) = (*range.start(), (range.end() - range.start()) / 5);
+            let start = *range.start();
+            let fifth = (range.end() - range.start()) / 5;
             let cuts = (1..5).map(|part| HashKey::new(start + fifth * part));
             return self.add_boundaries(name, cuts.collect()).await;
         }

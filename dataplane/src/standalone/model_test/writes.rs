@@ -131,7 +131,8 @@ impl Run<'_> {
             .unwrap();
         self.after(name).await;
         assert_eq!(list(&answer["Records"]).len(), entries.len());
-        let (mut failed_keys, mut stored) = (Vec::new(), Vec::new());
+        let mut failed_keys = Vec::new();
+        let mut stored = Vec::new();
         for (entry, result) in entries.iter().zip(list(&answer["Records"])) {
             let key = text(&entry.json["PartitionKey"]);
             if result["ErrorCode"].is_null() {
@@ -167,7 +168,8 @@ impl Run<'_> {
 
     /// Adds an acknowledged record, which can be read at once with its number.
     async fn add(&mut self, name: &'static str, before: &Before, entry: &Entry, result: &Value) {
-        let (id, number) = (text(&result["ShardId"]), text(&result["SequenceNumber"]));
+        let id = text(&result["ShardId"]);
+        let number = text(&result["SequenceNumber"]);
         let request = json!({
             "StreamName": name,
             "ShardId": id,

@@ -123,7 +123,8 @@ impl Chunked {
     }
 
     async fn round(&mut self) {
-        let (name, interval) = (&mut self.point.name, Duration::from_secs(10));
+        let name = &mut self.point.name;
+        let interval = Duration::from_secs(10);
         (name.round, name.time) = (name.round + 1, name.time.plus(interval));
         let name = point_name(*name);
         self.backend.0.insert(&name, encode(&name, &0));
@@ -246,7 +247,8 @@ async fn a_rehearsal_names_a_changed_chunk_of_the_lease_tables() {
 async fn a_verification_downloads_the_chunks_of_each_listing_before_the_next() {
     let site = Site::new();
     site.append(1_100);
-    let (log, mut span) = (site.log(), ShardEnd::default());
+    let log = site.log();
+    let mut span = ShardEnd::default();
     for entry in log.chunks(1) {
         let (name, bytes) = build_chunk(entry, None);
         site.backend.insert(&name.to_string(), bytes);
@@ -272,7 +274,8 @@ async fn shared_listings_find_exactly_the_gaps_of_short_and_long_shards() {
         let chunks: Vec<_> = (0..40)
             .map(|_| counts[random.usize(..counts.len())])
             .collect();
-        let (mut site, mut expected) = (Chunked::new(&chunks), Vec::new());
+        let mut site = Chunked::new(&chunks);
+        let mut expected = Vec::new();
         for (shard, &count) in chunks.iter().enumerate().filter(|it| *it.1 > 0) {
             let lost = chunk(shard, [0, count / 2, count - 1][random.usize(..3)]);
             match random.u8(..7) {
@@ -396,7 +399,8 @@ async fn the_newest_point_takes_few_listings() {
         &[9_000, 17_000],
     ];
     for (case, step) in cases.into_iter().flat_map(|it| [(it, 1), (it, 7)]) {
-        let (backend, mut newest) = (MemoryBackend::new(), None);
+        let backend = MemoryBackend::new();
+        let mut newest = None;
         let bucket = Bucket::over("memory", Arc::clone(&backend) as _);
         for (generation, &rounds) in (1..).zip(case) {
             for round in (500..500 + rounds).step_by(step) {
@@ -552,7 +556,8 @@ fn encrypted_site() -> (Chunked, &'static str) {
 
 /// Whether the check has passed, and how many shards it has listed.
 async fn check_keys(site: &Chunked, check: &mut KeyCheck, key: &str) -> (bool, u64) {
-    let (before, newest) = (site.listings(), (&site.point, &site.catalog));
+    let before = site.listings();
+    let newest = (&site.point, &site.catalog);
     let known = vec![key.to_owned()];
     let found = check.run(&site.bucket, newest, known, None).await;
     (
@@ -564,7 +569,8 @@ async fn check_keys(site: &Chunked, check: &mut KeyCheck, key: &str) -> (bool, u
 #[tokio::test]
 async fn a_failed_key_check_continues_where_it_stopped_unless_the_keys_have_changed() {
     for (key, shards) in [("old", 2), ("new", 4)] {
-        let ((site, third), mut check) = (encrypted_site(), KeyCheck::default());
+        let (site, third) = encrypted_site();
+        let mut check = KeyCheck::default();
         site.deny(Some(third));
         assert_eq!(check_keys(&site, &mut check, "old").await, (false, 3));
         assert_eq!(check_keys(&site, &mut check, "old").await, (false, 1));
@@ -577,7 +583,8 @@ async fn a_failed_key_check_continues_where_it_stopped_unless_the_keys_have_chan
 
 #[tokio::test(start_paused = true)]
 async fn an_interrupted_key_check_continues_where_it_stopped() {
-    let ((site, _), mut check) = (encrypted_site(), KeyCheck::default());
+    let (site, _) = encrypted_site();
+    let mut check = KeyCheck::default();
     site.backend.0.set_faults(Faults {
         delay: Duration::from_secs(2),
         ..Faults::default()

@@ -145,7 +145,8 @@ impl Checker {
         if self.full_check.is_none() {
             return Ok(());
         }
-        let (generation, mut listings) = (point.name.claim.generation, 0);
+        let generation = point.name.claim.generation;
+        let mut listings = 0;
         while listings == 0 || (listings < PAUSE_MIN / 2 && !self.tails.is_at_end()) {
             listings += 1;
             if let Some(loss) = self.tails.list_page(bucket, generation, collected).await? {
@@ -272,6 +273,7 @@ async fn loss_of(bucket: &Bucket, name: &str) -> Result<Option<String>, BackupEr
 #[cfg(test)]
 impl Checker {
     pub(crate) const fn postpone_survey(&mut self, round: u64) {
-        (self.next_survey, self.early_survey) = (round, round);
+        self.next_survey = round;
+        self.early_survey = round;
     }
 }

@@ -85,7 +85,9 @@ pub(crate) async fn list_all(
         .chunks(size)
         .map(|it| list_group(bucket, it))
         .collect();
-    let (mut listed, mut long, mut listings) = (Vec::new(), Vec::new(), 0);
+    let mut listed = Vec::new();
+    let mut long = Vec::new();
+    let mut listings = 0;
     for group in try_join_all(groups).await? {
         listed.extend(group.listed);
         listings += group.listings;
@@ -155,7 +157,8 @@ async fn list_page(bucket: &Bucket, wanted: &[Wanted]) -> Result<Vec<ListedChunk
         }
     }
     let complete = wanted.iter().take_while(|(shard, _)| {
-        let (last, folder) = (page.get(PAGE_NAMES - 1), ChunkName::folder(*shard));
+        let last = page.get(PAGE_NAMES - 1);
+        let folder = ChunkName::folder(*shard);
         last.is_none_or(|it| it.name > folder && !it.name.starts_with(&folder))
     });
     let listed = complete.map(|(shard, indexes)| {
@@ -180,8 +183,11 @@ async fn list_shard(
     wanted: Range<u64>,
     depth: Depth,
 ) -> Result<(ListedChunks, u64), BackupError> {
-    let (mut coverage, mut from) = (Coverage::default(), wanted.start);
-    let (mut last, mut truncated, mut listings) = (Vec::new(), Vec::new(), 0);
+    let mut coverage = Coverage::default();
+    let mut from = wanted.start;
+    let mut last = Vec::new();
+    let mut truncated = Vec::new();
+    let mut listings = 0;
     let mut may_skip = depth == Depth::Ends;
     while from < wanted.end {
         let page = bucket.listed_chunks(shard, from, CHUNKS_PAGE).await?;
@@ -196,15 +202,15 @@ async fn list_shard(
         let Some(last) = page_end else {
             break;
         };
-        let (passed, left) = (
-            last.end_index - from,
-            wanted.end.saturating_sub(last.end_index),
-        );
+        let passed = last.end_index - from;
+        let left = wanted.end.saturating_sub(last.end_index);
         from = last.end_index;
         if may_skip && left / SKIP_LISTINGS > passed {
             let near_end = chunk_near_end(bucket, shard, from..wanted.end).await?;
             coverage.add(from..near_end);
-            (from, listings, may_skip) = (near_end, listings + SKIP_LISTINGS, false);
+            from = near_end;
+            listings = listings + SKIP_LISTINGS;
+            may_skip = false;
         }
     }
     Ok((

@@ -82,7 +82,8 @@ impl Collector<'_> {
     }
 
     async fn collect_tails(&self, kept: &KeptPoints) -> Result<(), BackupError> {
-        let (mut garbage, mut chunks) = (Vec::new(), HashMap::<ShardUid, Coverage>::new());
+        let mut garbage = Vec::new();
+        let mut chunks = HashMap::<ShardUid, Coverage>::new();
         'tails: for tail in self.bucket.list_all(TAILS).await? {
             let round = round_of(&tail.name);
             let Some((generation, _)) =

@@ -39,7 +39,8 @@ pub async fn hold(bucket: &Bucket, point: &Point, now: Timestamp) -> Result<(), 
 pub async fn held_point(bucket: &Bucket, name: PointName) -> Result<Point, BackupError> {
     match objects::read_point(bucket, name).await {
         Err(error) if error.is_loss() => {
-            let (holds, suffix) = (bucket.list_all(HOLDS).await?, suffix(name));
+            let holds = bucket.list_all(HOLDS).await?;
+            let suffix = suffix(name);
             let copy = holds.iter().rfind(|it| it.name.ends_with(&suffix));
             objects::read(bucket, &copy.ok_or(BackupError::PointExpired)?.name).await
         }

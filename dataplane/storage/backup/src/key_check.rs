@@ -37,7 +37,8 @@ pub(crate) fn encrypted_streams<'a>(
     point: &Point,
     catalog: &'a Snapshot,
 ) -> impl Iterator<Item = &'a Stream> + use<'a> {
-    let (streams, now) = (catalog.streams.values(), point.stopped_at());
+    let streams = catalog.streams.values();
+    let now = point.stopped_at();
     (streams.map(|it| &**it)).filter(move |it| it.may_have_encrypted_records(now))
 }
 
@@ -469,7 +470,8 @@ async fn chunks_at_ends(
     span: &ShardEnd,
     since: Timestamp,
 ) -> Result<Vec<ChunkName>, BucketError> {
-    let (mut chunks, mut from) = (Vec::new(), span.start_index);
+    let mut chunks = Vec::new();
+    let mut from = span.start_index;
     while from < span.end_index {
         let page = bucket.whole_chunks(shard, from, CHUNKS_PAGE).await?;
         let full = page.get(CHUNKS_PAGE - 1);

@@ -31,10 +31,12 @@ impl Installation for Quiet {
     }
 
     async fn upload_tails(&self, _: &Snapshot, request: TailRequest) -> TailReport {
-        let (mut writer, mut report) = (TailWriter::new(&self.0, &request, "pod"), Vec::new());
+        let mut writer = TailWriter::new(&self.0, &request, "pod");
+        let mut report = Vec::new();
         for known in &request.shards {
             let log = self.log(known.uid, |it| it.clone());
-            let (mut from, mut rewind) = (known.resend_from.unwrap_or(known.span.end_index), None);
+            let mut from = known.resend_from.unwrap_or(known.span.end_index);
+            let mut rewind = None;
             let end = ShardEnd {
                 end_index: log.end(),
                 ..ShardEnd::default()
@@ -45,8 +47,10 @@ impl Installation for Quiet {
                 Continuity::Rewound => {
                     let (name, bytes) = build_chunk(&log.entries, None);
                     self.0.put(&name.to_string(), bytes).await.unwrap();
-                    let (round, start_index) = (request.round, log.start);
-                    (from, rewind) = (log.end(), Some(Rewind { round, start_index }));
+                    let round = request.round;
+                    let start_index = log.start;
+                    from = log.end();
+                    rewind = Some(Rewind { round, start_index });
                 }
                 Continuity::Broken | Continuity::Waits => continue,
             }
@@ -76,14 +80,10 @@ struct Site {
 
 impl Site {
     fn new() -> Self {
-        let (backend, clock) = (
-            MemoryBackend::new(),
-            Arc::new(TestClock(AtomicU64::new(1_700_000_000))),
-        );
-        let (bucket, world) = (
-            Bucket::over("memory", Arc::clone(&backend) as _),
-            World::new(1, &clock),
-        );
+        let backend = MemoryBackend::new();
+        let clock = Arc::new(TestClock(AtomicU64::new(1_700_000_000)));
+        let bucket = Bucket::over("memory", Arc::clone(&backend) as _);
+        let world = World::new(1, &clock);
         let shard = world.catalog.streams[TABLES_STREAM].shards[&ShardId::FIRST].uid;
         let quiet = Arc::new(Quiet(bucket.clone(), Mutex::new(world)));
         let backup = Self::start(&quiet, &clock);
@@ -172,16 +172,15 @@ impl Site {
 #[tokio::test]
 async fn a_restore_reads_only_those_blocks_of_tails_that_no_chunk_has() {
     let mut site = Site::new();
-    let (slow, busy) = (site.shard, ShardUid::from_bits(5));
+    let slow = site.shard;
+    let busy = ShardUid::from_bits(5);
     let mut random = Rng::with_seed(1);
     let large: Vec<_> = (0..300_000).map(|_| random.u8(..)).collect();
     site.append(4);
     site.round().await;
     site.quiet.1.lock().unwrap().append(busy, &large);
-    let (log, other) = (
-        site.quiet.log(slow, |it| it.clone()),
-        site.quiet.log(busy, |it| it.entries[0].clone()),
-    );
+    let log = site.quiet.log(slow, |it| it.clone());
+    let other = site.quiet.log(busy, |it| it.entries[0].clone());
     let mut builder = anabranch_bucket::ObjectBuilder::default();
     for (index, entry) in (0..).zip(&log.entries) {
         if index == 2 {
@@ -212,7 +211,8 @@ async fn a_restore_reads_only_those_blocks_of_tails_that_no_chunk_has() {
 async fn a_running_installation_notices_a_successor_whose_claim_is_lost() {
     let mut site = Site::new();
     site.round().await;
-    let (name, claimed_at) = (String::new(), Timestamp::EPOCH);
+    let name = String::new();
+    let claimed_at = Timestamp::EPOCH;
     let claim = owners::take_over(&site.bucket, 2, Owner { name, claimed_at }).await;
     let point = PointName {
         claim: claim.unwrap(),

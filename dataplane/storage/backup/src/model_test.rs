@@ -115,10 +115,8 @@ impl World {
             restored: BTreeMap::new(),
         };
         for name in [STREAM, TABLES_STREAM] {
-            let (name, uid) = (
-                name.parse().unwrap(),
-                StreamUid::from_bits(world.random.u128(..)),
-            );
+            let name = name.parse().unwrap();
+            let uid = StreamUid::from_bits(world.random.u128(..));
             let create = CreateStream {
                 name,
                 uid,
@@ -198,9 +196,11 @@ impl World {
 
     /// Takes one step.
     fn reshard(&mut self, current: &Stream) {
-        let (stream, uid) = (current.name.clone(), current.uid);
+        let stream = current.name.clone();
+        let uid = current.uid;
         let Some(running) = current.running_reshard() else {
-            let (target, reason) = (self.random.u32(1..4), String::new());
+            let target = self.random.u32(1..4);
+            let reason = String::new();
             let change = ScaleStream {
                 stream,
                 target,
@@ -228,7 +228,8 @@ impl World {
         };
         let mut parents = operation.parents.iter().map(|id| current.shards[id].uid);
         if !parents.any(|parent| self.closed.insert(parent)) {
-            let (epoch, last_arrival) = (operation.epoch, self.clock.now());
+            let epoch = operation.epoch;
+            let last_arrival = self.clock.now();
             let finished = vec![FinishedOperation {
                 epoch,
                 last_arrival,
@@ -280,9 +281,11 @@ impl Installation for Model {
     }
 
     async fn upload_tails(&self, _: &Snapshot, request: TailRequest) -> TailReport {
-        let (mut writer, mut report) = (TailWriter::new(&self.bucket, &request, "pod"), Vec::new());
+        let mut writer = TailWriter::new(&self.bucket, &request, "pod");
+        let mut report = Vec::new();
         for known in &request.shards {
-            let (uid, mut backed_up) = (known.uid, known.span.end_index);
+            let uid = known.uid;
+            let mut backed_up = known.span.end_index;
             let reachable = self.after_acting(|world| {
                 let log = world.logs.entry(uid).or_default().clone();
                 (world.random.u8(..40) > 0).then_some(log)
@@ -290,7 +293,8 @@ impl Installation for Model {
             let Some(log) = reachable else { continue };
             let mut chunked = log.chunked;
             if let Some(from) = known.resend_from {
-                (backed_up, chunked) = (from, 0);
+                backed_up = from;
+                chunked = 0;
             }
             let end = log.upload(backed_up.max(chunked), &mut writer).await;
             report.push((uid, Ok(end)));
@@ -314,7 +318,8 @@ async fn restore_and_check(
 ) -> (RestorePlan, BTreeMap<ShardUid, Log>) {
     let point = read_point(bucket, name).await.unwrap();
     let found = restore::open(bucket, point, None).await.unwrap();
-    let (point, now) = (&found.point, world.clock.now());
+    let point = &found.point;
+    let now = world.clock.now();
     let survey = Survey::of(bucket, point).await.unwrap();
     survey.check(&found.snapshot).unwrap();
     let damage = restore::tails_to_chunks(bucket, point, &survey, &|_| ()).await;
@@ -350,7 +355,8 @@ async fn restore_and_check(
         let is_inside = logs[&shard.parse().unwrap()].end() >= end.parse().unwrap();
         assert!(is_inside, "no checkpoint is ahead of the records");
     }
-    let (stream, lost) = (&plan.catalog.streams[STREAM], world.stream());
+    let stream = &plan.catalog.streams[STREAM];
+    let lost = world.stream();
     assert!(stream.running_reshard().is_none());
     for shard in stream.shards.values() {
         let Some(end) = plan.archived.get(&shard.uid) else {
@@ -380,11 +386,14 @@ async fn restore_and_check(
 
 /// Returns the number of checked restores.
 async fn run(seed: u64) -> usize {
-    let (backend, mut random) = (MemoryBackend::new(), Rng::with_seed(!seed));
+    let backend = MemoryBackend::new();
+    let mut random = Rng::with_seed(!seed);
     let bucket = Bucket::over("memory", Arc::clone(&backend) as _);
     let clock = Arc::new(TestClock(AtomicU64::new(1_700_000_000)));
-    let (mut world, mut claim) = (World::new(seed, &clock), Claim::first(seed));
-    let (mut worlds, mut restores) = (BTreeMap::new(), 0);
+    let mut world = World::new(seed, &clock);
+    let mut claim = Claim::first(seed);
+    let mut worlds = BTreeMap::new();
+    let mut restores = 0;
     for _ in 0..3 {
         let model = Arc::new(Model {
             bucket: bucket.clone(),
@@ -436,7 +445,8 @@ async fn run(seed: u64) -> usize {
         let point = *random.choice(&points).unwrap();
         let (plan, logs) =
             restore_and_check(&bucket, point, &worlds[&point.claim], &mut random).await;
-        let (name, claimed_at) = (String::new(), clock.now());
+        let name = String::new();
+        let claimed_at = clock.now();
         let taking = owners::take_over(&bucket, random.u64(..), Owner { name, claimed_at });
         let next = taking.await.unwrap();
         let recording = restore::record_lost_shards(&bucket, next, &plan.catalog);
@@ -520,7 +530,8 @@ async fn a_log_that_has_lost_entries_stays_behind_until_it_is_closed() {
             recovery_key: None,
             name: String::new(),
         };
-        let (installation, clock) = (Arc::clone(&scripted), Arc::clone(&clock));
+        let installation = Arc::clone(&scripted);
+        let clock = Arc::clone(&clock);
         Backup::new(
             bucket.clone(),
             Claim::first(1),
@@ -558,7 +569,8 @@ async fn each_kept_point_restores_without_a_gap_or_a_reused_number() {
         run(seed.parse().unwrap()).await;
         return;
     }
-    let (mut seed, mut restores) = (0, 0);
+    let mut seed = 0;
+    let mut restores = 0;
     while restores < 1_000 {
         seed += 1;
         println!("ANABRANCH_SEED={seed}");

@@ -122,7 +122,9 @@ async fn find_last<T>(
     const SKIP_MIN: u64 = PAGE_NAMES as u64;
     // The last object so far, with its folder and its round.
     let mut last: Option<(T, String, u64)> = None;
-    let (mut after, mut skip, mut is_bisecting) = (None, 0_u64, false);
+    let mut after = None;
+    let mut skip = 0_u64;
+    let mut is_bisecting = false;
     loop {
         let ahead = last.as_ref().filter(|_| skip >= SKIP_MIN);
         let ahead =
@@ -135,7 +137,8 @@ async fn find_last<T>(
         });
         match found {
             None if ahead.is_some() => {
-                (skip, is_bisecting) = (skip / 2, true);
+                skip = skip / 2;
+                is_bisecting = true;
                 continue;
             }
             None => {}
@@ -185,7 +188,8 @@ pub(crate) fn checked_body<'a>(name: &str, bytes: &'a [u8]) -> Result<&'a [u8], 
     let header = bytes.strip_prefix(MAGIC).and_then(<[u8]>::split_first);
     let (&version, rest) = header.ok_or_else(|| damaged(name, &"it has no header"))?;
     if version != VERSION {
-        let (name, found) = (name.to_owned(), version);
+        let name = name.to_owned();
+        let found = version;
         return Err(BackupError::UnknownVersion { name, found });
     }
     let checked = rest.split_first_chunk();
@@ -203,7 +207,8 @@ pub(crate) fn decode<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<T,
 }
 
 fn damaged(name: &str, reason: &dyn std::fmt::Display) -> BackupError {
-    let (name, reason) = (name.to_owned(), reason.to_string());
+    let name = name.to_owned();
+    let reason = reason.to_string();
     BackupError::Damaged { name, reason }
 }
 

@@ -62,13 +62,11 @@ fn owners_points_and_deletions_have_their_golden_bytes() {
     assert_eq!(stable("point", &name, &point), point);
     let mut point = point;
     let span = point.shards.get_mut(&SHARD).unwrap();
-    (span.last_checksum, span.rewind) = (
-        Some(11),
-        Some(Rewind {
-            round: 2,
-            start_index: 1,
-        }),
-    );
+    span.last_checksum = Some(11);
+    span.rewind = Some(Rewind {
+        round: 2,
+        start_index: 1,
+    });
     assert_eq!(stable("rewound_point", &name, &point), point);
 }
 

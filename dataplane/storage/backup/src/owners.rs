@@ -24,7 +24,8 @@ fn name_of(claim: Claim) -> String {
 
 /// All claims, the oldest first. Points prove a claim whose object is lost.
 pub async fn list(bucket: &Bucket) -> Result<Vec<Claim>, BackupError> {
-    let (mut claims, mut after) = (list_objects(bucket).await?, None::<String>);
+    let mut claims = list_objects(bucket).await?;
+    let mut after = None::<String>;
     while let Some(object) = bucket.list(POINTS, after.as_deref(), 1).await?.pop() {
         let point = object.name.strip_prefix(POINTS).and_then(PointName::parse);
         claims.extend(point.map(|it| it.claim));

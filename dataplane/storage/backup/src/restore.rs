@@ -218,7 +218,8 @@ pub async fn tails_to_chunks(
     progress: Progress<'_>,
 ) -> Result<Vec<String>, BackupError> {
     survey.check_history()?;
-    let (mut covered, mut damage) = (survey.chunked.clone(), Vec::new());
+    let mut covered = survey.chunked.clone();
+    let mut damage = Vec::new();
     let mut chunks = NewChunks::default();
     let mut downloads = needed_entries(bucket, point, survey);
     while let Some((tail, entries)) = downloads.next().await {
@@ -232,7 +233,8 @@ pub async fn tails_to_chunks(
             entries => entries?,
         };
         for entry in entries {
-            let (shard, index) = (entry.key().shard, entry.key().index);
+            let shard = entry.key().shard;
+            let index = entry.key().index;
             let (Some(covered), Some(end)) = (covered.get_mut(&shard), point.shards.get(&shard))
             else {
                 continue;
@@ -263,7 +265,8 @@ struct NewChunks {
 
 impl NewChunks {
     fn push(&mut self, entry: Entry) {
-        let (key, bytes) = (entry.key(), HEADER_LEN + entry.payload().len());
+        let key = entry.key();
+        let bytes = HEADER_LEN + entry.payload().len();
         self.bytes += bytes;
         let runs = self.runs.entry(key.shard).or_default();
         match runs.last_mut() {

@@ -58,7 +58,8 @@ impl<'a> Chain<'a> {
 
     fn pass_chunks(&mut self) {
         if let Some(start) = self.chunked.start_of_run_to(self.found_from) {
-            (self.found_from, self.checksum) = (start, None);
+            self.found_from = start;
+            self.checksum = None;
         }
     }
 
@@ -92,7 +93,8 @@ impl<'a> Chain<'a> {
         while let Some(at) = next {
             let mut piece = self.spare.remove(at);
             joined.push(piece.tail);
-            let (block, above) = (piece.block, self.found_from);
+            let block = piece.block;
+            let above = self.found_from;
             let is_junction = |it: &ChunkName| (block.first_index..above).contains(&it.end_index);
             if self.last_chunks.first().is_some_and(is_junction) {
                 self.junction = Some(piece);
@@ -101,7 +103,8 @@ impl<'a> Chain<'a> {
                 piece.block.first_index = above;
                 self.spare.push(piece);
             }
-            (self.found_from, self.checksum) = (block.first_index, block.previous_checksum);
+            self.found_from = block.first_index;
+            self.checksum = block.previous_checksum;
             self.pass_chunks();
             next = self.spare.iter().position(|it| self.fits(it));
         }
@@ -119,7 +122,8 @@ impl<'a> Chain<'a> {
 
     /// The first entries that are missing.
     pub(crate) fn gap(&self) -> Option<Range<u64>> {
-        let (mut coverage, wanted) = (self.chunked.clone(), self.span.start_index..self.found_from);
+        let mut coverage = self.chunked.clone();
+        let wanted = self.span.start_index..self.found_from;
         for (Piece { block, .. }, _) in self.spare().filter(|it| it.1) {
             coverage.add(block.first_index..block.end_index);
         }
@@ -132,7 +136,8 @@ impl<'a> Chain<'a> {
         bucket: &Bucket,
         tails: &[Listed],
     ) -> Result<Option<ChunkName>, BucketError> {
-        let (mut damage, mut is_compared) = (None, false);
+        let mut damage = None;
+        let mut is_compared = false;
         for chunk in &self.last_chunks {
             match self.is_foreign(bucket, chunk, tails).await {
                 Ok(true) => return Ok(Some(*chunk)),

@@ -101,7 +101,8 @@ struct Progress {
 
 impl Progress {
     fn unsaved_secrets(&self) -> Option<String> {
-        let (point, catalog) = (self.point.as_ref()?, self.catalog.as_ref()?);
+        let point = self.point.as_ref()?;
+        let catalog = self.catalog.as_ref()?;
         let encrypted = encrypted_streams(point, catalog).next().map(|it| &it.name);
         unsaved_secrets(self.secrets_until.is_some(), encrypted).filter(|_| !self.has_secrets)
     }
@@ -204,7 +205,8 @@ impl Backup {
                 (Some(_), None) => info!("the backup is intact again"),
                 _ => {}
             }
-            (status.loss, status.full_check) = (loss, findings.full_check);
+            status.loss = loss;
+            status.full_check = findings.full_check;
             status.rolled_back.clone_from(&findings.rolled_back);
             status.check_error = findings.check_problem();
             status
@@ -248,10 +250,12 @@ impl Backup {
         &self,
         progress: &'a mut Option<Progress>,
     ) -> Result<&'a mut Progress, BackupError> {
-        let (bucket, claim) = (&self.bucket, self.claim);
+        let bucket = &self.bucket;
+        let claim = self.claim;
         let standing = match progress.as_ref().map(|it| it.round % SUCCESSOR_PAUSE) {
             None => {
-                let (name, claimed_at) = (self.options.name.clone(), self.clock.now());
+                let name = self.options.name.clone();
+                let claimed_at = self.clock.now();
                 owners::begin(bucket, claim, Owner { name, claimed_at }).await?
             }
             Some(0) => owners::standing_with_points(bucket, claim).await?,
@@ -412,7 +416,9 @@ impl Backup {
 
     async fn round(&self, progress: &mut Progress) -> Result<(), BackupError> {
         progress.round += 1;
-        let (claim, round, time) = (self.claim, progress.round, self.clock.now());
+        let claim = self.claim;
+        let round = progress.round;
+        let time = self.clock.now();
         let previous = progress.point.as_ref();
         let last_complete = previous.and_then(|point| point.complete_at);
         let own = self.clock.earliest();
@@ -471,7 +477,8 @@ impl Backup {
         progress.attempted.clear();
         progress.has_secrets = self.options.recovery_key.is_some();
         *lock(&self.newest) = Some((Arc::clone(&point), Arc::clone(&catalog)));
-        (progress.point, progress.catalog) = (Some(point), Some(catalog));
+        progress.point = Some(point);
+        progress.catalog = Some(catalog);
         if is_loss_accepted && reason.is_none() {
             self.installation.end_acceptance().await;
         }

@@ -39,7 +39,8 @@ impl Gap {
             let shard = stream.shards.values().find(|it| it.uid == self.shard)?;
             Some(format!("{} of the stream {}", shard.id, stream.name))
         });
-        let (first, last) = (self.indexes.start, self.indexes.end - 1);
+        let first = self.indexes.start;
+        let last = self.indexes.end - 1;
         format!(
             "no object has the log entries {first} to {last} of {} (shards/{})",
             shard.as_deref().unwrap_or("a shard"),
@@ -135,13 +136,15 @@ impl Survey {
             tail_memory: Vec::new(),
             used: BTreeSet::new(),
         };
-        let (mut end, mut rounds) = (point.name.round + 1, FIRST_ROUNDS);
+        let mut end = point.name.round + 1;
+        let mut rounds = FIRST_ROUNDS;
         while end > 0 && !search.open.is_empty() {
             let start = end.saturating_sub(rounds);
             let tails = list_tails(bucket, point.name.claim.generation, start..end).await?;
             survey.listings += (tails.len() / PAGE_NAMES) as u64 + 1;
             survey.add_tails(bucket, &tails, &mut search).await?;
-            (end, rounds) = (start, rounds.saturating_mul(2));
+            end = start;
+            rounds = rounds.saturating_mul(2);
         }
         survey.take_tails(&search);
         survey.check_last_chunks(bucket, point, &search).await?;
@@ -303,7 +306,8 @@ pub(crate) async fn list_chunks(
     shard: ShardUid,
     indexes: Range<u64>,
 ) -> Result<Vec<ChunkName>, BackupError> {
-    let (mut chunks, mut from) = (Vec::new(), indexes.start);
+    let mut chunks = Vec::new();
+    let mut from = indexes.start;
     while from < indexes.end {
         let page = bucket.whole_chunks(shard, from, CHUNKS_PAGE).await?;
         from = page

@@ -56,7 +56,9 @@ pub(crate) fn needed_entries<'a>(
 
 /// `sizes` has the bytes of memory that each tail takes.
 pub(crate) fn batches(tails: &[Listed], sizes: impl Iterator<Item = u64>) -> Vec<&[Listed]> {
-    let (mut batches, mut start, mut bytes) = (Vec::new(), 0, 0);
+    let mut batches = Vec::new();
+    let mut start = 0;
+    let mut bytes = 0;
     for (at, size) in sizes.enumerate() {
         bytes += size;
         if bytes >= BATCH_BYTES
@@ -64,7 +66,8 @@ pub(crate) fn batches(tails: &[Listed], sizes: impl Iterator<Item = u64>) -> Vec
             || at + 1 == tails.len()
         {
             batches.push(&tails[start..=at]);
-            (start, bytes) = (at + 1, 0);
+            start = at + 1;
+            bytes = 0;
         }
     }
     batches

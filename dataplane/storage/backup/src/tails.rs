@@ -78,7 +78,8 @@ impl<'a> TailWriter<'a> {
                 builder.finish()
             });
             let bytes = building.await;
-            let (generation, round) = (self.request.generation, self.request.round);
+            let generation = self.request.generation;
+            let round = self.request.round;
             let name = round_name(TAILS, generation, round, self.pod);
             let putting = self.bucket.put(&name, bytes);
             let put = match self.activity {

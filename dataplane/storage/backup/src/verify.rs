@@ -50,7 +50,8 @@ pub async fn rehearse(
     survey: &Survey,
     progress: Progress<'_>,
 ) -> Result<Vec<BackupError>, BackupError> {
-    let (mut damage, mut tails) = (Vec::new(), needed_entries(bucket, &found.point, survey));
+    let mut damage = Vec::new();
+    let mut tails = needed_entries(bucket, &found.point, survey);
     while let Some((tail, entries)) = tails.next().await {
         damage.extend(loss_in(entries)?);
         progress(tail.bytes);
@@ -78,7 +79,8 @@ async fn verify_tail(
     tail: &Listed,
     inspect: Inspect<'_>,
 ) -> Result<(), BackupError> {
-    let (bytes, name) = (bucket.get(&tail.name).await?, tail.name.clone());
+    let bytes = bucket.get(&tail.name).await?;
+    let name = tail.name.clone();
     let decoding = bucket.compute(move || decode_object(&name, &bytes));
     inspect(&decoding.await?)
 }
@@ -91,7 +93,8 @@ pub(crate) async fn verify_chunks(
     progress: Progress<'_>,
     inspect: Inspect<'_>,
 ) -> Result<usize, BackupError> {
-    let (mut from, mut count) = (span.start_index, 0);
+    let mut from = span.start_index;
+    let mut count = 0;
     while from < span.end_index {
         let mut page = bucket.whole_chunks(shard, from, CHUNKS_PAGE).await?;
         from = (page.get(CHUNKS_PAGE - 1)).map_or(u64::MAX, |last| last.end_index);

@@ -19,7 +19,8 @@ const LOOKUPS: usize = 100;
 fn chunks(count: u64) -> Vec<ChunkName> {
     let mut time = Timestamp::from_secs(1_700_000_000);
     let chunk = |number: u64| {
-        let (hour, week) = (time.as_secs() / 3_600 % 24, time.as_secs() / 604_800);
+        let hour = time.as_secs() / 3_600 % 24;
+        let week = time.as_secs() / 604_800;
         let seconds = if hour < 8 { 40 } else { 8 } * if week.is_multiple_of(3) { 10 } else { 1 };
         let previous_time = time;
         time = time.plus(Duration::from_secs(seconds));
@@ -45,10 +46,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let [url, count, flags @ ..] = &arguments[..] else {
         return Err("usage: listing URL CHUNKS [--fill]".into());
     };
-    let (bucket, all) = (
-        &ConnectionArgs::default().open(url)?,
-        chunks(count.parse()?),
-    );
+    let bucket = &ConnectionArgs::default().open(url)?;
+    let all = chunks(count.parse()?);
     let last = all.last().ok_or("CHUNKS must be at least 1")?;
     if let (Some(root), [_]) = (url.strip_prefix("file://"), flags) {
         // Without the syncs of a put.
@@ -64,12 +63,15 @@ async fn main() -> Result<(), Box<dyn Error>> {
         let puts = stream::iter(&all).map(put).buffer_unordered(32);
         puts.try_collect::<()>().await?;
     }
-    let (mut random, mut listings, mut times) = (fastrand::Rng::with_seed(1), vec![], vec![]);
+    let mut random = fastrand::Rng::with_seed(1);
+    let mut listings = vec![];
+    let mut times = vec![];
     for _ in 0..LOOKUPS {
         let wanted = &all[random.usize(..all.len())];
         let target = Target::Time(wanted.last_time);
         let mut search = Search::new(target, 0..last.end_index, last.last_time.as_millis());
-        let (started, mut count) = (Instant::now(), 0);
+        let started = Instant::now();
+        let mut count = 0;
         while let Some(from) = search.next_listing() {
             search.take(from, &bucket.chunks(SHARD, from, PAGE).await?);
             count += 1;
@@ -81,7 +83,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     let each = times.iter().sum::<Duration>() / listings.iter().sum::<u32>();
     listings.sort_unstable();
     times.sort_unstable();
-    let (median, worst) = (LOOKUPS / 2, LOOKUPS - 1);
+    let median = LOOKUPS / 2;
+    let worst = LOOKUPS - 1;
     println!(
         "{count} chunks: {} listings (at most {}), {:.1?} (at most {:.1?}), {each:.1?} for each listing",
         listings[median], listings[worst], times[median], times[worst]

@@ -171,7 +171,8 @@ impl Bucket {
     }
 
     pub async fn get(&self, name: &str) -> Result<Bytes, BucketError> {
-        let (len, request) = (crate::OBJECT_BYTES_MAX as u64, self.backend.get(name, None));
+        let len = crate::OBJECT_BYTES_MAX as u64;
+        let request = self.backend.get(name, None);
         let bytes = self.call(Operation::Get, len, request).await?;
         self.count_bytes(Operation::Get, bytes.len() as u64);
         Ok(bytes)
@@ -283,8 +284,10 @@ impl Bucket {
         max: usize,
         counts: fn(&(ListedChunk, bool)) -> bool,
     ) -> Result<impl Iterator<Item = (ListedChunk, bool)> + use<>, BucketError> {
-        let (folder, mut after) = (ChunkName::folder(shard), ChunkName::after(shard, index));
-        let (mut chunks, mut wanted) = (Vec::<(ListedChunk, bool)>::new(), max.saturating_add(1));
+        let folder = ChunkName::folder(shard);
+        let mut after = ChunkName::after(shard, index);
+        let mut chunks = Vec::<(ListedChunk, bool)>::new();
+        let mut wanted = max.saturating_add(1);
         loop {
             let mut page = self.list(&folder, Some(&after), wanted).await?;
             for &Listed { ref name, bytes } in &page {

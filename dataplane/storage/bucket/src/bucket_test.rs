@@ -10,7 +10,8 @@ use super::*;
 use crate::golden_file::{golden, unchanged};
 
 fn entry(shard: u128, index: u64, data: Vec<u8>) -> Entry {
-    let (shard, mut batch) = (ShardUid::from_bits(shard), BatchBuilder::plain(0));
+    let shard = ShardUid::from_bits(shard);
+    let mut batch = BatchBuilder::plain(0);
     let record = Record {
         partition_key: Some("key".into()),
         explicit_hash_key: None,

@@ -105,7 +105,8 @@ impl Directory {
         name: &str,
         work: impl FnOnce(&Root, &str) -> Result<T, Failure> + Send + 'static,
     ) -> Result<T, BucketError> {
-        let (root, name) = (Arc::clone(&self.0), name.to_owned());
+        let root = Arc::clone(&self.0);
+        let name = name.to_owned();
         if name.starts_with('/') || name.split('/').any(|part| part.starts_with('.')) {
             return Err(BucketError::Missing { name });
         }

@@ -71,7 +71,8 @@ impl MemoryBackend {
         }
         let mut state = self.lock();
         let mut hits = |every| every > 0 && state.random.u64(..every) == 0;
-        let (fails, is_lost) = (hits(faults.fail_every), hits(faults.lose_every));
+        let fails = hits(faults.fail_every);
+        let is_lost = hits(faults.lose_every);
         if faults.is_down || fails {
             return Err(BucketError::Unreachable("the request failed".to_owned()));
         }

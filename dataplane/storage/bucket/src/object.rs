@@ -209,7 +209,8 @@ impl Footer {
         let damaged = || BucketError::damaged(name, "its footer has a wrong checksum");
         let start = end.len().checked_sub(Self::len_in(name, end)?);
         let (covered, mut rest) = end.split_at(end.len() - 8);
-        let (covered, checksum) = (&covered[start.ok_or_else(damaged)?..], rest.get_u32());
+        let covered = &covered[start.ok_or_else(damaged)?..];
+        let checksum = rest.get_u32();
         if crc32c::crc32c(covered) != checksum {
             return Err(damaged());
         }
@@ -255,7 +256,8 @@ pub struct ObjectBuilder {
 impl ObjectBuilder {
     /// `previous_checksum` is that of the entry before `entry` in its log.
     pub fn push(&mut self, entry: &Entry, previous_checksum: Option<u32>) {
-        let (LogKey { shard, index }, envelope) = (entry.key(), entry.envelope());
+        let LogKey { shard, index } = entry.key();
+        let envelope = entry.envelope();
         let len = HEADER_LEN + entry.payload().len();
         let continues = |it: &Block| {
             it.shard == shard && it.end_index == index && it.len as usize + len <= BLOCK_BYTES
@@ -345,7 +347,8 @@ fn compressed(raw: &[u8]) -> Option<Vec<u8>> {
 ///
 /// Unless `entries` are consecutive entries of one shard, and at least one.
 pub fn build_chunk(entries: &[Entry], previous_time: Option<Timestamp>) -> (ChunkName, Bytes) {
-    let (first, last) = (&entries[0], entries[entries.len() - 1].envelope());
+    let first = &entries[0];
+    let last = entries[entries.len() - 1].envelope();
     let LogKey { shard, index } = first.key();
     let mut builder = ObjectBuilder::default();
     let len = |it: &Entry| HEADER_LEN + it.payload().len();

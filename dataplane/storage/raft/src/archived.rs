@@ -18,7 +18,9 @@ use crate::types::Vote;
 
 pub(crate) async fn adopt(group: &GroupState, end: &ShardEnd) -> Result<(), LogError> {
     let _one_at_a_time = group.lifecycle_lock.lock().await;
-    let (journal, shard, node) = (&group.journal, group.journal.shard(), group.settings.node);
+    let journal = &group.journal;
+    let shard = group.journal.shard();
+    let node = group.settings.node;
     group.load().await?;
     if journal.with(LogState::is_uninitialized) != Some(true) {
         let known = journal.high_watermark().ok_or(LogError::Reloading)?;

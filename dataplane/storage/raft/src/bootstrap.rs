@@ -24,7 +24,8 @@ pub(crate) const FIRST_TERM: u64 = 1;
 /// Writes the initial state of `group`, whose log is loaded and empty.
 pub(crate) async fn bootstrap(group: &GroupState) -> Result<(), LogError> {
     let journal = &group.journal;
-    let (shard, node) = (journal.shard(), group.settings.node);
+    let shard = journal.shard();
+    let node = group.settings.node;
     let (voters, leader) = match &group.bootstrap {
         Bootstrap::JoinExisting => return joining::begin(group).await,
         Bootstrap::SingleVoter => (BTreeMap::from([(node, Host::default())]), node),

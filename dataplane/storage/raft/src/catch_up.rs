@@ -101,7 +101,9 @@ pub(crate) fn read_message(journal: &Journal, indexes: Range<u64>) -> Result<Vec
     if indexes.is_empty() {
         return Ok(Vec::new());
     }
-    let (mut entries, mut size, mut failure) = (Vec::new(), MessageSize::default(), None);
+    let mut entries = Vec::new();
+    let mut size = MessageSize::default();
+    let mut failure = None;
     let range = LogKey::between(journal.shard(), indexes.start, indexes.end);
     let mut visit = |key: &[u8], value| match recovery::decode(key, &value) {
         Ok(entry) if entry.key().index == indexes.start + entries.len() as u64 => {

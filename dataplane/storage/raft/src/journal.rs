@@ -133,7 +133,9 @@ impl Journal {
         if self.lock().is_some() {
             return Ok(());
         }
-        let (store, shard, initial_state) = (self.store.clone(), self.shard, self.initial_state());
+        let store = self.store.clone();
+        let shard = self.shard;
+        let initial_state = self.initial_state();
         let found = self
             .read_blocking(move || recovery::load(&*store, shard, initial_state))
             .await?;
@@ -186,7 +188,8 @@ impl Journal {
         if self.with(|state| state.has_recent_appends) == Some(true) {
             return Ok(());
         }
-        let (store, shard) = (self.store.clone(), self.shard);
+        let store = self.store.clone();
+        let shard = self.shard;
         let end = self.with(LogState::visible_end).unwrap_or(0);
         let (recent, damage) = self
             .read_blocking(move || recovery::recent_appends(&*store, shard, end))
@@ -301,7 +304,8 @@ impl Journal {
 
     /// The first of the visible entries `indexes`, and a few megabytes of the next ones. None if the first is trimmed. Blocks.
     pub fn first_entries(&self, indexes: std::ops::Range<u64>) -> Result<Vec<Entry>, LogError> {
-        let (mut entries, mut bytes) = (Vec::new(), 0);
+        let mut entries = Vec::new();
+        let mut bytes = 0;
         self.visit_tail(indexes.start, indexes.end, |entry| {
             bytes += entry.payload().len();
             entries.push(entry.clone());

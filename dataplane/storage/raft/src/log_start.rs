@@ -19,7 +19,8 @@ pub(crate) async fn load_unapplied(group: &GroupState) -> Result<(), LogError> {
     let mut indexes = indexes.ok_or(LogError::Reloading)?;
     let mut entries = Vec::new();
     while !indexes.is_empty() {
-        let (reading, rest) = (journal.clone(), indexes.clone());
+        let reading = journal.clone();
+        let rest = indexes.clone();
         let read = journal.read_blocking(move || read_message(&reading, rest));
         match read.await {
             Ok(read) if read.is_empty() => {
@@ -75,7 +76,8 @@ fn search(
     let mut newest = first.map_or_else(|| position(0), Ok)?;
     let mut firsts = vec![newest];
     while LeaderId::of(newest) != LeaderId::of(last) && newest.index < last.index {
-        let (mut low, mut high) = (newest.index, last);
+        let mut low = newest.index;
+        let mut high = last;
         while low + 1 < high.index {
             let middle = readable_between(low, high.index, position)?;
             if LeaderId::of(middle) == LeaderId::of(newest) {

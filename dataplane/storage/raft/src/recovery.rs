@@ -209,7 +209,9 @@ pub(crate) fn recent_appends(
     end: u64,
 ) -> Result<(RecentAppends, Option<LogError>), LogError> {
     let mut entries: Vec<(Envelope, Option<Tokens>)> = Vec::new();
-    let (mut amount, mut failed, mut age) = (Amount::default(), None, Duration::ZERO);
+    let mut amount = Amount::default();
+    let mut failed = None;
+    let mut age = Duration::ZERO;
     let read = |key: &[u8], value: &bytes::Bytes| {
         let entry = decode(key, value)?;
         let is_append = entry.envelope().kind == EntryKind::Append;

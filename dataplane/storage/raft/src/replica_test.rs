@@ -21,7 +21,8 @@ pub(crate) const OWN: u64 = 3;
 pub(crate) const FIRST: LeaderId = LeaderId { term: 1, node: 1 };
 
 fn journal(store: Arc<dyn Store>, shard: u128) -> Arc<Journal> {
-    let (shard, cache) = (ShardUid::from_bits(shard), TailCache::new(1 << 20));
+    let shard = ShardUid::from_bits(shard);
+    let cache = TailCache::new(1 << 20);
     let initial_state = InitialState::open(Timestamp::EPOCH);
     Journal::new(shard, initial_state, store, Arc::new(cache))
 }
@@ -201,7 +202,8 @@ async fn a_membership_applies_while_it_is_in_the_log() {
 
 #[tokio::test]
 async fn the_proposals_of_many_shards_are_one_write() {
-    let (disk, settings) = (FaultyStore::new(), GroupSettings::one_voter(OWN));
+    let disk = FaultyStore::new();
+    let settings = GroupSettings::one_voter(OWN);
     let mut groups = Vec::new();
     for shard in 0..300 {
         let journal = journal(disk.clone(), shard);

@@ -18,7 +18,8 @@ pub(crate) fn apply(journal: &Journal, index: u64) -> Result<(Applied, bool), Lo
     let applied = journal.with_mut(|state| {
         let entry = state.in_tail(index);
         let entry = entry.ok_or_else(|| recovery::missing(journal.shard(), index))?;
-        let (envelope, command) = (*entry.envelope(), command(entry)?);
+        let envelope = *entry.envelope();
+        let command = command(entry)?;
         if let Some(members) = membership_in(entry).transpose()? {
             let position = Some(envelope.position);
             state.membership = StoredMembership { position, members };

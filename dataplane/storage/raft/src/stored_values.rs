@@ -119,7 +119,9 @@ pub(crate) fn decode_vote(shard: ShardUid, bytes: &[u8]) -> Result<Vote, Invalid
         .try_into()
         .map_err(|_| bad.clone())?;
     let mut body = &body[..];
-    let (term, node, committed) = (body.get_u64(), body.get_u64(), body.get_u8());
+    let term = body.get_u64();
+    let node = body.get_u64();
+    let committed = body.get_u8();
     match committed {
         0 => Ok(Vote::new(term, node)),
         1 => Ok(Vote::new_committed(term, node)),

@@ -114,7 +114,8 @@ pub fn many_from(request: pb::AppendManyRequest) -> Result<Vec<ReceivedAppend>, 
     let mut rest = request.records.into_iter();
     let mut received = Vec::with_capacity(request.appends.len());
     for append in &request.appends {
-        let (first, count) = (total - rest.len(), append.record_count as usize);
+        let first = total - rest.len();
+        let count = append.record_count as usize;
         if count == 0 || count > rest.len() {
             return Err(Malformed("record_count"));
         }

@@ -71,7 +71,8 @@ impl PodAppender {
         match self.window.enter(bytes.sum()).await {
             Ok(in_flight) => {
                 let responses = self.send(put, parts, time_limit).await;
-                let (mut appended, mut unknown) = (0, 0);
+                let mut appended = 0;
+                let mut unknown = 0;
                 for outcome in responses.iter().filter_map(|it| it.outcome.as_ref()) {
                     match outcome {
                         append_response::Outcome::Appended(_) => appended += 1,

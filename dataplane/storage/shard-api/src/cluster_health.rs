@@ -88,7 +88,8 @@ impl RemoteShards {
             .iter()
             .map(|it| highest_ordinal(it.uid, &health.pods));
         let committed: Vec<u64> = committed.collect();
-        let (deadline, mut pause) = (Instant::now() + SETTLE_TIME, FIRST_PAUSE);
+        let deadline = Instant::now() + SETTLE_TIME;
+        let mut pause = FIRST_PAUSE;
         loop {
             let assessed = shards.iter().zip(&committed).map(|(shard, committed)| {
                 let question = ShardQuestion {

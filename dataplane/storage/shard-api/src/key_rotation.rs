@@ -119,7 +119,8 @@ impl KeyRotation {
     }
 
     fn activate(&self, keys: Keys) {
-        let (in_use, known) = (InUse::of(&keys), keys.all.len());
+        let in_use = InUse::of(&keys);
+        let known = keys.all.len();
         self.keys.current.store(Arc::new(keys));
         self.cache.save(IN_USE, &in_use);
         info!(default = in_use.default, keys = ?in_use.keys, known, "encryption keys in use");
@@ -201,7 +202,8 @@ mod tests {
             delay: DELAY,
             known_since: HashMap::new(),
         };
-        let (start, mut keys) = (Instant::now(), file(steps[0].1));
+        let start = Instant::now();
+        let mut keys = file(steps[0].1);
         for &(minute, listed, expected) in steps {
             keys = schedule.next(&keys, &file(listed), start + Duration::from_mins(minute));
             assert_eq!(InUse::of(&keys), InUse::of(&file(&[expected])), "{minute}");

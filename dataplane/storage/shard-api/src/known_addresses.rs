@@ -45,7 +45,9 @@ impl KnownAddresses {
             let address = SocketAddr::new(*known.get(pod)?, self.port);
             Some(format!("http://{address}"))
         } else {
-            let (set, namespace, port) = (pod.stateful_set(), &self.namespace, self.port);
+            let set = pod.stateful_set();
+            let namespace = &self.namespace;
+            let port = self.port;
             Some(format!("http://{pod}.{set}.{namespace}.svc:{port}"))
         }
     }

@@ -225,7 +225,8 @@ mod tests {
         async fn offer(self: &Arc<Self>, per_second: u32, secs: u32, stalled: usize) -> Counts {
             let mut puts = JoinSet::new();
             for _ in 0..per_second * secs {
-                let (pod, began) = (Arc::clone(self), Instant::now());
+                let pod = Arc::clone(self);
+                let began = Instant::now();
                 puts.spawn(async move { (pod.put(stalled).await, began.elapsed()) });
                 sleep(Duration::from_secs(1) / per_second).await;
             }

@@ -183,7 +183,8 @@ impl RemoteShards {
 }
 
 fn reported(response: pb::DescribeResponse) -> Vec<ServerProblem> {
-    let (text, advice) = (response.clock_problem, response.clock_advice);
+    let text = response.clock_problem;
+    let advice = response.clock_advice;
     let clock = (!text.is_empty()).then(|| ServerProblem::warning(text, &advice));
     let disk = response.is_storage_low.then(ServerProblem::of_low_disk);
     let others = response.problems.into_iter().map(|it| ServerProblem {

@@ -203,7 +203,8 @@ impl ReadBatch {
         if slice.skip == 0 && slice.take as usize <= records_left && payload_bytes <= bytes_left {
             return Ok(payload_bytes);
         }
-        let (mut take, mut bytes) = (0, 0);
+        let mut take = 0;
+        let mut bytes = 0;
         for record in slice.records() {
             let record = record?;
             let record_bytes = record.partition_key.map_or(0, str::len) + record.data.len();

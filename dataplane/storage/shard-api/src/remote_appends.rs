@@ -127,7 +127,8 @@ impl RemoteShards {
         let part = pending.part.to_mut();
         part.remove(&result.throttled);
         part.attempt = Attempt::Repeated;
-        (pending.throttled, pending.redirects) = (result.throttled, 0);
+        pending.throttled = result.throttled;
+        pending.redirects = 0;
         None
     }
 }

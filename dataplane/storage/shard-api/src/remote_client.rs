@@ -176,13 +176,15 @@ impl RemoteShards {
         T: ShardResponse,
         F: Future<Output = Result<tonic::Response<T>, Status>>,
     {
-        let (mut refusals, mut redirects) = (0, 0);
+        let mut refusals = 0;
+        let mut redirects = 0;
         let started = Instant::now();
         let deadline = started + READ_RETRIES_MAX;
         let mut pause = READ_BACKOFF;
         let mut detour: Option<PodName> = None;
         loop {
-            let (is_detour, presumed) = (detour.is_some(), self.leader_of(shard));
+            let is_detour = detour.is_some();
+            let presumed = self.leader_of(shard);
             let pod = detour.take().or_else(|| presumed.clone());
             let unassigned = || "the shard is not assigned to pods yet".to_owned();
             let pod = pod.ok_or_else(|| ReadError::Unavailable(unassigned()))?;

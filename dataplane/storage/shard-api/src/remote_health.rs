@@ -90,7 +90,8 @@ async fn ask_one_by_one(
     shards: Vec<pb::Shard>,
 ) -> Result<Vec<pb::FactsResponse>, Status> {
     let calls = stream::iter(shards).map(move |shard| {
-        let (mut client, shard) = (client.clone(), Some(shard));
+        let mut client = client.clone();
+        let shard = Some(shard);
         async move {
             let request = pb::FactsRequest {
                 shard,

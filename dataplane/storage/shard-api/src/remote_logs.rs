@@ -55,7 +55,8 @@ impl ShardLogs for RemoteShards {
     ) -> BoxFuture<'a, Result<Option<ShardFacts>, LogsError>> {
         Box::pin(async move {
             if let Some(archive) = target.shard.archive {
-                let (phase, last_arrival) = (ShardPhase::Closed, archive.last_arrival);
+                let phase = ShardPhase::Closed;
+                let last_arrival = archive.last_arrival;
                 return Ok(Some(ShardFacts {
                     phase,
                     last_arrival,

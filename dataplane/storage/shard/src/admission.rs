@@ -139,7 +139,8 @@ mod tests {
 
     #[test]
     fn a_dropped_permit_releases_its_bytes() {
-        let (shard, total) = (Arc::new(Budget::new(10)), pod(15));
+        let shard = Arc::new(Budget::new(10));
+        let total = pod(15);
         let first = Permit::reserve(&shard, &total, 8).expect("there is room");
         assert!(matches!(
             Permit::reserve(&shard, &total, 3),

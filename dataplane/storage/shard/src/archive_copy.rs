@@ -145,7 +145,8 @@ pub(crate) mod tests {
 
     pub(crate) fn archived(stream_uid: StreamUid, uid: u128) -> ArchivedShard {
         let id = |index| ShardId::new(index).expect("small");
-        let (created, closed_at) = (Timestamp::from_secs(3), Timestamp::from_secs(9));
+        let created = Timestamp::from_secs(3);
+        let closed_at = Timestamp::from_secs(9);
         let shard = Shard {
             id: id(5),
             uid: ShardUid::from_bits(uid),

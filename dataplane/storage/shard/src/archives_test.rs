@@ -16,7 +16,8 @@ const SETTINGS: TierSettings = TierSettings {
 };
 
 fn registry(world: &World, backend: &Arc<MemoryBackend>) -> ShardRegistry {
-    let (store, clock) = (world.store.clone(), world.clock.clone());
+    let store = world.store.clone();
+    let clock = world.clock.clone();
     let registry = ShardRegistry::new(store, world.limits, world.keys.clone(), clock);
     registry.set_bucket(Bucket::over("memory", backend.clone()), SETTINGS);
     registry
@@ -39,7 +40,8 @@ async fn rounds(registry: &ShardRegistry, shards: &[ShardUid]) {
 async fn archived(backend: &Arc<MemoryBackend>) -> (Archive, Vec<Timestamp>) {
     let world = World::new();
     let registry = registry(&world, backend);
-    let (shard, mut arrivals) = (open(&registry), Vec::new());
+    let shard = open(&registry);
+    let mut arrivals = Vec::new();
     for ordinal in 0..20 {
         world.pass_ms(1_000);
         arrivals.push(world.clock.now());
@@ -138,7 +140,8 @@ async fn a_missing_chunk_fails_its_readers_and_stays_in_the_status() {
 
 #[tokio::test(start_paused = true)]
 async fn a_pod_starts_only_with_a_bucket_that_has_its_archived_shards() {
-    let (backend, world) = (MemoryBackend::new(), World::new());
+    let backend = MemoryBackend::new();
+    let world = World::new();
     let (archive, _) = archived(&backend).await;
     registry(&world, &backend)
         .check_bucket(&[])
@@ -190,10 +193,8 @@ async fn a_pod_starts_only_with_a_bucket_that_has_its_archived_shards() {
 async fn a_pod_without_a_bucket_looks_only_for_shards_that_it_lacks_and_names_the_flag() {
     let (archive, _) = archived(&MemoryBackend::new()).await;
     let world = World::new();
-    let (pod, manifest) = (
-        world.registry(),
-        ShardManifest::open(world.store.clone(), 1),
-    );
+    let pod = world.registry();
+    let manifest = ShardManifest::open(world.store.clone(), 1);
     let manifest = manifest.await.expect("opened");
     pod.find_archives_with(move |_| {
         Some(ListedArchive {

@@ -89,13 +89,15 @@ async fn confirm(
     {
         continuity = Continuity::Rewound;
     }
-    let (mut backed_up, mut rewind) = (known.span.end_index, None);
+    let mut backed_up = known.span.end_index;
+    let mut rewind = None;
     match continuity {
         Continuity::Continues => {}
         Continuity::Rewound => {
             shard.rechunk().await.map_err(|it| tail_error(&it))?;
             let start_index = end.start_index;
-            (backed_up, rewind) = (0, Some(Rewind { round, start_index }));
+            backed_up = 0;
+            rewind = Some(Rewind { round, start_index });
         }
         Continuity::Waits => return Err(Loss::NotAccepted.into()),
         Continuity::Broken => {
@@ -139,8 +141,11 @@ async fn add_entries(
     bytes_max: usize,
     writer: &mut TailWriter<'_>,
 ) -> Result<ShardEnd, TailError> {
-    let (mut next, mut end_index, mut bytes) = (from, from, 0);
-    let (mut without_records, mut last_checksum) = (Vec::new(), end.last_checksum);
+    let mut next = from;
+    let mut end_index = from;
+    let mut bytes = 0;
+    let mut without_records = Vec::new();
+    let mut last_checksum = end.last_checksum;
     let behind = || TailError::from("the upload of its chunks is behind".to_owned());
     while next < end.end_index {
         let reading = shard.entries(next..end.end_index, READ_BYTES);
@@ -160,7 +165,8 @@ async fn add_entries(
             }
         }
         for entry in entries {
-            (next, bytes) = (next + 1, bytes + entry.payload().len());
+            next = next + 1;
+            bytes = bytes + entry.payload().len();
             let has_records = entry.envelope().record_count > 0;
             without_records.push(entry);
             if has_records {

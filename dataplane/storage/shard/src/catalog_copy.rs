@@ -33,7 +33,8 @@ pub struct CatalogCopy {
 
 impl CatalogCopy {
     pub(crate) fn open(store: Arc<dyn Store>) -> Result<Self, StoreError> {
-        let (mut entries, mut deleted) = (HashMap::new(), BTreeMap::new());
+        let mut entries = HashMap::new();
+        let mut deleted = BTreeMap::new();
         let mut take = |key: &[u8], bytes: Bytes| {
             if let Some(uid) = shard_of(key, ENTRY_PREFIX) {
                 let message = pb::CatalogEntry::decode(bytes).ok();

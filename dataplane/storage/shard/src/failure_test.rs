@@ -80,7 +80,8 @@ async fn entries_after_a_lost_one_are_removed() {
     let shard = open(&world.registry());
     shard.append(records(&["a"])).await.expect("it appends");
     disk.set(DiskMode::Blocks);
-    let (mut appends, mut held) = (Vec::new(), Vec::new());
+    let mut appends = Vec::new();
+    let mut held = Vec::new();
     for text in ["lost", "orphan"] {
         let shard = shard.clone();
         appends.push(tokio::spawn(
@@ -94,7 +95,8 @@ async fn entries_after_a_lost_one_are_removed() {
         }
     }
     disk.set(DiskMode::Normal);
-    let (orphan, lost) = (held.pop().expect("two"), held.pop().expect("two"));
+    let orphan = held.pop().expect("two");
+    let lost = held.pop().expect("two");
     (lost.1)(Err(FaultyStore::error()));
     disk.submit(orphan.0, orphan.1);
     for append in appends {

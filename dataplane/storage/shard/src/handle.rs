@@ -143,7 +143,8 @@ impl ShardHandle {
             Err(LogError::NotLeader { leader }) => return Err(AppendError::NotLeader { leader }),
             Err(error) => return Err(AppendError::Unavailable(error.to_string())),
         }
-        let (journal, now) = (self.group.journal(), self.shared.clock.now());
+        let journal = self.group.journal();
+        let now = self.shared.clock.now();
         let found = journal.with_shard(|shard| shard.recent.calls.find(attempt.call, now));
         found.ok_or_else(|| Failure::OutcomeUnknown.into())
     }
@@ -520,7 +521,8 @@ impl ShardHandle {
                 in_background(async move {
                     let started = this.group.start().await;
                     // Callers only learn that the outcome is unknown, so the cause is logged here.
-                    let (shard, faults) = (this.uid(), &this.shared.faults);
+                    let shard = this.uid();
+                    let faults = &this.shared.faults;
                     match &started {
                         Ok(_) | Err(LogError::NotLeader { .. }) => faults.note_start(shard),
                         Err(error) => {

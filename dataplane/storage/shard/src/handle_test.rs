@@ -394,7 +394,8 @@ async fn consecutive_reads_return_every_record_once() {
                 records_max,
                 bytes_max,
             };
-            let (mut from, mut read) = (ReadFrom::TrimHorizon, Vec::new());
+            let mut from = ReadFrom::TrimHorizon;
+            let mut read = Vec::new();
             loop {
                 let batch = shard.read(from, limits).await.expect("it reads");
                 assert!(batch.len() <= records_max);

@@ -122,7 +122,8 @@ async fn record(served: Arc<ServedShards>, state_cache: StateCache, stop: Cancel
             }
             if now.saturating_since(saved) >= SAVE_INTERVAL {
                 saved = now;
-                let (served, state_cache) = (Arc::clone(&served), state_cache.clone());
+                let served = Arc::clone(&served);
+                let state_cache = state_cache.clone();
                 // Writing a large history takes a while. An error is in the log.
                 drop(tokio::task::spawn_blocking(move || {
                     served.histories.save(&state_cache);
@@ -142,7 +143,8 @@ mod tests {
     fn the_history_continues_after_a_restart() {
         let directory = tempfile::tempdir().expect("a directory");
         let state_cache = StateCache::new(Some(directory.path().to_owned()));
-        let (shard, start) = (ShardUid::from_bits(1), Timestamp::from_secs(1_700_000_000));
+        let shard = ShardUid::from_bits(1);
+        let start = Timestamp::from_secs(1_700_000_000);
         let counts = |accepted_bytes| LoadCounts {
             accepted_bytes,
             ..LoadCounts::default()

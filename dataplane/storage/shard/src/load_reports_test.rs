@@ -102,7 +102,8 @@ async fn a_follower_counts_no_put_and_exports_no_counters() {
     let shard = replicated(&cluster).await;
     appended(cluster.append(&shard, &["a"], 1).await);
     // The gateway takes a follower for the leader. It is redirected, or tries the replicas in turn.
-    let (leader, follower) = (&shard.replicas[0], shard.replicas[1].clone());
+    let leader = &shard.replicas[0];
+    let follower = shard.replicas[1].clone();
     cluster.shards.note_leader(&shard, leader, Some(follower));
     for _ in &shard.replicas {
         if let Some(Ok(_)) = cluster.append(&shard, &["b"], 2).await.outcome {
@@ -133,7 +134,8 @@ async fn only_consumers_count_as_read_load() {
         (Reader::FanOut, false),
         (Reader::Polling, true),
     ] {
-        let (stream, from) = (&cluster.stream, ReadFrom::TrimHorizon);
+        let stream = &cluster.stream;
+        let from = ReadFrom::TrimHorizon;
         let read = cluster.shards.read(stream, &shard, from, limits, reader);
         assert_eq!(read.await.expect("read").len(), 1);
         let report = report(&cluster, 0, &shard).await.expect("there");

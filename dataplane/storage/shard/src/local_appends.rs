@@ -106,7 +106,8 @@ impl ServedShards {
         handle: Arc<ShardHandle>,
     ) -> Result<Appended, AppendError> {
         let bytes: usize = append.records.iter().map(Record::counted_len).sum();
-        let (bytes, records) = (bytes as u64, append.records.len() as u64);
+        let bytes = bytes as u64;
+        let records = append.records.len() as u64;
         let outcome = handle.append(append).await;
         match &outcome {
             Ok(_) => {
@@ -116,7 +117,8 @@ impl ServedShards {
             }
             // The gateway sends these records again, and they must count only once.
             Err(error) if attempt == Attempt::First && error.retry() == Retry::Later => {
-                let (now, may_lead) = (self.clock.now(), may_lead(&handle));
+                let now = self.clock.now();
+                let may_lead = may_lead(&handle);
                 let mut state = slot.lock();
                 let limiters = state.limiters(&self.throttles, slot.shard.uid, now);
                 limiters.write.give_back(records, bytes);
@@ -149,7 +151,8 @@ impl ServedShards {
             append.remove(&all);
             return all;
         }
-        let (records, may_lead) = (&append.records, may_lead(handle));
+        let records = &append.records;
+        let may_lead = may_lead(handle);
         let mut state = slot.lock();
         let new_sketch = || SampledSketch::new(slot.shard.range, self.throttles.limits(), now);
         let sketch = state.sketch.get_or_insert_with(|| Box::new(new_sketch()));

@@ -130,7 +130,8 @@ impl ServedShards {
 
     /// Counts a `GetRecords` call against the shard's limit.
     fn admit_poll(&self, slot: &Slot, from: ReadFrom) -> Result<(), ReadError> {
-        let (now, mut state) = (self.clock.now(), slot.lock());
+        let now = self.clock.now();
+        let mut state = slot.lock();
         let limiters = state.limiters(&self.throttles, slot.shard.uid, now);
         if limiters.read.admit_call(now).is_ok() {
             return Ok(());
@@ -161,14 +162,16 @@ impl ServedShards {
             first_arrival: first.arrival,
             polled_bytes,
         };
-        let (now, mut state) = (self.clock.now(), slot.lock());
+        let now = self.clock.now();
+        let mut state = slot.lock();
         let limits = state.limiters(&self.throttles, slot.shard.uid, now).limits;
         state.meter(&limits).read(read, now);
     }
 
     /// The load reports of the open shards with recent traffic.
     pub(crate) fn reports(&self) -> Vec<(Arc<Slot>, LoadReport)> {
-        let (now, slots) = (self.clock.now(), self.slots.all().into_iter());
+        let now = self.clock.now();
+        let slots = self.slots.all().into_iter();
         let reports = slots.filter_map(|slot| slot.report(now).map(|report| (slot, report)));
         reports
             .filter(|(slot, _)| !self.is_closed(slot.shard.uid))
@@ -215,7 +218,8 @@ impl ServedShards {
 
     /// Charges the size of a completed `GetRecords` to the shard's read limit.
     pub fn charge_read(&self, shard_ref: ShardRef<'_>, bytes: u64, records: u64) {
-        let (now, slot) = (self.clock.now(), self.slots.of(shard_ref));
+        let now = self.clock.now();
+        let slot = self.slots.of(shard_ref);
         let mut state = slot.lock();
         let limiters = state.limiters(&self.throttles, shard_ref.uid, now);
         limiters.read.charge(now, bytes);
@@ -232,7 +236,8 @@ impl ServedShards {
 
     /// Counts a `GetShardIterator` call against the shard's limit.
     pub fn admit_iterator(&self, shard_ref: ShardRef<'_>) -> Result<(), ReadError> {
-        let (now, slot) = (self.clock.now(), self.slots.of(shard_ref));
+        let now = self.clock.now();
+        let slot = self.slots.of(shard_ref);
         let mut state = slot.lock();
         let limiters = state.limiters(&self.throttles, shard_ref.uid, now);
         let admitted = limiters.read.admit_iterator_call(now);

@@ -76,7 +76,8 @@ pub(crate) fn first_after(
     end: u64,
     time_of: impl Fn(u64) -> Result<Option<Timestamp>, LogError>,
 ) -> Result<Option<(u64, Timestamp)>, LogError> {
-    let (mut unknown, mut step) = (index, 1_u64);
+    let mut unknown = index;
+    let mut step = 1_u64;
     let mut known = loop {
         if unknown + 1 >= end {
             return Ok(None);
@@ -85,7 +86,8 @@ pub(crate) fn first_after(
         if let Some(time) = time_of(probe)? {
             break (probe, time);
         }
-        (unknown, step) = (probe, step.saturating_mul(2));
+        unknown = probe;
+        step = step.saturating_mul(2);
     };
     while unknown + 1 < known.0 {
         let middle = unknown.midpoint(known.0);

@@ -112,9 +112,11 @@ impl ShardMetrics {
             all.map(|(uid, it)| (*uid, it.labels.clone(), Arc::clone(&it.counters)))
                 .collect()
         };
-        let (mut written, mut read) = (HashSet::new(), HashSet::new());
+        let mut written = HashSet::new();
+        let mut read = HashSet::new();
         for (uid, [stream, shard], counters) in &all {
-            let (labels, takes_puts) = ((stream.as_str(), shard.as_str()), takes_puts(*uid));
+            let labels = (stream.as_str(), shard.as_str());
+            let takes_puts = takes_puts(*uid);
             if takes_puts || counters.incoming_records.get() + counters.refused_records.get() > 0 {
                 written.insert(labels);
             }
@@ -342,7 +344,8 @@ mod tests {
     fn metrics_of_deleted_shards_are_removed_unless_a_new_shard_has_the_same_labels() {
         let registry = Registry::new();
         let metrics = ShardMetrics::register(&registry).expect("nothing else is registered");
-        let (deleted, recreated) = (ShardUid::from_bits(1), ShardUid::from_bits(2));
+        let deleted = ShardUid::from_bits(1);
+        let recreated = ShardUid::from_bits(2);
         let stream = "s".parse().expect("a name");
         let count = |uid, index| {
             let shard = ShardId::new(index).expect("a small one");

@@ -187,7 +187,8 @@ pub async fn expire_tokens(shards: Arc<ShardRegistry>) {
 
 /// Returns the window of the next tick.
 fn tick(shards: &ShardRegistry, window: Duration) -> Duration {
-    let (mut ages, mut bytes) = (BytesByAge::default(), 0);
+    let mut ages = BytesByAge::default();
+    let mut bytes = 0;
     for shard in shards.handles() {
         shard.journal().with_mut(|state| {
             state.shard.recent.tick(window, &mut ages);

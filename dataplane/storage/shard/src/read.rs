@@ -24,7 +24,8 @@ pub(crate) async fn read(
     let mut batch = ReadBatch::new(resume, high_watermark);
     let is_full = read_memory(journal, keys, &limits, &mut batch)?;
     if !is_full && batch.next.log_index < high_watermark.end_index {
-        let (log, keys) = (journal.clone(), keys.clone());
+        let log = journal.clone();
+        let keys = keys.clone();
         let whole = journal.read_blocking(move || {
             // First the entries on disk, then the tail again, because the disk read may have reached it.
             if !read_disk(&log, &keys, &limits, &mut batch)? {
@@ -58,7 +59,8 @@ fn read_memory(
 ) -> Result<bool, LogError> {
     loop {
         let mut entries: Vec<Entry> = Vec::new();
-        let (mut records, mut bytes) = (batch.len(), batch.stored_bytes());
+        let mut records = batch.len();
+        let mut bytes = batch.stored_bytes();
         // Only clone handles under the journal's lock, and process the records after it.
         journal.visit_tail(
             batch.next.log_index,
@@ -93,7 +95,8 @@ fn read_disk(
         batch.next.log_index,
         batch.high_watermark.end_index,
     );
-    let (mut is_full, mut failed) = (false, None);
+    let mut is_full = false;
+    let mut failed = None;
     journal
         .store()
         .scan(Family::Log, &range, Order::Forward, &mut |key, value| {

@@ -245,7 +245,8 @@ impl ShardRegistry {
 
     /// A shard with an empty log in memory, which the registry does not know.
     pub(crate) fn in_memory(&self, uid: ShardUid) -> Arc<ShardHandle> {
-        let (store, cache) = (Arc::new(MemoryStore::new()), self.cache.clone());
+        let store = Arc::new(MemoryStore::new());
+        let cache = self.cache.clone();
         let journal = Journal::new(uid, InitialState::open(Timestamp::EPOCH), store, cache);
         let settings = GroupSettings::one_voter(SINGLE_REPLICA);
         let group = Group::new(journal, settings, Bootstrap::SingleVoter);
@@ -487,7 +488,8 @@ impl ShardRegistry {
         own: &ReplicaId,
         close: Option<Close>,
     ) -> Result<(), LogError> {
-        let (uid, initial_state) = (shard.uid(), shard.journal().initial_state());
+        let uid = shard.uid();
+        let initial_state = shard.journal().initial_state();
         let bootstrap = Bootstrap::InitialMembers(shard.group().leadership().roles().voters);
         shard.mark_destroyed();
         shard.group().end().await;

@@ -149,7 +149,8 @@ fn the_scrubber_repairs_all_damage() {
         .registry
         .clone();
     let scrub_once = |registry: Arc<ShardRegistry>| async move {
-        let (mut scrubber, mut lost) = (Scrubber::new(registry), 0);
+        let mut scrubber = Scrubber::new(registry);
+        let mut lost = 0;
         loop {
             let step = scrubber.step().await.expect("the disk answers");
             lost += step.lost;

@@ -52,7 +52,8 @@ async fn subscribe(
         records_max: 7,
         bytes_max: 1 << 20,
     };
-    let (mut from, mut received) = (ReadFrom::TrimHorizon, Vec::new());
+    let mut from = ReadFrom::TrimHorizon;
+    let mut received = Vec::new();
     while received.len() < count {
         let mode = (Reader::FanOut, Freshness::Leading);
         let read = cluster
@@ -91,7 +92,8 @@ async fn subscriptions_on_different_replicas_get_every_record_once() {
     let cluster = connected(3, Limits::unlimited(), |_, _| true).await;
     let shard = replicated(&cluster).await;
     let subscriptions = (0..3).map(|turn| {
-        let (cluster, shard) = (&cluster, &shard);
+        let cluster = &cluster;
+        let shard = &shard;
         async move {
             let mut selector =
                 ReplicaSelector::from_replicas(&shard.replicas, turn, 0, Instant::now());

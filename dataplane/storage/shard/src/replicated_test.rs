@@ -125,8 +125,9 @@ impl Cluster {
             Some(format!("http://{address}"))
         });
         let incarnation = INCARNATION.fetch_add(1, Ordering::Relaxed);
-        let (store, limits, address) =
-            (self.stores[slot].clone(), self.limits, self.addresses[slot]);
+        let store = self.stores[slot].clone();
+        let limits = self.limits;
+        let address = self.addresses[slot];
         let (initial_state, bootstrap) = if self.initial_members.contains(&slot) {
             let initial_members = self.initial_members.iter().map(|slot| self.replica(*slot));
             (
@@ -222,7 +223,8 @@ impl Cluster {
 
     /// Like the operator, repeats a transfer of the leadership that has taken too long.
     pub(crate) fn hand_over(&self, from: usize, to: usize) {
-        let (target, begun) = (self.disks[to], Instant::now());
+        let target = self.disks[to];
+        let begun = Instant::now();
         loop {
             let handed = self.run(from, move |shard| async move {
                 shard.transfer_leadership_to(target).await
@@ -263,7 +265,8 @@ impl Cluster {
     /// Stops a process as on SIGTERM.
     pub(crate) fn stop(&mut self, slot: usize) {
         if let Some(process) = self.processes[slot].take() {
-            let (registry, peers) = (process.registry, process.peers);
+            let registry = process.registry;
+            let peers = process.peers;
             process.runtime.block_on(async move {
                 peers.leave().await;
                 registry.transfer_leadership().await;

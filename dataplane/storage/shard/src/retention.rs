@@ -102,7 +102,8 @@ impl Sweeper {
 
     /// Runs one round over `targets`.
     pub async fn sweep(&self, targets: &[RetentionTarget]) -> Swept {
-        let (mut swept, mut reads) = (Swept::default(), 0);
+        let mut swept = Swept::default();
+        let mut reads = 0;
         // Otherwise busy shards at the front could take every round, and a segment is free only when all its shards are trimmed.
         let first = self.next_target.swap(0, Ordering::Relaxed);
         let in_turn = targets.iter().enumerate().cycle().skip(first);

@@ -62,7 +62,8 @@ fn reports(served: &ServedShards) -> Result<Vec<MetricFamily>, prometheus::Error
     let count_of_reporter = count.with_label_values(&[reporter]);
     for (slot, report) in served.reports() {
         let it = &slot.shard;
-        let (shard, uid) = (it.id.to_string(), it.uid.to_string());
+        let shard = it.id.to_string();
+        let uid = it.uid.to_string();
         for (signal, value) in SIGNALS.into_iter().zip(values_of(&report)) {
             let labels = [it.stream.as_str(), &shard, &uid, reporter, signal];
             loads.with_label_values(&labels).set(value);

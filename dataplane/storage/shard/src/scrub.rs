@@ -74,7 +74,8 @@ impl Scrubber {
     }
 
     async fn try_step(&mut self) -> Result<Scrubbed, LogError> {
-        let (registry, next_key) = (Arc::clone(&self.registry), self.next_key);
+        let registry = Arc::clone(&self.registry);
+        let next_key = self.next_key;
         let scanned = run_blocking(&**self.registry.store(), move || scan(&registry, next_key));
         let Scan {
             end,
@@ -146,7 +147,9 @@ fn scan(registry: &ShardRegistry, next_key: Option<LogKey>) -> Result<Scan, LogE
         Some(key) => KeyRange::new(key.encode(), KeyRange::prefix([]).end()),
         None => KeyRange::prefix([]),
     };
-    let (mut previous, mut bytes, mut end) = (None::<LogKey>, 0, None::<ScanEnd>);
+    let mut previous = None::<LogKey>;
+    let mut bytes = 0;
+    let mut end = None::<ScanEnd>;
     let mut samples = Vec::new();
     let mut last_position = Position::default();
     let scanned = store.scan(Family::Log, &range, Order::Forward, &mut |key, value| {

@@ -123,7 +123,8 @@ pub(crate) async fn connected(pods: u64, limits: Limits, sees: fn(u64, u64) -> b
     let path = directory.path().join("keys.yaml");
     let keys = KeyFile::read_or_create(&path, &SystemEntropy::new()).expect("keys");
     let keys = Arc::new(keys);
-    let (mut addresses, mut listeners) = (Vec::new(), Vec::new());
+    let mut addresses = Vec::new();
+    let mut listeners = Vec::new();
     for ordinal in 0..pods {
         let name: PodName = format!("pool-{ordinal}").parse().expect("a pod's name");
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("bound");
@@ -132,7 +133,9 @@ pub(crate) async fn connected(pods: u64, limits: Limits, sees: fn(u64, u64) -> b
         listeners.push(listener);
     }
     let recorder = Arc::<CallRecorder>::default();
-    let (mut processes, mut registries, mut stores) = (Vec::new(), Vec::new(), Vec::new());
+    let mut processes = Vec::new();
+    let mut registries = Vec::new();
+    let mut stores = Vec::new();
     let mut shards = Vec::new();
     for (ordinal, listener) in (0..pods).zip(listeners) {
         let name: PodName = format!("pool-{ordinal}").parse().expect("a pod's name");
@@ -315,7 +318,8 @@ impl Cluster {
         token: u128,
         attempt: Attempt,
     ) -> Vec<AppendResult> {
-        let (mut records, mut parts) = (Vec::new(), Vec::new());
+        let mut records = Vec::new();
+        let mut parts = Vec::new();
         for (shard, of_shard) in by_shard {
             parts.push(PutPart {
                 shard: Arc::new(Shard::clone(shard)),
@@ -431,7 +435,8 @@ async fn the_gateway_decrypts_encrypted_records() {
 #[tokio::test]
 async fn a_pod_serves_only_the_shards_in_its_manifest() {
     let cluster = cluster(Limits::unlimited()).await;
-    let (manifest, missing) = (cluster.shard(0), cluster.shard(1));
+    let manifest = cluster.shard(0);
+    let missing = cluster.shard(1);
     cluster.create(&manifest).await;
     let result = cluster.append(&missing, &["a"], 1).await;
     assert!(
@@ -618,7 +623,8 @@ async fn a_leader_without_an_address_is_replaced_by_the_next_replica() {
 #[tokio::test]
 async fn a_replica_without_the_shard_is_skipped() {
     let cluster = cluster(Limits::unlimited()).await;
-    let (shard, other) = (cluster.shard(0), cluster.shard(1));
+    let shard = cluster.shard(0);
+    let other = cluster.shard(1);
     cluster.create(&shard).await;
     let without_address = "pool-9".parse().expect("a pod's name");
     let mut placed = Shard::clone(&other);
@@ -690,7 +696,8 @@ async fn a_child_exists_once_a_majority_of_its_replicas_does() {
     };
     let target = ShardTarget::of(&cluster.stream, &child);
     let create_at = |ordinal| {
-        let (client, request) = (cluster.logs.client(&pod(ordinal)), request.clone());
+        let client = cluster.logs.client(&pod(ordinal));
+        let request = request.clone();
         async move {
             let answer = client.expect("a client").create(request).await;
             assert_eq!(answer.expect("the pod responds").into_inner().refused, None);

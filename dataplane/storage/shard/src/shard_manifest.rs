@@ -221,7 +221,8 @@ mod tests {
     #[tokio::test]
     async fn the_manifest_survives_a_restart() {
         let store: Arc<dyn Store> = Arc::new(MemoryStore::new());
-        let (one, two) = (ShardUid::from_bits(1), ShardUid::from_bits(2));
+        let one = ShardUid::from_bits(1);
+        let two = ShardUid::from_bits(2);
         let manifest = ShardManifest::open(store.clone(), 9).await.expect("opened");
         manifest.add(one, shard(1)).await.expect("added");
         manifest.add(two, shard(2)).await.expect("added");

@@ -51,7 +51,8 @@ async fn put_ten(served: &ServedShards, uid: ShardUid) -> AppendResult {
         id: ShardId::FIRST,
         range: HashKeyRange::ALL,
     });
-    let (append, attempt) = (records(&["x"; 10]), Attempt::First);
+    let append = records(&["x"; 10]);
+    let attempt = Attempt::First;
     let appends = vec![SlotAppend {
         slot,
         append,

@@ -24,7 +24,8 @@ impl ShardRegistry {
         self: &Arc<Self>,
         shards: Vec<(ShardUid, InitialState)>,
     ) -> Vec<(ShardUid, InitialState)> {
-        let (mut unchecked, mut last_error) = (Vec::new(), None);
+        let mut unchecked = Vec::new();
+        let mut last_error = None;
         for (uid, initial_state) in shards {
             let mut failure = None;
             for order in [Order::Forward, Order::Backward] {

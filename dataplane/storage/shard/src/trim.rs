@@ -76,8 +76,10 @@ fn expired(
     let high_watermark = journal.high_watermark().ok_or(LogError::Reloading)?;
     let latest = high_watermark.last_arrival.max(before);
     let known = |envelope: Option<Envelope>| envelope.map(|it| it.time).filter(|it| *it <= latest);
-    let (mut trimmed, mut passed) = (Trimmed::default(), Trimmed::default());
-    let (mut expired_until, mut follows_readable) = (visible.start, true);
+    let mut trimmed = Trimmed::default();
+    let mut passed = Trimmed::default();
+    let mut expired_until = visible.start;
+    let mut follows_readable = true;
     while visible.start + passed.entries < visible.end {
         let index = visible.start + passed.entries;
         let envelope = readable(journal, index)?;

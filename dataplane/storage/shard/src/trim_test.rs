@@ -48,7 +48,8 @@ impl Log {
     }
 
     fn open(world: World, clock: Arc<ConfirmedClock>) -> Self {
-        let (store, keys) = (world.store.clone(), world.keys.clone());
+        let store = world.store.clone();
+        let keys = world.keys.clone();
         let registry = Arc::new(ShardRegistry::new(store, world.limits, keys, clock.clone()));
         Self {
             shard: open(&registry),

@@ -208,7 +208,9 @@ impl Workload {
 }
 
 fn read_all(store: &RocksStore) {
-    let (before, began, mut bytes) = (Counters::now(), Instant::now(), 0);
+    let before = Counters::now();
+    let began = Instant::now();
+    let mut bytes = 0;
     let mut visit = |_: &[u8], value: Bytes| {
         bytes += value.len() as u64;
         ControlFlow::Continue(())
@@ -280,7 +282,8 @@ impl Counters {
     fn since(&self, bytes: u64) -> String {
         let now = Self::now();
         let gib = float(bytes) / float(1 << 30);
-        let (user, system) = (now.user - self.user, now.system - self.system);
+        let user = now.user - self.user;
+        let system = now.system - self.system;
         format!(
             "user {user:.2} s + system {system:.2} s = {:.2} s/GiB, {:.2} µs/KiB; \
              written ×{:.2} by the process, ×{:.2} by the devices; {:.0} faults/GiB",

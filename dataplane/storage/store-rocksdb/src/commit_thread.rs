@@ -229,7 +229,8 @@ impl Committer {
     }
 
     fn open_index(&self) -> Result<Index, StoreError> {
-        let (rocks, files) = (self.data_dir.rocks_path(), Arc::clone(&self.files));
+        let rocks = self.data_dir.rocks_path();
+        let files = Arc::clone(&self.files);
         let mut survey = Survey::take(&self.data_dir, &rocks, files, &self.options)?;
         // A write that has failed may have left a whole frame behind the end of the log.
         let end = self.log.position();

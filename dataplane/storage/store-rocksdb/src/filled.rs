@@ -60,7 +60,8 @@ impl Filled {
             }
         })?;
         bytes.extend(crc32c::crc32c(&bytes).to_be_bytes());
-        let (folder, path) = (self.0.join(FOLDER), self.path(segment));
+        let folder = self.0.join(FOLDER);
+        let path = self.path(segment);
         let write = || {
             fs::create_dir_all(&folder)?;
             let new = path.with_extension("new");

@@ -40,7 +40,8 @@ impl Started {
             Access::Write,
         )?);
         let replay = Replay::read(Some(&database), &files.segments(), DIRECTORY)?;
-        let (end, epoch) = (replay.end, replay.epoch);
+        let end = replay.end;
+        let epoch = replay.epoch;
         let index = Index::open(database, &files.segments(), replay)?;
         let log = LogWriter::start(Arc::clone(&files), DIRECTORY, end, epoch + 1)?;
         Ok(Self { files, index, log })
@@ -97,7 +98,8 @@ fn no_segment_with_entries_is_released_after_a_flush_by_rocksdb() {
 fn frames_after_a_torn_one_never_come_back() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut store = Started::new(dir.path());
-    let (torn, later) = (store.append(0, 104), store.append(1, 104));
+    let torn = store.append(0, 104);
+    let later = store.append(1, 104);
     let segment = Arc::clone(&store.files.segments()[&0]);
     drop(store);
     let end = u64::from(torn.end().offset);

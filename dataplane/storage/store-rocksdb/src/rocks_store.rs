@@ -71,7 +71,8 @@ impl RocksStore {
         failpoints::pass(failpoints::OPEN_BEFORE_ROCKS)?;
         let files = Arc::clone(&survey.files);
         let directory = data_dir.uid().to_bits();
-        let (end, epoch) = (survey.replay.end, survey.replay.epoch);
+        let end = survey.replay.end;
+        let epoch = survey.replay.epoch;
         let index = survey.open_index(&data_dir, options)?;
         let database = Arc::new(SharedDatabase::new(Arc::clone(index.database()?)));
         failpoints::pass(failpoints::OPEN_AFTER_ROCKS)?;

@@ -202,7 +202,8 @@ fn callbacks_run_once_and_in_order() {
         for number in 0..500_u32 {
             let mut set = WriteSet::new();
             set.put(Family::Raft, number.to_be_bytes(), vec![7; 100]);
-            let (completed, sender) = (completed.clone(), sender.clone());
+            let completed = completed.clone();
+            let sender = sender.clone();
             let done = move |result: Result<(), StoreError>| {
                 result.expect("written");
                 completed.lock().expect("unpoisoned").push(number);

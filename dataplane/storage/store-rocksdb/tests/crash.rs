@@ -189,7 +189,8 @@ fn verify(dir: &Path, progress: &Progress) {
         found.windows(2).all(|pair| pair[0] + 1 == pair[1]),
         "no gaps: {progress:?}, found {found:?}"
     );
-    let (first, last) = (found.first().copied(), found.last().copied());
+    let first = found.first().copied();
+    let last = found.last().copied();
     assert!(
         first.unwrap_or(0) <= progress.trimming,
         "only trimmed entries are missing: {progress:?}, found {first:?}"

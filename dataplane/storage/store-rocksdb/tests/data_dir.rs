@@ -71,7 +71,8 @@ fn a_newer_format_is_refused_with_both_numbers() {
 #[test]
 fn a_directory_of_format_1_without_a_database_is_migrated_and_keeps_its_identity() {
     let dir = tempfile::tempdir().expect("a temporary directory");
-    let (path, uid) = (dir.path().join("FORMAT"), format!("{:032x}", 7));
+    let path = dir.path().join("FORMAT");
+    let uid = format!("{:032x}", 7);
     fs::write(&path, format!("anabranch data 1\nuid {uid}\n")).expect("written");
     assert!(needs_migration(dir.path()));
     let store = open(dir.path()).expect("migrated");

@@ -98,7 +98,8 @@ struct Checked {
 fn check(dir: &Path) -> Result<Checked, StoreError> {
     let before = checksums(dir);
     let checked = Inspection::read_only(dir, &small_segments()).and_then(|mut inspection| {
-        let (mut whole, mut damaged) = (Vec::new(), 0);
+        let mut whole = Vec::new();
+        let mut damaged = 0;
         inspection.visit_entries(&mut |key, value| {
             match value {
                 Ok(value) => whole.push((Family::Log, key.encode().to_vec(), value)),

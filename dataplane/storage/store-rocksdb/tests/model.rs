@@ -47,11 +47,13 @@ fn run(seed: u64) {
     let mut random = StdRng::seed_from_u64(seed);
     let parent = tempfile::tempdir().expect("a temporary directory");
     let mut dir = parent.path().join("0");
-    let (mut store, model) = (open(&dir), MemoryStore::new());
+    let mut store = open(&dir);
+    let model = MemoryStore::new();
     let mut logs = [Log::default(); SHARDS];
     for step in 0..STEPS {
         let number = random.random_range(0..SHARDS);
-        let (shard, log) = (ShardUid::from_bits(number as u128 + 1), &mut logs[number]);
+        let shard = ShardUid::from_bits(number as u128 + 1);
+        let log = &mut logs[number];
         let mut set = WriteSet::new();
         let mut is_trim = false;
         match random.random_range(0..100) {

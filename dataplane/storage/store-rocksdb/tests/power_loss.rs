@@ -30,7 +30,8 @@ fn repeated_power_losses_lose_nothing_acknowledged() {
     let mut random = StdRng::seed_from_u64(1);
     let mut dir = tempfile::tempdir().expect("a temporary directory");
     let mut store = RocksStore::open(dir.path(), &options).expect("a new store");
-    let (model, mut next) = (MemoryStore::new(), 0);
+    let model = MemoryStore::new();
+    let mut next = 0;
     for round in 0..if is_nightly { 600 } else { 150 } {
         for _ in 0..random.random_range(0..3) {
             let set = append_and_trim(next, &mut random);

@@ -216,7 +216,8 @@ fn a_trim_takes_no_space_from_an_earlier_scan() {
     append(&store, &[0, 1], 0, 100);
     let (first_read, is_first_read) = mpsc::channel();
     let (proceed, may_proceed) = mpsc::channel();
-    let (store, mut scanned) = (&store, 0);
+    let store = &store;
+    let mut scanned = 0;
     thread::scope(|scope| {
         let scan = scope.spawn(move || {
             let mut visit = |_: &[u8], found: Bytes| {

@@ -105,10 +105,8 @@ fn a_tail_torn_at_any_byte_loses_only_the_unacknowledged_entry() {
         };
         let whole = crashed.entries_after(|_| ()).expect("an undamaged log");
         assert_eq!(whole, ENTRIES);
-        let (start, end) = (
-            (before + VALUE_BYTES).next_multiple_of(8),
-            last + VALUE_BYTES,
-        );
+        let start = (before + VALUE_BYTES).next_multiple_of(8);
+        let end = last + VALUE_BYTES;
         for at in (start..end).step_by(3) {
             // What a disk may have there: nothing, or what was there before.
             for rest in [0, 0xab] {

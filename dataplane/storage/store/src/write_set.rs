@@ -60,7 +60,8 @@ impl WriteSet {
         key: impl AsRef<[u8]>,
         value: impl Into<Bytes>,
     ) -> &mut Self {
-        let (key, value) = (key.as_ref().to_vec(), value.into());
+        let key = key.as_ref().to_vec();
+        let value = value.into();
         self.add(
             key.len() + value.len(),
             Operation::Put { family, key, value },

@@ -55,7 +55,8 @@ pub(super) async fn reconcile(
     if secret == stored {
         return Ok(stored);
     }
-    let (namespace, is_renewing) = (secret.namespace(), secret.annotations().get(RENEWING));
+    let namespace = secret.namespace();
+    let is_renewing = secret.annotations().get(RENEWING);
     info!(
         namespace,
         secret = name,
@@ -180,9 +181,11 @@ fn issue(name: &str, now: Timestamp) -> Result<Identity, rcgen::Error> {
             day.day().unsigned_abs(),
         )
     };
-    let (start, end) = (midnight(now - BACKDATING), midnight(now + LIFETIME));
+    let start = midnight(now - BACKDATING);
+    let end = midnight(now + LIFETIME);
     let mut authority = CertificateParams::default();
-    (authority.not_before, authority.not_after) = (start, end);
+    authority.not_before = start;
+    authority.not_after = end;
     authority.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     authority.key_usages = vec![KeyUsagePurpose::KeyCertSign];
     authority.distinguished_name.push(
@@ -190,14 +193,16 @@ fn issue(name: &str, now: Timestamp) -> Result<Identity, rcgen::Error> {
         format!("Anabranch CA {}", now.as_second()),
     );
     let mut own = CertificateParams::new([name.to_owned()])?;
-    (own.not_before, own.not_after) = (start, end);
+    own.not_before = start;
+    own.not_after = end;
     own.distinguished_name.push(DnType::CommonName, "Anabranch");
     own.extended_key_usages = vec![
         ExtendedKeyUsagePurpose::ServerAuth,
         ExtendedKeyUsagePurpose::ClientAuth,
     ];
     own.use_authority_key_identifier_extension = true;
-    let (authority_key, key) = (KeyPair::generate()?, KeyPair::generate()?);
+    let authority_key = KeyPair::generate()?;
+    let key = KeyPair::generate()?;
     Ok(Identity {
         authority: authority.self_signed(&authority_key)?.pem(),
         certificate: own

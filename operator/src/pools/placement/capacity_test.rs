@@ -57,7 +57,8 @@ fn place(pool: &mut Pool, limits: PoolLimits) -> Vec<Vec<u32>> {
     for (uid, pods) in &assigned {
         let mut found = pool.shards.iter_mut().filter(|it| it.shard == *uid);
         let shard = found.next().expect("a shard of the pool");
-        (shard.replicas, shard.stage) = (pods.clone(), ShardStage::Serving);
+        shard.replicas = pods.clone();
+        shard.stage = ShardStage::Serving;
     }
     adopt_assignments(pool);
     ordinals(&assigned)

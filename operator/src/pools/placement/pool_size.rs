@@ -66,7 +66,9 @@ pub fn free_replicas(pool: &Pool, limits: PoolLimits, sizing: Sizing) -> u32 {
 fn pods_with_room(pool: &Pool, places: u32) -> u32 {
     let loads = PodLoads::of(pool);
     let factor = factor_max(pool.shards.iter().filter(|it| !it.is_closed()));
-    let (mut pods, mut with_room, mut found_places) = (0, 0, 0_u32);
+    let mut pods = 0;
+    let mut with_room = 0;
+    let mut found_places = 0_u32;
     for index in 0..pool.candidates.len() {
         if with_room >= factor && found_places >= places {
             break;

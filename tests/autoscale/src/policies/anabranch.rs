@@ -70,7 +70,8 @@ impl super::Policy for Anabranch {
             .collect();
         let plan = decide(&self.policy, &loads, &sketches, &self.history, now);
         if !plan.is_empty() {
-            let (added, removed) = (plan.added_boundaries(), plan.removed_boundaries());
+            let added = plan.added_boundaries();
+            let removed = plan.removed_boundaries();
             stream.reshard(&added, &removed, second, DELAY_SECS);
         }
     }

@@ -47,7 +47,9 @@ impl super::Policy for Pravega {
         if !second.is_multiple_of(10) || stream.is_resharding() {
             return;
         }
-        let (mut added, mut removed, mut hot) = (Vec::new(), Vec::new(), Vec::new());
+        let mut added = Vec::new();
+        let mut removed = Vec::new();
+        let mut hot = Vec::new();
         for shard in &stream.shards {
             let [two, five, ten, _] = self.rates(shard);
             let age = second - shard.opened_at;

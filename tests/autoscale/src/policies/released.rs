@@ -169,7 +169,8 @@ impl Released {
 
     /// The boundaries to remove, least loaded first, and at most a quarter of them in 30 seconds.
     fn removed(&self, shards: &[Shard], second: usize) -> Vec<HashKey> {
-        let (mut runs, mut first) = (Vec::new(), 0);
+        let mut runs = Vec::new();
+        let mut first = 0;
         while first + 1 < shards.len() {
             let mut last = first;
             while last + 1 < shards.len()

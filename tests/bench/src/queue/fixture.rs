@@ -44,11 +44,13 @@ impl<'a> Fixture<'a> {
         target: &'a Target,
         runtime: &'a Runtime,
     ) -> Result<Self, Failure> {
-        let (protocol, run) = (args.protocol, &args.run);
+        let protocol = args.protocol;
+        let run = &args.run;
         let name = run.stream_name();
         let (address, filler) = if protocol == Protocol::Kinesis {
             create_stream(run)?;
-            let (kinesis, attributes) = (run.client.connect()?, attributes(args.dead_letters));
+            let kinesis = run.client.connect()?;
+            let attributes = attributes(args.dead_letters);
             let arn = runtime.block_on(create_on_stream(&kinesis, &name, attributes));
             // The error of the queue says more than a second one of the stream.
             let arn = arn.inspect_err(|_| drop(delete_stream(run)))?;
@@ -110,7 +112,8 @@ impl<'a> Fixture<'a> {
         if self.filler.is_none() {
             return Ok(None);
         }
-        let (kinesis, name) = (self.run.client.connect()?, self.run.stream_name());
+        let kinesis = self.run.client.connect()?;
+        let name = self.run.stream_name();
         let stream = self
             .runtime
             .block_on(wait_until_active(&kinesis, &name, ACTIVE_TIMEOUT))?;

@@ -150,8 +150,11 @@ impl Rounds<'_> {
         rounds: Option<u64>,
         acknowledges: bool,
     ) -> Result<Measured, Failure> {
-        let (pid, backlog) = (self.args.run.server_pid, &self.workers.backlog);
-        let (mut spent, mut client, mut server) = (Duration::ZERO, Usage::default(), None::<Usage>);
+        let pid = self.args.run.server_pid;
+        let backlog = &self.workers.backlog;
+        let mut spent = Duration::ZERO;
+        let mut client = Usage::default();
+        let mut server = None::<Usage>;
         for _ in 0..rounds.unwrap_or(u64::MAX) {
             if spent >= time || self.connections.is_empty() {
                 break;
@@ -159,7 +162,8 @@ impl Rounds<'_> {
             let missing = self.args.backlog.saturating_sub(backlog.get());
             backlog.set(backlog.get() + self.fixture.fill(missing)?);
             self.resident_bytes_before = pid.and_then(Usage::of).map(|it| it.resident_bytes);
-            let (usage, started) = (UsageMeter::start(pid), Instant::now());
+            let usage = UsageMeter::start(pid);
+            let started = Instant::now();
             let drain = self.workers.drain(
                 &mut self.connections,
                 time.saturating_sub(spent),

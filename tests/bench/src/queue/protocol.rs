@@ -85,7 +85,8 @@ impl Protocol {
 
     pub(super) fn create_sqs_queue(self, name: &str) -> Prepared {
         // Some servers ignore the visibility timeout of a receive.
-        let (attribute, value) = ("VisibilityTimeout", VISIBILITY_SECONDS.to_string());
+        let attribute = "VisibilityTimeout";
+        let value = VISIBILITY_SECONDS.to_string();
         let members = if self == Self::SqsQuery {
             json!({ "QueueName": name, "Attribute.1.Name": attribute, "Attribute.1.Value": value })
         } else {

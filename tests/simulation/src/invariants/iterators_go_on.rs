@@ -90,7 +90,8 @@ mod tests {
 
     #[test]
     fn only_expired_records_may_be_skipped_or_missing() {
-        let (shard, left) = (0, [(2, "k", "c")]);
+        let shard = 0;
+        let left = [(2, "k", "c")];
         let audited = audit(&[(shard, &[], &left)]);
         let expired = HashSet::from(["a", "b"]);
         let found = |expected, records: &[(u64, &str)]| {

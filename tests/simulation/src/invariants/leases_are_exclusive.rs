@@ -13,7 +13,8 @@ pub(super) fn check(history: &History) -> Vec<String> {
     };
     for (write, _) in acknowledged() {
         if !written.insert((&write.lease, write.value)) {
-            let (lease, value) = (&write.lease, write.value);
+            let lease = &write.lease;
+            let value = write.value;
             violations.push(format!("two workers set {lease} to {value}"));
         }
     }
@@ -25,13 +26,15 @@ pub(super) fn check(history: &History) -> Vec<String> {
             write.lease == read.lease && write.value == read.value && write.invoked < read.returned
         });
         if let Some((newer, _)) = before.max_by_key(|(write, _)| write.value) {
-            let (lease, value) = (&read.lease, read.value);
+            let lease = &read.lease;
+            let value = read.value;
             let newer = newer.value;
             violations.push(format!(
                 "{lease} was {value} after it had been set to {newer}"
             ));
         } else if read.value > 0 && !attempted {
-            let (lease, value) = (&read.lease, read.value);
+            let lease = &read.lease;
+            let value = read.value;
             violations.push(format!("{lease} is {value}, which no worker wrote"));
         }
     }

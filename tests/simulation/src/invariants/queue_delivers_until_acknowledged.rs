@@ -11,9 +11,11 @@ pub(super) fn check(history: &History, audit: &Audit) -> Vec<String> {
         let first = acknowledged.entry(&it.record_id).or_insert(u64::MAX);
         *first = it.returned.unwrap_or(u64::MAX).min(*first);
     }
-    let (mut data_by_id, mut done) = (BTreeMap::new(), BTreeMap::<&str, BTreeSet<&str>>::new());
+    let mut data_by_id = BTreeMap::new();
+    let mut done = BTreeMap::<&str, BTreeSet<&str>>::new();
     for it in &history.queue_deliveries {
-        let (id, data) = (it.record_id.as_str(), it.data.as_str());
+        let id = it.record_id.as_str();
+        let data = it.data.as_str();
         if let Some(other) = data_by_id.insert(id, data).filter(|other| *other != data) {
             wrong.push(format!("{id} was delivered with {other} and with {data}"));
         }

@@ -99,7 +99,8 @@ impl ShardSubscriber {
             match subscription.step().await {
                 Ok(Arrival::Announced(bytes)) => return Ok(ShardEvent::Announced { bytes }),
                 Ok(Arrival::Event(event)) => {
-                    (*has_events, self.conflicts) = (true, 0);
+                    *has_events = true;
+                    self.conflicts = 0;
                     if let Some(number) = &event.continuation_sequence_number {
                         self.position = Position::After(number.to_string());
                     }
@@ -113,7 +114,8 @@ impl ShardSubscriber {
                         && self.conflicts < RETRIES_MAX
                         && kind == "ResourceInUseException" =>
                 {
-                    (self.open, self.conflicts) = (None, self.conflicts + 1);
+                    self.open = None;
+                    self.conflicts = self.conflicts + 1;
                     tokio::time::sleep(SUBSCRIBE_BACKOFF).await;
                 }
                 Err(SubscriptionEnd::Refused { kind, message }) => {

@@ -168,7 +168,8 @@ impl StreamReader {
     /// Without a `position`, the shard is read from the start of the reader.
     fn start_shard(&mut self, shard: String, position: Option<Position>) {
         self.active += 1;
-        let (context, start) = (Arc::clone(&self.context), Arc::clone(&self.start));
+        let context = Arc::clone(&self.context);
+        let start = Arc::clone(&self.start);
         self.tasks.spawn(async move {
             let find = || start.in_shard(&context.kinesis, &shard);
             let position = match position {

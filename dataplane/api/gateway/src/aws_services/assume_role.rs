@@ -19,7 +19,8 @@ pub(crate) fn execute(
     call: &ServiceCall,
     form: &[u8],
 ) -> Result<Response, ApiError> {
-    let (input, now) = (AssumeRoleInput::parse(form)?, services.now());
+    let input = AssumeRoleInput::parse(form)?;
+    let now = services.now();
     let (subject, audience) = authenticator
         .verify_web_identity(&input.token, now)
         .inspect_err(|error| debug!(%error, "web identity token rejected"))?;

@@ -6,7 +6,8 @@ use anabranch_wire::protocol::Response;
 use anabranch_wire::service::ServiceCall;
 
 pub(super) fn respond(caller: &Caller, call: &ServiceCall) -> Response {
-    let (arn, account) = (caller.user_arn(), caller.account());
+    let arn = caller.user_arn();
+    let account = caller.account();
     // AWS uses an opaque ID here. The name is as unique.
     let user_id = arn.as_str().rsplit(['/', ':']).next().unwrap_or_default();
     let output = serde_json::json!({

@@ -170,7 +170,8 @@ async fn stream(
         shard_count: 1,
         level: FeatureLevel::REPLICATED_STATE,
     };
-    let (catalog, shards) = (&*services.catalog, &*services.shards);
+    let catalog = &*services.catalog;
+    let shards = &*services.shards;
     let stream = tables.wait_or_create(catalog, shards, &*services.entropy, deadline);
     stream.await
 }
@@ -204,7 +205,8 @@ mod tests {
             "000000000000".parse().expect("an account"),
             "us-east-1".parse().expect("a region"),
         );
-        let (store, clock) = (Arc::new(MemoryStore::new()), Arc::new(SystemClock));
+        let store = Arc::new(MemoryStore::new());
+        let clock = Arc::new(SystemClock);
         let catalog = LocalCatalog::open(store, clock.clone(), account, Limits::unlimited());
         let catalog = Arc::new(catalog.expect("opened"));
         let entropy = Arc::new(SystemEntropy::new());

@@ -44,7 +44,8 @@ impl Session {
         now: Timestamp,
         entropy: &dyn Entropy,
     ) -> Self {
-        let (mut id, mut secret) = ([0; 8], [0; 30]);
+        let mut id = [0; 8];
+        let mut secret = [0; 30];
         entropy.fill(&mut id);
         entropy.fill(&mut secret);
         Self {

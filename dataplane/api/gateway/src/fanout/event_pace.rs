@@ -44,15 +44,18 @@ mod tests {
 
     /// The longest wait and the events of a minute, if each subscription has new records after `interval`.
     fn minute_of(subscriptions: usize, interval: Duration) -> (Duration, usize) {
-        let (pace, start) = (EventPace::default(), Instant::now());
+        let pace = EventPace::default();
+        let start = Instant::now();
         let mut ready: BinaryHeap<_> = vec![Reverse(start); subscriptions].into();
-        let (mut longest, mut events) = (Duration::ZERO, 0);
+        let mut longest = Duration::ZERO;
+        let mut events = 0;
         while let Some(Reverse(now)) = ready
             .pop()
             .filter(|it| it.0 < start + Duration::from_mins(1))
         {
             let wait = pace.count(subscriptions, 2, now);
-            (longest, events) = (longest.max(wait), events + 1);
+            longest = longest.max(wait);
+            events = events + 1;
             ready.push(Reverse(now + wait.max(interval)));
         }
         (longest, events)
@@ -60,7 +63,8 @@ mod tests {
 
     #[test]
     fn only_many_busy_subscriptions_wait() {
-        let (busy, quiet) = (Duration::from_millis(5), Duration::from_secs(1));
+        let busy = Duration::from_millis(5);
+        let quiet = Duration::from_secs(1);
         assert_eq!(minute_of(32, busy), (Duration::ZERO, 32 * 200 * 60));
         assert_eq!(minute_of(800, quiet), (Duration::ZERO, 800 * 60));
         let (longest, events) = minute_of(800, busy);

@@ -116,9 +116,11 @@ impl Push {
             // A pipe stores its own positions.
             return;
         }
-        let (stream, consumer) = (&self.stream, &self.consumer);
+        let stream = &self.stream;
+        let consumer = &self.consumer;
         let account = self.services.snapshot().account.id;
-        let (created, shard) = (stream.created.as_secs(), self.shard.id);
+        let created = stream.created.as_secs();
+        let shard = self.shard.id;
         self.services.subscriptions.positions.set(Lease {
             application: consumer.name.to_string(),
             key: format!("{account}:{}:{created}:{shard}", stream.name),
@@ -216,7 +218,8 @@ impl PushState {
         let from = ReadFrom::Resume(self.next);
         let shards = &push.services.shards;
         let selector = &mut push.selector;
-        let (stream, shard) = (&push.stream, &push.shard);
+        let stream = &push.stream;
+        let shard = &push.shard;
         let mode = (Reader::FanOut, freshness);
         let read = shards.follow(selector, stream, shard, from, limits, mode);
         read.await.map_err(|failed| {

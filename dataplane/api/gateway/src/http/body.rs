@@ -165,7 +165,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_stalled_body_ends_early_only_if_the_budget_is_used_up() {
         for (others, time) in [(1 << 19, TIMEOUT), (1 << 20, STALL_MAX)] {
-            let (budget, start) = (BodyBudget::new(1 << 20), tokio::time::Instant::now());
+            let budget = BodyBudget::new(1 << 20);
+            let start = tokio::time::Instant::now();
             let _others = budget.admit(others).await.expect("fits");
             let stalled = stream::pending::<Result<Bytes, std::convert::Infallible>>();
             let refused = read(Body::from_stream(stalled), &budget, TIMEOUT).await;

@@ -129,7 +129,8 @@ impl Gateway {
         let put = put_of(head);
         let mut throttle = |(action, codec), cause: Overload| {
             let error = self.throttled(cause.name());
-            (summary.action, summary.error) = (Some(action), Some(error.kind));
+            summary.action = Some(action);
+            summary.error = Some(error.kind);
             protocol::Response::error(codec, &error)
         };
         let mut admitted_put = None;
@@ -195,7 +196,8 @@ impl Gateway {
         let is_unsigned = summary.other_operation == Some(aws_services::ASSUME_ROLE);
         let execute = async {
             if is_unsigned {
-                let (services, authenticator) = (&self.services, &self.authenticator);
+                let services = &self.services;
+                let authenticator = &self.authenticator;
                 return aws_services::assume_role(services, authenticator, call, &decompressed?);
             }
             let caller = self.caller_of(parts, call, body)?;

@@ -123,7 +123,8 @@ impl Workers {
             let each = (0..metrics.num_workers()).map(|it| metrics.worker_total_busy_duration(it));
             let busy = each.sum::<Duration>() / u32::try_from(metrics.num_workers()).unwrap_or(1);
             self.are_busy = busy.saturating_sub(self.busy) > passed * 3 / 4;
-            (self.measured_at, self.busy) = (now, busy);
+            self.measured_at = now;
+            self.busy = busy;
         }
         self.are_busy
     }

@@ -149,7 +149,8 @@ impl Collector for ClientMetrics {
         let all = self.series.lock().unwrap_or_else(PoisonError::into_inner);
         let summaries = all.iter().map(|(labels, it)| summary(labels, *it));
         let maximums = all.iter().filter_map(|(labels, series)| {
-            let (mut metric, mut gauge) = (metric(labels), Gauge::default());
+            let mut metric = metric(labels);
+            let mut gauge = Gauge::default();
             gauge.set_value(largest(series.maximums)?);
             metric.set_gauge(gauge);
             Some(metric)

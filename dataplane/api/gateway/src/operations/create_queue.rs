@@ -111,11 +111,9 @@ pub(crate) async fn execute(
     let not_found = || errors::queue_not_found(after.account.queue_arn(id));
     let (stream, queue) = after.queue(id).ok_or_else(not_found)?;
     let queue_description = queues::describe(&after.account, stream, queue, None);
-    let (all, stream, queue) = (
-        Arc::clone(&services.queues),
-        Arc::clone(stream),
-        queue.clone(),
-    );
+    let all = Arc::clone(&services.queues);
+    let stream = Arc::clone(stream);
+    let queue = queue.clone();
     let opening = tokio::spawn(async move {
         if let Err(failure) = all.open(&stream, &queue).await {
             debug!(queue = %queue.name, %failure, "queue not opened yet");

@@ -21,11 +21,9 @@ pub(crate) async fn execute(
     let (stream, queue) = addressing::queue(&snapshot, &input.queue_arn)?;
     let change = DeleteQueue { id: queue.id };
     change::commit(services, change.into(), &input.queue_arn).await?;
-    let (all, stream, queue) = (
-        Arc::clone(&services.queues),
-        Arc::clone(stream),
-        queue.clone(),
-    );
+    let all = Arc::clone(&services.queues);
+    let stream = Arc::clone(stream);
+    let queue = queue.clone();
     let removing = tokio::spawn(async move {
         if let Err(failure) = all.remove(&stream, &queue).await {
             warn!(queue = %queue.name, %failure, "state of a deleted queue not removed yet");

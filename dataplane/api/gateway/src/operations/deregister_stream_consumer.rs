@@ -20,7 +20,8 @@ pub(crate) async fn execute(
         arn: input.consumer_arn.as_deref(),
     };
     let found = addressing::consumer(&services.snapshot(), address)?;
-    let (stream, consumer) = (&found.stream.name, &found.consumer.name);
+    let stream = &found.stream.name;
+    let consumer = &found.consumer.name;
     let change = DeregisterConsumer {
         stream: stream.clone(),
         consumer: consumer.clone(),

@@ -132,7 +132,8 @@ fn update_metrics(
     rendered: &Rendered,
     now: Timestamp,
 ) {
-    let (bytes, records) = (rendered.counted_bytes, rendered.records.len() as u64);
+    let bytes = rendered.counted_bytes;
+    let records = rendered.records.len() as u64;
     services.shards.charge_read(stream, shard, bytes, records);
     let of_stream = services.metrics.streams.of(&stream.name);
     of_stream.outgoing_bytes.inc_by(bytes);

@@ -21,7 +21,8 @@ pub(crate) async fn execute(
 ) -> Result<PutRecordOutput, ApiError> {
     let snapshot = services.snapshot();
     let account = snapshot.account.id;
-    let (name, arn) = (input.stream_name.as_deref(), input.stream_arn.as_deref());
+    let name = input.stream_name.as_deref();
+    let arn = input.stream_arn.as_deref();
     let stream = addressing::serving_stream(&snapshot, name, arn)?;
     let dry_run = input.dry_run;
     if input.requires_encryption == Some(true) && stream.encryption.is_none() {

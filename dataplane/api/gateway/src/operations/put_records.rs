@@ -24,7 +24,8 @@ pub(crate) async fn execute(
     input: PutRecordsInput,
 ) -> Result<PutRecordsOutput, ApiError> {
     let snapshot = services.snapshot();
-    let (name, arn) = (input.stream_name.as_deref(), input.stream_arn.as_deref());
+    let name = input.stream_name.as_deref();
+    let arn = input.stream_arn.as_deref();
     let stream = addressing::serving_stream(&snapshot, name, arn)?;
     let dry_run = input.dry_run;
     let records = validate(services, &stream, input)?;

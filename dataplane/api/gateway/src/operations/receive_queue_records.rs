@@ -99,7 +99,8 @@ fn respond(services: &Services, codec: Codec, deliveries: &[Delivery]) -> Result
 }
 
 fn render_record(services: &Services, delivery: &Delivery) -> Result<QueueRecord, ApiError> {
-    let (receipt, nonce) = (delivery.receipt.to_bytes(), services.entropy.nonce());
+    let receipt = delivery.receipt.to_bytes();
+    let nonce = services.entropy.nonce();
     let handle = services
         .token_key
         .seal(TokenKind::ReceiptHandle, &receipt, nonce);

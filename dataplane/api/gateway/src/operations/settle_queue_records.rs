@@ -107,7 +107,9 @@ async fn settle(
     let snapshot = services.snapshot();
     let (stream, queue) = addressing::queue(&snapshot, queue_arn)?;
     let counters = services.metrics.queues.of(&stream.name, &queue.name);
-    let (mut valid, mut handles, mut results) = (Vec::new(), Vec::new(), Vec::new());
+    let mut valid = Vec::new();
+    let mut handles = Vec::new();
+    let mut results = Vec::new();
     for (handle, settlement) in entries {
         match open(services, &handle) {
             Some(receipt) => {

@@ -59,7 +59,8 @@ fn hash_key_too_large(account: &Account, stream: &Stream, shard: ShardId, key: &
     match stream.shards.get(&shard) {
         None => errors::shard_not_found(shard, stream.name.as_str(), account.id.as_str()),
         Some(found) => {
-            let (start, end) = (found.range.start(), found.range.end());
+            let start = found.range.start();
+            let end = found.range.end();
             let target = SplitTarget {
                 shard: &shard,
                 stream: stream.name.as_str(),

@@ -14,7 +14,8 @@ pub(crate) async fn execute(
     input: UpdateQueueInput,
 ) -> Result<UpdateQueueOutput, ApiError> {
     let given = queues::parse_attributes(&input.queue_attributes)?;
-    let (snapshot, arn) = (services.snapshot(), &input.queue_arn);
+    let snapshot = services.snapshot();
+    let arn = &input.queue_arn;
     let (stream, queue) = addressing::queue(&snapshot, arn)?;
     let began = services.queues.began(stream, queue).await;
     let began = began.map_err(|failure| queues::failed(&snapshot.account, queue, &failure))?;

@@ -169,7 +169,8 @@ async fn items_for_go(
     stream: &Stream,
     starts: &[Start<'_>],
 ) -> Result<Vec<Value>, ApiError> {
-    let (mut items, mut unread) = (Vec::new(), BTreeSet::new());
+    let mut items = Vec::new();
+    let mut unread = BTreeSet::new();
     // Parents come first.
     for shard in ShardFilter::FromTrimHorizon.shards(stream) {
         let number = match starts.iter().find(|(it, _)| it.id == shard.id) {

@@ -127,7 +127,8 @@ impl AllReaders {
 }
 
 pub(super) async fn list(services: &Services, access: &Access<'_>) -> Result<StreamList, ApiError> {
-    let (snapshot, now) = (services.snapshot(), services.now());
+    let snapshot = services.snapshot();
+    let now = services.now();
     let visible = visible_streams(access, &snapshot);
     let all = AllReaders::read(services, access).await;
     let may_see_readers = |name: Option<&str>| {
@@ -164,7 +165,8 @@ pub(super) async fn list(services: &Services, access: &Access<'_>) -> Result<Str
 /// The pods of the streams that the caller may describe. Each of these streams needs the tables, so their pods count too.
 /// Those with the state of queues count if the caller may describe a queue.
 pub(super) async fn pods(services: &Services, access: &Access<'_>) -> PodList {
-    let (snapshot, now) = (services.snapshot(), services.now());
+    let snapshot = services.snapshot();
+    let now = services.now();
     let mut visible = visible_streams(access, &snapshot);
     let internal = snapshot.streams.values().filter(|it| it.name.is_internal());
     let mut internal: Vec<_> = internal.cloned().collect();
@@ -184,7 +186,8 @@ pub(super) async fn describe(
     access: &Access<'_>,
     input: StreamInput,
 ) -> Result<StreamDetails, ApiError> {
-    let (snapshot, now) = (services.snapshot(), services.now());
+    let snapshot = services.snapshot();
+    let now = services.now();
     let stream = find_stream(&snapshot, &input.stream_name)?;
     let name = stream.name.as_str();
     let may_see_readers = access.may_on_stream(Action::ListStreamConsumers, name);
@@ -219,7 +222,8 @@ pub(super) async fn history(
     access: &Access<'_>,
     input: HistoryInput,
 ) -> Result<StreamHistory, ApiError> {
-    let (snapshot, now) = (services.snapshot(), services.now());
+    let snapshot = services.snapshot();
+    let now = services.now();
     let stream = find_stream(&snapshot, &input.stream_name)?;
     let range = HistoryRange {
         start: input.start,
@@ -233,7 +237,8 @@ pub(super) async fn shard(
     access: &Access<'_>,
     input: ShardInput,
 ) -> Result<ShardDetails, ApiError> {
-    let (snapshot, now) = (services.snapshot(), services.now());
+    let snapshot = services.snapshot();
+    let now = services.now();
     let stream = find_stream(&snapshot, &input.stream_name)?;
     let id = input.shard_id.parse::<ShardId>().ok();
     let shard = id.and_then(|id| stream.shards.get(&id));

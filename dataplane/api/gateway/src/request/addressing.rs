@@ -219,7 +219,8 @@ fn find_consumer(
         .parse()
         .map_err(|_| errors::not_a_consumer(text, account.id.as_str()))?;
     let not_found = || {
-        let (stream, account) = (&arn.stream_arn.stream, &arn.stream_arn.account);
+        let stream = &arn.stream_arn.stream;
+        let account = &arn.stream_arn.account;
         errors::consumer_not_found(&describe(&arn), stream.as_str(), account.as_str())
     };
     if arn.stream_arn.account != account.id || arn.stream_arn.region != account.region {

@@ -42,12 +42,14 @@ struct Lookup<'a> {
 
 impl Lookup<'_> {
     async fn find(self, ordinal: u64) -> Result<Found, ApiError> {
-        let (stream, shard) = (self.stream, self.shard);
+        let stream = self.stream;
+        let shard = self.shard;
         let limits = ReadLimits {
             records_max: 1,
             bytes_max: 1,
         };
-        let (shards, from) = (&self.services.shards, ReadFrom::Ordinal(ordinal));
+        let shards = &self.services.shards;
+        let from = ReadFrom::Ordinal(ordinal);
         let batch = match shards
             .read(stream, shard, from, limits, Reader::Search)
             .await
@@ -105,7 +107,8 @@ impl Lookup<'_> {
         if number == self.shard.starting_sequence_number() {
             return Ok(Some(0));
         }
-        let (ordinal, next) = (number.ordinal(), number.ordinal() + 1);
+        let ordinal = number.ordinal();
+        let next = number.ordinal() + 1;
         let arrival = match self.find(ordinal).await? {
             Found::Record { arrival } => arrival,
             Found::Lost if is_after || number.is_continuation() => return Ok(Some(next)),
@@ -148,7 +151,8 @@ pub(crate) async fn ordinal_of(
     number: SequenceNumber,
     is_after: bool,
 ) -> Result<u64, ApiError> {
-    let (stream, shard) = (context.stream, context.shard);
+    let stream = context.stream;
+    let shard = context.shard;
     let lookup = Lookup {
         services,
         stream,
@@ -172,7 +176,8 @@ pub(crate) async fn outlast_earlier_numbers(services: &Services, stream: &Stream
     let Some(started) = services.catalog.opened_at() else {
         return;
     };
-    let (now, latest) = (services.now(), started.plus(START_DELAY_MAX));
+    let now = services.now();
+    let latest = started.plus(START_DELAY_MAX);
     if stream.created >= started || !(started..latest).contains(&now) {
         return;
     }

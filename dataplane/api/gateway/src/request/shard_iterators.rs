@@ -72,7 +72,8 @@ pub(crate) fn java_date(epoch_secs: u64) -> String {
     const MONTHS: [&str; 12] = [
         "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
     ];
-    let (days, secs) = (epoch_secs / 86_400, epoch_secs % 86_400);
+    let days = epoch_secs / 86_400;
+    let secs = epoch_secs % 86_400;
     let (year, month, day) = civil_date(days);
     format!(
         "{} {} {day:02} {:02}:{:02}:{:02} UTC {year}",

@@ -32,7 +32,9 @@ pub(super) async fn look_up(
         .await;
     // A closed shard that is down must not keep its children from taking records.
     let waits_for_closed = call.began.elapsed() < services.put_time_limit / 2;
-    let (mut stored, mut waiting, mut failed) = (Vec::new(), BTreeSet::new(), BTreeSet::new());
+    let mut stored = Vec::new();
+    let mut waiting = BTreeSet::new();
+    let mut failed = BTreeSet::new();
     for ((shard, open), result) in asked.values().zip(results) {
         match result {
             Ok(runs) => stored.extend(outcomes_of(stream, shard, &runs, tracker)),

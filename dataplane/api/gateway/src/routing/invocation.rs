@@ -70,7 +70,8 @@ impl InvocationIds {
     fn is_reused(&self, hash: u64, attempt: u32) -> bool {
         let [a, b, ..] = hash.to_be_bytes();
         let slot = &self.0[usize::from(u16::from_be_bytes([a, b]))];
-        let (once, again) = (hash & !1, hash | 1);
+        let once = hash & !1;
+        let again = hash | 1;
         if attempt > 1 {
             return slot.load(Ordering::Relaxed) == again;
         }

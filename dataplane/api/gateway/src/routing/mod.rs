@@ -123,7 +123,8 @@ async fn attempt(
         encryption_key: tracker.encryption_key(),
     };
     let results = services.shards.append_many(put, &parts).await;
-    let (mut unclear, mut counts) = (Vec::new(), Counts::default());
+    let mut unclear = Vec::new();
+    let mut counts = Counts::default();
     for (mut part, result) in parts.into_iter().zip(results) {
         set_throttled(&mut part, &result.throttled, tracker, &mut counts);
         if matches!(result.outcome, Some(Err(AppendError::Closed { .. }))) {

@@ -106,8 +106,10 @@ fn unzip(
     bytes_max: u64,
 ) -> Option<Decoded> {
     let mut reader = decoder.take(bytes_max);
-    let (mut shown, mut window) = (Vec::new(), Vec::new());
-    let (mut size, mut has_text) = (0, text.needle().is_empty());
+    let mut shown = Vec::new();
+    let mut window = Vec::new();
+    let mut size = 0;
+    let mut has_text = text.needle().is_empty();
     // A match can begin in the previous chunk. Chunks are longer than this overlap, so no byte is searched more than twice.
     let overlap = text.needle().len().saturating_sub(1);
     let chunk_bytes = CHUNK_BYTES.max(overlap) as u64;
@@ -151,7 +153,8 @@ mod tests {
 
     #[test]
     fn compressed_data_is_unpacked_and_other_data_stays() {
-        let (text, zipped) = (Bytes::from_static(b"text"), zip(b"text"));
+        let text = Bytes::from_static(b"text");
+        let zipped = zip(b"text");
         let broken = zipped.slice(..12);
         let mut encoder = ZlibEncoder::new(Vec::new(), flate2::Compression::fast());
         encoder.write_all(&text).expect("in memory");
@@ -174,7 +177,8 @@ mod tests {
     #[test]
     fn a_text_is_found_across_chunks_and_up_to_the_limit() {
         let data = [&vec![b' '; 2 * CHUNK_BYTES - 3][..], b"needle"].concat();
-        let (size, zipped) = (data.len() as u64, zip(&data));
+        let size = data.len() as u64;
+        let zipped = zip(&data);
         for (bytes_max, is_complete) in [(size + 1, true), (size, true), (size - 1, false)] {
             let expected = Decoded {
                 shown: data[..SHOWN_BYTES_MAX].to_vec().into(),

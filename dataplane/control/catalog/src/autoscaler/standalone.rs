@@ -268,7 +268,8 @@ impl Autoscaler {
     }
 
     async fn reshard(&self, change: SetShardBoundaries) {
-        let (stream, reason) = (change.stream.clone(), change.reason.clone());
+        let stream = change.stream.clone();
+        let reason = change.reason.clone();
         match self.catalog.commit(change.into()).await {
             Ok(_) => {
                 self.metrics.resharded(stream.as_str());

@@ -125,7 +125,8 @@ impl StreamAutoscaler {
         sketches: &Sketches,
         now: Timestamp,
     ) -> ScalingDecision {
-        let (stream, policy) = (target.stream, &target.policy);
+        let stream = target.stream;
+        let policy = &target.policy;
         let loads = StreamLoads {
             headroom: target.headroom,
             ..observation.loads

@@ -185,7 +185,8 @@ fn write_set(before: &Snapshot, after: &Snapshot, touched: &[ObjectKey]) -> Writ
     let mut set = WriteSet::new();
     for object in touched {
         // If a change replaces a stream with a new one of the same name, the old key must be deleted.
-        let (old, new) = (key_on_disk(before, object), key_on_disk(after, object));
+        let old = key_on_disk(before, object);
+        let new = key_on_disk(after, object);
         let bytes = after.object_bytes(object);
         if let Some(old) = old.filter(|old| bytes.is_none() || new.as_ref() != Some(old)) {
             set.delete(Family::Catalog, old.encode());

@@ -69,7 +69,8 @@ fn mode_change(desired: &DesiredStream, stream: &Stream) -> Option<Change> {
 }
 
 fn retention_change(desired: &DesiredStream, stream: &Stream) -> Option<Change> {
-    let (name, hours) = (stream.name.clone(), desired.retention_hours);
+    let name = stream.name.clone();
+    let hours = desired.retention_hours;
     match hours.cmp(&stream.retention_hours) {
         std::cmp::Ordering::Less => Some(
             DecreaseRetention {
@@ -119,10 +120,8 @@ fn monitoring_changes(desired: &DesiredStream, stream: &Stream) -> Vec<Change> {
         .filter_map(|metric| metric.as_str().parse().ok())
         .collect();
     let enabled = &stream.shard_level_metrics;
-    let (added, removed): (BTreeSet<_>, BTreeSet<_>) = (
-        requested.difference(enabled).copied().collect(),
-        enabled.difference(&requested).copied().collect(),
-    );
+    let added: BTreeSet<_> = requested.difference(enabled).copied().collect();
+    let removed: BTreeSet<_> = enabled.difference(&requested).copied().collect();
     let mut changes = Vec::new();
     if !added.is_empty() {
         let enable = EnableEnhancedMonitoring {

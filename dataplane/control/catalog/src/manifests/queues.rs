@@ -139,7 +139,8 @@ fn describe(start: QueueStart) -> String {
 }
 
 fn updates(wanted: Queue, known: &Queue) -> Vec<Change> {
-    let (resource, attributes) = (Resource::Queue(known.id), wanted.attributes);
+    let resource = Resource::Queue(known.id);
+    let attributes = wanted.attributes;
     let mut changes = tag_changes(&resource, &wanted.tags, &known.tags);
     if attributes != known.attributes {
         let count = attributes.max_receive_count;

@@ -23,7 +23,8 @@ pub async fn apply_shard_settings(
         let existing = desired_streams
             .iter()
             .filter_map(|desired| Some((desired, snapshot.stream(&desired.stream_name)?)));
-        let (mut limits, mut async_durability) = (HashMap::new(), HashSet::new());
+        let mut limits = HashMap::new();
+        let mut async_durability = HashSet::new();
         let mut local_retentions = HashMap::new();
         for (desired, stream) in existing {
             let uids = || stream.shards.values().map(|shard| shard.uid);

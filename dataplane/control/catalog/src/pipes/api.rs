@@ -75,7 +75,8 @@ impl From<&PipeObject> for PipeManifest {
 pub fn portable(pipe: &Pipe) -> Pipe {
     let name = pipe.metadata.name.as_deref().unwrap_or_default();
     let mut portable = Pipe::new(name, pipe.spec.clone());
-    let (metadata, from) = (&mut portable.metadata, &pipe.metadata);
+    let metadata = &mut portable.metadata;
+    let from = &pipe.metadata;
     metadata.labels.clone_from(&from.labels);
     metadata.annotations.clone_from(&from.annotations);
     portable

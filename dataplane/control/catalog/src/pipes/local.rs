@@ -74,7 +74,8 @@ impl LocalPipeCatalog {
 
     /// Adds the pipes and Secrets of `--manifests`, which are not stored and cannot be changed.
     pub async fn add_files(&self, manifests: &Manifests) -> Result<(), PipeCatalogError> {
-        let (pipes, secrets) = (manifests.pipe_objects.clone(), manifests.secrets.clone());
+        let pipes = manifests.pipe_objects.clone();
+        let secrets = manifests.secrets.clone();
         let applied = self.newest();
         for pipe in &manifests.pipes {
             if applied.pipes.contains_key(&pipe.name) {
@@ -136,7 +137,8 @@ impl LocalPipeCatalog {
         &self,
         change: impl FnOnce(&mut Objects, &Fresh<'_>) -> Result<T, PipeCatalogError> + Send + 'static,
     ) -> Answer<'_, T> {
-        let (entropy, first_port) = (Arc::clone(&self.entropy), self.first_port);
+        let entropy = Arc::clone(&self.entropy);
+        let first_port = self.first_port;
         self.change(move |objects| {
             let fresh = Fresh {
                 random: &|| entropy.random_u128(),

@@ -69,7 +69,8 @@ fn pipes_and_secrets_have_golden_bytes() {
 #[tokio::test]
 async fn a_pipe_keeps_its_uid_until_it_is_deleted() {
     let store = Arc::new(MemoryStore::new());
-    let (catalog, a) = (open(&store), [database("a", "t")]);
+    let catalog = open(&store);
+    let a = [database("a", "t")];
     assert_eq!(apply(&catalog, &a, secret("x")).await, [Created, Created]);
     let uid = first(&catalog).expect("valid").uid;
     assert_eq!(apply(&catalog, &a, secret("y")).await, [Unchanged, Changed]);
@@ -105,7 +106,8 @@ async fn a_rejected_request_changes_nothing() {
 #[tokio::test]
 async fn files_replace_applied_objects_and_cannot_be_changed() {
     let store = Arc::new(MemoryStore::new());
-    let (catalog, a) = (open(&store), [database("a", "t")]);
+    let catalog = open(&store);
+    let a = [database("a", "t")];
     apply(&catalog, &a, secret("x")).await;
     let files = Manifests {
         pipe_objects: vec![database("a", "of_file")],
@@ -150,7 +152,8 @@ async fn the_pipe_of_a_later_release_is_kept_and_does_not_run() {
         (r#""paused""#, r#""later""#, "spec.later: unknown field"),
     ] {
         let store = Arc::new(MemoryStore::new());
-        let (later, mut set) = (PIPE.replace(from, to), WriteSet::new());
+        let later = PIPE.replace(from, to);
+        let mut set = WriteSet::new();
         let key = CatalogKey::Pipe("a".to_owned()).encode();
         set.put(Family::Catalog, &key, later.clone().into_bytes());
         let secret_key = CatalogKey::Secret("its".to_owned()).encode();

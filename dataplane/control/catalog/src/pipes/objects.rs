@@ -244,7 +244,8 @@ impl Objects {
 
     /// The Secrets that applied pipes name, and whether all pipes were readable.
     fn used_secrets(&self) -> (BTreeSet<String>, bool) {
-        let (mut used, mut is_complete) = (BTreeSet::new(), true);
+        let mut used = BTreeSet::new();
+        let mut is_complete = true;
         for stored in self.pipes.values() {
             let stored = stored.as_ref().as_ref().ok();
             let manifest = stored.and_then(|it| it.manifest.as_ref().ok());

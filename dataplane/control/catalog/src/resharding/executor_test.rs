@@ -532,8 +532,10 @@ async fn two_executors_can_run_on_the_same_stream() {
             reason: "test".into(),
         })
         .await;
-    let (one, other) = (process.executor(), process.executor());
-    let (stream, again) = (name(), name());
+    let one = process.executor();
+    let other = process.executor();
+    let stream = name();
+    let again = name();
     let (first, second) = tokio::join!(one.run(&stream, STREAM), other.run(&again, STREAM));
     assert!(first.is_ok() || second.is_ok(), "{first:?} {second:?}");
     process

@@ -40,7 +40,8 @@ impl Executor {
     }
 
     async fn update_catalog(&self, stream: &Stream, restore: u64) -> Result<(), TaskError> {
-        let (name, uid) = (stream.name.clone(), stream.uid);
+        let name = stream.name.clone();
+        let uid = stream.uid;
         // After the backup, the shards of an unfinished creation or reshard have opened. They are replaced too.
         if let Some(task @ (Task::Activate { .. } | Task::Reshard)) =
             Task::of(stream, Timestamp::EPOCH)

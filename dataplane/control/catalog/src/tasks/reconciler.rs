@@ -141,7 +141,8 @@ impl Reconciler {
     /// Starts all tasks that are due. Returns the time of the next check.
     fn start_tasks(&mut self) -> Instant {
         self.queue_changes();
-        let (now, instant) = (self.clock.now(), Instant::now());
+        let now = self.clock.now();
+        let instant = Instant::now();
         let due: Vec<_> = self
             .work_queue
             .iter()

@@ -51,10 +51,8 @@ impl Task {
         if stream.running_reshard().is_some() {
             return Some(Self::Reshard);
         }
-        let (new, deregistered) = (
-            consumers(stream, ConsumerStatus::Creating),
-            consumers(stream, ConsumerStatus::Deleting),
-        );
+        let new = consumers(stream, ConsumerStatus::Creating);
+        let deregistered = consumers(stream, ConsumerStatus::Deleting);
         if !(new.is_empty() && deregistered.is_empty()) {
             return Some(Self::UpdateConsumers { new, deregistered });
         }

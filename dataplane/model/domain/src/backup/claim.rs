@@ -100,7 +100,8 @@ mod tests {
 
     #[test]
     fn only_the_one_newest_claim_owns_a_prefix() {
-        let (own, rival) = (Claim::first(5), Claim::first(3));
+        let own = Claim::first(5);
+        let rival = Claim::first(3);
         let restored = Claim::after(&[own], 1);
         assert_eq!(own.standing(&[]), Standing::Unclaimed);
         assert_eq!(own.standing(&[own]), Standing::Owner);

@@ -80,7 +80,8 @@ mod tests {
     const SHARD: ShardUid = ShardUid::from_bits(1);
 
     fn name(generation: u32, round: u64, secs: u64) -> PointName {
-        let (claim, time) = (Claim { generation, id: 7 }, Timestamp::from_secs(secs));
+        let claim = Claim { generation, id: 7 };
+        let time = Timestamp::from_secs(secs);
         PointName { claim, round, time }
     }
 

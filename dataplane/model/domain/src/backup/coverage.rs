@@ -35,7 +35,8 @@ impl Coverage {
         let mut next = self.ranges.partition_point(|it| it.end <= wanted.start);
         let mut start = wanted.start;
         if let Some(covering) = self.ranges.get(next).filter(|it| it.start <= start) {
-            (start, next) = (covering.end, next + 1);
+            start = covering.end;
+            next = next + 1;
         }
         let end = self.ranges.get(next).map_or(u64::MAX, |it| it.start);
         Some(start..end.min(wanted.end)).filter(|gap| !gap.is_empty())

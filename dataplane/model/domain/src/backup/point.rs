@@ -101,7 +101,9 @@ impl PointName {
 
 impl fmt::Display for PointName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (claim, round, time) = (self.claim, self.round, self.time.as_millis());
+        let claim = self.claim;
+        let round = self.round;
+        let time = self.time.as_millis();
         write!(f, "{claim}/{round:012}-{time:015}")
     }
 }
@@ -219,7 +221,9 @@ impl RoundSpans {
         BTreeSet<ShardUid>,
         Option<String>,
     ) {
-        let (mut spans, mut behind, mut reason) = (BTreeMap::new(), BTreeSet::new(), None);
+        let mut spans = BTreeMap::new();
+        let mut behind = BTreeSet::new();
+        let mut reason = None;
         for stream in backed_up_streams(catalog) {
             // Parents have lower IDs than their children.
             for shard in stream.shards.values() {
@@ -241,7 +245,8 @@ impl RoundSpans {
                     Some(Ok(span)) if !follows_gap => with_later_start(span, &previous),
                     Some(answer) => {
                         if let (None, Err(error)) = (&reason, answer) {
-                            let (id, name) = (shard.id, &stream.name);
+                            let id = shard.id;
+                            let name = &stream.name;
                             reason = Some(format!("{id} of the stream {name}: {error}"));
                         }
                         behind.insert(shard.uid);
@@ -298,7 +303,8 @@ fn archived_span(archive: Archive, previous: &ShardEnd) -> ShardEnd {
     let mut span = with_later_start(&archive.to_end(), previous);
     let ends = span.start_index + 1..=span.end_index;
     if has_same_last_record(previous, &span) && ends.contains(&previous.end_index) {
-        (span.end_index, span.last_checksum) = (previous.end_index, previous.last_checksum);
+        span.end_index = previous.end_index;
+        span.last_checksum = previous.last_checksum;
     }
     span
 }

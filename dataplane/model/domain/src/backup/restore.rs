@@ -43,11 +43,13 @@ pub fn plan_restore(
         now,
         random,
     };
-    let (mut archived, mut states) = (BTreeMap::new(), Vec::new());
+    let mut archived = BTreeMap::new();
+    let mut states = Vec::new();
     for (name, stream) in &backup.streams {
         // Clients may have positions in the shards of an unfinished creation or reshard, so those are replaced too.
         if stream.status == StreamStatus::Creating {
-            let (name, uid) = (name.clone(), stream.uid);
+            let name = name.clone();
+            let uid = stream.uid;
             planner.apply(StreamBecameActive { name, uid })?;
         }
         if name.is_internal() {
@@ -98,7 +100,8 @@ impl Planner<'_> {
             let Some(running) = stream.running_reshard() else {
                 return Ok(());
             };
-            let (uid, reshard) = (stream.uid, running.id);
+            let uid = stream.uid;
+            let reshard = running.id;
             let next = next_operations(&stream, running);
             if running.running.is_empty() && !next.is_empty() {
                 let operations = next.into_iter().map(|operation| NewOperation {
@@ -124,7 +127,8 @@ impl Planner<'_> {
                     last_arrival: arrivals.fold(self.now, Timestamp::max),
                 }
             });
-            let (stream, finished) = (name.clone(), finished.collect());
+            let stream = name.clone();
+            let finished = finished.collect();
             self.apply(FinishOperations {
                 stream,
                 uid,
@@ -150,7 +154,8 @@ impl Planner<'_> {
     }
 
     fn closed_ends(&self, name: &StreamName) -> BTreeMap<ShardUid, ShardEnd> {
-        let (stream, mut ends) = (self.stream(name), BTreeMap::<_, ShardEnd>::new());
+        let stream = self.stream(name);
+        let mut ends = BTreeMap::<_, ShardEnd>::new();
         // Parents have lower IDs than their children.
         for shard in stream.shards.values() {
             for parent in shard.parents().filter_map(|id| stream.shards.get(&id)) {
@@ -171,7 +176,8 @@ impl Planner<'_> {
     }
 
     fn renew_logs(&mut self, name: &StreamName) -> Result<Vec<StateReplay>, ChangeError> {
-        let (mut stream, mut states) = (Stream::clone(&self.stream(name)), Vec::new());
+        let mut stream = Stream::clone(&self.stream(name));
+        let mut states = Vec::new();
         for shard in stream.shards.clone().values() {
             states.push(StateReplay {
                 stream: name.clone(),

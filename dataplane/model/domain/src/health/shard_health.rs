@@ -114,7 +114,8 @@ impl ShardHealth {
         }
         let others = self.caught_up_voters().filter(|voter| voter.pod != *pod);
         let replicas = others.filter_map(|voter| {
-            let (node, pod) = (voter.node?, voter.pod.clone());
+            let node = voter.node?;
+            let pod = voter.pod.clone();
             Some(ReplicaId { node, pod })
         });
         replicas.collect()

@@ -61,7 +61,8 @@ fn assert_near(value: f64, expected: f64) {
 
 #[test]
 fn retries_are_not_new_load() {
-    let (mut shard, mut waiting) = (Shard::new(&LIMITS), Vec::new());
+    let mut shard = Shard::new(&LIMITS);
+    let mut waiting = Vec::new();
     for tick in 0..700 {
         waiting.extend(tick * 13..(tick + 1) * 13);
         waiting = shard.put(waiting, tick * 100);
@@ -152,7 +153,8 @@ fn only_a_reader_that_moves_and_falls_behind_is_slow() {
 fn readers_that_take_turns_at_the_read_limit_are_slow() {
     // Each reads to the end of a shard with 0.75 MiB/s, or 10 MiB, whenever the limit lets it.
     for (readers, expected) in [(1, 1.0), (2, 1.0), (4, 0.85 / 1.5)] {
-        let (mut meter, mut slowest) = (LoadMeter::default(), 1.0_f64);
+        let mut meter = LoadMeter::default();
+        let mut slowest = 1.0_f64;
         let mut throttle = ReadThrottle::new(&LIMITS, START);
         let mut positions = vec![0; readers];
         for second in 1..80 {

@@ -102,7 +102,8 @@ impl Readers {
             Some(index) => self.readers.remove(index),
             None => Reader::default(),
         };
-        (reader.next_ordinal, reader.called_at) = (ordinal, now);
+        reader.next_ordinal = ordinal;
+        reader.called_at = now;
         if self.readers.len() == READERS_MAX {
             // Single reads must not push out a slow reader, which comes rarely.
             let single = self.readers.iter().position(|it| it.marks.len() <= 1);
@@ -146,14 +147,16 @@ impl Readers {
 impl Reader {
     /// The fraction of the read limit that the reader needs to keep up.
     fn need(&self) -> Option<f64> {
-        let (first, last) = (self.marks.front()?, self.marks.back()?);
+        let first = self.marks.front()?;
+        let last = self.marks.back()?;
         let read = last.arrival.saturating_since(first.arrival);
         (read >= MARK_INTERVAL).then(|| (last.cost - first.cost) / read.as_secs_f64())
     }
 
     /// The pace of a reader that is falling behind.
     fn slow_pace(&self, now: Timestamp) -> Option<f64> {
-        let (first, last) = (self.marks.front()?, self.marks.back()?);
+        let first = self.marks.front()?;
+        let last = self.marks.back()?;
         let mut steps = self.marks.iter().zip(self.marks.iter().skip(1));
         let falls_behind = self.marks.len() == MARKS
             && now.saturating_since(last.at) <= PEAK_WINDOW

@@ -153,8 +153,11 @@ impl Writes {
     /// worth.
     fn newest_peak(&self) -> Option<Peak> {
         let at = self.slots.back()?.last_at;
-        let (mut sum, mut load, mut rate) = (Cost::default(), 0.0_f64, 0.0_f64);
-        let (mut record_squares, mut run_squares) = (0.0, 0.0);
+        let mut sum = Cost::default();
+        let mut load = 0.0_f64;
+        let mut rate = 0.0_f64;
+        let mut record_squares = 0.0;
+        let mut run_squares = 0.0;
         for slot in self.slots.iter().rev() {
             sum += slot.burst;
             record_squares += slot.record_squares;

@@ -116,6 +116,7 @@ pub(super) fn keys(range: HashKeyRange) -> f64 {
 }
 
 fn overlap(one: HashKeyRange, other: HashKeyRange) -> f64 {
-    let (start, end) = (one.start().max(other.start()), one.end().min(other.end()));
+    let start = one.start().max(other.start());
+    let end = one.end().min(other.end());
     HashKeyRange::new(start, end).map_or(0.0, keys)
 }

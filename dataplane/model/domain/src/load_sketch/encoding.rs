@@ -71,7 +71,8 @@ impl LoadSketch {
         let mut counters: Vec<Counter> = Vec::with_capacity(count.into());
         for _ in 0..count {
             let key = HashKey::new(u128::from_be_bytes(reader.take()?));
-            let (weight, error) = (reader.weight()?, reader.weight()?);
+            let weight = reader.weight()?;
+            let error = reader.weight()?;
             let is_new = counters.iter().all(|counter| counter.key != key);
             if !(is_new && range.contains(key) && error <= weight) {
                 return Err(MalformedSketch);

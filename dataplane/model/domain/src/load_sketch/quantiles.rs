@@ -67,7 +67,8 @@ pub(super) fn cuts(
         return cuts;
     }
     let pieces = pieces(buckets, heavy);
-    let (mut index, mut below) = (0, 0.0);
+    let mut index = 0;
+    let mut below = 0.0;
     for fraction in fractions {
         let wanted = fraction.clamp(0.0, 1.0) * total;
         while index + 1 < pieces.len() && below + pieces[index].weight < wanted {
@@ -92,7 +93,8 @@ pub(super) fn cuts(
 
 /// The key at fraction `part` of a piece.
 fn cut_in(piece: &Piece, part: f64) -> Option<HashKey> {
-    let (start, span) = (piece.range.start(), piece.range.span());
+    let start = piece.range.start();
+    let span = piece.range.span();
     if span == 0 {
         // A single key: split before or after it.
         return if part < 0.5 {

@@ -101,7 +101,9 @@ pub struct QueueArn {
 
 impl fmt::Display for QueueArn {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (region, account, id) = (&self.region, self.account, self.id);
+        let region = &self.region;
+        let account = self.account;
+        let id = self.id;
         let partition = region.partition();
         write!(f, "arn:{partition}:kinesis:{region}:{account}:queue/{id}")
     }

@@ -32,7 +32,8 @@ pub(super) fn operations(
     });
     let ranks = merge_ranks(shards, added, removed);
     let merges = shards.windows(2).filter_map(|pair| {
-        let ((first, left), (second, right)) = (pair[0], pair[1]);
+        let (first, left) = pair[0];
+        let (second, right) = pair[1];
         let rank = ranks.get(&second.start())?;
         let outer = [Some(first.start()), second.end().successor()];
         let mut outer_ranks = outer.iter().flatten().filter_map(|key| ranks.get(key));
@@ -125,7 +126,8 @@ mod tests {
         fn execute(&mut self, operation: &Operation) {
             let place = |id| self.open.iter().position(|it| it.1 == id).unwrap();
             let places: Vec<_> = operation.parents().map(place).collect();
-            let (first, last) = (places[0], places[places.len() - 1]);
+            let first = places[0];
+            let last = places[places.len() - 1];
             let ranges = match operation {
                 Operation::Split { at, .. } => self.open[first].0.split_at_each(at).unwrap(),
                 Operation::Merge { .. } => {

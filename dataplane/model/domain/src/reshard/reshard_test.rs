@@ -56,7 +56,8 @@ impl Simulation {
             ranges.into_iter().map(HashKeyRange::start).collect()
         };
         let even = HashKeyRange::ALL.even_split(NonZeroU32::new(target).unwrap());
-        let (before, after) = (starts(self.catalog.ranges("s")), starts(even.unwrap()));
+        let before = starts(self.catalog.ranges("s"));
+        let after = starts(even.unwrap());
         let without = |keys: &[HashKey], others: &[HashKey]| {
             keys.iter()
                 .copied()
@@ -135,7 +136,8 @@ impl Simulation {
             }
             Action::Finish(finished) => {
                 let stream = self.catalog.stream("s");
-                let (uid, reshard) = (stream.uid, stream.reshards.get_max().unwrap().0);
+                let uid = stream.uid;
+                let reshard = stream.reshards.get_max().unwrap().0;
                 let finish = FinishOperations {
                     stream: name("s"),
                     uid,
@@ -149,7 +151,8 @@ impl Simulation {
 
     fn begin(&mut self, operations: &[Operation]) {
         let stream = self.catalog.stream("s");
-        let (uid, reshard) = (stream.uid, stream.reshards.get_max().unwrap().0);
+        let uid = stream.uid;
+        let reshard = stream.reshards.get_max().unwrap().0;
         let with_uids = operations.iter().map(|operation| NewOperation {
             operation: operation.clone(),
             child_uids: self.catalog.uids(operation.child_count()),

@@ -34,7 +34,8 @@ pub(super) fn operations(
 ) -> impl Iterator<Item = Operation> + use<'_> {
     let cuts = cuts(shards, target);
     // Both lists are sorted, so one pass over both is enough.
-    let (mut index, mut cut) = (0, 0);
+    let mut index = 0;
+    let mut cut = 0;
     std::iter::from_fn(move || {
         while let Some(&(range, shard)) = shards.get(index) {
             index += 1;

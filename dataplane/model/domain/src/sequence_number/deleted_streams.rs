@@ -84,7 +84,8 @@ mod tests {
     use crate::catalog::{DeleteStream, StreamDeleted};
 
     fn delete(catalog: &mut Catalog, stream: &str) {
-        let (name, uid) = (name(stream), catalog.stream(stream).uid);
+        let name = name(stream);
+        let uid = catalog.stream(stream).uid;
         let delete = DeleteStream {
             name: name.clone(),
             enforce_consumer_deletion: false,

@@ -174,7 +174,8 @@ fn write_digits(value: u64, to: &mut [u8]) {
     reason = "two digits index the pairs"
 )]
 fn write_eight(value: u64, to: &mut [u8]) {
-    let (upper, lower) = (value / 10_000, value % 10_000);
+    let upper = value / 10_000;
+    let lower = value % 10_000;
     for (pair, digits) in
         to.chunks_exact_mut(2)
             .zip([upper / 100, upper % 100, lower / 100, lower % 100])

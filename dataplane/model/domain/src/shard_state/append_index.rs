@@ -181,7 +181,8 @@ impl<T: Copy> AppendIndex<T> {
 
     fn numbers_at(&self, at: usize) -> AppendNumbers {
         let after = self.spans.partition_point(|it| self.position_of(it) <= at);
-        let (base, entry) = (self.spans[after - 1].numbers, &self.entries[at]);
+        let base = self.spans[after - 1].numbers;
+        let entry = &self.entries[at];
         AppendNumbers {
             first_ordinal: base.first_ordinal + u64::from(entry.ordinal),
             arrival: Timestamp::from_millis(base.arrival.as_millis() + u64::from(entry.millis)),

@@ -43,7 +43,9 @@ impl RetryWindow {
     pub const MIN: Duration = Duration::from_secs(20);
 
     pub fn within(budget_bytes: usize, ages: &BytesByAge) -> Self {
-        let (mut sum, mut free, mut length) = (0, budget_bytes, Self::MIN);
+        let mut sum = 0;
+        let mut free = budget_bytes;
+        let mut length = Self::MIN;
         for (age, bytes) in (0..).map(Duration::from_secs).zip(ages.0) {
             sum += bytes;
             if age <= Self::MIN {
@@ -71,13 +73,16 @@ mod tests {
     fn run(rate: usize) -> (Duration, usize) {
         let mut recent = RecentAppends::default();
         let mut window = RetryWindow::within(BUDGET, &BytesByAge::default());
-        let (mut ordinal, mut admitted, mut firsts) = (0, 0, Vec::new());
+        let mut ordinal = 0;
+        let mut admitted = 0;
+        let mut firsts = Vec::new();
         for second in 0..180 {
             admitted = rate.min(window.appends);
             assert!(admitted > 0, "nothing is admitted in second {second}");
             firsts.push(u128::from(ordinal));
             for _ in 0..admitted {
-                let (arrival, bits) = (Timestamp::from_secs(second), u128::from(ordinal));
+                let arrival = Timestamp::from_secs(second);
+                let bits = u128::from(ordinal);
                 recent.insert(arrival, AppendToken::from_bits(bits), ordinal);
                 let run = RunOfEntry {
                     call: CallId(bits.to_le_bytes()),

@@ -67,7 +67,9 @@ impl ChunkName {
 }
 
 fn stem(shard: ShardUid, end: u64) -> String {
-    let (high, middle, low) = (end >> 28, (end >> 16) & 0xfff, end & 0xffff);
+    let high = end >> 28;
+    let middle = (end >> 16) & 0xfff;
+    let low = end & 0xffff;
     format!("shards/{shard}/{high:09x}/{middle:03x}/{low:04x}")
 }
 

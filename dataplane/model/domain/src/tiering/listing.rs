@@ -167,7 +167,8 @@ impl Search {
                 self.indexes.start = self.indexes.start.max(chunk.first_index);
             }
             self.is_done = has_passed || precedes(previous) || from <= self.indexes.start;
-            (self.indexes.end, self.values.end) = (from, previous.unwrap_or(0));
+            self.indexes.end = from;
+            self.values.end = previous.unwrap_or(0);
             return;
         }
         if !has_passed {

@@ -77,7 +77,8 @@ fn search(chunks: &[ChunkName], end: u64, target: Target, page: usize) -> (u64, 
         Target::Ordinal(_) => end * 2,
         Target::Time(_) => end * 1_000,
     };
-    let (mut search, mut listings) = (Search::new(target, 0..end, end_value), 0);
+    let mut search = Search::new(target, 0..end, end_value);
+    let mut listings = 0;
     while let Some(from) = search.next_listing() {
         let rest = &chunks[chunks.partition_point(|it| it.end_index <= from)..];
         search.take(from, &rest[..rest.len().min(page)]);
@@ -106,11 +107,9 @@ fn uploads_and_trims_wait_for_size_age_or_low_space() {
         now: Timestamp::from_secs(1_000_000),
         chunk_bytes: CHUNK_BYTES,
     };
-    let (day, hour, low) = (
-        policy(24, Space::Enough),
-        policy(1, Space::Enough),
-        policy(24, Space::Low),
-    );
+    let day = policy(24, Space::Enough);
+    let hour = policy(1, Space::Enough);
+    let low = policy(24, Space::Low);
     let ago = |secs: u64| Timestamp::from_secs(1_000_000 - secs);
     let waiting = |records, bytes, secs, is_closed| Waiting {
         records,

@@ -34,8 +34,12 @@ pub(super) fn check(expression: &str, is_update: bool) -> Result<usize, String> 
             expression.len()
         ));
     }
-    let (mut operators, mut groups, mut open, mut negations) = (0, 0, 0_usize, 0);
-    let (mut path_levels, mut in_operands) = (1, None);
+    let mut operators = 0;
+    let mut groups = 0;
+    let mut open = 0_usize;
+    let mut negations = 0;
+    let mut path_levels = 1;
+    let mut in_operands = None;
     let mut previous = "";
     for token in tokens(expression) {
         let is = |word: &str| token.eq_ignore_ascii_case(word);

@@ -556,7 +556,8 @@ impl<'de> Visitor<'de> for Expected<'_> {
             Shape::Action | Shape::Batch => return counts.action(members),
             Shape::Item | Shape::Key | Shape::Values | Shape::Conditions => {
                 counts.is_in_key = shape == Shape::Key;
-                (counts.item, counts.operands) = (Size::default(), Size::default());
+                counts.item = Size::default();
+                counts.operands = Size::default();
             }
             _ => {}
         }

@@ -57,7 +57,8 @@ fn put(attribute: &str) -> String {
 }
 
 fn nested(levels: usize, innermost: &str) -> String {
-    let (open, close) = (r#"{"L":["#.repeat(levels), "]}".repeat(levels));
+    let open = r#"{"L":["#.repeat(levels);
+    let close = "]}".repeat(levels);
     format!("{open}{innermost}{close}")
 }
 

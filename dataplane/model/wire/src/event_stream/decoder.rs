@@ -85,7 +85,9 @@ impl FrameDecoder {
     /// Returns the lengths of the frame and of its headers, after it has verified their checksum.
     fn check_prelude(self, mut prelude: &[u8]) -> Result<(usize, usize), FrameError> {
         let expected = crc32fast::hash(&prelude[..8]);
-        let (total, headers, found) = (prelude.get_u32(), prelude.get_u32(), prelude.get_u32());
+        let total = prelude.get_u32();
+        let headers = prelude.get_u32();
+        let found = prelude.get_u32();
         if expected != found {
             return Err(FrameError::PreludeChecksum { expected, found });
         }

@@ -80,7 +80,9 @@ impl AmzDate {
     }
 
     fn from_parts(day: u64, hour: &str, minute: &str, second: &str) -> Option<Self> {
-        let (hour, minute, second) = (digits(hour)?, digits(minute)?, digits(second)?);
+        let hour = digits(hour)?;
+        let minute = digits(minute)?;
+        let second = digits(second)?;
         // 60 is a leap second. It counts as the first second of the next minute.
         (hour < 24 && minute < 60 && second <= 60)
             .then(|| Self::from_epoch_secs(day * SECS_PER_DAY + hour * 3600 + minute * 60 + second))
@@ -157,7 +159,8 @@ fn days_from_civil(year: u64, month: u64, day: u64) -> Option<u64> {
         return None;
     }
     let year = if month <= 2 { year - 1 } else { year };
-    let (era, year_of_era) = (year / 400, year % 400);
+    let era = year / 400;
+    let year_of_era = year % 400;
     let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
     let day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
     (era * 146_097 + day_of_era).checked_sub(719_468)
@@ -165,7 +168,8 @@ fn days_from_civil(year: u64, month: u64, day: u64) -> Option<u64> {
 
 fn civil_from_days(days: u64) -> (u64, u64, u64) {
     let days = days + 719_468;
-    let (era, day_of_era) = (days / 146_097, days % 146_097);
+    let era = days / 146_097;
+    let day_of_era = days % 146_097;
     let year_of_era =
         (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
     let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);

@@ -521,7 +521,8 @@ fn a_changed_secret_invalidates_a_cached_key() {
     let keys = SigningKeyCache::new(8);
     let credential =
         Credential::parse("A/20150830/us-east-1/kinesis/aws4_request").expect("five words");
-    let (old, new) = (SecretKey::new("old"), SecretKey::new("new"));
+    let old = SecretKey::new("old");
+    let new = SecretKey::new("new");
     let sign = |secret| {
         ring::hmac::sign(&keys.get(secret, &credential), b"text")
             .as_ref()

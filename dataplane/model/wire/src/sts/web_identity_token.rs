@@ -147,7 +147,8 @@ impl Key {
         };
         let (algorithm, material) = match (document.kty.as_str(), document.crv.as_deref()) {
             ("RSA", _) => {
-                let (n, e) = (number(&document.n)?, number(&document.e)?);
+                let n = number(&document.n)?;
+                let e = number(&document.e)?;
                 ("RS256", Material::Rsa(RsaPublicKeyComponents { n, e }))
             }
             ("EC", Some("P-256")) => ("ES256", curve(&ECDSA_P256_SHA256_FIXED)?),

@@ -354,7 +354,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn no_chunk_leaves_after_the_deadline() {
-        let (body, second) = (Bytes::from(vec![7; 100_000]), Duration::from_secs(1));
+        let body = Bytes::from(vec![7; 100_000]);
+        let second = Duration::from_secs(1);
         let deadline = tokio::time::Instant::now() + second;
         let all: Result<Vec<_>, _> = chunks_by(body.clone(), deadline).collect();
         assert_eq!(all.expect("in time").concat(), body);

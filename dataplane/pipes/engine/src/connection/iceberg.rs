@@ -85,7 +85,8 @@ impl Connector<'_> {
             .timeout(TIMEOUT);
         let client = client.build().map_err(|error| wrong(with_causes(&error)))?;
         let mut builder = RestCatalogBuilder::default().with_client(client);
-        let (keys, region) = (settings.aws_credentials.as_deref(), region_in(&properties));
+        let keys = settings.aws_credentials.as_deref();
+        let region = region_in(&properties);
         let identity = match keys {
             Some(_) => self.aws(keys, region)?,
             None => self.aws_identity(region),
@@ -169,7 +170,8 @@ impl AuthManager for Signatures {
 #[async_trait]
 impl AuthSession for Signatures {
     async fn authenticate(&self, request: &mut HttpRequest) -> iceberg::Result<()> {
-        let (method, url) = (request.method().clone(), request.url_str().to_owned());
+        let method = request.method().clone();
+        let url = request.url_str().to_owned();
         let body = request.body().as_bytes().unwrap_or_default().to_vec();
         let signed = self
             .0

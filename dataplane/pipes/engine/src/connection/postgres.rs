@@ -263,7 +263,8 @@ mod tests {
 
     #[test]
     fn a_url_names_no_file_of_a_worker() {
-        let (secrets, connections) = (Secrets::new(), Connections::from_process().without_files());
+        let secrets = Secrets::new();
+        let connections = Connections::from_process().without_files();
         let connector = Connector::new(&secrets, &connections);
         let error = |query: &str| {
             let pool = connector.postgres(&format!("postgresql://db/app?{query}"), None, None);

@@ -61,7 +61,8 @@ impl Connector<'_> {
             material.ca = Some(self.secret(key)?.to_owned());
         }
         if let Some(name) = tls.and_then(|tls| tls.client_certificate.as_ref()) {
-            let (chain, key) = (self.entry(name, "tls.crt")?, self.entry(name, "tls.key")?);
+            let chain = self.entry(name, "tls.crt")?;
+            let key = self.entry(name, "tls.key")?;
             material.client = Some((chain.to_owned(), key.to_owned()));
         }
         Ok(material)

@@ -85,7 +85,8 @@ pub(super) fn encode(batch: &Batch<'_>, failure: Failure<'_>, bytes_max: usize) 
     }
     document["payload"] = Value::Null;
     let id = format!("{:016x}", fastrand::u64(..));
-    let (mut texts, mut rest) = (Vec::new(), payload.as_str());
+    let mut texts = Vec::new();
+    let mut rest = payload.as_str();
     while !rest.is_empty() {
         let (text, behind) = rest.split_at(rest.floor_char_boundary(FRAGMENT_BYTES));
         texts.push(text);
@@ -104,7 +105,8 @@ pub(super) fn encode(batch: &Batch<'_>, failure: Failure<'_>, bytes_max: usize) 
 }
 
 fn failure_record(batch: &Batch<'_>, failure: Failure<'_>) -> Value {
-    let (source, verdict) = (batch.source, failure.verdict);
+    let source = batch.source;
+    let verdict = failure.verdict;
     let arrival = |record: Option<&UserRecord>| {
         let arrival = record.and_then(|record| record.approximate_arrival_timestamp);
         arrival.map(rfc3339)
@@ -304,7 +306,8 @@ mod tests {
             time: 1_766_000_001_001,
         };
         let encode = || encode(&Batch::of(&source, &records), failure, 1 << 20);
-        let (interrupted, whole) = (encode(), encode());
+        let interrupted = encode();
+        let whole = encode();
         assert!(whole.iter().all(|it| it.len() < 1 << 20));
         let mut reader = Reader::default();
         let documents = interrupted[..2].iter().chain(&whole);

@@ -85,7 +85,8 @@ impl DeadLetters for FailureStream {
     }
 
     fn read(&self, pipe: &str, time: Range<i64>) -> Letters {
-        let (pipe, from) = (pipe.to_owned(), Position::Time(Timestamp(time.start)));
+        let pipe = pipe.to_owned();
+        let from = Position::Time(Timestamp(time.start));
         let letters = read_stream(Arc::clone(&self.kinesis), self.name.clone(), from);
         let is_wanted = move |it: &DeadLetter| ready(it.pipe == pipe && time.contains(&it.time));
         letters.map_ok(|it| it.letter).try_filter(is_wanted).boxed()
@@ -180,7 +181,8 @@ impl Reading {
                 Some(StreamEvent::Records { records, .. }) => self.records.extend(records),
                 Some(StreamEvent::ShardEnded { .. }) => {}
                 None => {
-                    let (time, number) = (self.newest, Text::default());
+                    let time = self.newest;
+                    let number = Text::default();
                     let unfinished = self.reader.next_unfinished();
                     return Ok(unfinished.map(|letter| {
                         (

@@ -118,7 +118,8 @@ impl Decoder {
     }
 
     fn log_events(self, envelopes: &[Bytes]) -> Result<Vec<Blob>, RecordError> {
-        let (mut documents, mut bytes) = (Vec::new(), 0);
+        let mut documents = Vec::new();
+        let mut bytes = 0;
         for data in envelopes {
             let parsed = Document::parse(data.clone());
             let parsed = parsed.map_err(|_| RecordError::NotCloudWatchLogs)?;

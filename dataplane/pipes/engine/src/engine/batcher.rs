@@ -164,7 +164,8 @@ impl Batcher {
             return Decision::Resume(self.take());
         }
         while let Some(record) = self.waiting.front() {
-            let (size, arrival) = (shape.size(record), record.arrival_millis());
+            let size = shape.size(record);
+            let arrival = record.arrival_millis();
             let is_outside = |window: &Range<i64>| !window.contains(&arrival);
             if self.batch.records.is_empty() {
                 if moment.open_window.as_ref().is_some_and(is_outside) {

@@ -215,7 +215,8 @@ impl Held {
     /// Also ends the turn of [`Share::admit_for_plan`]: the response has arrived.
     pub(super) fn resize(&mut self, amount: usize) {
         self.plan_turn = None;
-        let (share, budget) = (&*self.share, &*self.share.budget);
+        let share = &*self.share;
+        let budget = &*self.share.budget;
         let counters: &[&AtomicUsize] = match self.usage {
             Use::Response => &[&share.responses, &budget.used],
             Use::Records => &[&share.records, &budget.used],
@@ -284,7 +285,8 @@ impl Account {
 
     fn change(&self, change: impl FnOnce(usize) -> usize) {
         let mut held = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let (before, after) = (held.amount, change(held.amount));
+        let before = held.amount;
+        let after = change(held.amount);
         held.resize(after);
         let lanes = usize::from(after > 0).wrapping_sub(usize::from(before > 0));
         self.1.lanes.fetch_add(lanes, Relaxed);
@@ -340,7 +342,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_response_larger_than_the_budget_passes_beside_a_blocked_pipe() {
         let budget = Arc::new(Budget::new(MIB));
-        let (blocked, other) = (budget.share("blocked"), budget.share("other"));
+        let blocked = budget.share("blocked");
+        let other = budget.share("other");
         let _stuck = blocked.admit(10 * MIB).await;
         let first = other.admit(10 * MIB).await;
         assert!(other.wait_to_decode().now_or_never().is_some());

@@ -206,7 +206,9 @@ impl Expiry {
             return Ok(oldest.ordinal());
         }
         // No response names the last record of a closed shard, so this is an exponential search.
-        let (mut last, mut step, mut grows) = (next, 1_u64, true);
+        let mut last = next;
+        let mut step = 1_u64;
+        let mut grows = true;
         while step > 0 {
             let has_expired = self.may_have_expired(run, last + step).await?;
             last += if has_expired { step } else { 0 };

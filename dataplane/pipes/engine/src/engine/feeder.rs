@@ -135,7 +135,8 @@ pub(super) async fn hold(
     stage: Stage,
     mut is_fresh: bool,
 ) -> Result<Option<UserRecord>, Stop> {
-    let (target, policy) = (&run.outputs.target, run.policy());
+    let target = &run.outputs.target;
+    let policy = run.policy();
     let mut part = Part::new(Vec::new());
     let mut backoff = Backoff::default();
     let reason = loop {
@@ -152,7 +153,8 @@ pub(super) async fn hold(
             return Ok(Some(record));
         };
         let rejections = policy.count_rejection(part.verdict.rejections);
-        (part.verdict.rejections, part.verdict.reason) = (rejections, reason.into());
+        part.verdict.rejections = rejections;
+        part.verdict.reason = reason.into();
         if policy.is_exhausted(rejections) || run.report.is_skipped(&record.sequence_number) {
             break GiveUpReason::RetryAttemptsExhausted;
         }

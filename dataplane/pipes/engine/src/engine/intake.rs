@@ -61,7 +61,9 @@ impl Intake {
         };
         let aggregate = Aggregate::parse(&record.data);
         let mut whole = UserRecord::whole(shard, record);
-        let (start, mut part, mut kept) = (found.len(), 0, 0);
+        let start = found.len();
+        let mut part = 0;
+        let mut kept = 0;
         let data = std::mem::take(&mut whole.data);
         let mut decoded_bytes = 0;
         let mut add = |data: Blob, key: Option<&str>| {

@@ -87,7 +87,8 @@ impl Owner {
         guard: Option<&Guard>,
         entries: &PipeEntries,
     ) -> Result<Option<PipeEntries>, CallError> {
-        let (lease_key, lease) = (format!("{LEASES}{}", self.pipe), json!(self.lease));
+        let lease_key = format!("{LEASES}{}", self.pipe);
+        let lease = json!(self.lease);
         let mut conditions = PipeEntries::from([
             (lease_key.clone(), lease.clone()),
             (self.revision_key(), revision.clone()),

@@ -396,7 +396,8 @@ impl Lane {
             self.store_plan(records).await?;
         }
         let files = self.files.clone().unwrap_or_default();
-        let (run, shard) = (Arc::clone(&self.run), self.shard.clone());
+        let run = Arc::clone(&self.run);
+        let shard = self.shard.clone();
         let batch = Batch {
             shard: &shard.id,
             shard_key: &shard.key,
@@ -405,7 +406,8 @@ impl Lane {
         if let Output::Transform(transform, feeder) = &mut self.output {
             return transform_batch(&**transform, feeder, &batch).await;
         }
-        let (target, limit) = (&run.outputs.target, run.capabilities.timeout);
+        let target = &run.outputs.target;
+        let limit = run.capabilities.timeout;
         let is_rejected_end = records.is_empty() && part.verdict.rejections > 0;
         if is_rejected_end && run.report.is_skipped(&self.window_name()) {
             return Ok(within(limit, target.discard_window(&shard.key)).await);
@@ -414,7 +416,8 @@ impl Lane {
     }
 
     async fn find_earlier_files(&self, records: &[UserRecord]) -> Result<(), DeliveryError> {
-        let (run, target) = (&self.run, &self.run.outputs.target);
+        let run = &self.run;
+        let target = &self.run.outputs.target;
         let is_changed = |files: &&PlannedFiles| {
             files
                 .layouts
@@ -507,7 +510,8 @@ async fn transform_batch(
         Ok(results) => results.into_iter(),
         Err(error) => return Ok(Err(error)),
     };
-    let (mut changed, mut answer) = (Vec::new(), Ok(()));
+    let mut changed = Vec::new();
+    let mut answer = Ok(());
     for (offset, record) in batch.records.iter().enumerate() {
         let missing = || Transformed::Failed("the function returned no result".to_owned());
         let mut pieces = match results.next().unwrap_or_else(missing) {

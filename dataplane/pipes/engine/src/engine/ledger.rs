@@ -301,7 +301,8 @@ impl Ledger {
         }
         let mut others: Vec<_> = self.entries.iter().collect();
         others.sort_by_key(|(_, (_, version, _))| *version);
-        let (mut total, mut is_complete) = (0, true);
+        let mut total = 0;
+        let mut is_complete = true;
         for (key, (value, version, bytes)) in others {
             if total > STATE_BYTES_MAX {
                 is_complete = *version > needed;

@@ -166,7 +166,8 @@ impl PipeTask {
             lease: self.lease.clone(),
             share,
         };
-        let (mut revision, is_owner) = (Value::Null, share.unwrap_or(0) == 0);
+        let mut revision = Value::Null;
+        let is_owner = share.unwrap_or(0) == 0;
         if is_restart || !is_owner {
             // A write of the last run may still be on its way, with the same lease.
             owner.write(&mut revision, None, PipeEntries::new()).await?;

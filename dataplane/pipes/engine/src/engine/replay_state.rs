@@ -50,7 +50,8 @@ impl StateStore for Prefixed {
         conditions: PipeEntries,
         entries: PipeEntries,
     ) -> Result<bool, CallError> {
-        let (conditions, entries) = (self.keys(conditions), self.keys(entries));
+        let conditions = self.keys(conditions);
+        let entries = self.keys(entries);
         self.store.write(conditions, entries).await
     }
 }

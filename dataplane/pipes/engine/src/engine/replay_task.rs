@@ -64,7 +64,8 @@ pub(super) async fn replay(
     match check(of, order) {
         Ok(letters) => match attempt(replays, of, order, &**letters, &mut result).await {
             Err(Stop::Problem(problem)) => {
-                (result.error, result.can_continue) = (Some(problem), true);
+                result.error = Some(problem);
+                result.can_continue = true;
             }
             other => other?,
         },
@@ -246,7 +247,8 @@ impl Sender<'_> {
         let key = if target.is_some() {
             key_in_target(id, self.order.id)
         } else {
-            let (key, lease) = (self.replays.builder.key(id), &self.replays.lease);
+            let key = self.replays.builder.key(id);
+            let lease = &self.replays.lease;
             format!("{key}/replay#{}", lease.generation)
         };
         let asked = within(

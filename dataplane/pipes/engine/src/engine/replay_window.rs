@@ -123,15 +123,18 @@ pub(super) fn waves(
     carried: &BTreeSet<Text>,
     planned: Option<&Text>,
 ) -> Vec<BTreeSet<Text>> {
-    let (mut waves, mut wave) = (Vec::new(), BTreeSet::new());
-    let (mut keys, mut has_unknown_keys) = (HashSet::new(), false);
+    let mut waves = Vec::new();
+    let mut wave = BTreeSet::new();
+    let mut keys = HashSet::new();
+    let mut has_unknown_keys = false;
     for (shard, records) in shards {
         let own = records.values().flatten();
         let own = own.map(|it| it.record.partition_key.as_deref());
         let waits = has_unknown_keys || own.clone().any(|key| keys.contains(&key));
         if waits && planned.is_none_or(|last| shard > last) {
             waves.push(std::mem::take(&mut wave));
-            (keys, has_unknown_keys) = (HashSet::new(), false);
+            keys = HashSet::new();
+            has_unknown_keys = false;
         }
         wave.insert(shard.clone());
         keys.extend(own);
@@ -158,7 +161,8 @@ fn separate(records: &mut [Decoded], transforms: bool) {
 }
 
 fn is_same(a: &Decoded, b: &Decoded) -> bool {
-    let (a, b) = (&a.record, &b.record);
+    let a = &a.record;
+    let b = &b.record;
     (a.part, a.piece, a.is_transformed) == (b.part, b.piece, b.is_transformed)
         && a.data == b.data
         && a.partition_key == b.partition_key

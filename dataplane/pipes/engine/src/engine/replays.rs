@@ -33,7 +33,8 @@ pub(super) struct Replays {
 
 impl Replays {
     pub(super) async fn run(mut self, run: Arc<Run>) -> Result<(), Stop> {
-        let (mut last, mut is_complete) = (None, false);
+        let mut last = None;
+        let mut is_complete = false;
         loop {
             if !is_complete {
                 match self.repeat_lost(&run).await {

@@ -172,7 +172,8 @@ impl Services for RealServices {
     }
 
     async fn accepts(&self, stream: &str, number: SequenceNumber) -> Result<bool, CallError> {
-        let (shard, at) = (number.shard().to_string(), Position::At(number.to_string()));
+        let shard = number.shard().to_string();
+        let at = Position::At(number.to_string());
         match self.iterator(stream, &shard, at).await {
             Err(error) if error.kind() == Some("InvalidArgumentException") => Ok(false),
             found => found.map(|_| true),

@@ -53,7 +53,8 @@ impl ShardTask {
     }
 
     async fn read(&mut self) -> Result<Vec<ChildShard>, Stop> {
-        let (run, shard) = (Arc::clone(&self.run), self.shard.clone());
+        let run = Arc::clone(&self.run);
+        let shard = self.shard.clone();
         let read = |from| (run.services).read(&run.source, &run.pipe().stream, &shard.id, from);
         if let Some(expiry) = &self.expiry
             && let Err(error) = expiry.check(&run).await
@@ -167,13 +168,16 @@ impl ShardTask {
         self.run.report.clear(self.place);
         let mut undecoded: usize = records.iter().map(record_memory).sum();
         response.resize(undecoded);
-        let (mut found, mut read, mut bytes) = (Vec::new(), Vec::new(), 0);
+        let mut found = Vec::new();
+        let mut read = Vec::new();
+        let mut bytes = 0;
         let mut records = records.into_iter().peekable();
         while let Some(record) = records.next() {
             if read.is_empty() && self.route.planned_end.is_none() {
                 share.wait_to_decode().await;
             }
-            let (number, before) = (record.sequence_number.clone(), found.len());
+            let number = record.sequence_number.clone();
+            let before = found.len();
             undecoded -= record_memory(&record);
             self.take_in(record, &mut found);
             let added = found[before..].iter();

@@ -246,7 +246,8 @@ impl Shards {
 
     /// Removes the entries for the shard with this lease key.
     fn remove(&self, key: &str) {
-        let (pipe, generation) = (&self.builder.pipe, self.lease.generation);
+        let pipe = &self.builder.pipe;
+        let generation = self.lease.generation;
         let mut ledger = self.run.journal.ledger();
         ledger.set(format!("{PIPE_POSITIONS}{pipe}/{key}"), Value::Null);
         ledger.set(format!("{WINDOWS}{pipe}/{key}#{generation}"), Value::Null);
@@ -264,13 +265,15 @@ impl Shards {
             selected: selected.map(|it| (it.shard_id.clone(), it)).collect(),
             stored,
         };
-        let (mut ready, mut is_waiting) = (Vec::new(), false);
+        let mut ready = Vec::new();
+        let mut is_waiting = false;
         let origin = self.origin().await?;
         let stream = self.builder.stream.clone();
         let first = |shard: &str| origin.as_ref()?.first(&stream, shard);
         // Parents come first in the order of IDs.
         for (id, listing) in &survey.selected {
-            let (is_mine, stored) = (self.is_mine(id), survey.stored.get(id));
+            let is_mine = self.is_mine(id);
+            let stored = survey.stored.get(id);
             if self.order.has_started(id) {
                 continue;
             }
@@ -312,7 +315,8 @@ impl Shards {
     }
 
     async fn origin(&self) -> Result<Option<PipeOrigin>, Stop> {
-        let (pipe, stream) = (&self.builder.pipe, &self.run.pipe().stream);
+        let pipe = &self.builder.pipe;
+        let stream = &self.run.pipe().stream;
         Ok(expiry::load(&self.state, pipe, stream, &self.lease).await?)
     }
 

@@ -244,7 +244,8 @@ impl Worker {
             return Ok(false);
         }
         self.has_announced = true;
-        let (now, reports) = (Some(self.services.now()), self.changed_reports(&pipes));
+        let now = Some(self.services.now());
+        let reports = self.changed_reports(&pipes);
         self.state.beat(&self.group, &self.id, now, reports).await?;
         let state = Arc::new(self.state.shared().await?);
         let before = std::mem::replace(&mut self.seen, Arc::clone(&state));
@@ -268,7 +269,8 @@ impl Worker {
         self.drain([&mut take, &mut release], &workers).await?;
         let has_more = take.len().max(release.len()) > CHANGES_MAX;
         for name in release.iter().take(CHANGES_MAX) {
-            let (lease, stored) = (&state.leases[name], &state.stored_leases[name]);
+            let lease = &state.leases[name];
+            let stored = &state.stored_leases[name];
             self.state.release(name, lease, stored).await?;
             self.held.remove(name);
         }
@@ -293,7 +295,8 @@ impl Worker {
     ) {
         let state = Arc::clone(&self.seen);
         for (name, running) in &self.running {
-            let (report, layout) = (self.report(name), state.layouts.get(name));
+            let report = self.report(name);
+            let layout = state.layouts.get(name);
             let mut is_current = pipes.get(name) == Some(&running.pipe)
                 && state.leases.get(name) == Some(&running.lease)
                 && running.is_paused == state.paused.contains(name)
@@ -364,8 +367,10 @@ impl Worker {
         lists: [&mut Vec<String>; 2],
         workers: &Workers,
     ) -> Result<(), CallError> {
-        let (state, now) = (Arc::clone(&self.seen), self.looked);
-        let (mut draining, mut ending) = (BTreeMap::new(), Vec::new());
+        let state = Arc::clone(&self.seen);
+        let now = self.looked;
+        let mut draining = BTreeMap::new();
+        let mut ending = Vec::new();
         for names in lists {
             names.retain(|name| {
                 let running = self.running.get(name);
@@ -470,7 +475,9 @@ impl Worker {
         configured: &Arc<ConfiguredPipe>,
         workers: &Workers,
     ) -> Result<(), CallError> {
-        let (pipe, name, state) = (&configured.pipe, &configured.pipe.name, &self.seen);
+        let pipe = &configured.pipe;
+        let name = &configured.pipe.name;
+        let state = &self.seen;
         let uid = state.uids.get(name).map(String::as_str);
         if pipe.replaces(uid) {
             info!(pipe = name, "pipe created again, removing its old position");
@@ -523,7 +530,8 @@ impl Worker {
         share: Option<usize>,
         workers: &Workers,
     ) {
-        let (name, state) = (&configured.pipe.name, &self.seen);
+        let name = &configured.pipe.name;
+        let state = &self.seen;
         let report = self.report(name);
         if share > Some(0) {
             report.joined();

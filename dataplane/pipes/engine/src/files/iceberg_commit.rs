@@ -134,7 +134,8 @@ impl<'a> CommitOnce<'a> {
     }
 
     fn outdated_properties(&self, metadata: &TableMetadata) -> Vec<String> {
-        let (prefix, own) = (format!("{FILES}.{}/", self.pipe), self.property());
+        let prefix = format!("{FILES}.{}/", self.pipe);
+        let own = self.property();
         let keys = metadata.properties().keys();
         let mut keys: Vec<_> = keys
             .filter(|it| it.starts_with(&prefix) && **it != own)

@@ -45,7 +45,8 @@ pub(super) async fn write(
     records: &[UserRecord],
 ) -> Result<Vec<DataFile>> {
     let metadata = table.metadata();
-    let (schema, spec) = (metadata.current_schema(), metadata.default_partition_spec());
+    let schema = metadata.current_schema();
+    let spec = metadata.default_partition_spec();
     let writers = DataFileWriterBuilder::new(RollingFileWriterBuilder::new_with_default_file_size(
         ParquetWriterBuilder::new(parquet_properties(codec), Arc::clone(schema)),
         table.file_io().clone(),
@@ -53,7 +54,8 @@ pub(super) async fn write(
         DefaultFileNameGenerator::new(prefix, None, DataFileFormat::Parquet),
     ));
     let partitions = partitions(metadata, columns, records).await?;
-    let (writers, partitions) = (&writers, &partitions);
+    let writers = &writers;
+    let partitions = &partitions;
     let files = stream::iter(0..partitions.len()).map(|index| {
         let write = async move {
             let (values, records) = &partitions[index];
@@ -93,7 +95,8 @@ async fn partitions<'a>(
         )]);
     }
     let calculator = Partitions::new(metadata)?;
-    let (mut partitions, mut offset) = (HashMap::<_, Vec<_>>::new(), 0);
+    let mut partitions = HashMap::<_, Vec<_>>::new();
+    let mut offset = 0;
     for chunk in chunks(&records, columns.width()) {
         let values = calculator.of(&rows(columns, chunk)?, offset)?;
         for (values, record) in values.into_iter().zip(chunk) {

@@ -24,7 +24,8 @@ pub(super) struct Partitions<'a> {
 
 impl<'a> Partitions<'a> {
     pub(super) fn new(metadata: &'a TableMetadata) -> Result<Self> {
-        let (schema, spec) = (metadata.current_schema(), metadata.default_partition_spec());
+        let schema = metadata.current_schema();
+        let spec = metadata.default_partition_spec();
         let mut hours = Vec::new();
         for (index, field) in spec.fields().iter().enumerate() {
             let source = schema.field_by_id(field.source_id);

@@ -24,7 +24,8 @@ impl JsonSchema {
     pub(super) fn compile(text: &str) -> Result<Self, String> {
         let mut schema = serde_json::from_str(text).map_err(|error| error.to_string())?;
         remove_fractional_multiples(&mut schema);
-        let (mut compiler, mut schemas) = (Compiler::new(), Schemas::new());
+        let mut compiler = Compiler::new();
+        let mut schemas = Schemas::new();
         compiler.set_default_draft(Draft::V7);
         // The default one reads files.
         compiler.use_loader(Box::new(SchemeUrlLoader::new()));

@@ -152,10 +152,8 @@ impl Naming {
         batch: &Batch<'_>,
         known: &EarlierFiles,
     ) -> Result<bool, DeliveryError> {
-        let (earlier, records) = (
-            self.earlier(batch)?,
-            batch.records.iter().collect::<Vec<_>>(),
-        );
+        let earlier = self.earlier(batch)?;
+        let records = batch.records.iter().collect::<Vec<_>>();
         let namings = earlier.iter().chain([self]).enumerate();
         let namings = namings.filter(|(_, it)| {
             batch

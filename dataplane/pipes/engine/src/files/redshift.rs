@@ -53,7 +53,8 @@ impl RedshiftTable {
     ) -> Result<Self, DeliveryError> {
         let encoding = (FileFormat::JsonLines, Compression::Gzip);
         let staging = Bucket::new(&pipe.name, &settings.staging, encoding, connector)?;
-        let (password, tls) = (settings.password.as_ref(), settings.tls.as_ref());
+        let password = settings.password.as_ref();
+        let tls = settings.tls.as_ref();
         let pool = connector.postgres(&settings.url, password, tls)?;
         Ok(Self {
             mapper: RwLock::new(read_columns(&pool, &settings.table, &pipe.mapping).await?),
@@ -81,7 +82,8 @@ impl RedshiftTable {
     /// Compares only the name of the file, because the prefix may have changed since the load.
     async fn is_loaded(&self, client: &Client, path: &str) -> Result<bool, DeliveryError> {
         let name = &path[path.rfind(&format!("{}-", self.pipe)).unwrap_or(0)..];
-        let ([pipe, file], length) = ([&self.pipe, name].map(quote_text), name.chars().count());
+        let [pipe, file] = [&self.pipe, name].map(quote_text);
+        let length = name.chars().count();
         let known = format!(
             "SELECT 1 FROM anabranch_files WHERE pipe = {pipe} AND RIGHT(file, {length}) = {file}"
         );

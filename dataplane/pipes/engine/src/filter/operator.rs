@@ -157,7 +157,8 @@ fn affix(name: &str, text: String) -> Vec<String> {
 
 /// The parts between the stars.
 fn wildcard(pattern: &str) -> Result<Vec<String>, String> {
-    let (mut parts, mut part) = (Vec::new(), String::new());
+    let mut parts = Vec::new();
+    let mut part = String::new();
     let mut letters = pattern.chars();
     while let Some(letter) = letters.next() {
         match letter {

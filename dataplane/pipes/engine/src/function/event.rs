@@ -57,7 +57,9 @@ pub(crate) fn kinesis_record_bytes(record: &UserRecord) -> usize {
 /// The ARN of a pipe's function, with the partition, region and account of its stream.
 pub(crate) fn function_arn(source: &Source) -> String {
     let part = |index| source.stream_arn.split(':').nth(index).unwrap_or_default();
-    let (partition, region, account) = (part(1), part(3), part(4));
+    let partition = part(1);
+    let region = part(3);
+    let account = part(4);
     let name = &source.pipe;
     format!("arn:{partition}:lambda:{region}:{account}:function:{name}")
 }
@@ -185,7 +187,8 @@ mod tests {
     /// The example of the AWS page.
     #[test]
     fn the_event_is_that_of_aws() {
-        let (source, records) = (source(), records());
+        let source = source();
+        let records = records();
         let batch = Batch::of(&source, &records[..1]);
         let event: Value = serde_json::from_slice(&kinesis_event(&batch, None)).expect("JSON");
         assert_eq!(
@@ -206,7 +209,8 @@ mod tests {
     /// The table "Success and failure conditions" of the AWS page.
     #[test]
     fn a_response_names_the_records_that_failed() {
-        let (source, records) = (source(), records());
+        let source = source();
+        let records = records();
         let batch = Batch::of(&source, &records);
         let failures = |failures: Value| {
             json!({ "batchItemFailures": failures })

@@ -121,7 +121,9 @@ mod tests {
     fn while_all_pods_are_busy_few_connections_and_bytes_are_wasted() {
         for (event_bytes, expected) in [(1000, 300..=550), (6 << 20, 5..=30)] {
             let start = Instant::now();
-            let (mut pods, mut now, mut tries) = (Pods::new(TIMEOUT, start), start, 0);
+            let mut pods = Pods::new(TIMEOUT, start);
+            let mut now = start;
+            let mut tries = 0;
             while now < start + Duration::from_secs(10) {
                 now += pods.wait_max(event_bytes, now);
                 pods.moved(event_bytes, now);

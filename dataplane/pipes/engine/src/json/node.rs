@@ -82,7 +82,8 @@ impl<'a> Node<'a> {
     pub(crate) fn fields(self) -> impl Iterator<Item = (Cow<'a, str>, Self)> {
         let mut children = self.children(Kind::Object);
         std::iter::from_fn(move || {
-            let (name, value) = (children.next()?, children.next()?);
+            let name = children.next()?;
+            let value = children.next()?;
             let escaped = || Cow::Borrowed(&name.raw()[1..name.raw().len() - 1]);
             Some((name.text().unwrap_or_else(escaped), value))
         })
@@ -100,7 +101,8 @@ impl<'a> Node<'a> {
         if memchr::memchr2(b'\n', b'\r', raw.as_bytes()).is_none() {
             return Cow::Borrowed(raw);
         }
-        let (mut is_in_string, mut is_escaped) = (false, false);
+        let mut is_in_string = false;
+        let mut is_escaped = false;
         let line = raw.chars().filter(|letter| {
             is_in_string ^= *letter == '"' && !is_escaped;
             is_escaped = *letter == '\\' && !is_escaped;

@@ -179,7 +179,8 @@ fn arguments<'a>(text: &'a str, name: &str) -> Option<&'a str> {
 
 fn decimal(arguments: &str) -> Option<DataType> {
     let (precision, scale) = arguments.split_once(',').unwrap_or((arguments, "0"));
-    let (precision, scale) = (precision.trim().parse().ok()?, scale.trim().parse().ok()?);
+    let precision = precision.trim().parse().ok()?;
+    let scale = scale.trim().parse().ok()?;
     let is_valid = (1..=PRECISION_MAX).contains(&precision) && scale <= precision;
     is_valid.then_some(DataType::Decimal { precision, scale })
 }

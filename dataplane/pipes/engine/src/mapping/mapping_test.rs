@@ -18,7 +18,8 @@ fn mapping(entries: serde_json::Value) -> Mapping {
 
 /// The row as JSON, with its fields that have no column.
 fn row(mapper: &Mapper, data: &str) -> Result<(String, Vec<String>), String> {
-    let (record, mut text) = (UserRecord::of(data), Vec::new());
+    let record = UserRecord::of(data);
+    let mut text = Vec::new();
     let row = mapper.row(&record)?;
     row.write_json(mapper.columns(), &mut text);
     let unmapped = row.unmapped.iter().map(ToString::to_string).collect();

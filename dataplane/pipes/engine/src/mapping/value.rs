@@ -50,8 +50,10 @@ impl Value<'_> {
             Self::Double(value) => write!(output, "\"{}\"", not_finite(*value)),
             Self::Decimal(value, 0) => write!(output, "{value}"),
             Self::Decimal(value, scale) => {
-                let (size, unit) = (value.unsigned_abs(), 10_u128.pow(u32::from(*scale)));
-                let (sign, width) = (if *value < 0 { "-" } else { "" }, usize::from(*scale));
+                let size = value.unsigned_abs();
+                let unit = 10_u128.pow(u32::from(*scale));
+                let sign = if *value < 0 { "-" } else { "" };
+                let width = usize::from(*scale);
                 write!(output, "{sign}{}.{:0width$}", size / unit, size % unit)
             }
             Self::Text(text) => return write_string(text, output),

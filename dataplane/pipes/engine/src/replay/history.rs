@@ -76,7 +76,8 @@ impl History {
                 && it.generation == generation
                 && (!it.confirmed.is_empty() || it.order.result.is_none())
         };
-        let (mut kept, mut entries) = (vec![last], 0);
+        let mut kept = vec![last];
+        let mut entries = 0;
         for replay in self.replays.iter().rev().filter(has_rows) {
             entries += replay.entries;
             kept.extend((entries <= ENTRIES_MAX).then_some(replay.order.id));

@@ -34,7 +34,8 @@ impl Fill {
         {
             let percent = self.sum as u128 * window.as_millis() / elapsed.as_millis();
             self.percent = usize::try_from(percent).ok();
-            (self.since, self.sum) = (Some((now, window)), 0);
+            self.since = Some((now, window));
+            self.sum = 0;
         }
         self.percent
     }

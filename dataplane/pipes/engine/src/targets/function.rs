@@ -191,7 +191,8 @@ impl FunctionTarget {
     async fn post(&self, url: &str, event: Bytes) -> Result<Response, DeliveryError> {
         let mut request = self.request(url, &event, self.timeout);
         {
-            let ((pods, _), now) = (&mut *self.lock(), Instant::now());
+            let (pods, _) = &mut *self.lock();
+            let now = Instant::now();
             if pods.wait_max(0, now).is_zero() {
                 pods.moved(0, now);
                 request = request.header("connection", "close");

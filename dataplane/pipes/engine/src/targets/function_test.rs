@@ -32,7 +32,8 @@ impl Service {
     async fn start() -> Self {
         let (listener, address) = listen().await;
         let pods = Arc::<Mutex<Vec<SocketAddr>>>::default();
-        let (mut tasks, known) = (JoinSet::new(), Arc::clone(&pods));
+        let mut tasks = JoinSet::new();
+        let known = Arc::clone(&pods);
         tasks.spawn(async move {
             while let Ok((mut worker, _)) = listener.accept().await {
                 let pod = fastrand::choice(known.lock().expect("no panic").clone());
@@ -62,7 +63,8 @@ impl Service {
         });
         let serving = host.serve(listener, None);
         self.tasks.spawn(async { serving.await.expect("served") });
-        let (taken, responses) = (Arc::clone(&self.taken), Arc::clone(&self.responses));
+        let taken = Arc::clone(&self.taken);
+        let responses = Arc::clone(&self.responses);
         self.tasks.spawn(async move {
             let http = crate::http_client().expect("a client");
             let api = format!("http://{address}/2018-06-01/runtime/invocation");

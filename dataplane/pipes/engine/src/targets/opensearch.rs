@@ -119,7 +119,8 @@ impl OpenSearchTarget {
             ..UserRecord::default()
         });
         let document = changed.as_ref().unwrap_or(record);
-        let (upsert, dated) = (self.upsert.as_ref(), self.dated_index.as_ref());
+        let upsert = self.upsert.as_ref();
+        let dated = self.dated_index.as_ref();
         let is_deletion = upsert.is_some_and(|(upsert, _)| upsert.is_deletion(record));
         Ok(Operation {
             key: upsert.map(|(_, paths)| key(document, paths)).transpose()?,
@@ -449,7 +450,8 @@ mod tests {
                 results.iter().copied().cloned().collect(),
             )
         };
-        let (done, busy) = (Ok(()), Err(DeliveryError::Target("busy".to_owned())));
+        let done = Ok(());
+        let busy = Err(DeliveryError::Target("busy".to_owned()));
         let [bad, worse] = ["bad", "worse"].map(|it| Err(DeliveryError::rejected(it)));
         let each = Rejection::Only(vec![(0, "bad".to_owned()), (2, "worse".to_owned())]);
         assert_eq!(

@@ -103,7 +103,8 @@ impl PostgresTarget {
             settings.tls.as_ref(),
         )?;
         let upsert = settings.upsert.as_ref().map(Upsert::new).transpose()?;
-        let (table_name, asked) = (quote_table(&settings.table), Instant::now());
+        let table_name = quote_table(&settings.table);
+        let asked = Instant::now();
         let read = async |client: &mut Client| columns(client, &table_name).await;
         let columns = pool.with(READ_TIMEOUT, read).await?;
         let table = Table::new(&table_name, columns, &pipe.mapping, upsert.as_ref())?;
@@ -156,7 +157,8 @@ impl PostgresTarget {
         table: &Table,
         batch: &Batch<'a>,
     ) -> Result<Vec<Cow<'a, Row>>, DeliveryError> {
-        let (mut rows, mut rejected) = (Vec::with_capacity(batch.records.len()), Vec::new());
+        let mut rows = Vec::with_capacity(batch.records.len());
+        let mut rejected = Vec::new();
         for (offset, record) in batch.records.iter().enumerate() {
             match record.prepared::<Row>() {
                 Some(row) if row.version == table.version => rows.push(Cow::Borrowed(row)),

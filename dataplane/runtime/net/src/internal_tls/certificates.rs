@@ -61,7 +61,8 @@ pub(super) struct CertificateFiles {
 impl CertificateFiles {
     /// File names are those of a Secret of type `kubernetes.io/tls`.
     pub(super) fn new(directory: &Path, name: ServerName<'static>) -> Self {
-        let (certificate, key) = (directory.join("tls.crt"), directory.join("tls.key"));
+        let certificate = directory.join("tls.crt");
+        let key = directory.join("tls.key");
         Self {
             own: TlsFiles::new(certificate, &key),
             authority: directory.join("ca.crt"),
@@ -109,7 +110,8 @@ impl Source for CertificateFiles {
     }
 
     fn load(&self) -> Result<Certificates, CertificatesError> {
-        let (authorities, chain) = (self.authorities()?, self.own.certificates()?);
+        let authorities = self.authorities()?;
+        let chain = self.own.certificates()?;
         let key = self.own.private_key()?;
         let provider = Arc::new(ring::default_provider());
         let server_verifier = WebPkiServerVerifier::builder_with_provider(

@@ -181,8 +181,10 @@ async fn is_served(
 
 #[tokio::test]
 async fn only_pods_with_a_certificate_of_the_same_ca_connect() {
-    let (ours, theirs) = (Authority::new("ours"), Authority::new("theirs"));
-    let (pod, gateway) = (Secret::by(&ours), Secret::by(&ours));
+    let ours = Authority::new("ours");
+    let theirs = Authority::new("theirs");
+    let pod = Secret::by(&ours);
+    let gateway = Secret::by(&ours);
     let served = serve(Some(pod.strict())).await;
     let at = served.address;
     assert_eq!(reaches(&gateway.strict(), at).await, Ok(()));
@@ -219,13 +221,17 @@ async fn only_pods_with_a_certificate_of_the_same_ca_connect() {
 
 #[tokio::test]
 async fn a_ca_is_rotated_without_a_restart_or_a_refused_connection() {
-    let (old, new) = (Authority::new("old"), Authority::new("new"));
+    let old = Authority::new("old");
+    let new = Authority::new("new");
     let both = format!("{}{}", old.pem, new.pem);
-    let (of_pod, of_gateway) = (Secret::by(&old), Secret::by(&old));
-    let (pod, gateway) = (of_pod.strict(), of_gateway.strict());
+    let of_pod = Secret::by(&old);
+    let of_gateway = Secret::by(&old);
+    let pod = of_pod.strict();
+    let gateway = of_gateway.strict();
     let at = serve(Some(pod.clone())).await.address;
     let other = serve(Some(gateway.clone())).await.address;
-    let (signed_by_old, signed_by_new) = (old.sign(NAME), new.sign(NAME));
+    let signed_by_old = old.sign(NAME);
+    let signed_by_new = new.sign(NAME);
     // The first Secret is always one step ahead, as when the kubelet of one node is slower.
     for (authorities, pair) in [
         (&both, &signed_by_old),
@@ -247,7 +253,8 @@ async fn a_ca_is_rotated_without_a_restart_or_a_refused_connection() {
 
 #[tokio::test]
 async fn an_invalid_certificate_is_not_loaded_and_the_last_valid_one_stays_in_use() {
-    let (ours, theirs) = (Authority::new("ours"), Authority::new("theirs"));
+    let ours = Authority::new("ours");
+    let theirs = Authority::new("theirs");
     let secret = Secret::by(&ours);
     let pod = secret.strict();
     let at = serve(Some(pod.clone())).await.address;
@@ -351,10 +358,8 @@ async fn plain_connections_end_when_the_mode_file_says_strict() {
     assert!(pod.open_as(InternalTlsMode::Auto).is_err(), "no mode");
     fs::write(&mode, "permissive").expect("written");
     let tls = pod.open_as(InternalTlsMode::Auto).expect("valid");
-    let (at, old) = (
-        serve(Some(tls.clone())).await.address,
-        serve(None).await.address,
-    );
+    let at = serve(Some(tls.clone())).await.address;
+    let old = serve(None).await.address;
     assert_eq!(reaches(&Tcp, at).await, Ok(()));
     assert_eq!(reaches(&tls, old).await, Ok(()));
     let mut open = TcpStream::connect(at).await.expect("connected");
@@ -382,10 +387,8 @@ async fn plain_connections_end_when_the_mode_file_says_strict() {
 async fn without_a_mode_file_tls_is_required_until_the_release_removes_it() {
     let pod = Secret::by(&Authority::new("ours"));
     let tls = pod.open_as(InternalTlsMode::Auto).expect("valid");
-    let (at, old) = (
-        serve(Some(tls.clone())).await.address,
-        serve(None).await.address,
-    );
+    let at = serve(Some(tls.clone())).await.address;
+    let old = serve(None).await.address;
     for is_removed in [false, true, false] {
         tls.set_removed(is_removed);
         assert_eq!(reaches(&Tcp, at).await.is_ok(), is_removed);

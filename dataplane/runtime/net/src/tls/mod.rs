@@ -117,7 +117,8 @@ impl Source for TlsFiles {
     }
 
     fn load(&self) -> Result<ServerConfig, TlsError> {
-        let (certificates, key) = (self.certificates()?, self.private_key()?);
+        let certificates = self.certificates()?;
+        let key = self.private_key()?;
         let pair = |source| self.pair(source);
         let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()

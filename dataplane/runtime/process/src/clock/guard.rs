@@ -150,7 +150,8 @@ impl Guard {
         let ClockRules { downtime_max, wait } = self.rules;
         let plausible = downtime_max.max(ClockRules::PLAUSIBLE_STOP);
         let stops = |length_max, age| self.history.recent_stops(length_max, age);
-        let (pending, recent) = (stops(downtime_max, Duration::MAX), stops(plausible, wait));
+        let pending = stops(downtime_max, Duration::MAX);
+        let recent = stops(plausible, wait);
         let (idle, since_idle) = self.history.inferred_stop(plausible).unwrap_or_default();
         // Smaller jumps do not count either, but nobody has to know.
         if ahead.saturating_sub(stops(plausible, Duration::MAX) + idle) > CLOCK_SKEW_MAX {

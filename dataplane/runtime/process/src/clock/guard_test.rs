@@ -235,7 +235,8 @@ fn no_sequence_of_jumps_expires_a_time_early() {
         (random >> 33) % limit
     };
     let mut machine = Machine::new();
-    let (mut shown, mut passed) = (Vec::new(), Duration::ZERO);
+    let mut shown = Vec::new();
+    let mut passed = Duration::ZERO;
     for _ in 0..1_500 {
         // Never a plausible stop, which would count.
         let wall = START.plus(Duration::from_hours(24 * 30 * below(20)));
@@ -276,7 +277,8 @@ fn the_majority_decides_and_the_history_breaks_a_tie() {
         let vote = vote(own, others, expected);
         (vote.correction, vote.has_majority, vote.is_complete)
     };
-    let (right, other) = (Some(START), Some(wrong));
+    let right = Some(START);
+    let other = Some(wrong);
     assert_eq!(decide(wrong, &[right, right], wrong), (right, true, true));
     assert_eq!(decide(START, &[right, other], START), (None, true, true));
     assert_eq!(decide(wrong, &[right], START), (right, false, true));

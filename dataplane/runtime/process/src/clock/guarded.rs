@@ -104,7 +104,8 @@ impl GuardedClock {
     /// The state after a new reading of all clocks.
     fn read(&self) -> MutexGuard<'_, State> {
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        let (own, running) = (self.system.now(), self.started.elapsed());
+        let own = self.system.now();
+        let running = self.started.elapsed();
         let mut uptime = running + state.suspended;
         state.guard.advance_to(millis(uptime));
         let current = state.vote.filter(|(vote, at)| {

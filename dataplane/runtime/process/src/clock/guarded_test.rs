@@ -41,7 +41,8 @@ async fn a_record_expires_on_time_although_the_volume_is_replaced_every_hour() {
 #[tokio::test(start_paused = true)]
 async fn a_clock_without_a_history_expires_nothing_and_passes_none_on() {
     let new_volume = new_volumes();
-    let (one, other) = (new_volume(), new_volume());
+    let one = new_volume();
+    let other = new_volume();
     advance(2 * DAY).await;
     one.inherit(other.history());
     assert_eq!(one.history(), None);
@@ -52,7 +53,9 @@ async fn a_clock_without_a_history_expires_nothing_and_passes_none_on() {
 #[tokio::test(start_paused = true)]
 async fn the_history_that_keeps_records_longest_is_inherited_once() {
     let new_volume = new_volumes();
-    let (trusting, doubting, new) = (new_volume(), new_volume(), new_volume());
+    let trusting = new_volume();
+    let doubting = new_volume();
+    let new = new_volume();
     trusting.resume_after(&[]);
     doubting.note_restore((ARRIVAL, Timestamp::MAX));
     let all = [&trusting, &doubting, &trusting];

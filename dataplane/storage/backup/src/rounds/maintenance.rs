@@ -49,7 +49,8 @@ impl Backup {
     }
 
     pub(super) async fn check_after_rounds(&self) {
-        let (mut status, mut checker) = (self.status(), Checker::default());
+        let mut status = self.status();
+        let mut checker = Checker::default();
         // The sender is a field of `self`, so this never ends.
         while status.changed().await.is_ok() {
             self.check(&mut checker).await;
@@ -151,7 +152,8 @@ impl Backup {
         let window = self.options.window;
         let pause =
             (window / COLLECTIONS_PER_WINDOW).clamp(COLLECTION_PAUSE_MIN, COLLECTION_PAUSE_MAX);
-        let (mut status, mut expiry_due) = (self.status(), Instant::now());
+        let mut status = self.status();
+        let mut expiry_due = Instant::now();
         loop {
             let is_healthy =
                 |it: &BackupStatus| it.generation.is_some() && it.newest_point.is_some();

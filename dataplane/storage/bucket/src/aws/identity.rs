@@ -269,7 +269,8 @@ fn wrong(message: String) -> IdentityError {
 async fn ask(request: RequestBuilder, timeout: Duration) -> Result<String, IdentityError> {
     let about = |reason: &str| format!("cannot get AWS credentials: {reason}");
     let exchange = async {
-        let (mut response, mut body) = (request.timeout(timeout).send().await?, Vec::new());
+        let mut response = request.timeout(timeout).send().await?;
+        let mut body = Vec::new();
         while body.len() < RESPONSE_BYTES_MAX
             && let Some(part) = response.chunk().await?
         {

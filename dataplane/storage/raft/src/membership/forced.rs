@@ -25,7 +25,8 @@ pub(crate) async fn force_leader(
     close: Option<Close>,
 ) -> Result<(), LogError> {
     let _one_at_a_time = group.lifecycle_lock.lock().await;
-    let (journal, shard) = (&group.journal, group.journal.shard());
+    let journal = &group.journal;
+    let shard = group.journal.shard();
     group.load().await?;
     if journal.with(LogState::is_uninitialized) == Some(true) {
         bootstrap(group).await?;
@@ -64,7 +65,8 @@ pub(crate) async fn force_leader(
             children = close.children;
         }
     }
-    let (mut set, mut last) = (WriteSet::new(), first);
+    let mut set = WriteSet::new();
+    let mut last = first;
     for (index, entry) in (first.index..).zip(entries) {
         last.index = index;
         let key = LogKey::new(shard, index).encode();

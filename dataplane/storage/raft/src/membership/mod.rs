@@ -92,7 +92,8 @@ async fn commit(
     change: impl FnOnce(&Membership) -> Option<Membership>,
 ) -> Result<(), LogError> {
     let not_leader = || LogError::NotLeader { leader: None };
-    let (replica, leader) = (&running.replica, running.leader.ok_or_else(not_leader)?);
+    let replica = &running.replica;
+    let leader = running.leader.ok_or_else(not_leader)?;
     match replica.try_change(|replica| replica.propose_members(leader, change))? {
         Ok(()) => {}
         Err(ChangeRefused::NotLeading) => return Err(not_leader()),

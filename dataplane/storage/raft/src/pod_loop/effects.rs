@@ -151,7 +151,8 @@ async fn send_snapshot(
     vote: Vote,
 ) -> Option<(u64, Vote)> {
     let catch_up = replica.upgrade()?.catch_up.clone();
-    let (shard, snapshot) = (catch_up.journal.shard(), catch_up.snapshot().await?);
+    let shard = catch_up.journal.shard();
+    let snapshot = catch_up.snapshot().await?;
     // The operator's gate does not cover a pod that returns with an earlier release. That replica stays behind.
     if snapshot.cold.is_some() && !link.knows_cold_ranges() {
         return None;

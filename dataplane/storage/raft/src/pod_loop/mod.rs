@@ -100,7 +100,8 @@ impl Round {
             let Some((first, _)) = write.writers.first() else {
                 continue;
             };
-            let (store, inbox): (Arc<dyn Store>, _) = (first.store().clone(), first.inbox());
+            let store: Arc<dyn Store> = first.store().clone();
+            let inbox: _ = first.inbox();
             let Write { set, writers } = std::mem::take(write);
             let mut completion = Completion { writers, inbox };
             store.submit(set, Box::new(move |result| completion.report(result)));

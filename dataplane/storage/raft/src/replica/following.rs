@@ -101,7 +101,8 @@ impl Replica {
     }
 
     fn append_sent(&mut self, sent: SentEntry) -> Result<(), LogError> {
-        let (shard, position) = (self.journal.shard(), sent.position);
+        let shard = self.journal.shard();
+        let position = sent.position;
         let at = self.state(|state| state.entry_position)?;
         let (entry, bytes) = match sent.payload {
             Payload::Blank => EntryBuilder::blank(at).place_as_entry(shard, position),
@@ -129,7 +130,8 @@ impl Replica {
 
     /// `is_open`: whether this replica votes at all.
     pub(crate) fn vote(&mut self, request: RequestVote, is_open: bool) -> Result<Voted, LogError> {
-        let (candidate, last) = (request.vote.leader, self.log().position(self.log().end));
+        let candidate = request.vote.leader;
+        let last = self.log().position(self.log().end);
         // The library would adopt the term of a candidate that it refuses, which ends the present leadership.
         let is_granted =
             is_open && request.last >= last && self.outranking(candidate).is_none() && {
@@ -163,7 +165,8 @@ impl Replica {
         {
             return Ok(Err(difference));
         }
-        let (end, term) = (end_of(snapshot.position), self.term_at(snapshot.position)?);
+        let end = end_of(snapshot.position);
+        let term = self.term_at(snapshot.position)?;
         let mut seen = library_snapshot(end, term);
         // The library refuses a snapshot without this replica, but a learner may need one from before it was added.
         seen.mut_metadata().mut_conf_state().voters = vec![self.raft.id];

@@ -39,7 +39,8 @@ impl Replica {
             return Ok(());
         };
         progress.become_replicate();
-        (self.raft.state, self.raft.leader_id) = (StateRole::Leader, own);
+        self.raft.state = StateRole::Leader;
+        self.raft.leader_id = own;
         self.update_followers();
         self.raft.maybe_commit();
         self.raft.bcast_append();

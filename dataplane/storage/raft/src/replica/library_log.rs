@@ -132,7 +132,8 @@ pub(super) fn library_entry(end: u64, term: u64) -> eraftpb::Entry {
 pub(super) fn library_snapshot(end: u64, term: u64) -> Snapshot {
     let mut snapshot = Snapshot::default();
     let metadata = snapshot.mut_metadata();
-    (metadata.index, metadata.term) = (end, term);
+    metadata.index = end;
+    metadata.term = term;
     snapshot
 }
 
@@ -150,7 +151,8 @@ impl Storage for LibraryLog {
         _: impl Into<Option<u64>>,
         _: GetEntriesContext,
     ) -> raft::Result<Vec<eraftpb::Entry>> {
-        let (mut entries, mut size) = (Vec::new(), MessageSize::default());
+        let mut entries = Vec::new();
+        let mut size = MessageSize::default();
         self.visit(low - 1, |entry| {
             let end = entry.key().index + 1;
             entries.extend(self.run(end).map(|run| library_entry(end, run.term)));

@@ -137,7 +137,8 @@ impl Replica {
             effects_after: 0,
         };
         let log = &mut replica.raft.raft_log;
-        (log.committed, log.applied) = (applied, applied);
+        log.committed = applied;
+        log.applied = applied;
         replica.adopt_newest_members()?;
         if let Some(vote) = vote {
             let term = replica.term_of(vote.leader)?;
@@ -231,7 +232,8 @@ impl Replica {
             return;
         }
         let before = self.vote.replace(vote);
-        let (journal, value) = (&self.journal, encode_vote(self.journal.shard(), &vote));
+        let journal = &self.journal;
+        let value = encode_vote(self.journal.shard(), &vote);
         let set = self.writes.synced(journal);
         set.put_critical(Family::Raft, journal.key(RaftItem::Vote), value);
         if before.is_none_or(|before| before.leader != vote.leader) {
@@ -252,7 +254,8 @@ impl Replica {
 
     /// Adds an entry that the library has appended under `term` to the log in memory and to the next write.
     fn append(&mut self, entry: Entry, bytes: Bytes, term: u64) -> Result<(), LogError> {
-        let (key, position) = (entry.key(), entry.envelope().position);
+        let key = entry.key();
+        let position = entry.envelope().position;
         if let Some(members) = membership_in(&entry).transpose()? {
             if members.hosts().len() > 1 {
                 self.begin_commit_index()?;

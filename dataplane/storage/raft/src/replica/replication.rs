@@ -113,11 +113,9 @@ impl Followers {
     fn renew(&mut self, session: Session) -> Option<&mut Follower> {
         let next = self.new_session(session.node);
         let follower = self.of_session(session)?;
-        (
-            follower.session,
-            follower.is_fetching,
-            follower.told_committed,
-        ) = (next, false, 0);
+        follower.session = next;
+        follower.is_fetching = false;
+        follower.told_committed = 0;
         Some(follower)
     }
 
@@ -142,7 +140,8 @@ impl Replica {
         if self.leadership().is_none() {
             return;
         }
-        let (members, own) = (self.members.hosts(), self.raft.id);
+        let members = self.members.hosts();
+        let own = self.raft.id;
         let followers = &mut self.followers.all;
         followers.retain(|it| members.contains_key(&it.session.node));
         for node in members.keys().copied().filter(|node| *node != own) {
@@ -211,7 +210,8 @@ impl Replica {
         let Some(leader) = self.leadership() else {
             return;
         };
-        let (log, mut committed) = (self.raft.store(), self.raft.raft_log.committed);
+        let log = self.raft.store();
+        let mut committed = self.raft.raft_log.committed;
         if count == 0 && previous_end < committed {
             // A joining replica of 743f1a3 that has more entries would wait to apply them, and fail the probe.
             committed = 0;
@@ -228,7 +228,8 @@ impl Replica {
         let Some(follower) = self.followers.of(to) else {
             return;
         };
-        let (session, end) = (follower.session, previous_end + count as u64);
+        let session = follower.session;
+        let end = previous_end + count as u64;
         if request.entries.len() < count || is_trimmed {
             // Another shard's entry has evicted these since the library looked.
             return self.on_unreachable(session);
@@ -246,7 +247,8 @@ impl Replica {
 
     fn send_snapshot(&mut self, to: u64) {
         if let (Some(leader), Some(follower)) = (self.leadership(), self.followers.of(to)) {
-            let (link, vote) = (follower.link.clone(), Vote::for_leader(leader));
+            let link = follower.link.clone();
+            let vote = Vote::for_leader(leader);
             self.effects
                 .push(Effect::Snapshot(link, follower.session, vote));
         }
@@ -256,7 +258,8 @@ impl Replica {
     /// has shown that the follower can take it.
     fn continue_from_disk(&mut self, follower: usize) {
         let session = self.followers.all[follower].session;
-        let (start, end) = (self.log().start, self.log().end);
+        let start = self.log().start;
+        let end = self.log().end;
         let Some(progress) = self.raft.mut_prs().get_mut(session.node) else {
             return;
         };
@@ -291,7 +294,8 @@ impl Replica {
         let Some(follower) = self.followers.of_session(session) else {
             return Ok(Vec::new());
         };
-        (follower.is_fetching, follower.reads) = (false, Some(reads));
+        follower.is_fetching = false;
+        follower.reads = Some(reads);
         let before = self.effects.len();
         self.raft.mut_store().fetched = entries;
         self.raft.send_append(session.node);
@@ -340,7 +344,8 @@ impl Replica {
         let Some(follower) = self.followers.of_session(session) else {
             return Ok(());
         };
-        (follower.has_answered, follower.step_back) = (true, 1);
+        follower.has_answered = true;
+        follower.step_back = 1;
         let answer = Message {
             from: session.node,
             term: self.raft.term,
@@ -371,7 +376,8 @@ impl Replica {
 
     /// The follower lacks the entry before those that were sent. `hint`: it has none of this leader's after that end.
     fn on_conflict(&mut self, sent: Sent, hint: Option<u64>) {
-        let (node, start) = (sent.session.node, self.log().start);
+        let node = sent.session.node;
+        let start = self.log().start;
         let Some(follower) = self.followers.renew(sent.session) else {
             return;
         };
@@ -415,7 +421,8 @@ impl Replica {
 
     /// Asks whether the follower has the entry before its next one.
     pub(crate) fn probe(&mut self, session: Session) -> Result<(), LogError> {
-        let (start, is_in_session) = (self.log().start, self.is_in_session(session));
+        let start = self.log().start;
+        let is_in_session = self.is_in_session(session);
         let progress = self.raft.mut_prs().get_mut(session.node);
         let Some(progress) = progress.filter(|_| is_in_session) else {
             return Ok(());
@@ -428,7 +435,8 @@ impl Replica {
 
     /// The end of the log of the follower at `offset`, if it has all entries but not their commit index.
     fn end_without_commit_index(&self, offset: usize) -> Option<u64> {
-        let (follower, log) = (&self.followers.all[offset], &self.raft.raft_log);
+        let follower = &self.followers.all[offset];
+        let log = &self.raft.raft_log;
         let progress = self.raft.prs().get(follower.session.node)?;
         let end = progress.next_idx - 1;
         let is_due = progress.state == ProgressState::Replicate

@@ -19,10 +19,8 @@ impl Terms {
         }
         let first = leader.term.checked_mul(NUMBERS_PER_TERM)?;
         let end = first.checked_add(NUMBERS_PER_TERM)?;
-        let (before, after) = (
-            self.0.range(..leader).next_back(),
-            self.0.range(leader..).next(),
-        );
+        let before = self.0.range(..leader).next_back();
+        let after = self.0.range(leader..).next();
         let low = before.map_or(first, |(_, number)| first.max(*number));
         let high = after.map_or(end, |(_, number)| end.min(*number));
         let number = Some(low.midpoint(high)).filter(|number| *number > low)?;

@@ -105,7 +105,8 @@ fn commit_all(journal: &Journal) {
 
 /// Sends all entries to a new follower until `until`. Returns the number of bytes.
 async fn catch_up(mut reader: Reader, entries: u64, until: Instant) -> u64 {
-    let (mut next, mut bytes) = (0, 0);
+    let mut next = 0;
+    let mut bytes = 0;
     while next < entries {
         let sent = tokio::time::timeout_at(until, reader.read(next));
         let Ok(sent) = sent.await else { break };
@@ -137,7 +138,8 @@ async fn followers_of_many_shards_share_one_rate_limit() {
     let message = (MESSAGE_TARGET_BYTES + ENTRY_BYTES) as u64;
     assert!(sent <= 11 * RATE + message, "{sent} bytes in ten seconds");
     assert!(sent >= 9 * RATE, "{sent} bytes in ten seconds");
-    let (least, most) = (filled.iter().min().unwrap(), filled.iter().max().unwrap());
+    let least = filled.iter().min().unwrap();
+    let most = filled.iter().max().unwrap();
     // The first followers empty the full bucket.
     assert!(
         *least > 0 && most - least <= RATE + 2 * message,
@@ -215,7 +217,8 @@ async fn a_follower_catches_up_with_producers_that_exceed_the_limit() {
     }
     commit_all(&journal);
     let mut reader = pod.reader(&journal);
-    let (mut next, begun) = (0, Instant::now());
+    let mut next = 0;
+    let begun = Instant::now();
     // Producers write at twice the limit.
     let writing = async {
         loop {

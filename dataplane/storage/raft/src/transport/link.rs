@@ -105,7 +105,8 @@ impl Transport for ToPod {
         drop(peers);
         let frames = frames.map(|requests| pb::Requests { requests });
         let answers = client.exchange(frames).await?;
-        let (pod, peers) = (self.pod.clone(), Weak::clone(&self.peers));
+        let pod = self.pod.clone();
+        let peers = Weak::clone(&self.peers);
         let answers = answers.into_inner().map_ok(move |frame| {
             if let Some(peers) = peers.upgrade() {
                 peers.record_answer(&pod);

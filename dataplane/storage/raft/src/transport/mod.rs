@@ -157,7 +157,8 @@ impl Peers {
 
     /// The system clocks of the other living pods. `None` for one that has not told its time.
     pub fn system_times(&self) -> Vec<Option<Timestamp>> {
-        let (peers, now) = (self.lock(), Instant::now());
+        let peers = self.lock();
+        let now = Instant::now();
         let others = peers.iter().filter(|(pod, _)| **pod != self.pod);
         let times = others.filter_map(|(_, peer)| {
             let health = peer.health.lock().unwrap_or_else(PoisonError::into_inner);
@@ -284,7 +285,8 @@ async fn ping_loop(peers: Weak<Peers>, pod: PodName, peer: Weak<Peer>) {
         let (Some(all), Some(peer)) = (peers.upgrade(), peer.upgrade()) else {
             return;
         };
-        let (request, link) = (all.ping(), peer.link.clone());
+        let request = all.ping();
+        let link = peer.link.clone();
         drop((all, peer));
         let answer = timeout(SILENCE_MAX, link.call(request)).await;
         if let (Ok(Ok(Answer::Pong(status))), Some(all)) = (answer, peers.upgrade()) {

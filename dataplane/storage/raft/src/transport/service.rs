@@ -58,11 +58,13 @@ impl RaftService for RaftServer {
         &self,
         requests: Request<Streaming<pb::Requests>>,
     ) -> Result<Response<Self::ExchangeStream>, Status> {
-        let (peers, directory) = (self.peers.clone(), self.directory.clone());
+        let peers = self.peers.clone();
+        let directory = self.directory.clone();
         let received = received(peers.clone(), requests.into_inner());
         let received = received.take_until(self.shutdown.clone().cancelled_owned());
         let answers = respond_to(Box::pin(received), move |request: pb::Request| {
-            let (peers, directory) = (peers.clone(), directory.clone());
+            let peers = peers.clone();
+            let directory = directory.clone();
             async move { answer(&peers, &*directory, request).await }
         });
         Ok(Response::new(Box::pin(

@@ -15,7 +15,8 @@ impl ShardRegistry {
     /// Replaces the keys that decrypt records. The faults of keys that are still missing remain.
     pub fn reload_keys(&self, keys: KeyRing) {
         self.set_keys(keys);
-        let (keys, mut changed) = (self.keys(), Vec::new());
+        let keys = self.keys();
+        let mut changed = Vec::new();
         for (uid, kinds) in &mut self.faults().lock().of_shards {
             let before = kinds.len();
             kinds.retain(|kind, _| !kind.is_ended_by(&keys));

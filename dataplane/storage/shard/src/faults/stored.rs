@@ -137,7 +137,8 @@ impl ShardRegistry {
 /// Blocks.
 fn read_all(store: &dyn Store) -> Result<Vec<(ShardUid, Vec<u64>)>, StoreError> {
     let prefix = CatalogKey::Installation(KEY_PREFIX.to_owned()).encode();
-    let (range, mut all) = (KeyRange::prefix(prefix.clone()), Vec::new());
+    let range = KeyRange::prefix(prefix.clone());
+    let mut all = Vec::new();
     store.scan(
         Family::Catalog,
         &range,

@@ -42,7 +42,8 @@ impl AppendService {
             let budget = self.served.registry.budget();
             budget.note_throttled_by_gateway(request.throttled_records);
         }
-        let (id, key_id) = (request.id, std::mem::take(&mut request.key_id));
+        let id = request.id;
+        let key_id = std::mem::take(&mut request.key_id);
         let (results, malformed) = match append_messages::many_from(request) {
             Ok(appends) => {
                 let if_throttled = IfThrottled::AppendNothing;

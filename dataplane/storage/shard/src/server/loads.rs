@@ -24,7 +24,8 @@ pub(super) fn loads(
         served.slots.all()
     };
     let loads = slots.into_iter().filter_map(|slot| {
-        let (uid, counts) = (slot.shard.uid, slot.used_counters()?.counts());
+        let uid = slot.shard.uid;
+        let counts = slot.used_counters()?.counts();
         let sketch = requested.contains(&uid).then(|| slot.sketch()).flatten();
         Some(messages::load_to(uid, counts, sketch.as_ref()))
     });

@@ -18,7 +18,8 @@ const ENTRIES_BEFORE_ACTIVATION_MAX: usize = 32;
 
 /// `None` if the entry is trimmed or unreadable.
 async fn activated_at(journal: &Arc<Journal>) -> Option<Timestamp> {
-    let (read, indexes) = (Arc::clone(journal), journal.visible()?);
+    let read = Arc::clone(journal);
+    let indexes = journal.visible()?;
     let first_open = journal.read_blocking(move || {
         let indexes = indexes.take(ENTRIES_BEFORE_ACTIVATION_MAX);
         let mut headers = indexes.map_while(|index| read.envelope(index).ok()?);

@@ -166,7 +166,8 @@ impl Cold<'_> {
         is_wanted: impl Fn(&Block) -> bool,
         reads_ahead: bool,
     ) -> Result<Arc<BlockEntries>, BucketError> {
-        let (downloads, shard) = (&self.tier.downloads, self.shard());
+        let downloads = &self.tier.downloads;
+        let shard = self.shard();
         let mut failure = missing(shard, index);
         for chunk in self
             .chunks(index)
@@ -227,7 +228,8 @@ impl Cold<'_> {
         let newest = self.journal.cold_range().map(|it| it.start_index);
         range.start_index = range.start_index.max(newest.unwrap_or(0));
         let mut scan = ExpiryScan::new(range, high_watermark.last_arrival);
-        let (mut from, mut goes_on) = (range.start_index, range.expired_before > Timestamp::EPOCH);
+        let mut from = range.start_index;
+        let mut goes_on = range.expired_before > Timestamp::EPOCH;
         while goes_on && from < local.log_index {
             let chunks = self.chunks(from).await?;
             goes_on = !chunks.is_empty();
@@ -287,7 +289,8 @@ impl Cold<'_> {
     /// The first entry that arrived at `time` or later. `None` if the range has none.
     pub(super) async fn at_time(&self, time: Timestamp) -> Result<Option<Resume>, BucketError> {
         let Boundary { range, local, .. } = self.boundary;
-        let (target, newest) = (Target::Time(time), range.newest.as_millis());
+        let target = Target::Time(time);
+        let newest = range.newest.as_millis();
         let mut index = self.search(target, range.start_index, newest).await?;
         if index > range.start_index && index < local.log_index {
             // Entries without records at the end of a log may have no chunk.

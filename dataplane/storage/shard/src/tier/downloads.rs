@@ -114,7 +114,8 @@ impl Wanted {
             Self::Spans(_) => return SPANS_BYTES,
             Self::Page(..) | Self::Footer(_) => return BYTES_MIN,
         };
-        let (raw, stored) = (u64::from(block.raw_bytes()), block.range());
+        let raw = u64::from(block.raw_bytes());
+        let stored = block.range();
         let compressed = Some(stored.end - stored.start).filter(|it| *it != raw);
         let entries = block.end_index.saturating_sub(block.first_index);
         let bytes = raw + compressed.unwrap_or(0) + entries.min(raw) * ENTRY_BYTES as u64;
@@ -225,7 +226,8 @@ impl Downloads {
             };
             let rest = &page[page.partition_point(|it| it.end_index <= index)..];
             rest.iter().any(|it| it.contains(index)).then(|| {
-                (slot.is_taken, slot.touched) = (true, Instant::now());
+                slot.is_taken = true;
+                slot.touched = Instant::now();
                 rest.to_vec()
             })
         })
@@ -329,7 +331,8 @@ impl Downloads {
 
     /// Finds or starts a download. `None` if there is no room.
     fn start(self: &Arc<Self>, wanted: Wanted, is_needed: bool) -> Option<Outcome> {
-        let (mut slots, key) = (self.lock(), wanted.key());
+        let mut slots = self.lock();
+        let key = wanted.key();
         match slots.get_mut(&key) {
             Some(slot) if slot.has_failed() && !slot.is_awaited() => drop(slots.remove(&key)),
             Some(slot) => {

@@ -282,7 +282,8 @@ fn read_all<T>(
     decode: fn(&[u8]) -> Option<T>,
 ) -> Result<HashMap<ShardUid, T>, StoreError> {
     let prefix = CatalogKey::Installation(prefix.to_owned()).encode();
-    let (range, mut all) = (KeyRange::prefix(prefix.clone()), HashMap::new());
+    let range = KeyRange::prefix(prefix.clone());
+    let mut all = HashMap::new();
     store.scan(
         Family::Catalog,
         &range,

@@ -64,7 +64,8 @@ fn reports(server: &Server, text: &str) -> bool {
 #[tokio::test(start_paused = true)]
 async fn a_missing_chunk_is_reported_after_a_restart_until_all_are_back() {
     let server = Server::tiered().await;
-    let (later, first) = (take(&server, 3), take(&server, 1));
+    let later = take(&server, 3);
+    let first = take(&server, 1);
     server.world.pass_ms(DAY_MS);
     work(&server).await;
     let server = crashed(server).await;
@@ -161,7 +162,8 @@ async fn the_finding_of_an_archived_shard_survives_a_restart_and_ends_with_the_s
     let archive = shard.archivable().await.expect("read").expect("archivable");
     let from = Some(ServedFrom::Archive(archive));
     let pod = Server::on(World::new(), Arc::clone(&server.backend));
-    let (_, first) = (take(&pod, 3), take(&pod, 1));
+    let _ = take(&pod, 3);
+    let first = take(&pod, 1);
     let opened = pod.registry.open_archive(SHARD, archive, Timestamp::EPOCH);
     let is_whole = opened.await.expect("opened").has_all_chunks().await;
     assert!(!is_whole.expect("listed"));
@@ -197,7 +199,8 @@ fn the_stored_forms_are_stable_and_another_version_is_ignored() {
         assert_eq!(encode_finding(&finding), golden);
         assert_eq!(decode_findings(&golden.repeat(2)), Some(vec![finding; 2]));
     }
-    let (time, golden) = (Timestamp::from_millis(258), [1, 0, 0, 0, 0, 0, 0, 1, 2]);
+    let time = Timestamp::from_millis(258);
+    let golden = [1, 0, 0, 0, 0, 0, 0, 1, 2];
     assert_eq!(encode_time(time), golden);
     assert_eq!(decode_time(&golden), Some(time));
     assert_eq!(decode_time(&[2; 9]), None);

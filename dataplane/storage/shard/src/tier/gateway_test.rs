@@ -18,7 +18,8 @@ use crate::serving_test::{Cluster, connected};
 /// The leader has the only record in the bucket.
 async fn tiered() -> (Cluster, Shard, Arc<MemoryBackend>) {
     let cluster = connected(3, Limits::unlimited(), |_, _| true).await;
-    let (shard, backend) = (replicated(&cluster).await, MemoryBackend::new());
+    let shard = replicated(&cluster).await;
+    let backend = MemoryBackend::new();
     cluster.append_with_retries(&shard, "a", 1).await;
     let leader = &cluster.pods[0];
     let tier = leader.set_bucket(Bucket::over("memory", backend.clone()), SETTINGS);

@@ -40,11 +40,14 @@ pub(super) async fn entries(
     indexes: Range<u64>,
     bytes_max: u64,
 ) -> Result<Vec<Entry>, LogError> {
-    let (mut all, mut bytes, mut attempts) = (Vec::new(), 0, RepairAttempts::default());
+    let mut all = Vec::new();
+    let mut bytes = 0;
+    let mut attempts = RepairAttempts::default();
     let visible = group.journal().visible().ok_or(LogError::Reloading)?;
     let mut rest = indexes.start..indexes.end.min(visible.end);
     while !rest.is_empty() && bytes < bytes_max {
-        let (journal, wanted) = (Arc::clone(group.journal()), rest.clone());
+        let journal = Arc::clone(group.journal());
+        let wanted = rest.clone();
         let read = group
             .journal()
             .read_blocking(move || journal.first_entries(wanted));
@@ -71,10 +74,8 @@ pub(super) async fn estimate_bytes(
     journal: &Arc<Journal>,
     indexes: Range<u64>,
 ) -> Result<u64, LogError> {
-    let (log, count) = (
-        Arc::clone(journal),
-        indexes.end.saturating_sub(indexes.start),
-    );
+    let log = Arc::clone(journal);
+    let count = indexes.end.saturating_sub(indexes.start);
     let samples = count.min(SAMPLES);
     let estimate = move || {
         let mut bytes = 0;

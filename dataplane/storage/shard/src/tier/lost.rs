@@ -98,7 +98,8 @@ impl Tier {
                 warn!(%chunk, "set aside a chunk with entries that the log has lost");
             }
             // The next page may have more chunks with that end.
-            (from, seen) = (last.end_index - 1, last.to_string());
+            from = last.end_index - 1;
+            seen = last.to_string();
         }
     }
 }
@@ -106,7 +107,8 @@ impl Tier {
 impl ShardHandle {
     /// Whether the log has all entries of `span`, as far as it can tell. Call it on a confirmed leader.
     pub(crate) async fn has_end_of(&self, span: &ShardEnd) -> Result<bool, ReadError> {
-        let (index, checksum) = (span.end_index, span.last_checksum);
+        let index = span.end_index;
+        let checksum = span.last_checksum;
         Ok(local::has_entry(self.group(), index, checksum, span.has_diverged).await?)
     }
 

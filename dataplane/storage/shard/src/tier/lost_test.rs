@@ -27,7 +27,8 @@ async fn rolled_back(new: u64) -> (Server, Records) {
     lost.append(20..60).await;
     lost.world.pass_ms(60_000);
     lost.settle().await;
-    let (server, mut expected) = (server.restarted().await, numbered(0..20));
+    let server = server.restarted().await;
+    let mut expected = numbered(0..20);
     // Its listing has the lost chunks.
     assert_eq!(server.read(ReadFrom::TrimHorizon).await, expected);
     for ordinal in 20..20 + new {

@@ -88,7 +88,8 @@ impl Tier {
         policy: TierPolicy,
         progress: &mut Progress,
     ) -> Result<usize, TierError> {
-        let (group, journal) = (shard.group(), shard.journal());
+        let group = shard.group();
+        let journal = shard.journal();
         let end = journal.high_watermark().ok_or(LogError::Reloading)?;
         let mut first = journal.visible().ok_or(LogError::Reloading)?.start;
         let is_current = |it: &NextTrim| {
@@ -123,7 +124,8 @@ impl Tier {
                 return Ok(trimmed);
             };
             if !is_due(chunk.last_time) {
-                (next.first_index, next.time) = (first, Some(chunk.last_time));
+                next.first_index = first;
+                next.time = Some(chunk.last_time);
                 next.listed = Some(Arc::clone(&chunks));
                 return Ok(trimmed);
             }

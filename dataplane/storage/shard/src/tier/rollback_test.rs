@@ -38,7 +38,8 @@ struct Site(Server, AtomicBool);
 #[tonic::async_trait]
 impl Installation for Site {
     fn snapshot(&self) -> Arc<Snapshot> {
-        let (id, region) = ("000000000000".parse(), "us-east-1".parse());
+        let id = "000000000000".parse();
+        let region = "us-east-1".parse();
         let account = Account::new(id.expect("an account"), region.expect("a region"));
         let mut catalog = Snapshot::new(account, Limits::unlimited());
         for (name, shard) in [("orders", SHARD), (TABLES_STREAM, STATE)] {
@@ -121,7 +122,8 @@ impl Site {
             ..TARGET
         };
         for _ in 0..6 {
-            let (server, now) = (&self.0, self.0.world.clock.now());
+            let server = &self.0;
+            let now = self.0.world.clock.now();
             let targets = [TARGET, state];
             server.tier().round(&server.registry, &targets, now).await;
             tokio::time::sleep(Duration::from_mins(1)).await;
@@ -153,7 +155,8 @@ impl Site {
             recovery_key: None,
             name: String::new(),
         };
-        let (bucket, clock) = (self.0.tier().bucket().clone(), self.0.world.clock.clone());
+        let bucket = self.0.tier().bucket().clone();
+        let clock = self.0.world.clock.clone();
         Backup::new(bucket, claim, self.clone(), options, clock)
     }
 
@@ -244,7 +247,8 @@ async fn old_volumes_that_start_by_mistake_destroy_nothing_also_with_an_outage_a
     for (has_chunks, new) in [(false, 0), (false, 2), (false, 4), (false, 9), (true, 9)] {
         let fork = Fork::new().await;
         let (time, good) = fork.go_on(has_chunks).await;
-        let (mut old, chunks) = (fork.old, fork.lost.names("shards/"));
+        let mut old = fork.old;
+        let chunks = fork.lost.names("shards/");
         old.0.backend.set_faults(DOWN);
         old.put("new", new).await;
         old.tier().await;
@@ -274,7 +278,8 @@ async fn after_an_accepted_loss_the_backup_continues_and_no_point_mixes_two_hist
     for (has_chunks, new) in [(false, 0), (false, 2), (false, 9), (true, 0), (true, 4)] {
         let fork = Fork::new().await;
         let (time, good) = fork.go_on(has_chunks).await;
-        let (old, chunks) = (&fork.old, fork.lost.names("shards/"));
+        let old = &fork.old;
+        let chunks = fork.lost.names("shards/");
         let kept = [fork.common.1.clone(), old.put("new", new).await].concat();
         old.close().await;
         old.tier().await;
@@ -310,7 +315,8 @@ async fn the_status_has_a_loss_through_a_reshard_an_outage_and_restarts_until_it
     let fork = Fork::new().await;
     fork.go_on(false).await;
     let streams = [SHARD, STATE].map(|it| StreamUid::from_bits(it.to_bits()));
-    let (old, mut status) = (fork.old, BackupStatus::default());
+    let old = fork.old;
+    let mut status = BackupStatus::default();
     for step in ["open", "closed", "outage", "back"] {
         match step {
             "closed" => old.close().await,
@@ -385,7 +391,8 @@ async fn a_rewound_shard_that_is_trimmed_before_its_point_keeps_no_checksum_of_t
     for new in 3..6 {
         let fork = Fork::new().await;
         fork.go_on(false).await;
-        let (old, points) = (&fork.old, fork.lost.names("points/"));
+        let old = &fork.old;
+        let points = fork.lost.names("points/");
         let kept = [fork.common.1.clone(), old.put("new", new).await].concat();
         old.close().await;
         old.accept_loss();
@@ -438,7 +445,8 @@ async fn after_a_take_over_with_old_volumes_and_a_split_the_backup_continues() {
         fork.go_on(has_chunks).await;
         let old = &fork.old;
         let kept = [fork.common.1.clone(), old.put("new", new).await].concat();
-        let (name, claimed_at) = (String::new(), Timestamp::EPOCH);
+        let name = String::new();
+        let claimed_at = Timestamp::EPOCH;
         let claim = owners::take_over(old.0.tier().bucket(), 2, Owner { name, claimed_at }).await;
         let claim = claim.expect("claimed");
         old.tier().await;

@@ -80,7 +80,8 @@ impl Progress {
     /// Measures what waits without a request to the bucket.
     async fn measure_stalled(&mut self, shard: &ShardHandle) {
         if shard.load().await.is_err() || !shard.group().leadership().is_here() {
-            (self.uploaded, self.stalled) = (None, None);
+            self.uploaded = None;
+            self.stalled = None;
         } else if let Ok(stalled) = Stalled::of(shard.group(), self.uploaded, self.stalled).await {
             self.stalled = stalled;
         }
@@ -97,7 +98,8 @@ impl Tier {
     ) -> Round {
         let usage = registry.store().usage().ok();
         let space = usage.map(|it| Space::of(it.disk_bytes, it.free_bytes, it.reserve_bytes));
-        let (space, failures) = (space.unwrap_or(Space::Enough), AtomicUsize::new(0));
+        let space = space.unwrap_or(Space::Enough);
+        let failures = AtomicUsize::new(0);
         let due: Vec<_> = {
             let progress = &self.lock().progress;
             let is_resting = |shard| progress.get(&shard).is_some_and(|it| it.is_resting(now));
@@ -107,7 +109,8 @@ impl Tier {
         };
         let steps = stream::iter(due);
         let steps = steps.map(|at| self.step(registry, targets[at], (space, now), &failures));
-        let (mut steps, mut round) = (steps.buffer_unordered(CONCURRENCY), Round::default());
+        let mut steps = steps.buffer_unordered(CONCURRENCY);
+        let mut round = Round::default();
         while let Some(step) = steps.next().await {
             round.trimmed += step.trimmed;
             round.has_more |= step.has_more;
@@ -271,7 +274,8 @@ impl Tier {
         if shard.load().await.is_err() {
             return Ok(());
         }
-        let (is_leader, mut uploaded) = (shard.group().leadership().is_here(), Ok(false));
+        let is_leader = shard.group().leadership().is_here();
+        let mut uploaded = Ok(false);
         if is_leader {
             uploaded = self
                 .upload(shard.group(), policy, &mut progress.uploaded)

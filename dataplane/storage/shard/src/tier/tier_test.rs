@@ -94,10 +94,8 @@ pub(super) struct Server {
 
 impl Server {
     pub(super) fn on(world: World, backend: Arc<MemoryBackend>) -> Self {
-        let (store, clock) = (
-            world.store.clone(),
-            Arc::new(Confirmed(world.clock.clone())),
-        );
+        let store = world.store.clone();
+        let clock = Arc::new(Confirmed(world.clock.clone()));
         let registry = ShardRegistry::new(store, world.limits, world.keys.clone(), clock);
         registry.set_bucket(Bucket::over("memory", backend.clone()), SETTINGS);
         Self {
@@ -145,7 +143,8 @@ impl Server {
     }
 
     pub(super) async fn rounds(&self, target: TierTarget) {
-        let (now, targets) = (self.world.clock.now(), [target]);
+        let now = self.world.clock.now();
+        let targets = [target];
         while self
             .tier()
             .round(&self.registry, &targets, now)
@@ -237,7 +236,8 @@ async fn a_missing_or_damaged_chunk_is_an_error_and_never_a_gap() {
         let server = Server::tiered().await;
         // A trim horizon, before all records.
         server.shard().trim(arrival(0), 99).await.expect("trimmed");
-        let (chunk, intact) = (chunks_in(&server.backend)[at], server.backend.objects());
+        let chunk = chunks_in(&server.backend)[at];
+        let intact = server.backend.objects();
         if is_missing {
             server.backend.remove(&chunk.to_string());
         } else {
@@ -411,12 +411,14 @@ async fn times_of_a_wrong_clock_neither_block_trims_nor_expire_other_records() {
 #[tokio::test(start_paused = true)]
 async fn a_slow_bucket_gives_empty_polls_and_no_download_starts_twice() {
     let server = Server::tiered().await;
-    let (shard, bucket) = (server.shard(), server.tier().bucket());
+    let shard = server.shard();
+    let bucket = server.tier().bucket();
     server.backend.set_faults(Faults {
         delay: Duration::from_millis(2_500),
         ..Faults::default()
     });
-    let (before, mut empty_polls) = (bucket.requests(Operation::Get), 0);
+    let before = bucket.requests(Operation::Get);
+    let mut empty_polls = 0;
     let from = Resume {
         log_index: 0,
         ordinal: 7,
@@ -456,7 +458,9 @@ async fn many_random_readers_stay_within_the_budget() {
     });
     let gauge = server.tier().downloads.bytes_gauge();
     let readers = (0..200).map(|reader| {
-        let (shard, gauge, first) = (server.shard(), &gauge, reader * 617 % 1_990);
+        let shard = server.shard();
+        let gauge = &gauge;
+        let first = reader * 617 % 1_990;
         async move {
             let two = ReadLimits {
                 records_max: 2,
@@ -478,10 +482,8 @@ async fn many_random_readers_stay_within_the_budget() {
 async fn a_log_that_differs_from_the_bucket_is_neither_uploaded_nor_trimmed() {
     for count in [4, 60, 80] {
         let first = Server::tiered().await;
-        let (objects, second) = (
-            first.backend.objects(),
-            Server::on(World::new(), first.backend),
-        );
+        let objects = first.backend.objects();
+        let second = Server::on(World::new(), first.backend);
         second.world.pass_ms(1);
         second.append(0..count).await;
         second.world.pass_ms(120_000);
@@ -501,7 +503,8 @@ async fn a_log_that_differs_from_the_bucket_is_neither_uploaded_nor_trimmed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_start_needs_a_bucket_with_the_cold_records() {
-    let (server, stored) = (Server::tiered().await, [(SHARD, INITIAL_STATE)]);
+    let server = Server::tiered().await;
+    let stored = [(SHARD, INITIAL_STATE)];
     server
         .registry
         .check_bucket(&stored)
@@ -574,7 +577,8 @@ async fn an_archived_shard_is_served_up_to_its_end_and_not_beyond() {
 
 #[tokio::test(start_paused = true)]
 async fn encrypted_records_stay_encrypted() {
-    let (mut world, key) = (World::new(), Arc::new(RecordKey::new([7; 32])));
+    let mut world = World::new();
+    let key = Arc::new(RecordKey::new([7; 32]));
     world.keys.add(Arc::clone(&key));
     let server = Server::on(world, MemoryBackend::new());
     let append = Append {
@@ -653,7 +657,9 @@ fn wait_until_cold(cluster: &Cluster, slot: usize, records: &Records) {
 
 #[test]
 fn three_replicas_lose_nothing_with_a_bucket_that_delays_fails_and_loses_responses() {
-    let (mut cluster, backend, mut appended) = (Cluster::new(), MemoryBackend::new(), Vec::new());
+    let mut cluster = Cluster::new();
+    let backend = MemoryBackend::new();
+    let mut appended = Vec::new();
     backend.set_faults(Faults {
         delay: Duration::from_millis(2),
         fail_every: 25,
@@ -693,7 +699,8 @@ fn a_new_replica_copies_no_record_of_the_bucket_and_serves_them_all() {
 
 #[test]
 fn entries_with_asynchronous_durability_are_uploaded_only_once_a_majority_has_synced() {
-    let (mut cluster, backend) = (Cluster::new(), MemoryBackend::new());
+    let mut cluster = Cluster::new();
+    let backend = MemoryBackend::new();
     for process in cluster.processes.iter().flatten() {
         process.registry.set_async_durability([SHARD].into());
     }
@@ -807,7 +814,8 @@ impl Backend for Corrupting {
 #[tokio::test(start_paused = true)]
 async fn a_bucket_that_damages_its_objects_is_reported_and_gets_no_only_copy() {
     for minutes in [1, 24 * 60] {
-        let (world, backend) = (World::new(), MemoryBackend::new());
+        let world = World::new();
+        let backend = MemoryBackend::new();
         let registry = world.registry();
         registry.set_bucket(
             Bucket::over("memory", Arc::new(Corrupting(backend.clone()))),
@@ -829,7 +837,8 @@ async fn a_bucket_that_damages_its_objects_is_reported_and_gets_no_only_copy() {
 
 #[tokio::test(start_paused = true)]
 async fn the_horizon_of_a_clock_that_was_ahead_expires_nothing_after_its_correction() {
-    let (server, hour) = (Server::new(), 3_600_000);
+    let server = Server::new();
+    let hour = 3_600_000;
     server.world.set_ms(200 * hour);
     server.append(0..10).await;
     server.world.pass_ms(120_000);
@@ -860,10 +869,8 @@ async fn entries_stay_on_the_volume_while_their_calls_may_be_retried() {
 #[tokio::test(start_paused = true)]
 async fn a_log_that_was_empty_is_compared_with_the_bucket_before_its_first_upload() {
     let first = Server::tiered().await;
-    let (objects, second) = (
-        first.backend.objects(),
-        Server::on(World::new(), first.backend),
-    );
+    let objects = first.backend.objects();
+    let second = Server::on(World::new(), first.backend);
     second.settle().await;
     second.append(0..4).await;
     second.world.pass_ms(120_000);
@@ -920,10 +927,8 @@ async fn write_point(server: &Server, start_index: u64) -> Backup {
         }
     }
 
-    let (name, uid) = (
-        "orders".parse::<StreamName>().expect("a name"),
-        StreamUid::from_bits(1),
-    );
+    let name = "orders".parse::<StreamName>().expect("a name");
+    let uid = StreamUid::from_bits(1);
     let create = CreateStream {
         name: name.clone(),
         uid,
@@ -956,10 +961,8 @@ async fn write_point(server: &Server, start_index: u64) -> Backup {
         recovery_key: None,
         name: String::new(),
     };
-    let (bucket, leader) = (
-        server.tier().bucket().clone(),
-        Arc::new(Reporting(catalog.into(), end)),
-    );
+    let bucket = server.tier().bucket().clone();
+    let leader = Arc::new(Reporting(catalog.into(), end));
     let backup = Backup::new(
         bucket,
         Claim::first(1),
@@ -1049,7 +1052,8 @@ async fn a_put_without_a_response_is_repeated_and_its_object_stays() {
 
 #[tokio::test(start_paused = true)]
 async fn reads_of_the_bucket_need_no_write_to_the_volume() {
-    let (store, mut world) = (FaultyStore::new(), World::new());
+    let store = FaultyStore::new();
+    let mut world = World::new();
     world.store = store.clone();
     let server = Server::on(world, MemoryBackend::new());
     server.append(0..60).await;
@@ -1090,7 +1094,8 @@ async fn a_search_by_time_survives_the_expiry_and_deletion_of_its_chunk() {
 #[tokio::test(start_paused = true)]
 async fn the_overlapping_chunk_of_a_former_leader_is_deleted_with_the_others() {
     let server = Server::tiered().await;
-    let (chunks, bucket) = (chunks_in(&server.backend), server.tier().bucket());
+    let chunks = chunks_in(&server.backend);
+    let bucket = server.tier().bucket();
     let entries = bucket.get_chunk(&chunks[0]).await.expect("read");
     let (overlapping, bytes) = build_chunk(&entries[1..3], None);
     server.backend.insert(&overlapping.to_string(), bytes);

@@ -84,7 +84,8 @@ pub fn repair(dir: &Path, options: &RocksOptions) -> Result<Vec<String>, StoreEr
 
 /// Replaces `rocks/` by a folder with the same tables and a new manifest. Returns where the old folder is.
 fn rebuild_manifest(data_dir: &DataDir, options: &RocksOptions) -> Result<PathBuf, StoreError> {
-    let (rocks, staging) = (data_dir.rocks_path(), data_dir.path().join(STAGING));
+    let rocks = data_dir.rocks_path();
+    let staging = data_dir.path().join(STAGING);
     // What an interrupted repair has left. If this fails, creating the folder reports it.
     let _ = fs::remove_dir_all(&staging);
     let replaced = stage(data_dir, &staging, options).and_then(|()| {

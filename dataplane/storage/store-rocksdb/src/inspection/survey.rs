@@ -242,7 +242,8 @@ impl Survey {
 
     pub(super) fn findings(&self) -> Vec<Finding> {
         let torn = self.manifest.iter().filter_map(|manifest| {
-            let (file, at) = (manifest.path.display(), manifest.invalid_at?);
+            let file = manifest.path.display();
+let at = manifest.invalid_at?;
             Some(Finding {
                 text: format!("{file} is invalid from byte {at} on. The log has what that part recorded: a start or a repair removes it"),
                 is_damage: false,
@@ -349,7 +350,8 @@ struct Changes<'a> {
 
 impl<'a> Changes<'a> {
     fn of(frames: &'a [Frame]) -> Self {
-        let (mut entries, mut deleted) = (BTreeMap::new(), Vec::new());
+        let mut entries = BTreeMap::new();
+        let mut deleted = Vec::new();
         let operations = frames.iter().flat_map(Frame::operations);
         for operation in operations.filter(|it| it.family() == Family::Log) {
             match operation {

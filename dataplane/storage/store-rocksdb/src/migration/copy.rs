@@ -187,7 +187,9 @@ impl Progress {
     }
 
     fn log(&mut self) {
-        let (step, entries, total) = (self.step, self.entries, self.total);
+        let step = self.step;
+        let entries = self.entries;
+        let total = self.total;
         let percent = (entries * 100)
             .checked_div(total)
             .map_or(100, |it| it.min(100));
@@ -206,7 +208,8 @@ mod tests {
 
     #[test]
     fn the_wait_for_a_batch_ends_at_its_deadline_and_when_it_is_cancelled() {
-        let (disk, options) = (FaultyStore::new(), RocksOptions::default());
+        let disk = FaultyStore::new();
+        let options = RocksOptions::default();
         disk.set(DiskMode::Blocks);
         let blocked = || {
             let mut batches = Batches::new(&*disk, &options);

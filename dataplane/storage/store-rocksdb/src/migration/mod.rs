@@ -191,7 +191,8 @@ fn check_space(needed_bytes: u64, free_bytes: u64) -> Result<(), StoreError> {
     if needed_bytes <= free_bytes {
         return Ok(());
     }
-    let (needed, free) = (needed_bytes.div_ceil(MIB), free_bytes / MIB);
+    let needed = needed_bytes.div_ceil(MIB);
+    let free = free_bytes / MIB;
     Err(StoreError::Disk {
         doing: "migrate from data format 1",
         fault: DiskFault::NoSpace,

@@ -61,7 +61,8 @@ pub(crate) fn write(store: &dyn Store, set: WriteSet) {
 /// `set` was synced.
 pub(crate) fn write_and_copy(store: &RocksStore, set: WriteSet, to: &Path) {
     let (sender, receiver) = mpsc::channel();
-    let (from, to) = (store.path().to_owned(), to.to_owned());
+    let from = store.path().to_owned();
+    let to = to.to_owned();
     let done = move |result| {
         copy_dir(&from, &to);
         drop(sender.send(result));
@@ -138,7 +139,8 @@ fn try_copy(from: &Path, to: &Path) -> bool {
     fs::create_dir_all(to).expect("a directory");
     let before = files(from);
     for (name, _) in &before {
-        let (source, target) = (from.join(name), to.join(name));
+        let source = from.join(name);
+        let target = to.join(name);
         let is_copied = if source.is_dir() {
             try_copy(&source, &target)
         } else {

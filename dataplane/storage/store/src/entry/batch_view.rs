@@ -207,7 +207,9 @@ impl<'a> Records<'a> {
 
     fn parse(&mut self) -> Option<RecordView<'a>> {
         let mut header = self.take(RECORD_HEADER_LEN)?;
-        let (key_len, flags, data_len) = (header.get_u16(), header.get_u8(), header.get_u32());
+        let key_len = header.get_u16();
+        let flags = header.get_u8();
+        let data_len = header.get_u32();
         if flags & !EXPLICIT_HASH_KEY != 0 {
             return None;
         }

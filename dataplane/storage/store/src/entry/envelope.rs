@@ -129,7 +129,8 @@ impl Envelope {
         if bytes[0] != FORMAT {
             return Err(EntryFault::Format(bytes[0]));
         }
-        let (found, expected) = (header_crc(key.shard, bytes), u32_at(bytes, 4));
+        let found = header_crc(key.shard, bytes);
+        let expected = u32_at(bytes, 4);
         if found != expected {
             return Err(EntryFault::Checksum {
                 part: "header",

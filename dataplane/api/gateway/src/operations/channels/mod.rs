@@ -102,7 +102,8 @@ async fn on_channel(
     request: Request,
 ) -> Result<Bytes, ApiError> {
     let snapshot = services.snapshot();
-    let (account, stream) = (&snapshot.account, stream_of(&snapshot, &channel));
+    let account = &snapshot.account;
+    let stream = stream_of(&snapshot, &channel);
     match request {
         Request::DescribeChannel(_) => {
             let status = Statuses::read(services, caller)

@@ -22,7 +22,8 @@ pub(super) async fn execute(
         return Ok(encode(codec, &ListTagsForResourceOutput { tags }));
     }
     let change = |channel: &mut Channel| {
-        let (name, tags) = (&channel.settings.name, &mut channel.settings.tags);
+        let name = &channel.settings.name;
+        let tags = &mut channel.settings.tags;
         match request {
             Request::TagResource(input) => tags.extend(input.tags.clone()),
             Request::UntagResource(input) => {

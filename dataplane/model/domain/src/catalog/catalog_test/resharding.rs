@@ -109,7 +109,8 @@ fn a_merged_shard_has_both_parents() {
 fn a_split_is_refused_in_aws_order() {
     let mut catalog = Catalog::with_stream(2);
     let range = catalog.ranges("s")[0];
-    let (start, end) = (range.start(), range.end());
+    let start = range.start();
+    let end = range.end();
     assert_eq!(
         catalog.apply(split(2, 5)),
         Err(ChangeError::ShardNotFound {

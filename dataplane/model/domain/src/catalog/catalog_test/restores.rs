@@ -40,7 +40,8 @@ fn every_range_gets_a_new_shard_even_if_it_has_one_hash_key() {
             catalog.apply(change).unwrap();
             catalog.complete_reshard("s");
         }
-        let (ranges, unused) = (catalog.ranges("s"), catalog.stream("s").next_shard);
+        let ranges = catalog.ranges("s");
+        let unused = catalog.stream("s").next_shard;
         let change = replacement(&mut catalog, 1);
         catalog.apply(change).unwrap();
         let stream = catalog.stream("s");

@@ -18,7 +18,8 @@ impl RegisterConsumer {
     pub(super) fn apply(&self, edit: &mut CatalogEdit, now: Timestamp) -> Result<(), ChangeError> {
         let before = edit.serving_stream(&self.stream)?;
         if let Some(existing) = before.consumers.get(&self.consumer) {
-            let (stream, consumer) = (self.stream.clone(), self.consumer.clone());
+            let stream = self.stream.clone();
+            let consumer = self.consumer.clone();
             return Err(match existing.status {
                 ConsumerStatus::Deleting => ChangeError::ConsumerDeleting { stream, consumer },
                 ConsumerStatus::Creating | ConsumerStatus::Active => {

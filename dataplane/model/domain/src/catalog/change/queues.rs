@@ -36,7 +36,8 @@ impl CreateQueue {
         }
         check_consumer_quota(edit, before, now)?;
         if before.queues.len() >= QUEUES_PER_STREAM_MAX as usize {
-            let (count, limit) = (QUEUES_PER_STREAM_MAX, QUEUES_PER_STREAM_MAX);
+            let count = QUEUES_PER_STREAM_MAX;
+            let limit = QUEUES_PER_STREAM_MAX;
             return Err(ChangeError::TooManyConsumers { count, limit });
         }
         let mut stream = Stream::clone(before);

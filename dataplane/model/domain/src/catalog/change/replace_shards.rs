@@ -44,7 +44,8 @@ impl ReplaceShards {
             return Ok(());
         }
         let open: Vec<_> = stream.open_shards.iter().collect();
-        let (given, needed) = (self.uids.len(), open.len() * Self::UIDS_PER_SHARD);
+        let given = self.uids.len();
+        let needed = open.len() * Self::UIDS_PER_SHARD;
         if given != needed {
             return Err(ChangeError::WrongUidCount { given, needed });
         }
@@ -70,7 +71,8 @@ impl ReplaceShards {
             if let Some(halves) = range.even_split(TWO) {
                 let at = halves[1].start();
                 let halves = perform(&mut stream, Operation::split_in_two(shard, at), split_uids)?;
-                let (left, right) = (halves[0], halves[1]);
+                let left = halves[0];
+                let right = halves[1];
                 perform(&mut stream, Operation::Merge { left, right }, merge_uids)?;
             } else {
                 // A shard with one hash key cannot be split.

@@ -143,7 +143,8 @@ fn child_ranges(
 ) -> Result<Vec<HashKeyRange>, ChangeError> {
     match (operation, parents) {
         (Operation::Split { shard, at }, [parent]) => {
-            let (start, end) = (parent.range.start(), parent.range.end());
+            let start = parent.range.start();
+            let end = parent.range.end();
             let outside = at.iter().find(|key| parent.range.split_at(**key).is_none());
             let out_of_range = || ChangeError::SplitOutOfRange {
                 stream: stream.name.clone(),

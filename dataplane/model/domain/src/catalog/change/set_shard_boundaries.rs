@@ -31,7 +31,8 @@ impl SetShardBoundaries {
                 current: stream.epoch,
             });
         }
-        let (mut added, mut removed) = (self.added.clone(), self.removed.clone());
+        let mut added = self.added.clone();
+        let mut removed = self.removed.clone();
         for keys in [&mut added, &mut removed] {
             keys.sort_unstable();
             keys.dedup();

@@ -31,7 +31,8 @@ impl SplitShard {
                 shard: self.shard,
             })?;
         check_shard_limit(edit, 1)?;
-        let (start, end) = (shard.range.start(), shard.range.end());
+        let start = shard.range.start();
+        let end = shard.range.end();
         // AWS requires two hash keys on the left, although one would be enough.
         let is_cut = start
             .successor()

@@ -45,9 +45,11 @@ impl UpdateShardCount {
     }
 
     fn check_target(&self, edit: &CatalogEdit, stream: &Stream) -> Result<(), ChangeError> {
-        let (current, target) = (stream.open_shard_count(), self.target);
+        let current = stream.open_shard_count();
+        let target = self.target;
         if let Some(factor) = edit.limits().shard_count_update_factor {
-            let (highest, lowest) = (current.saturating_mul(factor), current.div_ceil(factor));
+            let highest = current.saturating_mul(factor);
+            let lowest = current.div_ceil(factor);
             if target > highest {
                 return Err(ChangeError::TargetTooHigh {
                     current,

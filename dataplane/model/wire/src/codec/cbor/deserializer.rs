@@ -81,7 +81,8 @@ impl<'de> CborDeserializer<'de> {
     fn short_text(&mut self) -> Option<&'de [u8]> {
         const SHORT_TEXT: u8 = 0x60;
         const SHORT_MAX: u8 = 23;
-        let (input, start) = (self.decoder.input(), self.decoder.position() + 1);
+        let input = self.decoder.input();
+        let start = self.decoder.position() + 1;
         let length = input.get(start - 1)?.checked_sub(SHORT_TEXT)?;
         let end = start + usize::from(length);
         let text = input.get(start..end).filter(|_| length <= SHORT_MAX)?;

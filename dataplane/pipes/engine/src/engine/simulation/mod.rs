@@ -231,7 +231,8 @@ impl Simulation {
     }
 
     fn fault(&mut self) {
-        let (world, until) = (Arc::clone(&self.world), Instant::now() + up_to(25_000));
+        let world = Arc::clone(&self.world);
+        let until = Instant::now() + up_to(25_000);
         let index = fastrand::usize(..self.workers.len());
         match fastrand::u32(..12) {
             10 if self.workers.len() < 4 => self.start_worker(),
@@ -321,7 +322,8 @@ impl Simulation {
 
     /// Each document is delivered, filtered or dead-lettered, as its fate says.
     fn check_records(&self) -> Result<(), String> {
-        let (mut good, mut bad) = (BTreeSet::new(), BTreeSet::new());
+        let mut good = BTreeSet::new();
+        let mut bad = BTreeSet::new();
         for &Document { id, fate, .. } in &self.put {
             match fate {
                 Fate::Good => good.extend([id]),
@@ -360,7 +362,8 @@ impl Simulation {
             // A child can have new rows before the pipe notices what its parent has lost.
             return Ok(());
         }
-        let (mut seen, mut last) = (BTreeSet::new(), BTreeMap::new());
+        let mut seen = BTreeSet::new();
+        let mut last = BTreeMap::new();
         for id in self.delivered().into_iter().filter(|id| seen.insert(*id)) {
             let key = self.put[id as usize / 2].key;
             if let Some(earlier) = last.insert(key, id).filter(|earlier| *earlier > id) {
@@ -396,7 +399,8 @@ impl Simulation {
 
     /// The pipe says that it runs, and its open shards are spread evenly. An idle file pipe has one worker.
     fn check_layout(&self) -> Result<(), String> {
-        let (health, layout) = (self.entry("health/p"), self.entry("layout/p"));
+        let health = self.entry("health/p");
+        let layout = self.entry("layout/p");
         let facts = self.world.facts();
         let is_open = |number: &&Value| {
             let index = number.as_u64().and_then(|it| usize::try_from(it).ok());

@@ -70,7 +70,8 @@ fn a_rolling_restart_and_a_pause_repeat_no_record() {
                 simulation.put_for(1).await;
                 assert!(simulation.put.len() < 1_000, "not paused");
             }
-            let (delivered, lease) = (simulation.delivered(), simulation.entry("lease/p"));
+            let delivered = simulation.delivered();
+            let lease = simulation.entry("lease/p");
             simulation.put_for(20).await;
             assert_eq!(simulation.delivered(), delivered);
             assert_eq!(simulation.entry("lease/p"), lease);

@@ -138,7 +138,8 @@ impl Simulated {
 
     /// How many documents the target takes, and its answer.
     fn judge(&self, documents: &[Document]) -> (usize, Result<(), DeliveryError>) {
-        let (scenario, reason) = (self.world.scenario, "bad".to_owned());
+        let scenario = self.world.scenario;
+        let reason = "bad".to_owned();
         let bad = documents.iter().enumerate();
         let bad = bad.filter(|(_, it)| self.fate(**it) == Fate::FailsSend);
         let bad: Vec<_> = bad.map(|(offset, _)| (offset, reason.clone())).collect();

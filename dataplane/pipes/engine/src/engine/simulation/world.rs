@@ -122,7 +122,8 @@ impl World {
         let mut shards = facts.shards.iter_mut().enumerate();
         let found = shards.find(|(_, it)| !it.is_closed && it.keys.contains(&key));
         let (index, shard) = found.expect("the open shards have all keys");
-        let (created, ordinal) = (time(shard.created), shard.records.len() as u64);
+        let created = time(shard.created);
+        let ordinal = shard.records.len() as u64;
         let number = SequenceNumber::record(created, number_of(index), ordinal, time(self.now()));
         shard.records.push(Record {
             sequence_number: Text::from(number.to_string()),
@@ -168,7 +169,8 @@ impl World {
             return None;
         }
         let is_late = fails(15);
-        let (world, delay) = (Arc::clone(self), up_to(if is_late { 8_000 } else { 40 }));
+        let world = Arc::clone(self);
+        let delay = up_to(if is_late { 8_000 } else { 40 });
         let request = tokio::spawn(async move {
             sleep(delay).await;
             effect(&mut world.facts())
@@ -395,7 +397,8 @@ impl Services for Link {
         shard: &str,
         position: &Position,
     ) -> Result<bool, CallError> {
-        let (shard, next) = (shard_index(shard), ordinal(position));
+        let shard = shard_index(shard);
+        let next = ordinal(position);
         let answer = self.call(move |facts| {
             let shard = &facts.shards[shard];
             shard.records.len() <= next.max(shard.expired)
@@ -409,7 +412,8 @@ impl Services for Link {
         shard: &str,
         position: &Position,
     ) -> Result<Option<u64>, CallError> {
-        let (shard, next) = (shard_index(shard), ordinal(position));
+        let shard = shard_index(shard);
+        let next = ordinal(position);
         let answer = self.call(move |facts| {
             let shard = &facts.shards[shard];
             let next = next.max(shard.expired);
@@ -433,7 +437,8 @@ impl Services for Link {
     }
 
     async fn accepts(&self, _: &str, number: SequenceNumber) -> Result<bool, CallError> {
-        let (shard, index) = (shard_index(&number.shard().to_string()), index_of(number));
+        let shard = shard_index(&number.shard().to_string());
+        let index = index_of(number);
         let answer = self.call(move |facts| {
             let shard = &facts.shards[shard];
             let is_same = |it: &Record| it.sequence_number.as_str() == number.to_string();

@@ -178,7 +178,8 @@ impl Calls {
             _ => Phase::Serving,
         };
         // Without this evidence, a process that has ended is noticed by the timeout.
-        let (is_pod, can_tell) = (self.runtimes == Runtimes::One, !self.has_reconnected);
+        let is_pod = self.runtimes == Runtimes::One;
+        let can_tell = !self.has_reconnected;
         let is_lost = |it: &Running| is_pod || (is_new && can_tell && it.is_disconnected());
         if self.abandon(is_lost, Outcome::exited, now) {
             info!("the function ended during a call");

@@ -50,7 +50,8 @@ fn response() -> Outcome {
 
 #[test]
 fn a_call_times_out_without_its_caller() {
-    let (mut case, runtime) = (Case::new(Runtimes::One), Connection::default());
+    let mut case = Case::new(Runtimes::One);
+    let runtime = Connection::default();
     let caller = case.submit("a", None);
     case.ask(&runtime);
     drop(caller);
@@ -65,7 +66,8 @@ fn a_call_times_out_without_its_caller() {
 
 #[test]
 fn a_hanging_function_is_named_as_the_reason() {
-    let (mut case, runtime) = (Case::new(Runtimes::Many), Connection::default());
+    let mut case = Case::new(Runtimes::Many);
+    let runtime = Connection::default();
     let _first = case.submit("a", None);
     case.ask(&runtime);
     let mut second = case.submit("b", None);
@@ -78,7 +80,8 @@ fn a_hanging_function_is_named_as_the_reason() {
 #[test]
 fn a_pod_takes_calls_again_after_a_restart_but_not_after_a_stop() {
     for has_hung in [true, false] {
-        let (mut case, runtime) = (Case::new(Runtimes::One), Connection::default());
+        let mut case = Case::new(Runtimes::One);
+        let runtime = Connection::default();
         let _caller = case.submit("a", None);
         case.ask(&runtime);
         if has_hung {
@@ -154,7 +157,8 @@ fn a_closed_connection_proves_nothing_about_processes_that_reconnect() {
 
 #[test]
 fn a_busy_pod_returns_calls_after_their_wait_and_when_too_many_wait() {
-    let (mut case, runtime) = (Case::new(Runtimes::One), Connection::default());
+    let mut case = Case::new(Runtimes::One);
+    let runtime = Connection::default();
     let _running = case.submit("a", Some(Duration::ZERO));
     case.calls.end_waits(false, case.now);
     assert!(case.ask(&runtime).is_some(), "a free pod takes any call");

@@ -159,7 +159,8 @@ mod tests {
 
     #[test]
     fn a_call_waits_for_an_extension_until_it_asks_or_its_time_is_over() {
-        let (mut extensions, now) = (Extensions::default(), Instant::now());
+        let mut extensions = Extensions::default();
+        let now = Instant::now();
         let deadline = now + Duration::from_mins(1);
         extensions.register("1", "agent", vec![EventType::Invoke], now);
         assert_eq!(extensions.held_until(), Some(now + START_TIME));
@@ -178,9 +179,11 @@ mod tests {
 
     #[test]
     fn ten_extensions_can_register_and_restart_any_number_of_times() {
-        let (mut extensions, now) = (Extensions::default(), Instant::now());
+        let mut extensions = Extensions::default();
+        let now = Instant::now();
         for number in 0..100 {
-            let (id, name) = (number.to_string(), (number % 10).to_string());
+            let id = number.to_string();
+            let name = (number % 10).to_string();
             assert!(extensions.register(&id, &name, vec![EventType::Invoke], now));
         }
         assert!(!extensions.register("100", "eleventh", Vec::new(), now));

@@ -84,7 +84,8 @@ async fn register(
         let message = "events is a list of INVOKE and SHUTDOWN";
         return forbidden("Extension.InvalidEventType", message);
     };
-    let (id, types) = (random_uuid(), events.unwrap_or_default());
+    let id = random_uuid();
+    let types = events.unwrap_or_default();
     if !host.update(|state, now| state.extensions.register(&id, name, types, now)) {
         let message = "A function has at most 10 extensions";
         return forbidden("Extension.TooManyExtensions", message);

@@ -77,7 +77,8 @@ fn function_arn(named: String, settings: &FunctionSettings) -> String {
     if named.starts_with("arn:") && named.bytes().all(|it| it.is_ascii_graphic()) {
         return named;
     }
-    let (region, account) = (&settings.region, &settings.account_id);
+    let region = &settings.region;
+    let account = &settings.account_id;
     let arn = format!(
         "arn:aws:lambda:{region}:{account}:function:{}",
         settings.name

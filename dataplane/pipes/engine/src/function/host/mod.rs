@@ -126,7 +126,8 @@ impl FunctionHost {
         loop {
             let changed = self.changed.notified();
             let (has_changed, next) = {
-                let (mut state, now) = (self.lock(), Instant::now());
+                let mut state = self.lock();
+                let now = Instant::now();
                 let has_changed = state.calls.time_out(now) | state.extensions.time_out(now);
                 let held = state.extensions.held_until();
                 state.calls.end_waits(held.is_some(), now);

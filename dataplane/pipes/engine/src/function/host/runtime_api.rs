@@ -82,7 +82,8 @@ fn is_single_request(headers: &HeaderMap) -> bool {
 /// The header of AWS X-Ray for a call that is not traced.
 fn trace_id() -> String {
     let seconds = time_after(Duration::ZERO).as_secs();
-    let (root, parent) = (rand::random::<u128>() >> 32, rand::random::<u64>());
+    let root = rand::random::<u128>() >> 32;
+    let parent = rand::random::<u64>();
     format!("Root=1-{seconds:08x}-{root:024x};Parent={parent:016x};Sampled=0")
 }
 
@@ -120,7 +121,8 @@ fn finish(host: &FunctionHost, id: &str, outcome: Outcome) -> Response<Body> {
 /// The function cannot start, for example because its handler is missing.
 async fn fail_to_start(State(host): State<Arc<FunctionHost>>, body: Body) -> Response<Body> {
     let error = to_bytes(body, RESPONSE_BYTES_MAX).await.unwrap_or_default();
-    let (function, error) = (&host.settings.name, error_text(&error));
+    let function = &host.settings.name;
+    let error = error_text(&error);
     warn!(function, error, "the function cannot start");
     host.update(|state, _| state.calls.start_error = Some(error));
     accepted()

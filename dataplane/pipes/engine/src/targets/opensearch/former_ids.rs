@@ -104,7 +104,8 @@ impl FormerIds {
 
     /// Of several workers, the first one decides.
     async fn load(&self, batch: &Batch<'_>) -> Result<Switch, DeliveryError> {
-        let (state, pipe) = (&self.state, &batch.source.pipe);
+        let state = &self.state;
+        let pipe = &batch.source.pipe;
         let key = format!("{DOCUMENTS}{pipe}");
         let listed = state
             .store

@@ -42,7 +42,8 @@ impl Tombstones {
 
     /// Fails if it is too short.
     pub(super) async fn lifetime(&self) -> Result<Duration, DeliveryError> {
-        let (mut known, asked) = (self.lifetime.lock().await, Instant::now());
+        let mut known = self.lifetime.lock().await;
+        let asked = Instant::now();
         if let Some((lifetime, _)) = known.filter(|(_, at)| at.elapsed() < READ_INTERVAL) {
             return Ok(lifetime);
         }

@@ -190,7 +190,10 @@ impl Table {
     fn sql(&self, change: Change, rows: &[&Row]) -> String {
         let table = &self.name;
         let key = self.key.as_ref().map_or(&[][..], |key| &key.columns);
-        let (mut names, mut types, mut keys, mut updates) = (vec![], vec![], vec![], vec![]);
+        let mut names = vec![];
+        let mut types = vec![];
+        let mut keys = vec![];
+        let mut updates = vec![];
         for (index, column) in self.used(rows) {
             let name = quote(&column.name);
             types.push(format!("{name} {}", column.sql_type));

@@ -35,6 +35,7 @@
 //! | Do all pods understand a stored kind or a message? | [`feature_level`] |
 //! | Which sequence number does a record get? | [`sequence_number`], [`shard_state`] |
 
+mod backoff;
 pub mod backup;
 pub mod catalog;
 mod error_text;
@@ -63,6 +64,7 @@ pub mod throttle;
 pub mod tiering;
 pub mod time;
 
+pub use backoff::Backoff;
 pub use error_text::{join_causes, with_causes};
 pub use hash_key::{HashKey, HashKeyRange};
 pub use high_watermark::HighWatermark;

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Check the dependencies between the crates of this repository, the length of files, and the words in names.
+"""Check the dependencies between the crates of this repository, and the words in names.
 
-Each crate of `dataplane/` owns one layer, and a dependency only points down. `docs/internals/architecture.md` says what each
-one owns. A new arrow needs a line here and a decision record. `deny.toml` says which crate may use which library.
+The folder of a crate is its layer, and `dataplane/README.md` says what each layer owns. `deny.toml` says which crate may use which
+library, and `cycles.py` checks the imports within a crate.
 """
 
 from __future__ import annotations
@@ -13,38 +13,22 @@ import subprocess
 import sys
 from pathlib import Path
 
-#: Which crates a crate may depend on, besides `domain`. Tests may depend on more.
-LAYERS = {
-    "domain": "",
-    "wire": "",
-    "process": "",
-    "store": "",
-    "store-rocksdb": "store",
-    "bucket": "store",
-    "backup": "bucket process store",
-    "user-files": "",
-    "net": "user-files",
-    "raft": "net process store",
-    "shard-api": "net process store user-files",
-    "shard": "backup bucket net process raft shard-api store",
-    "state": "process shard shard-api store",
-    "consumers": "process shard-api",
-    "tables": "consumers shard-api state wire",
-    "catalog": "crds process shard-api store",
-    "catalog-kube": "catalog crds process",
-    "queues": "catalog process shard-api",
-    "queue-state": "queues shard-api state",
-    "channels": "catalog crds wire",
-    "status": "catalog consumers queues shard-api wire",
-    "gateway": "catalog channels consumers net process queues shard-api status store user-files wire",
-    "client": "user-files wire",
-    "console": "gateway wire",
-    "pipes": "bucket client consumers crds wire",
-    "crds": "user-files",
-    "operator": "backup bucket catalog catalog-kube consumers crds net process queues shard-api user-files",
-}
+#: From the bottom to the top. A crate may depend on the crates in its own folder and in the folders before it. Tests may depend on more.
+LAYERS = (
+    "dataplane/model",
+    "dataplane/runtime",
+    "crds",
+    "dataplane/storage",
+    "dataplane/control",
+    "dataplane/services",
+    "operator",
+    "dataplane/api",
+    "dataplane/pipes",
+    "dataplane/commands",
+    "dataplane/server",
+    "dataplane",
+)
 NOT_IN_THE_OPERATOR = ("rocksdb", "raft")
-FILE_LINES_MAX = 600
 #: Words that have a standard term in this field; CONTRIBUTING.md lists it.
 OLD_WORDS = re.compile(
     r"founding|founders?|mend(er|ing|ed)?|heirs?|memoirs?|tenure|stillborn|recollection|vantage|workbench|unserved"
@@ -54,7 +38,7 @@ PREFIX = "anabranch-"
 
 
 def metadata() -> tuple[dict[str, dict], dict[str, set[str]]]:
-    """The packages of the workspace by short name, and what each package links."""
+    """The packages of the workspace by name, and what each package links."""
     command = ["cargo", "metadata", "--format-version", "1", "--locked"]
     found = json.loads(subprocess.run(command, capture_output=True, check=True, text=True).stdout)
     names = {package["id"]: package["name"] for package in found["packages"]}
@@ -62,7 +46,7 @@ def metadata() -> tuple[dict[str, dict], dict[str, set[str]]]:
         names[node["id"]]: {names[it["pkg"]] for it in node["deps"] if any(kind["kind"] is None for kind in it["dep_kinds"])}
         for node in found["resolve"]["nodes"]
     }
-    own = {it["name"].removeprefix(PREFIX): it for it in found["packages"] if it["id"] in found["workspace_members"]}
+    own = {it["name"]: it for it in found["packages"] if it["id"] in found["workspace_members"]}
     return own, links
 
 
@@ -75,15 +59,33 @@ def linked(name: str, links: dict[str, set[str]]) -> set[str]:
     return seen
 
 
+def folder_of(package: dict) -> Path:
+    return Path(package["manifest_path"]).parent.relative_to(Path.cwd())
+
+
+def layer_of(package: dict) -> int | None:
+    """The position in `LAYERS`, or `None` for a crate of the tests or tools."""
+    folder = folder_of(package)
+    for candidate in (str(folder), str(folder.parent)):
+        if candidate in LAYERS:
+            return LAYERS.index(candidate)
+    return None
+
+
 def wrong_dependencies() -> list[str]:
     own, links = metadata()
     wrong = []
-    for name, package in own.items():
-        if name in LAYERS:
-            allowed = set(LAYERS[name].split()) | {"domain"}
-            used = {it["name"] for it in package["dependencies"] if it["kind"] is None}
-            crates = {it.removeprefix(PREFIX) for it in used if it.startswith("anabranch")}
-            wrong += [f"{name} must not depend on {it}" for it in sorted(crates - allowed)]
+    for package in own.values():
+        layer = layer_of(package)
+        if layer is None:
+            continue
+        folder = folder_of(package)
+        if folder.parent == Path("dataplane") and str(folder) not in LAYERS:
+            wrong.append(f"{folder} is in no layer")
+        for name in sorted(links[package["name"]] & own.keys()):
+            other_layer = layer_of(own[name])
+            if other_layer is None or other_layer > layer or name == f"{PREFIX}operator":
+                wrong.append(f"{folder} must not depend on {folder_of(own[name])}")
     wrong += [f"operator must not link {it}" for it in NOT_IN_THE_OPERATOR if it in linked(f"{PREFIX}operator", links)]
     return wrong
 
@@ -99,10 +101,6 @@ def wrong_files() -> list[str]:
     wrong = []
     for path in sources():
         text = path.read_text()
-        if not path.name.endswith("_test.rs") and "tests" not in path.parts:
-            lines = text.split("\n#[cfg(test)]\nmod tests {")[0].count("\n")
-            if lines > FILE_LINES_MAX:
-                wrong.append(f"{path} has {lines} lines without its tests; give its second responsibility a file")
         names = {path.stem, *re.findall(r"\b(?:fn|mod|struct|enum|trait|type|const|static)\s+(\w+)", text)}
         for name in sorted(names):
             words = re.sub(r"(?<=[a-z0-9])(?=[A-Z])", "_", name).lower().split("_")

@@ -302,7 +302,7 @@ PARTS = (
     # Not every script has an ending.
     check("shellcheck", "tests/lints/run shellcheck", ".", ":(exclude)*.rs", ":(exclude)*.md"),
     check("actionlint", "tests/lints/run actionlint", ".github", "tests/lints"),
-    check("boundaries", "tests/boundaries/crates.py", "*.rs", "*.toml", "tests/boundaries"),
+    check("boundaries", "tests/boundaries/crates.py && tests/boundaries/cycles.py", "*.rs", "*.toml", "tests/boundaries"),
     check("dependencies", "tests/boundaries/deny.sh", "*.toml", "Cargo.lock", "tests/boundaries"),
     check(
         "links",

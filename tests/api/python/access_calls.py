@@ -82,18 +82,18 @@ def listed(path: str, macro: str) -> list[str]:
 
 @functools.cache
 def admin_operations() -> list[str]:
-    return re.findall(r'=> "(anabranch:\w+)"', (DATAPLANE / "gateway/src/own_operations/pipe_catalog.rs").read_text())
+    return re.findall(r'=> "(anabranch:\w+)"', (DATAPLANE / "api/gateway/src/own_operations/pipe_catalog.rs").read_text())
 
 
 @functools.cache
 def operations() -> list[str]:
     """All but the one that issues credentials, which has no caller."""
-    others = re.findall(r'&str = "(\w+:\w+)"', (DATAPLANE / "gateway/src/aws_services/mod.rs").read_text())
+    others = re.findall(r'&str = "(\w+:\w+)"', (DATAPLANE / "api/gateway/src/aws_services/mod.rs").read_text())
     others.remove("sts:AssumeRoleWithWebIdentity")
     return [
-        *(f"kinesis:{it}" for it in listed("wire/src/action.rs", "actions")),
-        *(f"dynamodb:{it}" for it in listed("wire/src/dynamodb.rs", "operations")),
-        *(f"anabranch:{it}" for it in listed("gateway/src/own_operations/mod.rs", "operations")),
+        *(f"kinesis:{it}" for it in listed("model/wire/src/action.rs", "actions")),
+        *(f"dynamodb:{it}" for it in listed("model/wire/src/dynamodb.rs", "operations")),
+        *(f"anabranch:{it}" for it in listed("api/gateway/src/own_operations/mod.rs", "operations")),
         *admin_operations(),
         *others,
     ]

@@ -88,7 +88,7 @@ pub fn one_from(request: pb::AppendRequest) -> Result<ReceivedAppend, Malformed>
     if records.is_empty() {
         return Err(Malformed("records"));
     }
-    let call = request.call.map(|it| calls::part_from(&it, records.len()));
+    let call = request.call.map(|call| calls::part_from(&call, records.len()));
     Ok(ReceivedAppend {
         shard,
         append: Append {
@@ -107,7 +107,7 @@ pub fn many_from(request: pb::AppendManyRequest) -> Result<Vec<ReceivedAppend>, 
     if request
         .call
         .as_ref()
-        .is_some_and(|it| it.indexes.len() != total)
+        .is_some_and(|call| call.indexes.len() != total)
     {
         return Err(Malformed("indexes"));
     }
@@ -124,7 +124,7 @@ pub fn many_from(request: pb::AppendManyRequest) -> Result<Vec<ReceivedAppend>, 
             records.push(messages::record_from(record)?);
         }
         let call = request.call.as_ref();
-        let call = call.map(|it| calls::part_with(it, &it.indexes[first..first + count]));
+        let call = call.map(|call| calls::part_with(call, &call.indexes[first..first + count]));
         let token = AppendToken::from_bits(whole(append.token_high, append.token_low));
         received.push(ReceivedAppend {
             shard: ShardUid::from_bits(whole(append.uid_high, append.uid_low)),

@@ -44,12 +44,12 @@ pub fn end_from(end: Option<pb::ShardEnd>) -> Result<ShardEnd, Malformed> {
 }
 
 pub fn request_to(request: &TailRequest) -> pb::UploadTailRequest {
-    let shards = request.shards.iter().map(|it| pb::BackedUp {
-        uid: it.uid.to_bytes().to_vec().into(),
-        span: Some(end_to(&it.span)),
-        is_internal: it.is_internal,
-        is_loss_accepted: it.is_loss_accepted,
-        resend_from: it.resend_from,
+    let shards = request.shards.iter().map(|shard| pb::BackedUp {
+        uid: shard.uid.to_bytes().to_vec().into(),
+        span: Some(end_to(&shard.span)),
+        is_internal: shard.is_internal,
+        is_loss_accepted: shard.is_loss_accepted,
+        resend_from: shard.resend_from,
     });
     pb::UploadTailRequest {
         generation: request.generation,
@@ -60,13 +60,13 @@ pub fn request_to(request: &TailRequest) -> pb::UploadTailRequest {
 
 pub fn request_from(request: &pb::UploadTailRequest) -> Result<TailRequest, Malformed> {
     let shards = request.shards.iter();
-    let shards = shards.map(|it| {
+    let shards = shards.map(|shard| {
         Ok(BackedUp {
-            uid: uid_from(&it.uid)?,
-            span: end_from(it.span.clone())?,
-            is_internal: it.is_internal,
-            is_loss_accepted: it.is_loss_accepted,
-            resend_from: it.resend_from,
+            uid: uid_from(&shard.uid)?,
+            span: end_from(shard.span.clone())?,
+            is_internal: shard.is_internal,
+            is_loss_accepted: shard.is_loss_accepted,
+            resend_from: shard.resend_from,
         })
     });
     Ok(TailRequest {
@@ -98,20 +98,20 @@ pub fn report_to(report: TailReport) -> pb::UploadTailResponse {
 }
 
 pub fn report_from(response: pb::UploadTailResponse) -> Result<TailReport, Malformed> {
-    let shards = response.shards.into_iter().map(|it| {
-        let loss = match it.loss() {
+    let shards = response.shards.into_iter().map(|shard| {
+        let loss = match shard.loss() {
             pb::Loss::None => None,
             pb::Loss::Broken => Some(Loss::Broken),
             pb::Loss::NotAccepted => Some(Loss::NotAccepted),
         };
-        let end = match it.end {
+        let end = match shard.end {
             Some(end) => Ok(end_from(Some(end))?),
             None => Err(TailError {
-                message: it.error,
+                message: shard.error,
                 loss,
             }),
         };
-        Ok((uid_from(&it.uid)?, end))
+        Ok((uid_from(&shard.uid)?, end))
     });
     shards.collect()
 }

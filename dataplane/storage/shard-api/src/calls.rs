@@ -82,11 +82,11 @@ pub(crate) fn part_with(part: &pb::CallPart, indexes: &[u32]) -> Result<CallPart
     let valid = |&index: &u32| {
         u16::try_from(index)
             .ok()
-            .filter(|it| *it <= CallRun::INDEX_MAX)
+            .filter(|index| *index <= CallRun::INDEX_MAX)
     };
     let indexes: Option<Vec<u16>> = indexes.iter().map(valid).collect();
     let indexes = indexes
-        .filter(|it| it.is_sorted_by(|one, next| one < next))
+        .filter(|indexes| indexes.is_sorted_by(|one, next| one < next))
         .ok_or(Malformed("indexes"))?;
     Ok(CallPart {
         attempt: attempt_from(part.attempt.as_ref())?,

@@ -168,7 +168,7 @@ impl<'a> Survey<'a> {
     pub(super) fn has_lost_majority(&self) -> bool {
         let is_lost = |member: &&pb::Replica| {
             !ReplicaId::is_placeholder(member.node)
-                && self.replicas.iter().all(|it| it.id.node != member.node)
+                && self.replicas.iter().all(|replica| replica.id.node != member.node)
         };
         let mut members = self.logs().map(|log| &log.members);
         !self.is_created()
@@ -180,7 +180,7 @@ impl<'a> Survey<'a> {
     pub(super) fn lacks_first_member(&self) -> bool {
         let is_without_log = |first: &pb::Replica| {
             let mut replicas = self.replicas.iter();
-            replicas.any(|it| it.id.node == first.node && it.log.is_none())
+            replicas.any(|replica| replica.id.node == first.node && replica.log.is_none())
         };
         let mut first_members = self.logs().filter_map(|log| log.members.first());
         self.is_created()
@@ -206,7 +206,7 @@ impl<'a> Survey<'a> {
         let created = created.filter(|members| self.is_viable(members));
         let created = created.max_by_key(|members| self.holder_count(members));
         if let Some(members) = created {
-            let lacks_log = |it: &Replica| it.is_among(members) && !it.has_log_of(members);
+            let lacks_log = |replica: &Replica| replica.is_among(members) && !replica.has_log_of(members);
             if self.is_created() && !self.replicas.iter().any(lacks_log) {
                 return Decision::Done;
             }
@@ -237,7 +237,7 @@ impl<'a> Survey<'a> {
         if acceptors.len() < acceptances_needed || hosts.len() < majority_of(&members) {
             return Decision::Wait;
         }
-        let is_outbid = |it: &Replica| it.is_acceptor() && !it.is_granted;
+        let is_outbid = |replica: &Replica| replica.is_acceptor() && !replica.is_granted;
         if self.replicas.iter().any(is_outbid) {
             return Decision::Outbid;
         }
@@ -259,7 +259,7 @@ impl<'a> Survey<'a> {
     }
 
     fn holder_count(&self, members: &[pb::Replica]) -> usize {
-        let holds = |it: &&Replica| it.has_log_of(members) && it.is_among(members);
+        let holds = |replica: &&Replica| replica.has_log_of(members) && replica.is_among(members);
         self.replicas.iter().filter(holds).count()
     }
 
@@ -267,7 +267,7 @@ impl<'a> Survey<'a> {
     fn is_viable(&self, members: &[pb::Replica]) -> bool {
         let may_exist = |member: &&pb::Replica| {
             let mut silent = self.failures.keys();
-            self.replicas.iter().any(|it| it.id.node == member.node)
+            self.replicas.iter().any(|replica| replica.id.node == member.node)
                 || (silent.any(|pod| pod.as_str() == member.pod)
                     && !ReplicaId::is_placeholder(member.node))
         };
@@ -285,7 +285,7 @@ impl<'a> Survey<'a> {
 
     /// The first member leads without an election, so the placeholders come last.
     fn new_members(&self) -> Vec<pb::Replica> {
-        let answer_of = |pod: &PodName| self.replicas.iter().find(|it| it.id.pod == *pod);
+        let answer_of = |pod: &PodName| self.replicas.iter().find(|replica| replica.id.pod == *pod);
         let present = self.pods.iter().filter_map(answer_of);
         let absent = self.pods.iter().filter(|pod| answer_of(pod).is_none());
         let placeholders = (0..=u8::MAX).zip(absent);

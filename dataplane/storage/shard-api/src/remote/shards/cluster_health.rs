@@ -128,5 +128,5 @@ impl RemoteShards {
 fn may_end_soon(health: &ShardHealth) -> bool {
     let mut states = health.voters.iter().map(|voter| voter.state);
     health.writes == Writes::NoLeader
-        || states.any(|it| matches!(it, VoterState::Behind | VoterState::Disconnected))
+        || states.any(|state| matches!(state, VoterState::Behind | VoterState::Disconnected))
 }

@@ -148,7 +148,7 @@ impl RemoteShards {
     ) -> Result<Vec<Shard>, String> {
         let mut all = Vec::<Shard>::new();
         loop {
-            let after = all.last().map(|it| Bytes::from(it.uid.to_bytes().to_vec()));
+            let after = all.last().map(|shard| Bytes::from(shard.uid.to_bytes().to_vec()));
             let request = pb::ListArchivesRequest {
                 stream_uid: stream.to_bytes().to_vec().into(),
                 after: after.unwrap_or_default(),

@@ -67,7 +67,7 @@ impl PodAppender {
         let bytes_of = |part| put.records_of(part).map(Record::counted_len).sum::<usize>();
         let bytes = parts
             .clone()
-            .map(|it| bytes_of(it) + Admission::OVERHEAD_BYTES);
+            .map(|part| bytes_of(part) + Admission::OVERHEAD_BYTES);
         match self.window.enter(bytes.sum()).await {
             Ok(in_flight) => {
                 let responses = self.send(put, parts, time_limit).await;
@@ -132,7 +132,7 @@ impl PodAppender {
             calls.push(within(time_limit, call));
         }
         let responses = join_all(calls).await.into_iter();
-        let responses = responses.map(|it| it.unwrap_or_else(|status| outcome_unknown(&status)));
+        let responses = responses.map(|response| response.unwrap_or_else(|status| outcome_unknown(&status)));
         responses.collect()
     }
 

@@ -113,7 +113,7 @@ impl RemoteShards {
             responses += 1;
             let has_no_replica = response
                 .refused()
-                .is_some_and(|it| it.reason() == Reason::NoReplica);
+                .is_some_and(|refused| refused.reason() == Reason::NoReplica);
             match self.note_response(shard, &pod, &response) {
                 Hop::Answered if !has_no_replica => return Ok(response),
                 Hop::Answered | Hop::Redirected => {}

@@ -105,7 +105,7 @@ async fn ask_one_by_one(
 }
 
 fn is_loading(response: &pb::FactsResponse) -> bool {
-    (response.refused()).is_some_and(|it| it.reason() == Reason::RetryLater)
+    (response.refused()).is_some_and(|refused| refused.reason() == Reason::RetryLater)
 }
 
 fn is_in(response: &pb::FactsResponse, phase: ShardPhase) -> bool {

@@ -187,12 +187,12 @@ fn reported(response: pb::DescribeResponse) -> Vec<ServerProblem> {
     let advice = response.clock_advice;
     let clock = (!text.is_empty()).then(|| ServerProblem::warning(text, &advice));
     let disk = response.is_storage_low.then(ServerProblem::of_low_disk);
-    let others = response.problems.into_iter().map(|it| ServerProblem {
+    let others = response.problems.into_iter().map(|problem| ServerProblem {
         pod: None,
-        shard: messages::uid_from(&it.shard_uid).ok(),
-        text: it.text,
-        advice: it.advice,
-        is_error: it.is_error,
+        shard: messages::uid_from(&problem.shard_uid).ok(),
+        text: problem.text,
+        advice: problem.advice,
+        is_error: problem.is_error,
         kind: Kind::Other,
     });
     clock.into_iter().chain(disk).chain(others).collect()

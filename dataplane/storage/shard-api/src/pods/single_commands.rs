@@ -41,7 +41,7 @@ async fn creation_step(
     let mut result = pb::CommandResult::from(client.facts(request).await?.into_inner());
     result
         .refused
-        .take_if(|it| it.reason() == Reason::NoReplica);
+        .take_if(|refused| refused.reason() == Reason::NoReplica);
     let is_new = |facts: &pb::Facts| facts.phase() == pb::Phase::AwaitingActivation;
     let mut state = pb::ReplicaState::default();
     // The response has the pod's whole manifest, so it is requested only if the members matter.

@@ -83,7 +83,7 @@ impl ShardLogs for RemoteShards {
             let answers = self.command_all(pods, &kind, majority).await;
             // Any replica may lag or have lost its disk, so one with records decides.
             let mut facts = answers.results.values().filter_map(|it| it.facts.as_ref());
-            let has_records = facts.any(|it| it.has_records || is_written(it));
+            let has_records = facts.any(|facts| facts.has_records || is_written(facts));
             // For other shards, the answer decides about their deletion.
             let is_enough =
                 target.shard.status == ShardStatus::Creating && answers.results.len() >= majority;

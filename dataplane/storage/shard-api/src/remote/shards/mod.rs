@@ -221,7 +221,7 @@ impl RemoteShards {
                         && started.elapsed() < LEADER_WAIT_MAX
                         && response
                             .refused()
-                            .is_some_and(|it| it.reason() == Reason::NoReplica)
+                            .is_some_and(|refused| refused.reason() == Reason::NoReplica)
                     {
                         detour = try_next(false);
                         "the pod's catalog does not have the archived shard yet".to_owned()
@@ -236,7 +236,7 @@ impl RemoteShards {
                     } else {
                         let has_led =
                             freshness == Some(Freshness::Current) && response.refused().is_none();
-                        if let Some(former) = presumed.filter(|it| has_led && *it != pod) {
+                        if let Some(former) = presumed.filter(|former| has_led && *former != pod) {
                             self.note_leader(shard, &former, Some(pod));
                         }
                         return Ok(response);

@@ -6,7 +6,7 @@ use std::iter;
 
 use http::header::{AUTHORIZATION, DATE};
 
-use super::{RequestHead, SignatureError, presigned_query};
+use super::{RequestHead, SignatureError, query_string};
 
 /// The parts of a signature, from the header or the query string.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,11 +52,11 @@ pub fn parse<'a>(head: &RequestHead<'a>) -> Result<Authorization<'a>, SignatureE
         .get(AUTHORIZATION)
         .map(http::HeaderValue::as_bytes)
         .filter(|value| !value.is_empty());
-    let query = presigned_query::is_presigned(head.query());
+    let query = query_string::is_presigned(head.query());
     match (header, query) {
         (Some(_), true) => Err(SignatureError::HeaderAndQuery),
         (Some(header), false) => parse_header(head, header),
-        (None, true) => presigned_query::parse(head.query()),
+        (None, true) => query_string::parse(head.query()),
         (None, false) => Err(SignatureError::Missing),
     }
 }

@@ -4,7 +4,7 @@
 use super::payload_hash::PayloadHash;
 use super::signed_headers::SignedHeaders;
 use super::uri_encoding::encode_path;
-use super::{RequestHead, presigned_query};
+use super::{RequestHead, query_string};
 
 /// The buffer's first capacity. Requests of AWS's SDKs fit, including a session token.
 const INITIAL_CAPACITY: usize = 2048;
@@ -19,7 +19,7 @@ pub(super) fn canonical_request(
     out.push('\n');
     append_path(head.uri.path(), &mut out);
     out.push('\n');
-    presigned_query::append_canonical(head.query(), &mut out);
+    query_string::append_canonical(head.query(), &mut out);
     out.push('\n');
     signed.append_canonical(head, &mut out);
     out.push('\n');

@@ -19,7 +19,7 @@ mod canonical_request;
 mod credential;
 mod error;
 mod payload_hash;
-mod presigned_query;
+mod query_string;
 mod request_head;
 mod secret_key;
 mod sign;

@@ -6,7 +6,7 @@ use http::header::HOST;
 use http::request::Parts;
 use http::{HeaderMap, Method, Uri};
 
-use super::presigned_query;
+use super::query_string;
 
 /// A borrowed request head.
 #[derive(Debug, Clone, Copy)]
@@ -21,7 +21,7 @@ impl<'a> RequestHead<'a> {
     /// The session token of temporary credentials, from the header or from a presigned query string.
     pub fn session_token(&self) -> Option<Cow<'a, str>> {
         let header = self.header("x-amz-security-token").map(Cow::Borrowed);
-        header.or_else(|| presigned_query::value(self.query(), "X-Amz-Security-Token"))
+        header.or_else(|| query_string::value(self.query(), "X-Amz-Security-Token"))
     }
 
     /// The raw query string; empty if there is none.

@@ -85,7 +85,7 @@ impl Queues {
             return Err(QueueError::Unavailable(text));
         }
         let end = batch.high_watermark;
-        let is_replaced = |it: Timestamp| it > known && it <= end.last_arrival;
+        let is_replaced = |arrival: Timestamp| arrival > known && arrival <= end.last_arrival;
         let is_lost =
             end.next_ordinal < cursor.end || batch.last_arrival().is_some_and(is_replaced);
         Ok(is_lost.then_some(first_later))

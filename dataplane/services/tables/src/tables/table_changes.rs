@@ -157,7 +157,7 @@ impl Tables {
         let mut names: Vec<_> = indexes.chain(added).map(index_name).collect();
         names.sort_by_cached_key(|name| name.to_ascii_lowercase());
         let mut pairs = names.windows(2);
-        match pairs.find(|it| it[0] != it[1] && it[0].eq_ignore_ascii_case(it[1])) {
+        match pairs.find(|pair| pair[0] != pair[1] && pair[0].eq_ignore_ascii_case(pair[1])) {
             Some(pair) => Err(Refusal::invalid(&format!(
                 "Anabranch cannot have the indexes {} and {} in one table: their names differ only in case",
                 pair[0], pair[1]

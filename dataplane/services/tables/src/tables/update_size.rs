@@ -113,7 +113,7 @@ impl<'a> Update<'a> {
         };
         let mut level = 1;
         while let [".", step, after @ ..] | ["[", step, "]", after @ ..] = *rest {
-            value = value.and_then(|it| it.child(self.name(step)));
+            value = value.and_then(|parent| parent.child(self.name(step)));
             level += 1;
             *rest = after;
         }

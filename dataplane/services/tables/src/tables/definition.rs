@@ -106,9 +106,9 @@ impl Definition {
     pub(crate) fn violated_indexes(&self, item: &StoredItem) -> Vec<&str> {
         let violates = |name: &str| {
             let mut attributes = elements(&self.create["AttributeDefinitions"]);
-            let declared = attributes.find(|it| it["AttributeName"] == name);
+            let declared = attributes.find(|attribute| attribute["AttributeName"] == name);
             let declared = declared.and_then(|it| it["AttributeType"].as_str());
-            item.get(name).is_some_and(|it| it.key_type() != declared)
+            item.get(name).is_some_and(|value| value.key_type() != declared)
         };
         self.indexes(GLOBAL_INDEXES)
             .filter(|index| attribute_names(&index["KeySchema"]).any(violates))
@@ -144,7 +144,7 @@ pub(crate) fn index_name(index: &Value) -> &str {
 }
 
 fn attribute_names(key_schema: &Value) -> impl Iterator<Item = &str> {
-    elements(key_schema).filter_map(|it| it["AttributeName"].as_str())
+    elements(key_schema).filter_map(|key| key["AttributeName"].as_str())
 }
 
 /// The request that creates a table with this description.

@@ -358,7 +358,7 @@ impl Tables {
             // A stored number has no exponent.
             let secs = match item::decode(value)?.get(attribute) {
                 Some(Attribute::Number(secs)) => {
-                    secs.split('.').next().and_then(|it| it.parse().ok())
+                    secs.split('.').next().and_then(|whole| whole.parse().ok())
                 }
                 _ => None,
             };

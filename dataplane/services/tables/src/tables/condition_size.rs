@@ -21,7 +21,7 @@ impl<'a> Condition<'a> {
         names: Option<&'a HashMap<String, String>>,
     ) -> Self {
         let is_name = |token: &&str| {
-            token.starts_with(|it: char| it.is_ascii_alphabetic() || it == '#' || it == '_')
+            token.starts_with(|first: char| first.is_ascii_alphabetic() || first == '#' || first == '_')
         };
         let words = tokens(expression.unwrap_or_default()).filter(is_name);
         let words = words.map(|word| {

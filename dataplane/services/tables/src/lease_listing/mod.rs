@@ -77,7 +77,7 @@ fn of_pipe(mut lease: Lease, values: &Values, workers: &HashSet<&str>) -> Option
     let mut candidates = [owner.as_ref().and(lease.owner.take()), owner]
         .into_iter()
         .flatten();
-    lease.owner = candidates.find(|it| workers.contains(it.as_str()));
+    lease.owner = candidates.find(|worker| workers.contains(worker.as_str()));
     Some(ListedLease {
         lease,
         pipe_start: Some(pipe_lease.map(|it| it.start).unwrap_or_default()),

@@ -15,7 +15,7 @@ const WARM_ON_DEMAND: [u64; 2] = [12_000, 4_000];
 /// Takes the settings of an accepted `CreateTable` or `UpdateTable`.
 pub(crate) fn update(definition: &mut Definition, request: &Value) {
     let updates = elements(&request["GlobalSecondaryIndexUpdates"]);
-    let updates = updates.flat_map(|it| [&it["Create"], &it["Update"]]);
+    let updates = updates.flat_map(|update| [&update["Create"], &update["Update"]]);
     let requested: Vec<_> = elements(&request[GLOBAL_INDEXES]).chain(updates).collect();
     let mut before = std::mem::take(&mut definition.throughput);
     let mut of_table = before.remove("").unwrap_or_default();
@@ -25,10 +25,10 @@ pub(crate) fn update(definition: &mut Definition, request: &Value) {
     for index in indexes.and_then(Value::as_array_mut).into_iter().flatten() {
         let name = index_name(index).to_owned();
         let mut units = before.remove(&name).unwrap_or_default();
-        for settings in requested.iter().filter(|it| index_name(it) == name) {
+        for settings in requested.iter().filter(|settings| index_name(settings) == name) {
             take(&mut units, &settings["WarmThroughput"], WARM);
             take(&mut units, &settings["OnDemandThroughput"], ON_DEMAND);
-            let has_capacity = |it: &Value| it["ProvisionedThroughput"].is_object();
+            let has_capacity = |index: &Value| index["ProvisionedThroughput"].is_object();
             if has_capacity(index) && has_capacity(settings) {
                 index["ProvisionedThroughput"] = capacity(settings);
             }

@@ -74,7 +74,7 @@ impl Tokens {
         values: &Values,
     ) -> Result<Option<Bytes>, Refusal> {
         let stored = values.get(&attempt.key).and_then(|value| read(value));
-        match stored.filter(|it| attempt.now.as_secs() < it.expires) {
+        match stored.filter(|token| attempt.now.as_secs() < token.expires) {
             Some(stored) if stored.digest == attempt.digest => to_json(&stored.output).map(Some),
             Some(_) => Err(Refusal::new(
                 "IdempotentParameterMismatchException",

@@ -1,22 +1,32 @@
-//! The `anabranch` program. It combines the crates of `dataplane/` into processes and contains only this wiring.
+//! The servers of the `anabranch` binary. This crate builds processes from the crates below it, and runs their background tasks.
 //!
-//! | Module | Process |
+//! | Module | Purpose |
 //! |---|---|
-//! | [`standalone`] | The whole API on one machine |
-//! | [`cluster`] | A gateway or a shard pod of a cluster |
-//! | [`cli`] | The command line, with the client commands |
+//! | [`shards`] | Assembles the shards on one disk, and runs their retention, tiering and scrub |
+//! | [`gateways`] | Assembles the services behind the API, and runs their tasks |
+//! | [`standalone`] | The single server: shards and a gateway in one process |
+//! | [`cluster`] | The pods of a cluster: gateway, shard pod, worker and function |
+//! | [`options`] | The flags that several of these servers share |
+//! | [`maintenance`] | The commands that need no running server: `check`, `backup` and `restore` |
 //!
-//! Invariant: no other crate reads flags, environment variables, the system clock or system randomness.
+//! `standalone`, `cluster` and the simulation all build on `shards` and `gateways`, and none of them uses another.
+//!
+//! Invariant: `shards` and `gateways` get their store, clocks, randomness and network from the caller, so that the simulation can
+//! replace them.
 
-pub mod cli;
-mod closed_store;
 pub mod cluster;
+mod data_dir;
+pub mod gateways;
+mod listeners;
+pub mod maintenance;
 mod memory_budget;
-mod memory_limit;
+pub mod options;
 mod pipes;
-mod preflight;
-mod private_files;
+mod process;
 mod restore;
+pub mod runtime;
+pub mod shards;
 pub mod standalone;
-mod tiering;
 mod time_text;
+
+pub use process::Process;

@@ -1,6 +1,6 @@
 //! Divides the memory limit of a process among its caches, queues and buffers. `docs/deploy/sizing.md` has the same table.
 //!
-//! A request body or an append has up to three copies on its way. What is not given out is for the program, the index of the
+//! A request body or an append has up to three copies on its way. The memory without a share is for the binary, the index of the
 //! store, the shards themselves, and memory that the allocator keeps.
 
 /// The defaults of the flags. A flag with its default is lowered to its share of the limit.
@@ -16,12 +16,12 @@ const TIER_MAX: u64 = 128 << 20;
 
 /// The memory limit of a process. All results are in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct MemoryBudget {
+pub(crate) struct MemoryBudget {
     limit: u64,
 }
 
 impl MemoryBudget {
-    pub const fn new(limit: u64) -> Self {
+    pub(crate) const fn new(limit: u64) -> Self {
         Self { limit }
     }
 
@@ -40,7 +40,7 @@ impl MemoryBudget {
         to_usize(QUEUED_MAX.min(self.limit / 16))
     }
 
-    /// The same bytes as the appends, and the entries that followers write.
+    /// The write queue of the store. It holds the same bytes as the appends, and the entries that followers write.
     pub(crate) fn store_queue(self) -> usize {
         to_usize(QUEUED_MAX.min(self.limit / 8))
     }
@@ -69,6 +69,7 @@ impl MemoryBudget {
     }
 }
 
+/// The value of a flag. Only a flag that has its default is lowered to `share`.
 fn lowered(flag: u64, default: u64, share: u64) -> usize {
     to_usize(if flag == default {
         flag.min(share)

@@ -1,4 +1,4 @@
-//! The tasks of a process in a cluster, and the order in which they stop.
+//! The tasks of a process, and the order in which they stop.
 
 use std::time::Duration;
 
@@ -6,23 +6,27 @@ use anabranch_process::Tasks;
 use tracing::info;
 
 /// The tasks of one process. Requests finish before the background tasks that they depend on stop.
-pub(super) struct Process {
+#[derive(Debug)]
+pub struct Process {
     /// The tasks that accept work. They stop first.
-    pub(super) requests: Tasks,
-    pub(super) background: Tasks,
+    pub requests: Tasks,
+    /// The tasks that requests depend on. This group also reports the failures of the other one.
+    pub background: Tasks,
 }
 
-impl Process {
-    pub(super) fn new() -> Self {
+impl Default for Process {
+    fn default() -> Self {
         let background = Tasks::default();
         Self {
             requests: background.sibling(),
             background,
         }
     }
+}
 
+impl Process {
     /// Waits for `signal`, or for the failure of a task. The process must stop after either.
-    pub(super) async fn until_stop(
+    pub(crate) async fn until_stop(
         &self,
         signal: impl Future<Output = anyhow::Result<&'static str>>,
     ) -> anyhow::Result<()> {
@@ -37,7 +41,7 @@ impl Process {
     }
 
     /// Stops all tasks and waits for them, at most `grace`.
-    pub(super) async fn stop(&self, grace: Duration) {
+    pub(crate) async fn stop(&self, grace: Duration) {
         let both = async { tokio::join!(self.requests.stop(), self.background.stop()) };
         if tokio::time::timeout(grace, both).await.is_err() {
             info!("background tasks did not finish within the grace period");

@@ -14,7 +14,7 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 /// Names and values of the settings in one file, in file order. Values are formatted as on the command line.
 pub(super) type Settings = Vec<(String, String)>;
 
-/// Reads the settings in `path`. Refuses names that are not in `names`.
+/// Reads the settings in `path`. Rejects names that are not in `names`.
 pub(super) fn read(path: &Path, names: &[String]) -> Result<Settings, Failure> {
     let text = read_text(path, FILE_BYTES_MAX).map_err(|error| {
         Failure::usage(format!(
@@ -84,28 +84,18 @@ fn setting(key: &Value, value: &Value, names: &[String]) -> Result<(String, Stri
 
 /// The known name most similar to `key`, if any is similar enough for a typing error.
 fn nearest<'a>(key: &str, names: &'a [String]) -> Option<&'a str> {
-    let key: String = key
-        .chars()
-        .map(|character| {
-            if character == '_' {
-                '-'
-            } else {
-                character.to_ascii_lowercase()
-            }
-        })
-        .collect();
-    let plain = |name: &str| name.replace('-', "");
-    names
+    let without_separators = |name: &str| name.replace(['-', '_'], "").to_ascii_lowercase();
+    let typed = without_separators(key);
+    let (distance, name) = names
         .iter()
         .map(|name| {
             (
-                strsim::damerau_levenshtein(&plain(&key), &plain(name)),
+                strsim::damerau_levenshtein(&typed, &without_separators(name)),
                 name,
             )
         })
-        .min()
-        .filter(|(distance, name)| *distance <= 1 + name.len() / 4)
-        .map(|(_, name)| name.as_str())
+        .min()?;
+    (distance <= 1 + name.len() / 4).then_some(name.as_str())
 }
 
 #[cfg(test)]

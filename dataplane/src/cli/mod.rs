@@ -1,50 +1,23 @@
-//! The `anabranch` command line: one file per subcommand.
-//!
-//! The client commands use only the Kinesis API, so they work with AWS and every compatible server. `status`, `consumers`,
-//! `records` and `pipe` are the exceptions: AWS has no such operations. The server commands
-//! (`standalone`, `gateway`, `shard`, `worker`, `function`) turn flags, environment variables and the config file into an
-//! options struct.
+//! The `anabranch` command line. Each subcommand declares its own flags, and this file lists the subcommands and calls them.
 //!
 //! Exit codes: 0 success, 1 error, 2 invalid usage, 3 partial success, 130 interrupted.
 
-// clap prints these doc comments as `--help`, and a terminal does not render backticks.
-#![allow(clippy::doc_markdown)]
-
-pub(crate) mod backup;
-mod batch;
-mod bench;
-mod check;
-mod completions;
 mod config_file;
-mod consumers;
-mod gateway;
-mod get;
-mod kubectl;
-mod limit_args;
-mod memory_args;
-mod pipe;
-mod pods;
-mod put;
-mod queue;
-mod queue_status;
-mod record;
-mod records;
-mod reshard;
-mod restore;
-mod server_units;
-mod shard_pod;
-mod shards;
-mod standalone;
-mod status;
-mod streams;
-mod tail;
-mod worker;
+#[cfg(test)]
+mod options_test;
 
 use std::ffi::OsString;
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anabranch_client::command::{Failure, Outcome, block_on};
-use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use anabranch_commands::{
+    bench, completions, consumers, get, kubectl, pipe, put, queue, records, reshard, shards,
+    status, streams, tail,
+};
+use anabranch_server::maintenance::{backup, check, restore};
+use anabranch_server::{cluster, runtime, standalone};
+use clap::{ArgMatches, Args as _, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use rustix::fs::Mode;
 
 #[derive(Debug, Parser)]
@@ -82,11 +55,11 @@ Exit codes:
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    Standalone(Box<standalone::StandaloneArgs>),
-    Gateway(Box<gateway::GatewayArgs>),
-    Shard(Box<shard_pod::ShardArgs>),
-    Worker(Box<worker::WorkerArgs>),
-    Function(Box<worker::FunctionArgs>),
+    Standalone(Box<standalone::StandaloneOptions>),
+    Gateway(Box<cluster::GatewayOptions>),
+    Shard(Box<cluster::ShardOptions>),
+    Worker(Box<cluster::WorkerOptions>),
+    Function(Box<cluster::FunctionOptions>),
     Status(status::StatusArgs),
     Put(put::PutArgs),
     Tail(tail::TailArgs),
@@ -111,7 +84,9 @@ pub fn main() -> ExitCode {
     let mut arguments: Vec<OsString> = std::env::args_os().collect();
     bench::forward_help(&mut arguments);
     pipe::move_stream_behind_flags(&mut arguments);
-    let outcome = if arguments.first().is_some_and(|it| kubectl::is_plugin(it)) {
+
+    let program = arguments.first();
+    let outcome = if program.is_some_and(|program| kubectl::is_plugin(program)) {
         kubectl::run(&arguments[1..])
     } else {
         parse(&arguments).and_then(|cli| run(cli.command))
@@ -125,19 +100,34 @@ pub fn main() -> ExitCode {
 /// Parses `arguments`. Values from the config file become defaults, below flags and environment variables.
 fn parse(arguments: &[OsString]) -> Result<Cli, Failure> {
     let matches = Cli::command().try_get_matches_from(arguments)?;
-    let matches = match standalone::config_path(&matches) {
-        None => matches,
-        Some(path) => {
-            let settings = config_file::read(&path, &standalone::setting_names())?;
-            Cli::command()
-                .mut_subcommand("standalone", |command| {
-                    config_file::set_defaults(command, &settings)
-                })
-                .try_get_matches_from(arguments)
-                .map_err(|error| Failure::in_config_file(&path, &error))?
-        }
+    let Some(path) = config_path(&matches) else {
+        return Ok(Cli::from_arg_matches(&matches)?);
     };
-    Ok(Cli::from_arg_matches(&matches)?)
+
+    let settings = config_file::read(&path, &setting_names())?;
+    let with_settings = Cli::command()
+        .mut_subcommand("standalone", |command| {
+            config_file::set_defaults(command, &settings)
+        })
+        .try_get_matches_from(arguments)
+        .map_err(|error| Failure::in_config_file(&path, &error))?;
+    Ok(Cli::from_arg_matches(&with_settings)?)
+}
+
+/// The config file from `--config` or `ANABRANCH_CONFIG`. Only `standalone` has one.
+fn config_path(matches: &ArgMatches) -> Option<PathBuf> {
+    let standalone = matches.subcommand_matches("standalone")?;
+    standalone.get_one::<PathBuf>("config").cloned()
+}
+
+/// All keys that a config file accepts: the long flags, except `--config`.
+fn setting_names() -> Vec<String> {
+    standalone::StandaloneOptions::augment_args(clap::Command::new("standalone"))
+        .get_arguments()
+        .filter_map(|argument| argument.get_long())
+        .filter(|name| *name != "config")
+        .map(str::to_owned)
+        .collect()
 }
 
 fn run(command: Command) -> Result<Outcome, Failure> {
@@ -146,11 +136,11 @@ fn run(command: Command) -> Result<Outcome, Failure> {
         rustix::process::umask(Mode::RWXG | Mode::RWXO);
     }
     match command {
-        Command::Standalone(args) => standalone::run(*args),
-        Command::Gateway(args) => gateway::run(*args),
-        Command::Shard(args) => shard_pod::run(*args),
-        Command::Worker(args) => worker::run(*args),
-        Command::Function(args) => worker::run_function(&args),
+        Command::Standalone(options) => standalone::run(&options),
+        Command::Gateway(options) => cluster::run_gateway(&options),
+        Command::Shard(options) => cluster::run_shard_pod(&options),
+        Command::Worker(options) => cluster::run_worker(&options),
+        Command::Function(options) => cluster::run_function(&options),
         Command::Completions(args) => completions::run(&args),
         Command::Bench(args) => Err(bench::run(&args)),
         Command::Check(args) => check::run(&args),
@@ -165,18 +155,8 @@ fn run(command: Command) -> Result<Outcome, Failure> {
         Command::Shards(args) => block_on(shards::run(args)),
         Command::Consumers(args) => block_on(consumers::run(args)),
         Command::Queue(args) => block_on(queue::run(*args)),
-        Command::Pipe(args) => standalone::runtime(None)?.block_on(pipe::run(*args)),
+        Command::Pipe(args) => runtime::build(None)?.block_on(pipe::run(*args)),
         Command::Reshard(args) => block_on(reshard::run(args)),
-    }
-}
-
-/// The options of `anabranch standalone` with these flags.
-#[cfg(test)]
-pub(crate) fn standalone_options(flags: &[&str]) -> crate::standalone::StandaloneOptions {
-    let line = ["anabranch", "standalone"].iter().chain(flags);
-    match Cli::try_parse_from(line).expect("valid flags").command {
-        Command::Standalone(args) => args.into_options().expect("valid settings"),
-        _ => unreachable!("the command is named above"),
     }
 }
 

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use anabranch::standalone::tier_targets;
 use anabranch_backup::{Backup, BackupOptions, Claim, Installation, Resources};
 use anabranch_bucket::{Backend, Bucket, BucketError, Faults, Listed, MemoryBackend};
 use anabranch_catalog::Catalog as _;
@@ -15,14 +14,14 @@ use anabranch_domain::backup::{TailReport, TailRequest};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::shard_state::RecentCalls;
 use anabranch_domain::tiering::ChunkName;
-use anabranch_domain::{PodName, StreamUid};
-use anabranch_process::Clock as _;
-use anabranch_shard::{ShardManifest, ShardRegistry, TierSettings, upload_tail};
+use anabranch_domain::{PodName, StreamUid, Timestamp};
+use anabranch_process::Clock;
+use anabranch_shard::{ShardRegistry, TierSettings, Tiering, upload_tail};
 use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use crate::catalog::SimulatedCatalog;
@@ -32,10 +31,20 @@ use crate::trace;
 
 /// Records leave the disks at this age, so that runs need not take minutes. Gateways retry a put for ten seconds.
 const LOCAL_RETENTION: Duration = Duration::from_secs(12);
-const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+/// The two minutes for which a pod keeps records for retries, less the local retention.
+const TIERING_AHEAD: Duration = RecentCalls::AGE_MAX.saturating_sub(LOCAL_RETENTION);
 const TAIL_TIMEOUT: Duration = Duration::from_secs(10);
 
 type TailCall = (TailRequest, oneshot::Sender<TailReport>);
+
+/// The time of the tiering rounds. It is ahead of the correct time, so that records leave the disks after [`LOCAL_RETENTION`].
+pub(crate) struct TieringClock;
+
+impl Clock for TieringClock {
+    fn now(&self) -> Timestamp {
+        MachineClock::default().now().plus(TIERING_AHEAD)
+    }
+}
 
 pub(crate) struct SimulatedBucket {
     objects: Arc<MemoryBackend>,
@@ -87,36 +96,20 @@ impl SimulatedBucket {
         });
     }
 
-    /// Starts the rounds of a pod, and serves its tails.
+    /// Gives a pod this bucket, and serves its tails.
     pub(crate) fn connect(
         self: &Arc<Self>,
         pod: &PodName,
-        (registry, manifest): (&Arc<ShardRegistry>, &Arc<ShardManifest>),
+        registry: &Arc<ShardRegistry>,
         random: &SeededRandom,
     ) {
-        // The rounds get a time that is ahead by the two minutes of retries, less the local retention.
-        let ahead = RecentCalls::AGE_MAX.saturating_sub(LOCAL_RETENTION);
         let settings = TierSettings {
-            local_retention: ahead + random.millis(1_000..=8_000),
+            local_retention: TIERING_AHEAD + random.millis(1_000..=8_000),
             memory_bytes: 1 << random.within(18..=24),
             chunk_bytes: 1 << random.within(11..=15),
         };
-        let tier = Arc::clone(registry.set_bucket(self.client(), settings));
-        let shards = Arc::clone(registry);
-        let manifest = Arc::clone(manifest);
-        let catalog = Arc::clone(&self.catalog);
-        let name = pod.clone();
-        tokio::spawn(async move {
-            loop {
-                let targets = tier_targets(&catalog.snapshot(), |shard| manifest.has(shard));
-                let now = MachineClock::default().now().plus(ahead);
-                let round = tier.round(&shards, &targets, now).await;
-                if round.trimmed > 0 {
-                    trace::note(|| format!("{} chunks leave the disk of {name}", round.trimmed));
-                }
-                sleep(ROUND_INTERVAL).await;
-            }
-        });
+        Tiering::of(registry).set_bucket(self.client(), settings);
+
         let (calls, mut received) = mpsc::channel::<TailCall>(1);
         let mut pods = self.pods.lock().unwrap_or_else(PoisonError::into_inner);
         pods.insert(pod.clone(), calls);

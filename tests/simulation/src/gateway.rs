@@ -1,18 +1,16 @@
 //! A gateway: the real code from the typed request on, including routing and retries, on the simulated network.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use anabranch_access::Caller;
-use anabranch_catalog::Catalog;
+use anabranch_catalog::{Catalog as _, LocalStatus};
 use anabranch_domain::{PodName, SequenceNumber, ShardId, StreamArn};
 use anabranch_gateway::{
-    CallRates, Invocation, Metrics, OperationOutput, Services, Subscriptions, dispatch,
-    send_to_tables,
+    CallRates, Invocation, OperationOutput, Services, dispatch, send_to_tables,
 };
-use anabranch_process::Clock;
-use anabranch_queues::Queues;
-use anabranch_shard_api::{KeyFile, PodAddresses, RemoteShards, StateClient, StateRequest};
+use anabranch_server::Process;
+use anabranch_server::gateways::{self, Backend, ServiceParts};
+use anabranch_shard_api::{KeyFile, PodAddresses, RemoteShards, ShardPods, StateRequest};
 use anabranch_wire::opaque_token::TokenKey;
 use anabranch_wire::shapes::{
     DescribeStreamConsumerInput, DescribeStreamConsumerOutput, GetRecordsInput, GetRecordsOutput,
@@ -32,20 +30,13 @@ use crate::network::{PORT, SimulatedNetwork};
 use crate::scenario::Scenario;
 use crate::seeded_random::SeededRandom;
 
-/// As in the real gateway.
-const PUT_TIME_LIMIT: Duration = Duration::from_secs(10);
-
-/// A client for all pods on the simulated network.
-pub(crate) fn remote_shards(pods: &[PodName]) -> RemoteShards {
+/// The connections to all pods on the simulated network.
+pub(crate) fn shard_pods(pods: &[PodName]) -> Arc<ShardPods> {
     let listed = pods
         .iter()
         .map(|pod| (pod.clone(), format!("{pod}:{PORT}")));
     let addresses = PodAddresses::Listed(listed.collect());
-    RemoteShards::with_connector(
-        Arc::new(SimulatedNetwork),
-        addresses,
-        KeyFile::none().ring(),
-    )
+    ShardPods::with_connector(Arc::new(SimulatedNetwork), addresses)
 }
 
 /// The parts of a gateway that survive its process.
@@ -86,45 +77,31 @@ impl Gateway {
         scenario: Scenario,
         clock: Arc<MachineClock>,
         random: Arc<SeededRandom>,
+        process: &Process,
     ) -> anyhow::Result<Self> {
         let account = catalog.snapshot().account.id;
-        let shards = Arc::new(remote_shards(pods));
-        let catalog = anabranch_catalog::HandoverCatalog::new(
-            catalog,
-            Arc::clone(&shards) as _,
-            Arc::clone(&shards) as _,
-        );
-        tokio::spawn(Arc::clone(&catalog).run());
-        let services = Services {
-            queues: Queues::new(
-                Arc::clone(&catalog) as _,
-                Arc::clone(&shards) as _,
-                Arc::clone(&shards) as _,
-                Arc::clone(&clock) as _,
-                Arc::clone(&random) as _,
-            ),
-            catalog: catalog as Arc<dyn Catalog>,
+        let keys = Arc::new(KeyFile::none());
+        let pods = shard_pods(pods);
+        let shards = Arc::new(RemoteShards::new(Arc::clone(&pods), keys.ring()));
+        let status = Arc::new(LocalStatus::default());
+        let parts = ServiceParts {
+            backend: Backend::of_cluster(catalog, status, pods, shards, &process.background),
             pipes: None,
             channels: None,
-            subscriptions: Subscriptions::new(16),
             // Shared by all gateways, so that an iterator works with each of them.
             token_key: Arc::new(TokenKey::new(&[7; TokenKey::LEN]).into()),
-            states: Arc::clone(&shards) as Arc<dyn StateClient>,
-            lags: anabranch_consumers::LagCache::default(),
-            invocation_ids: anabranch_gateway::InvocationIds::default(),
-            responses: anabranch_gateway::ResponseBudget::new(64 << 20),
-            offers_tables: true,
-            shards,
-            keys: Arc::new(KeyFile::none()),
-            clock: clock as Arc<dyn Clock>,
+            keys,
+            clock,
             entropy: random,
-            metrics: Metrics::register(&prometheus::Registry::new())?,
-            routine_changes: anabranch_gateway::RoutineChanges::default(),
+            subscriptions_max: 16,
+            response_bytes_max: 64 << 20,
+            offers_tables: true,
             calls: CallRates::unlimited(),
-            put_time_limit: PUT_TIME_LIMIT,
         };
+        let services = gateways::assemble(parts, &prometheus::Registry::new())?;
+        gateways::follow_catalog(&services, process);
         Ok(Self {
-            services: Arc::new(services),
+            services,
             caller: Caller::root(account),
             scenario,
         })

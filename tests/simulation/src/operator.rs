@@ -10,12 +10,14 @@ use anabranch_catalog::{Catalog as _, Executor, Reconciler};
 use anabranch_domain::catalog::{CreateStream, Shard, ShardStatus, Snapshot, Stream, StreamMode};
 use anabranch_domain::{PodName, ReplicaId, ShardUid, StreamUid};
 use anabranch_process::Clock;
-use anabranch_shard_api::{Disk, LogsError, RemoteShards, ShardTarget};
+use anabranch_shard_api::{
+    Disk, LogsError, RemoteHealth, RemoteLogs, RemoteReplicas, Roles, ShardTarget,
+};
 use tokio_util::sync::CancellationToken;
 
 use crate::catalog::{CatalogView, STREAM};
 use crate::clock::MachineClock;
-use crate::gateway::remote_shards;
+use crate::gateway::shard_pods;
 use crate::scenario::Scenario;
 use crate::seeded_random::SeededRandom;
 use crate::shared_state::SharedState;
@@ -32,10 +34,13 @@ pub(crate) async fn run(
     clock: Arc<MachineClock>,
     random: Arc<SeededRandom>,
 ) -> turmoil::Result {
-    let remote = Arc::new(remote_shards(&state.pods));
+    let pods = shard_pods(&state.pods);
+    let logs = Arc::new(RemoteLogs::new(Arc::clone(&pods)));
+    let health = RemoteHealth::new(Arc::clone(&pods));
+    let replicas = RemoteReplicas::new(pods);
     let mut executor = Executor {
         catalog: Arc::clone(&catalog) as _,
-        logs: Arc::clone(&remote) as _,
+        logs: Arc::clone(&logs) as _,
         entropy: random,
     };
     if state.scenario == Scenario::Handover {
@@ -44,7 +49,7 @@ pub(crate) async fn run(
             brake: Arc::clone(&state.brake),
         });
         executor.logs = Arc::new(Braked {
-            inner: Arc::clone(&remote),
+            inner: Arc::clone(&logs),
             brake: Arc::clone(&state.brake),
         });
     }
@@ -56,7 +61,7 @@ pub(crate) async fn run(
     loop {
         // Without access to the catalog, the operator has no lease and does nothing.
         if !catalog.is_disconnected() {
-            reconcile_replicas(&state, &remote).await;
+            reconcile_replicas(&state, &health, &replicas).await;
         }
         tokio::time::sleep(RECONCILE_INTERVAL).await;
     }
@@ -83,7 +88,7 @@ pub(crate) async fn create_stream(
     Ok(())
 }
 
-async fn reconcile_replicas(state: &SharedState, remote: &RemoteShards) {
+async fn reconcile_replicas(state: &SharedState, health: &RemoteHealth, remote: &RemoteReplicas) {
     let snapshot = state.catalog.snapshot();
     let disturbances = state.disturbances();
     let is_serving = |stream: &Stream| stream.is_serving();
@@ -92,7 +97,7 @@ async fn reconcile_replicas(state: &SharedState, remote: &RemoteShards) {
     }
     let mut disks = BTreeMap::new();
     for pod in &state.pods {
-        if let Ok(disk) = remote.disk(pod).await {
+        if let Ok(disk) = health.disk(pod).await {
             disks.insert(pod.clone(), disk);
         }
     }
@@ -135,7 +140,7 @@ fn failure_text(failure: &LogsError) -> String {
 
 /// Takes the next step for one shard. Returns whether its voters are on the desired disks.
 async fn reconcile_shard(
-    remote: &RemoteShards,
+    remote: &RemoteReplicas,
     stream: &Stream,
     shard: &Shard,
     disks: &BTreeMap<PodName, Disk>,
@@ -165,7 +170,7 @@ async fn reconcile_shard(
     let has_it = |disk: &Disk| disk.shards.contains(&shard.uid);
     let holders = disks.iter().filter(|(_, disk)| has_it(disk));
     let holders: Vec<_> = holders.map(|(pod, _)| pod.clone()).collect();
-    let Some((_, voters)) = remote.roles(target, &holders).await? else {
+    let Some(Roles { voters, .. }) = remote.roles(target, &holders).await? else {
         trace::note(|| format!("{} has no known leader", shard.id.index()));
         return Ok(false);
     };

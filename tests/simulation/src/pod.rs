@@ -1,29 +1,21 @@
-//! A shard pod: the components of the real process, connected as in its `main`, on a simulated disk and network.
+//! A shard pod: the assembly and the background tasks of the real process, on a simulated disk and network.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use anabranch::standalone;
 use anabranch_catalog::Catalog;
+use anabranch_domain::PodName;
 use anabranch_domain::quota::Limits;
-use anabranch_domain::{PodName, ReplicaId};
-use anabranch_process::{Clock, Entropy as _};
-use anabranch_queue_state::RestoreQueues;
-use anabranch_queues::protocol::OPERATION;
-use anabranch_raft::{Journal, Peers, RaftServer};
-use anabranch_shard::{
-    Scrubber, ServedShards, ShardLimits, ShardManifest, ShardMetrics, ShardRegistry, ShardServer,
-    StoreMetrics, Throttles,
-};
+use anabranch_raft::Journal;
+use anabranch_server::Process;
+use anabranch_server::shards::{Maintenance, Pod, PodIdentity, ScrubOptions, ShardParts, Shards};
+use anabranch_shard::{ShardLimits, ShardRegistry, StoreMetrics, Throttles};
 use anabranch_shard_api::KeyFile;
-use anabranch_state::LocalStates;
 use anabranch_store::Store;
-use anabranch_tables::RestoreTables;
 use tokio::sync::Notify;
-use tokio_util::sync::CancellationToken;
 use tonic::transport::Server;
 
-use crate::bucket::SimulatedBucket;
+use crate::bucket::{SimulatedBucket, TieringClock};
 use crate::catalog::SimulatedCatalog;
 use crate::clock::MachineClock;
 use crate::disk::{DiskImage, MountedDisk};
@@ -35,8 +27,11 @@ use crate::trace;
 /// Interval between trims of expired records.
 const TRIM_INTERVAL: Duration = Duration::from_millis(700);
 
-/// Interval between steps of the scrub.
+/// The pause between two complete scrubs.
 const SCRUB_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a stop waits for calls, and then for background tasks.
+const STOP_GRACE: Duration = Duration::from_secs(2);
 
 /// The parts of a pod that survive its process.
 pub(crate) struct PodHost {
@@ -93,26 +88,8 @@ impl PodHost {
             return Vec::new();
         };
         let registered = registry.registered().into_iter();
-        let shards = registered.filter_map(|(uid, _)| registry.get(uid));
+        let shards = registered.filter_map(|shard| registry.get(shard.uid));
         shards.map(|shard| Arc::clone(shard.journal())).collect()
-    }
-
-    /// Makes `registry` that of the running process. Its scrub finds the followers of idle shards that have forgotten writes.
-    fn adopt(self: &Arc<Self>, registry: &Arc<ShardRegistry>, scenario: Scenario) {
-        *self.registry() = Arc::downgrade(registry);
-        if scenario == Scenario::PowerLoss {
-            tokio::spawn(Arc::clone(self).set_async_durability(Arc::clone(registry)));
-        }
-        if scenario != Scenario::Mixed {
-            let mut scrubber = Scrubber::new(Arc::clone(registry));
-            tokio::spawn(async move {
-                loop {
-                    tokio::time::sleep(SCRUB_INTERVAL).await;
-                    // The next step repeats one that has failed.
-                    let _ = scrubber.step().await;
-                }
-            });
-        }
     }
 
     async fn set_async_durability(self: Arc<Self>, registry: Arc<ShardRegistry>) {
@@ -136,104 +113,89 @@ impl PodHost {
     pub(crate) async fn run(self: Arc<Self>, scenario: Scenario) -> turmoil::Result {
         // Discards a stop request to the previous process that crashed before handling it.
         let _ = futures_util::FutureExt::now_or_never(self.stop.notified());
-        let store: Arc<dyn Store> = MountedDisk::mount(self.image());
-        let manifest = ShardManifest::open(Arc::clone(&store), self.random.random_u128()).await?;
-        let manifest = Arc::new(manifest);
-        let own = ReplicaId {
-            node: manifest.node(),
-            pod: self.name.clone(),
-        };
-        trace::note(|| format!("{} starts, disk {:016x}", own.pod, own.node));
-        let keys = Arc::new(KeyFile::none());
-        let clock: Arc<dyn Clock> = Arc::clone(&self.clock) as _;
-        let incarnation = u64::try_from(self.random.random_u128() >> 64).unwrap_or_default();
-        let locate = Box::new(|pod: &PodName| Some(format!("http://{pod}:{PORT}")));
-        let connector = Arc::new(SimulatedNetwork);
-        let peers = Peers::over(connector, own.pod.clone(), own.node, incarnation, locate);
-        let registry = ShardRegistry::replicated(
-            Arc::clone(&store),
-            self.limits(),
-            keys.ring(),
-            Arc::clone(&clock),
-            Arc::clone(&peers),
-        );
-        let registry = Arc::new(registry);
-        self.adopt(&registry, scenario);
-        let limits = Limits::unlimited();
-        let served = ServedShards::new(
-            Arc::clone(&registry),
-            Throttles::new(limits.shard),
-            ShardMetrics::register(&prometheus::Registry::new())?,
-            String::new(),
-            Arc::clone(&clock),
-        );
-        let is_ours = Arc::clone(&manifest);
-        let stop = CancellationToken::new();
-        let ending = CancellationToken::new();
-        let trimming = standalone::trim_periodically(
-            Arc::clone(&self.catalog) as Arc<dyn Catalog>,
-            Arc::clone(&registry),
-            move |shard| is_ours.has(shard),
-            // The real clock bounds jumps ahead, but here days really pass at once.
-            clock,
-            StoreMetrics::register(&prometheus::Registry::new())?,
-            TRIM_INTERVAL,
-            stop.clone(),
-        );
-        tokio::spawn(trimming);
-        let account = self.catalog.snapshot().account.clone();
-        let tables = RestoreTables {
-            account: account.id,
-            region: account.region.clone(),
-            table_bytes_max: 64 << 20,
-        };
-        let states = LocalStates::new(
-            Arc::clone(&registry),
-            Arc::new(tables),
-            Arc::clone(&keys),
-            Arc::clone(&self.clock) as _,
-            &prometheus::Registry::new(),
-        )?
-        .with_kind(OPERATION, Arc::new(RestoreQueues));
-        let service = ShardServer {
-            served: Arc::new(served),
-            manifest,
-            keys,
-            store,
-            states: Arc::new(states),
-            own,
-            shutdown: ending.clone(),
-        };
-        service.register_shards()?;
-        if let Some(bucket) = &self.bucket {
-            bucket.connect(&self.name, (&registry, &service.manifest), &self.random);
+        let pod = self.assemble().await?;
+        let registry = &pod.shards.registry;
+        *self.registry() = Arc::downgrade(registry);
+        if scenario == Scenario::PowerLoss {
+            tokio::spawn(Arc::clone(&self).set_async_durability(Arc::clone(registry)));
         }
-        let replicas = RaftServer::new(
-            Arc::clone(&peers),
-            Arc::clone(&registry) as _,
-            ending.clone(),
-        );
-        let leading = tokio::spawn(Arc::clone(&registry).lead_leaderless_shards());
-        let ends = ending.clone();
-        let serving = Server::builder()
-            .add_service(service.into_service())
-            .add_service(replicas.into_service())
-            .serve_with_incoming_shutdown(network::incoming().await?, async move {
-                ends.cancelled().await;
-            });
-        let serving = tokio::spawn(serving);
-        self.stop.notified().await;
+
+        pod.register_shards()?;
+        if let Some(bucket) = &self.bucket {
+            bucket.connect(&self.name, registry, &self.random);
+        }
+        self.start_maintenance(&pod, scenario);
+        let connections = network::incoming().await?;
+        let stopping = pod.process.requests.stop_token().cancelled_owned();
+        let services = pod.start_services(Server::builder());
+        pod.serve(services.serve_with_incoming_shutdown(connections, stopping));
+
+        tokio::select! {
+            () = self.stop.notified() => {}
+            failure = pod.process.background.failure() => return Err(failure.into()),
+        }
         trace::note(|| format!("{} stops", self.name));
-        peers.leave().await;
-        registry.transfer_leadership().await;
-        ending.cancel();
-        let grace = Duration::from_secs(2);
-        let _ = tokio::time::timeout(grace, serving).await;
-        leading.abort();
-        stop.cancel();
-        registry.stop().await;
+        pod.stop(STOP_GRACE).await;
         trace::note(|| format!("{} stopped", self.name));
         Ok(())
+    }
+
+    async fn assemble(&self) -> anyhow::Result<Pod> {
+        let store: Arc<dyn Store> = MountedDisk::mount(self.image());
+        let locate = |pod: &PodName| Some(format!("http://{pod}:{PORT}"));
+        let identity = PodIdentity::open(
+            Arc::clone(&store),
+            self.name.clone(),
+            &self.random,
+            Arc::new(SimulatedNetwork),
+            locate,
+        )
+        .await?;
+        trace::note(|| format!("{} starts, disk {:016x}", self.name, identity.own.node));
+
+        let metrics = prometheus::Registry::new();
+        let parts = ShardParts {
+            store,
+            store_metrics: StoreMetrics::register(&metrics)?,
+            keys: Arc::new(KeyFile::none()),
+            // The guarded clock of a real pod bounds jumps ahead, but here days really pass at once.
+            record_clock: Arc::clone(&self.clock) as _,
+            system_clock: Arc::clone(&self.clock) as _,
+            peers: Some(Arc::clone(&identity.peers)),
+            limits: self.limits(),
+            throttles: Throttles::new(Limits::unlimited().shard),
+            reporter: String::new(),
+            account: self.catalog.snapshot().account.clone(),
+            table_bytes_max: 64 << 20,
+        };
+        Ok(Pod {
+            identity,
+            shards: Shards::assemble(parts, &metrics)?,
+            process: Process::default(),
+        })
+    }
+
+    fn start_maintenance(&self, pod: &Pod, scenario: Scenario) {
+        // The scrub finds the followers of idle shards that have forgotten writes, which mixed failures do not cause.
+        let scrub_rate = if scenario == Scenario::Mixed {
+            0
+        } else {
+            4 << 20
+        };
+        let manifest = Arc::clone(&pod.identity.manifest);
+        let maintenance = Maintenance {
+            catalog: Arc::clone(&self.catalog) as _,
+            is_local: move |shard| manifest.has(shard),
+            stored: pod.shards.registry.registered(),
+            retention_interval: TRIM_INTERVAL,
+            scrub: ScrubOptions {
+                bytes_per_second: scrub_rate,
+                interval: SCRUB_INTERVAL,
+            },
+            tiering_clock: Arc::new(TieringClock),
+        };
+        pod.shards
+            .start_maintenance(maintenance, &pod.process.background);
     }
 
     /// Shards become idle sooner than in production, so that the simulation also covers waking them.

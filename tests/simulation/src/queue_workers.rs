@@ -6,7 +6,9 @@ use std::time::Duration;
 use anabranch_domain::catalog::{CreateQueue, Queue, QueueAttributes, QueueStart, Stream, Tags};
 use anabranch_domain::{QueueId, QueueUid};
 use anabranch_gateway::Services;
-use anabranch_queues::{Path, QueueError, QueueMetrics, QueueMonitor, Receive, Settlement};
+use anabranch_queues::{
+    Path, QueueError, QueueMetrics, QueueMonitor, Receive, SettleEntry, Settlement,
+};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
@@ -19,14 +21,13 @@ use crate::trace;
 
 const ID: QueueId = QueueId::from_bits(1);
 
-/// Starts the workers of one gateway, and the tasks that the gateway runs for queues.
+/// Starts the workers of one gateway, and on one gateway the monitor that the operator runs.
 pub(crate) fn start(
     state: &Arc<SharedState>,
     services: &Arc<Services>,
     name: &str,
     random: &Arc<SeededRandom>,
 ) -> Result<(), prometheus::Error> {
-    tokio::spawn(Arc::clone(&services.queues).run(CancellationToken::new()));
     if name.starts_with("gateway-1") {
         let monitor = QueueMonitor {
             queues: Arc::clone(&services.queues),
@@ -145,7 +146,10 @@ impl Worker {
                     returned: None,
                 });
             }
-            entries.push((delivery.receipt, settlement));
+            entries.push(SettleEntry {
+                receipt: delivery.receipt,
+                settlement,
+            });
         }
         if entries.is_empty() {
             return Ok(());

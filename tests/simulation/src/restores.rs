@@ -6,14 +6,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_backup::{BackupError, Survey, restore};
+use anabranch_backup::{BackupError, Inventory, restore};
 use anabranch_bucket::{Bucket, Faults};
 use anabranch_domain::backup::{Point, RestorePlan, plan_restore};
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::tiering::{CHUNK_BYTES, LOCAL_RETENTION_MIN};
 use anabranch_domain::{InitialState, Record, SequenceNumber, ShardId, Timestamp};
 use anabranch_process::Entropy as _;
-use anabranch_shard::{ShardLimits, ShardRegistry, TierSettings};
+use anabranch_shard::{LocalLogs, ShardLimits, ShardRegistry, TierSettings, Tiering};
 use anabranch_shard_api::{
     Append, KeyFile, ReadError, ReadFrom, ReadLimits, ShardLogs as _, ShardTarget,
 };
@@ -119,18 +119,18 @@ impl Disasters {
 struct Restored {
     point: Point,
     plan: RestorePlan,
-    shards: ShardRegistry,
+    shards: Arc<ShardRegistry>,
 }
 
 /// The steps of a restore that use the bucket. `None` before the first point.
-async fn prepare(bucket: &Bucket) -> Result<Option<restore::Found>, BackupError> {
+async fn prepare(bucket: &Bucket) -> Result<Option<restore::LoadedPoint>, BackupError> {
     let found = match restore::find(bucket, None, None).await {
         Err(BackupError::NoPoint { .. }) => return Ok(None),
         found => found?,
     };
-    let survey = Survey::of(bucket, &found.point).await?;
-    survey.check(&found.snapshot)?;
-    let damage = restore::tails_to_chunks(bucket, &found.point, &survey, &|_| ()).await?;
+    let inventory = Inventory::of(bucket, &found.point).await?;
+    inventory.check(&found.snapshot)?;
+    let damage = restore::tails_to_chunks(bucket, &found.point, &inventory, &|_| ()).await?;
     damage
         .into_iter()
         .next()
@@ -162,27 +162,27 @@ impl Restored {
             random.random_u128()
         })?;
         let keys = KeyFile::none().ring();
-        let shards = ShardRegistry::new(
+        let shards = Arc::new(ShardRegistry::new(
             Arc::new(MemoryStore::new()),
             ShardLimits::default(),
             keys,
             clock,
-        );
+        ));
         let settings = TierSettings {
             local_retention: LOCAL_RETENTION_MIN,
             memory_bytes: 16 << 20,
             chunk_bytes: CHUNK_BYTES,
         };
-        shards.set_bucket(bucket, settings);
+        Tiering::of(&shards).set_bucket(bucket, settings);
         let stream = &plan.catalog.streams[STREAM];
         for shard in stream.shards.values() {
             if let Some(end) = plan.archived.get(&shard.uid) {
-                shards
+                Tiering::of(&shards)
                     .adopt_archived(shard.uid, InitialState::of(shard), end)
                     .await?;
             } else {
                 let floor = shard.opened_at.unwrap_or_default();
-                shards
+                LocalLogs::new(Arc::clone(&shards))
                     .activate(ShardTarget::of(stream, shard), shard.epoch, floor)
                     .await?;
             }

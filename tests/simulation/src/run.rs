@@ -9,6 +9,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use anabranch_domain::PodName;
 use anabranch_process::Clock;
+use anabranch_server::Process;
 use turmoil::Sim;
 
 use crate::catalog::{CatalogView, SimulatedCatalog};
@@ -306,12 +307,14 @@ async fn serve(
     clock: Arc<MachineClock>,
     random: Arc<SeededRandom>,
 ) -> turmoil::Result {
+    let process = Process::default();
     let gateway = Arc::new(Gateway::new(
         catalog,
         &state.pods,
         state.scenario,
         clock,
         Arc::clone(&random),
+        &process,
     )?);
     for producer in 0..PRODUCERS {
         let name = format!("{name}.p{producer}");
@@ -323,8 +326,9 @@ async fn serve(
     let of = Arc::clone(&state);
     let through = Arc::clone(&gateway);
     let worker = lease_workers::work(of, through, format!("{name}.w"), Arc::clone(&random));
-    // Its fsyncs would leave a power loss little to take, and a handover does not concern it.
+    // The fsyncs of the tables would leave a power loss little to take, and a handover does not concern them.
     if !matches!(state.scenario, Scenario::PowerLoss | Scenario::Handover) {
+        anabranch_server::gateways::maintain_state(&gateway.services, &process.background);
         tokio::spawn(worker);
     }
     if state.has_queue() {
@@ -344,7 +348,7 @@ async fn serve(
     if name.starts_with("gateway-0") {
         tokio::spawn(clients::audit(state, gateway));
     }
-    std::future::pending().await
+    Err(process.background.failure().await.into())
 }
 
 fn host_operator(

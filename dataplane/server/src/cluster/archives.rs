@@ -3,7 +3,7 @@
 //! **Invariant:** the volume's copy has a shard before its log is deleted, and for as long as the log exists.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use anabranch_catalog::Catalog as _;
@@ -12,55 +12,63 @@ use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::quota::RETENTION_HOURS_MAX;
 use anabranch_domain::{ShardUid, StreamUid, Timestamp};
 use anabranch_process::Clock;
-use anabranch_shard::{ListedArchive, ServedShards, ShardManifest, StoredArchive};
+use anabranch_shard::{
+    ArchiveCleanup, ListedArchive, ServedShards, ShardManifest, StoredArchive, StoredShard,
+};
 use anabranch_shard_api::ArchivedShard;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
-/// Readers end, and shards expire, without a change of the catalog.
+use crate::shards::Horizon;
+
+/// The longest pause between two rounds. Readers end, and shards expire, without a change of the catalog.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// Each round visits all shards of the namespace.
+/// The shortest pause between two rounds, because each one visits all shards of the namespace.
 const ROUND_PAUSE: Duration = Duration::from_millis(500);
-/// Until then, a read may still use the log, and a controller with an older catalog may miss it.
+/// How long the log of an archived shard stays. Until then, a read may still use the log, and a controller with an older catalog may miss it.
 const LOG_KEPT: Duration = Duration::from_secs(10);
-/// Between two attempts to delete a log that has stayed. Each may list the bucket.
+/// The pause between two attempts to delete a log. Each attempt may list the bucket.
 const RETRY_INTERVAL: Duration = Duration::from_mins(5);
 
 fn hours(hours: u32) -> Duration {
     Duration::from_hours(hours.into())
 }
 
-/// For each stream, its latest trim horizon and the retention period that gave it. The catalog has it only hours later, and a
-/// longer period must not bring back what has expired.
+/// The latest trim horizon of each stream. The catalog has it only hours later, and a longer retention period must not bring back
+/// what has expired.
 #[derive(Default)]
-struct Horizons(Mutex<HashMap<StreamUid, (Timestamp, Duration)>>);
+struct Horizons {
+    latest: Mutex<HashMap<StreamUid, Horizon>>,
+}
 
 impl Horizons {
-    fn lock(&self) -> MutexGuard<'_, HashMap<StreamUid, (Timestamp, Duration)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn advance(&self, stream: StreamUid, retention: Duration, clock: &dyn Clock) -> Timestamp {
-        let current = (clock.horizon(retention), retention);
-        let mut all = self.lock();
+        let current = Horizon {
+            time: clock.horizon(retention),
+            retention,
+        };
+        let mut all = self.latest.lock();
         let latest = all.entry(stream).or_insert(current);
-        // Or the clock was ahead, and has been corrected.
-        if latest.0 <= current.0 || latest.0 > clock.horizon(latest.1) {
+        // A horizon moves back only if the clock was ahead, and has been corrected.
+        if latest.time <= current.time || latest.time > clock.horizon(latest.retention) {
             *latest = current;
         }
-        latest.0
+        latest.time
     }
 }
 
-/// What the volume's copy lacks, and what it has too much.
+/// The shards to store in the volume's copy, and those to remove from it.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Changes {
     stored: Vec<ArchivedShard>,
     expired: Vec<ShardUid>,
 }
 
-/// Only expiry removes a shard. A catalog that lacks it may be from an older backup, and the deletion of a namespace marks its streams
-/// as deleted although the volumes may stay. Pure.
+/// Compares the volume's copy with the catalog. `horizon` gives the trim horizon for a retention period in hours.
+///
+/// Only expiry removes a shard. A catalog that lacks the shard may be from an older backup, and the deletion of a namespace marks its streams
+/// as deleted although the volumes may stay.
 fn changes(
     copy: &HashMap<ShardUid, StoredArchive>,
     catalog: &Snapshot,
@@ -68,8 +76,11 @@ fn changes(
 ) -> Changes {
     let mut changes = Changes::default();
     let mut listed = HashSet::new();
-    let streams = catalog.streams.values().map(|it| (it.uid, &**it));
-    let streams: HashMap<StreamUid, &Stream> = streams.collect();
+    let streams: HashMap<StreamUid, &Stream> = catalog
+        .streams
+        .values()
+        .map(|stream| (stream.uid, &**stream))
+        .collect();
     for stream in streams.values() {
         for shard in stream.shards.values() {
             listed.insert(shard.uid);
@@ -77,7 +88,9 @@ fn changes(
                 continue;
             };
             let known = copy.get(&shard.uid).map(|it| it.archive);
-            let merged = known.and_then(|it| it.merge(archive)).unwrap_or(archive);
+            let merged = known
+                .and_then(|known| known.merge(archive))
+                .unwrap_or(archive);
             if known != Some(merged) {
                 changes.stored.push(ArchivedShard {
                     stream: stream.name.clone(),
@@ -90,6 +103,7 @@ fn changes(
             }
         }
     }
+
     for (uid, known) in copy {
         let stream = streams.get(&known.stream);
         let retention = stream.map_or(RETENTION_HOURS_MAX, |it| it.retention_hours);
@@ -100,11 +114,12 @@ fn changes(
     changes
 }
 
+/// The task that keeps the volume's copy current, and deletes the logs of archived shards.
 pub(super) struct Archiver {
     catalog: Arc<KubernetesCatalog>,
     served: Arc<ServedShards>,
     manifest: Arc<ShardManifest>,
-    /// Guarded.
+    /// The guarded clock.
     clock: Arc<dyn Clock>,
     horizons: Arc<Horizons>,
     /// When the logs of archived shards are to be deleted.
@@ -122,11 +137,11 @@ impl Archiver {
         let listed: Weak<KubernetesCatalog> = Arc::downgrade(catalog);
         let known = Arc::clone(&horizons);
         let guarded = Arc::clone(clock);
-        served.registry.find_archives_with(move |wanted| {
+        served.registry.archives().find_with(move |wanted| {
             let snapshot = listed.upgrade()?.snapshot();
             let stream = snapshot.streams.get(&wanted.stream)?;
             let shard = stream.shards.get(&wanted.id);
-            let archive = shard.filter(|it| it.uid == wanted.uid)?.archive?;
+            let archive = shard.filter(|shard| shard.uid == wanted.uid)?.archive?;
             let retention = hours(stream.retention_hours);
             Some(ListedArchive {
                 archive,
@@ -144,7 +159,7 @@ impl Archiver {
         }
     }
 
-    /// Runs until dropped. Without a bucket, it ends once no shard is archived: none can become so.
+    /// Runs until dropped. Without a bucket, it ends once the copy is empty, because no more shards can be archived.
     pub(super) async fn run(mut self) {
         let mut versions = self.catalog.subscribe();
         loop {
@@ -158,7 +173,7 @@ impl Archiver {
                     return;
                 }
             }
-            self.served.close_idle_archives(&self.manifest);
+            ArchiveCleanup::new(&self.served, &self.manifest).close_idle();
             sleep(ROUND_PAUSE).await;
             let _ = timeout(INTERVAL, versions.changed()).await;
         }
@@ -167,15 +182,24 @@ impl Archiver {
     async fn round(&mut self) -> anyhow::Result<()> {
         let catalog = self.catalog.snapshot();
         let manifest = Arc::clone(&self.manifest);
-        let serving = catalog.streams.values().filter(|it| it.is_serving());
+        let serving = catalog
+            .streams
+            .values()
+            .filter(|stream| stream.is_serving());
         let streams: HashSet<_> = serving.map(|it| it.uid).collect();
-        self.horizons.lock().retain(|uid, _| streams.contains(uid));
+        self.horizons
+            .latest
+            .lock()
+            .retain(|uid, _| streams.contains(uid));
         for stream in catalog.streams.values() {
             let retention = hours(stream.retention_hours);
             self.horizons.advance(stream.uid, retention, &*self.clock);
         }
+
         let copy = manifest.archive_copy();
-        let mut changes = changes(&copy.all(), &catalog, |it| self.clock.horizon(hours(it)));
+        let mut changes = changes(&copy.all(), &catalog, |retention| {
+            self.clock.horizon(hours(retention))
+        });
         copy.update(&changes.stored, &[]).await?;
         self.drop_logs(&streams).await;
         changes.expired.retain(|uid| !manifest.has(*uid));
@@ -186,11 +210,12 @@ impl Archiver {
         Ok(copy.update(&[], &changes.expired).await?)
     }
 
+    /// Deletes the logs of archived shards whose time has come. `streams` are those that serve requests.
     async fn drop_logs(&mut self, streams: &HashSet<StreamUid>) {
         let copy = self.manifest.archive_copy();
         let now = Instant::now();
         let earlier = std::mem::take(&mut self.due);
-        for (uid, _) in self.served.registry.registered() {
+        for StoredShard { uid, .. } in self.served.registry.registered() {
             let Some(stored) = copy.get(uid) else {
                 continue;
             };
@@ -199,7 +224,7 @@ impl Archiver {
             let first = if is_serving { now + LOG_KEPT } else { now };
             let mut due = earlier.get(&uid).copied().unwrap_or(first);
             if due <= now {
-                let dropped = self.served.drop_archived_log(&self.manifest, uid);
+                let dropped = ArchiveCleanup::new(&self.served, &self.manifest).drop_log(uid);
                 if let Err(failure) = dropped.await {
                     warn!(shard = %uid, %failure, "log of archived shard not deleted, retrying");
                 }

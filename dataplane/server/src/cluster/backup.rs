@@ -4,14 +4,13 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_backup::owners::{self, Standing};
+use anabranch_backup::Claim;
+use anabranch_backup::owners::{self, Ownership};
 use anabranch_backup::restore::chunk_entries;
-use anabranch_catalog::Catalog;
 use anabranch_catalog_kube::{BucketState, BucketStates};
 use anabranch_domain::ReplicaId;
 use anabranch_net::MESSAGE_BYTES_MAX;
-use anabranch_process::Tasks;
-use anabranch_shard::{ServedShards, ShardManifest, ShardRegistry, ShardServer, Tier, upload_tail};
+use anabranch_shard::{ServedShards, ShardManifest, ShardRegistry, Tier, Tiering, upload_tail};
 use anabranch_shard_api::proto::backup_service_server::{BackupService, BackupServiceServer};
 use anabranch_shard_api::proto::refused::Reason;
 use anabranch_shard_api::{
@@ -26,11 +25,13 @@ use tonic::{Request, Response, Status};
 use tracing::{debug, warn};
 
 use super::ShardOptions;
+use crate::shards::Pod;
 
-/// Between two listings of the owners. The operator lists them in each round, but it may be down.
+/// The pause between two listings of the owners. The operator lists them in each round, but it may be down.
 const OWNER_INTERVAL: Duration = Duration::from_mins(1);
-/// The same, until the installation is the owner.
+/// The same pause, until the installation is the owner.
 const WAITING_INTERVAL: Duration = Duration::from_secs(5);
+/// Why uploads are paused.
 const NOT_CLAIMED: &str = "the operator has not claimed the prefix for all shard pods";
 /// After so many failed listings in a row, the status says that the owner is unknown.
 const FAILURES_MAX: u32 = 3;
@@ -38,6 +39,14 @@ const FAILURES_MAX: u32 = 3;
 /// The URL of the flag, in the spelling of the operator.
 fn bucket_url(flag: Option<&str>) -> String {
     flag.unwrap_or_default().trim_end_matches('/').to_owned()
+}
+
+/// The claim of this installation, as the operator has published it.
+#[derive(Clone, Copy, PartialEq)]
+struct PublishedClaim {
+    claim: Claim,
+    /// Whether the operator has found a later owner.
+    is_superseded: bool,
 }
 
 /// Pauses and resumes uploads and local trims, and stops the puts of a replaced installation. A bucket that does not respond
@@ -51,45 +60,60 @@ async fn follow_owner(
     let (sender, mut claims) = watch::channel(None);
     let following = states.follow(|state: BucketState| {
         let is_usable = state.url == url && state.is_on_all_pods;
-        let claim = state.claim.filter(|_| is_usable);
-        let claim = claim.map(|it| (it, state.report.status.is_superseded));
+        let claim = state
+            .claim
+            .filter(|_| is_usable)
+            .map(|claim| PublishedClaim {
+                claim,
+                is_superseded: state.report.status.is_superseded,
+            });
         sender.send_if_modified(|known| std::mem::replace(known, claim) != claim);
     });
+
     let checking = async {
         let mut failures = 0_u32;
         loop {
             let claim = *claims.borrow_and_update();
-            let standing = match claim {
-                // The operator has listed the owners.
-                Some((claim, true)) => Ok(Standing::Superseded(claim)),
-                Some((claim, false)) => owners::standing(tier.bucket(), &claim).await,
-                None => Ok(Standing::Unclaimed),
+            let ownership = match claim {
+                Some(published) if published.is_superseded => {
+                    Ok(Ownership::Superseded(published.claim))
+                }
+                Some(published) => owners::ownership(tier.bucket(), &published.claim).await,
+                None => Ok(Ownership::Unclaimed),
             };
-            match &standing {
-                Ok(Standing::Owner) => tier.pause(None),
-                Ok(Standing::Unclaimed) => tier.pause(Some(NOT_CLAIMED.to_owned())),
+            match &ownership {
+                Ok(Ownership::Owner) => tier.pause(None),
+                Ok(Ownership::Unclaimed) => tier.pause(Some(NOT_CLAIMED.to_owned())),
                 Ok(_) => tier.pause(Some("the prefix has another owner".to_owned())),
                 Err(failure) => debug!(%failure, "owners of the prefix not listed, retrying"),
             }
-            // Only a take-over ends it, not the loss of the claim.
-            if let Ok(standing @ (Standing::Owner | Standing::Superseded(_))) = standing
-                && let Err(failure) = shards.set_superseded(standing != Standing::Owner).await
+            // Only a take-over ends the state of being superseded. The loss of the claim does not.
+            if let Ok(ownership @ (Ownership::Owner | Ownership::Superseded(_))) = ownership
+                && let Err(failure) = shards
+                    .faults()
+                    .set_superseded(ownership != Ownership::Owner)
+                    .await
             {
                 warn!(%failure, "owner of the prefix not stored, retrying");
             }
-            failures = if standing.is_err() {
+
+            failures = if ownership.is_err() {
                 failures.saturating_add(1)
             } else {
                 0
             };
-            let lasting = standing.as_ref().err().filter(|_| failures >= FAILURES_MAX);
-            shards.report_owner(lasting.map(|failure| {
+            let lasting = ownership
+                .as_ref()
+                .err()
+                .filter(|_| failures >= FAILURES_MAX);
+            shards.faults().report_owner(lasting.map(|failure| {
                 ServerProblem::warning(
                     format!("Puts continue, but the owner of the bucket's prefix is unknown: {failure}."),
                     "If the backup was restored elsewhere, stop this installation: its new records are in no backup.",
                 )
             }));
-            let is_waiting = matches!(standing, Ok(Standing::Unclaimed) | Err(_));
+
+            let is_waiting = matches!(ownership, Ok(Ownership::Unclaimed) | Err(_));
             let pause = if is_waiting {
                 WAITING_INTERVAL
             } else {
@@ -101,13 +125,7 @@ async fn follow_owner(
     tokio::join!(following, checking);
 }
 
-/// Gives a gateway the operator's reports, until it is dropped.
-pub(super) async fn follow_reports(states: BucketStates, catalog: Arc<dyn Catalog>) {
-    states
-        .follow(|state| catalog.report_backup(state.report))
-        .await;
-}
-
+/// The gRPC service through which the operator backs up and restores the shards of this pod.
 pub(super) struct BackupServer {
     served: Arc<ServedShards>,
     manifest: Arc<ShardManifest>,
@@ -125,34 +143,37 @@ impl BackupServer {
     /// Pauses the uploads, and starts the task that resumes them. Call it before the first round of tiered storage.
     pub(super) async fn start(
         options: &ShardOptions,
-        shards: &ShardServer,
-        tasks: &Tasks,
+        pod: &Pod,
     ) -> anyhow::Result<BackupServiceServer<Self>> {
+        let shards = &pod.shards;
         let url = bucket_url(options.storage.bucket.object_store.as_deref());
-        shards.served.registry.recall_superseded()?;
-        if let Some(tier) = shards.served.registry.tier() {
+        shards.registry.faults().recall_superseded()?;
+        if let Some(tier) = shards.registry.tier() {
             tier.pause(Some(NOT_CLAIMED.to_owned()));
             let states = BucketStates::new(super::client().await?, &options.cluster.namespace);
             let following = follow_owner(
                 states,
                 url.clone(),
                 Arc::clone(tier),
-                Arc::clone(&shards.served.registry),
+                Arc::clone(&shards.registry),
             );
-            tasks.spawn("bucket owner watch", following);
+            pod.process
+                .background
+                .spawn("bucket owner watch", following);
         }
+
         let server = Self {
             served: Arc::clone(&shards.served),
-            manifest: Arc::clone(&shards.manifest),
+            manifest: Arc::clone(&pod.identity.manifest),
             keys: Arc::clone(&shards.keys),
-            own: shards.own.clone(),
+            own: pod.identity.own.clone(),
             url,
             replaying: Mutex::default(),
         };
         Ok(BackupServiceServer::new(server).max_decoding_message_size(MESSAGE_BYTES_MAX))
     }
 
-    /// The manifest comes last, so that no request finds the shard empty.
+    /// Creates a shard whose records are all in the bucket. The manifest is written last, so that no request finds the shard empty.
     async fn adopt(&self, request: pb::AdoptArchivedRequest) -> anyhow::Result<()> {
         let registry = &self.served.registry;
         let end = backup_messages::end_from(request.end)?;
@@ -164,8 +185,9 @@ impl BackupServer {
         if self.manifest.has(uid) {
             return Ok(());
         }
+
         registry.register(uid, shard_ref.initial_state(), bootstrap);
-        if let Err(error) = registry
+        if let Err(error) = Tiering::of(registry)
             .adopt_archived(uid, shard_ref.initial_state(), &end)
             .await
         {
@@ -176,6 +198,7 @@ impl BackupServer {
         Ok(self.manifest.add(uid, shard).await?)
     }
 
+    /// Rebuilds the log of a replicated state from the entries of an earlier shard in the bucket.
     async fn replay(&self, request: pb::ReplayStateRequest) -> anyhow::Result<()> {
         let tier = self
             .served
@@ -195,6 +218,7 @@ impl BackupServer {
             let missing = || format!("the pod has no encryption key {}", request.key_id);
             log.set_encryption_key(Some(key.with_context(missing)?));
         }
+
         let _one_at_a_time = self.replaying.lock().await;
         let ring = self.keys.ring();
         let mut replay = Replay::begin(&log, &ring, anabranch_tables::pipe_identities()).await?;
@@ -221,9 +245,10 @@ impl BackupService for BackupServer {
         &self,
         request: Request<pb::DescribeBucketRequest>,
     ) -> RpcResult<pb::DescribeBucketResponse> {
-        // A log that cannot be loaded may have such records.
-        let has_sole_copies = !self.url.is_empty()
-            && (self.served.registry.has_records_only_in_bucket().await).unwrap_or(true);
+        let tiering = Tiering::of(&self.served.registry);
+        // A log that cannot be loaded may have records that are only in the bucket.
+        let has_sole_copies =
+            !self.url.is_empty() && tiering.has_records_only_in_bucket().await.unwrap_or(true);
         let tier = self.served.registry.tier();
         let is_progressing = tier.is_some_and(|tier| match request.get_ref().tail_round {
             0 => tier.backup_activity().is_progressing(),
@@ -236,11 +261,7 @@ impl BackupService for BackupServer {
             key_fingerprints: self.keys.fingerprints(),
             earliest_ms: self.served.registry.clock().earliest().as_millis(),
             clock_history: super::pod_clock::history_text(self.served.registry.clock()),
-            unreadable: self
-                .served
-                .registry
-                .unreadable_in_bucket()
-                .unwrap_or_default(),
+            unreadable: tiering.unreadable_in_bucket().unwrap_or_default(),
         }))
     }
 
@@ -248,8 +269,8 @@ impl BackupService for BackupServer {
         &self,
         request: Request<pb::UploadTailRequest>,
     ) -> RpcResult<pb::UploadTailResponse> {
-        let request = backup_messages::request_from(request.get_ref());
-        let request = request.map_err(|it: Malformed| Status::invalid_argument(it.to_string()))?;
+        let request = backup_messages::request_from(request.get_ref())
+            .map_err(|error: Malformed| Status::invalid_argument(error.to_string()))?;
         let report = upload_tail(&self.served.registry, self.own.pod.as_str(), &request).await;
         Ok(Response::new(backup_messages::report_to(report)))
     }

@@ -13,20 +13,25 @@ use anabranch_shard_api::{CatalogEntry, messages};
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-/// A replica can join without a change of the catalog.
+/// The longest pause between two copies. A replica can join without a change of the catalog.
 const COPY_INTERVAL: Duration = Duration::from_secs(5);
-/// Each round visits all shards of the namespace, or uses the disk.
+/// The shortest pause between two rounds, because each one visits all shards of the namespace or uses the disk.
 const ROUND_PAUSE: Duration = Duration::from_millis(250);
 
-/// Runs until dropped.
+/// Stores the catalog's entries of the local shards on the volume. Runs until dropped.
 pub(super) async fn copy_catalog(catalog: Arc<KubernetesCatalog>, manifest: Arc<ShardManifest>) {
     let mut versions = catalog.subscribe();
     loop {
         versions.mark_unchanged();
         let mut current = Vec::new();
         for stream in catalog.snapshot().streams.values() {
-            let local = stream.shards.values().filter(|it| manifest.has(it.uid));
-            current.extend(local.filter_map(|it| Some((it.uid, CatalogEntry::of(stream, it)?))));
+            let local = stream
+                .shards
+                .values()
+                .filter(|shard| manifest.has(shard.uid));
+            current.extend(
+                local.filter_map(|shard| Some((shard.uid, CatalogEntry::of(stream, shard)?))),
+            );
         }
         let copy = manifest.catalog_copy();
         if let Err(failure) = copy.update(current, |uid| manifest.has(uid)).await {
@@ -54,14 +59,20 @@ pub(super) async fn trim_orphaned_logs(
         if !catalog.is_listed() {
             continue;
         }
+
         let mut orphans = manifest.catalog_copy().entries().await;
         let snapshot = catalog.snapshot();
-        let known = snapshot.streams.values().flat_map(|it| it.shards.values());
-        let known: HashSet<_> = known.map(|shard| shard.uid).collect();
+        let known: HashSet<_> = snapshot
+            .streams
+            .values()
+            .flat_map(|stream| stream.shards.values())
+            .map(|shard| shard.uid)
+            .collect();
         orphans.retain(|uid, _| !known.contains(uid));
         if orphans.is_empty() {
             continue;
         }
+
         let expired = targets(&orphans, &manifest, shards.clock());
         let swept = sweeper.sweep(&expired).await;
         if swept.entries > 0 {
@@ -78,7 +89,7 @@ pub(super) async fn trim_orphaned_logs(
     }
 }
 
-/// Without internal streams, whose records do not expire by age.
+/// The horizons of the orphaned logs, except those of internal streams, whose records do not expire by age.
 fn targets(
     orphans: &HashMap<ShardUid, CatalogEntry>,
     manifest: &ShardManifest,

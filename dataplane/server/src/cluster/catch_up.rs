@@ -1,14 +1,16 @@
-//! Keeps a shard pod from being ready until its replicas have caught up. Nothing is routed by readiness: it is for drains.
+//! Keeps a shard pod from being ready until its replicas have caught up. No request is routed by readiness. It only makes the drain of
+//! a node wait.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::KubernetesCatalog;
 use anabranch_domain::PodName;
-use anabranch_domain::health::{CatchUp, catch_up};
+use anabranch_domain::health::{AssignedShard, CatchUp, catch_up};
 use anabranch_process::{Admin, Clock as _, SystemClock};
-use anabranch_shard_api::{RemoteShards, ShardClient as _};
+use anabranch_shard_api::{KeyFile, RemoteShards, ShardClient as _, ShardPods};
+use parking_lot::Mutex;
 use tokio::time::sleep;
 use tracing::info;
 
@@ -28,13 +30,13 @@ impl Readiness {
         let of_store = Arc::clone(&admin.readiness);
         admin.readiness = Arc::new(move || {
             of_store()?;
-            state.lock().unwrap_or_else(PoisonError::into_inner).clone()
+            state.lock().clone()
         });
         own
     }
 
     fn set(&self, state: Result<(), String>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = state;
+        *self.0.lock() = state;
     }
 
     /// Returns when the pod has caught up. From then on, only the operator notices that it falls behind.
@@ -42,8 +44,11 @@ impl Readiness {
         self,
         pod: PodName,
         catalog: Arc<KubernetesCatalog>,
-        pods: Arc<RemoteShards>,
+        pods: Arc<ShardPods>,
     ) {
+        // This client reads no records, so it needs no keys.
+        let remote = RemoteShards::new(pods, KeyFile::none().ring());
+
         // An empty volume does not know which replicas it lacks.
         self.set(Err(
             "the Kubernetes API has not listed the shards".to_owned()
@@ -51,9 +56,10 @@ impl Readiness {
         while !catalog.is_listed() {
             sleep(CATALOG_POLL_INTERVAL).await;
         }
+
         self.set(Err("the replicas are being checked".to_owned()));
         loop {
-            match observe(&pod, &catalog, &pods).await {
+            match observe(&pod, &catalog, &remote).await {
                 CatchUp::Pending(count) => {
                     self.set(Err(format!("{count} replicas are not caught up")));
                 }
@@ -70,7 +76,16 @@ impl Readiness {
 async fn observe(pod: &PodName, catalog: &KubernetesCatalog, pods: &RemoteShards) -> CatchUp {
     let snapshot = catalog.snapshot();
     let health = pods.health(&snapshot, SystemClock.now()).await;
-    let shards = snapshot.streams.values().flat_map(|it| it.shards.values());
-    let shards = shards.filter_map(|it| Some((&it.replicas[..], health.shards.get(&it.uid)?)));
-    catch_up(pod, &shards.collect::<Vec<_>>())
+    let shards: Vec<_> = snapshot
+        .streams
+        .values()
+        .flat_map(|stream| stream.shards.values())
+        .filter_map(|shard| {
+            Some(AssignedShard {
+                assigned: &shard.replicas,
+                health: health.shards.get(&shard.uid)?,
+            })
+        })
+        .collect();
+    catch_up(pod, &shards)
 }

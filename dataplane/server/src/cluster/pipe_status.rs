@@ -1,7 +1,7 @@
 //! Writes the status of `Pipe` objects.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anabranch_catalog::pipes::PipeObject;
@@ -11,6 +11,7 @@ use anabranch_crds::{PipeStatus, Time};
 use anabranch_pipes::{FunctionScaler, PipeHealth, PipePhase, PipeReport, Reports};
 use anabranch_process::{Clock as _, SystemClock};
 use anabranch_wire::pipe_state::{error_without_content, state_without_content};
+use parking_lot::Mutex;
 use tokio::time::sleep;
 use tracing::warn;
 
@@ -34,25 +35,25 @@ impl StatusWriter {
     }
 
     pub(super) fn replace(&self, objects: Vec<PipeObject>) {
-        let objects = objects.into_iter();
-        let objects = objects
+        let by_name = objects
+            .into_iter()
             .map(|object| (object.name.clone(), Arc::new(object)))
             .collect();
-        *self.objects.lock().unwrap_or_else(PoisonError::into_inner) = objects;
+        *self.objects.lock() = by_name;
     }
 
+    /// Runs until dropped.
     pub(super) async fn run(&self) {
         let mut scalers = BTreeMap::new();
         loop {
-            let objects = self.objects.lock();
-            let objects = objects.unwrap_or_else(PoisonError::into_inner).clone();
+            let objects = self.objects.lock().clone();
             scalers.retain(|pipe, _| objects.contains_key(pipe));
             for (name, object) in objects {
-                let report = self.reports.lock();
-                let report = report
-                    .unwrap_or_else(PoisonError::into_inner)
+                let report = self
+                    .reports
+                    .lock()
                     .get(&name)
-                    .filter(|it| it.speaks_for_pipe())
+                    .filter(|report| report.speaks_for_pipe())
                     .cloned();
                 if let Err(error) = self.write(&object, report, &mut scalers).await {
                     warn!(
@@ -92,8 +93,9 @@ impl StatusWriter {
                 (report.health(), replicas)
             }
         };
-        let now = Time::from_millis(SystemClock.now().as_millis());
-        let now = now.map_err(|error| error.to_string())?;
+
+        let now =
+            Time::from_millis(SystemClock.now().as_millis()).map_err(|error| error.to_string())?;
         // Those who may read a Pipe need not have the permission to read records.
         let health = PipeHealth {
             state: state_without_content(&health.state),
@@ -102,8 +104,8 @@ impl StatusWriter {
         let last_error = health
             .last_error
             .as_ref()
-            .or(object.status.last_error.as_ref());
-        let last_error = last_error.map(|error| error_without_content(error));
+            .or(object.status.last_error.as_ref())
+            .map(|error| error_without_content(error));
         let conditions = conditions(&health);
         let status = PipeStatus {
             state: Some(health.state),
@@ -114,8 +116,9 @@ impl StatusWriter {
         };
         let written = self.pipes.write_status(object, status, conditions, now);
         let status = written.await?;
-        let mut objects = self.objects.lock().unwrap_or_else(PoisonError::into_inner);
-        // The watch may be later than the next comparison.
+
+        let mut objects = self.objects.lock();
+        // The next comparison must see this status, even if the watch has not delivered it yet.
         if let Some(known) = objects.get_mut(&object.name) {
             Arc::make_mut(known).status = status;
         }
@@ -123,6 +126,7 @@ impl StatusWriter {
     }
 }
 
+/// The health of a pipe whose spec is invalid.
 fn invalid(error: &str) -> PipeHealth {
     PipeHealth {
         phase: PipePhase::NotRunning,

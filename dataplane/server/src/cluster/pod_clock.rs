@@ -10,17 +10,17 @@ use anabranch_catalog::Catalog;
 use anabranch_catalog_kube::{BucketState, BucketStates};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::health::pods_with_replicas;
-use anabranch_domain::{InitialState, PodName, ShardUid, Timestamp};
+use anabranch_domain::{PodName, Timestamp};
 use anabranch_process::{Clock, ClockHistory, GuardedClock};
-use anabranch_shard::ShardRegistry;
-use anabranch_shard_api::{KnownAddresses, PodBucket, RemoteShards};
+use anabranch_shard::{ShardRegistry, StoredShard};
+use anabranch_shard_api::{KnownAddresses, PodBucket, RemoteBackup, ShardPods};
 use anyhow::Context as _;
 use futures_util::future::join_all;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
 use super::ShardOptions;
-use crate::standalone::clock::ClockKeeper;
+use crate::shards::ClockKeeper;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -49,11 +49,11 @@ pub(super) async fn bucket_state(
     read.context("ask the Kubernetes API whether the records are from a backup")
 }
 
-/// Call it before the first write. Outside a restore, a new volume is left to [`inherit`].
+/// Gives the clock the history of this volume. Call it before the first write. Outside a restore, a new volume is left to [`inherit`].
 pub(super) async fn resume(
     keeper: &ClockKeeper,
     shards: &ShardRegistry,
-    stored: &[(ShardUid, InitialState)],
+    stored: &[StoredShard],
     state: &BucketState,
 ) {
     if keeper.is_new_volume(stored) {
@@ -64,32 +64,36 @@ pub(super) async fn resume(
     }
 }
 
-/// The stop of a completed restore says nothing about the stops and jumps since then.
+/// Tells the clock of a restore that is still running. The stop of a completed restore says nothing about the stops and jumps since then.
 fn note_running_restore(keeper: &ClockKeeper, state: &BucketState) {
-    if let Some(stop) = state.restore.and(state.restore_stop()) {
-        keeper.note_restore(stop);
+    if let Some((from, to)) = state.restore.and(state.restore_stop()) {
+        keeper.note_restore(from, to);
     }
 }
 
-/// For a pod that has started while the operator was choosing the point. Runs until dropped.
+/// Tells the clock of restores, for a pod that has started while the operator was still choosing the point. Runs until dropped.
 pub(super) async fn follow_restores(states: BucketStates, keeper: ClockKeeper) {
     let note = |state: BucketState| note_running_restore(&keeper, &state);
     states.follow(note).await;
 }
 
-/// What [`inherit`] gets from this pod.
+/// The history of `clock`, as this pod sends it to the [`inherit`] of another pod.
 pub(super) fn history_text(clock: &dyn Clock) -> String {
-    let text = clock.history().map(|it| serde_json::to_string(&it));
+    let text = clock
+        .history()
+        .map(|history| serde_json::to_string(&history));
     text.and_then(Result::ok).unwrap_or_default()
 }
 
-/// Returns when `clock` has a history. An empty catalog may be unknown or lost, so it decides nothing.
+/// Asks the other pods for their history until `clock` has one. An empty catalog may be unknown or lost, so it decides nothing.
 pub(super) async fn inherit(
     clock: Arc<GuardedClock>,
     catalog: Arc<dyn Catalog>,
     own: PodName,
-    (addresses, pods): (Arc<KnownAddresses>, Arc<RemoteShards>),
+    addresses: Arc<KnownAddresses>,
+    pods: Arc<ShardPods>,
 ) {
+    let remote = RemoteBackup::new(pods);
     let mut first_asked = None;
     while clock.history().is_none() {
         let snapshot = catalog.snapshot();
@@ -98,34 +102,37 @@ pub(super) async fn inherit(
             others.extend(addresses.pods());
             others.remove(&own);
             let waited = first_asked.get_or_insert_with(Instant::now).elapsed();
-            let questions: Vec<_> = others.iter().map(|pod| pods.bucket_of(pod)).collect();
+            let questions: Vec<_> = others.iter().map(|pod| remote.bucket_of(pod)).collect();
             take_answers(&clock, &join_all(questions).await, created, waited);
         }
         sleep(RETRY_DELAY).await;
     }
 }
 
+/// When the oldest stream or shard was created.
 fn first_creation(catalog: &Snapshot) -> Option<Timestamp> {
     let streams = || catalog.streams.values();
-    let shards = streams().flat_map(|it| it.shards.values());
+    let shards = streams().flat_map(|stream| stream.shards.values());
     let times = streams().map(|it| it.created);
     times.chain(shards.map(|it| it.created)).min()
 }
 
-/// If no pod has a history, all time from `created` to the start of this one is a stop. In a new installation, that is next to none.
+/// Gives `clock` the histories in `answers`. If no pod has one, the time from `created` to the start of this pod counts as a stop,
+/// which is very short in a new installation.
 fn take_answers(
     clock: &GuardedClock,
     answers: &[Result<PodBucket, String>],
     created: Timestamp,
     waited: Duration,
 ) {
-    let parse = |it: &PodBucket| serde_json::from_str::<ClockHistory>(&it.clock_history).ok();
+    let parse =
+        |answer: &PodBucket| serde_json::from_str::<ClockHistory>(&answer.clock_history).ok();
     clock.inherit(answers.iter().flatten().filter_map(parse));
     if clock.history().is_some() {
         info!("continuing the clock history of the other shard pods");
     } else if answers.iter().all(Result::is_ok) || waited >= SILENCE_MAX {
         info!("no shard pod has told a clock history: records age from the start of this one");
-        clock.note_restore((created, Timestamp::MAX));
+        clock.note_restore(created, Timestamp::MAX);
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anabranch_gateway::{TokenKeyRotation, TokenKeys, TokenSecret, TokenSecrets};
 use anabranch_net::RELOAD_INTERVAL;
-use anabranch_process::{Entropy as _, StateCache, SystemEntropy};
+use anabranch_process::{Entropy as _, StateCache, SystemEntropy, Tasks};
 use anabranch_wire::opaque_token::TokenKey;
 use anyhow::Context as _;
 use ring::digest::{SHA256, digest};
@@ -16,7 +16,6 @@ use tokio::time::sleep;
 use tracing::{error, warn};
 
 use super::generated_secrets::GeneratedSecret;
-use super::process::Process;
 use super::state_cache::TOKEN_KEY;
 
 /// The keys that encrypt tokens. All gateways need the same ones. `secret` is the Secret that `path` is mounted from.
@@ -25,7 +24,7 @@ pub(super) async fn follow_token_key(
     secret: Option<GeneratedSecret>,
     delay: Duration,
     cache: StateCache,
-    process: &Process,
+    tasks: &Tasks,
 ) -> anyhow::Result<Arc<TokenKeys>> {
     let Some(path) = path else {
         warn!(
@@ -35,15 +34,18 @@ pub(super) async fn follow_token_key(
         SystemEntropy::new().fill(&mut secret);
         return Ok(Arc::new(TokenKey::new(&secret).into()));
     };
+
     let mut secrets = read(&path, secret.as_ref(), &cache).await?;
     let mut rotation = TokenKeyRotation::new(secrets, delay, Instant::now());
     let keys = rotation.keys();
-    process.background.spawn("token key reload", async move {
+    tasks.spawn("token key reload", async move {
         let mut has_failed = false;
         loop {
             sleep(RELOAD_INTERVAL).await;
             let result = read(&path, secret.as_ref(), &cache).await;
-            if let (Err(error), false) = (&result, has_failed) {
+            if let Err(error) = &result
+                && !has_failed
+            {
                 error!(
                     error = format!("{error:#}"),
                     "reload failed; the last valid token key stays in use"
@@ -57,6 +59,7 @@ pub(super) async fn follow_token_key(
     Ok(keys)
 }
 
+/// Reads the current and the previous secret. A missing current one is generated in `secret`.
 async fn read(
     path: &Path,
     secret: Option<&GeneratedSecret>,
@@ -64,9 +67,9 @@ async fn read(
 ) -> anyhow::Result<TokenSecrets> {
     let previous_path = path.with_added_extension("previous");
     // In this order, a change between the reads loses no key: the old key is then read twice.
-    let current = read_file(path).await?;
+    let mounted = read_file(path).await?;
     let previous = read_file(&previous_path).await?;
-    let current = match (current, secret) {
+    let current = match (mounted, secret) {
         (Some(bytes), _) => bytes,
         // The kubelet takes a minute to mount a new entry.
         (None, Some(secret)) => match secret.fill_token_key().await {
@@ -80,7 +83,9 @@ async fn read(
     };
     Ok(TokenSecrets {
         current: derive(&current, path)?,
-        previous: previous.map(|it| derive(&it, &previous_path)).transpose()?,
+        previous: previous
+            .map(|bytes| derive(&bytes, &previous_path))
+            .transpose()?,
     })
 }
 

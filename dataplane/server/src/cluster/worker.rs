@@ -1,51 +1,48 @@
-//! The composition root of `anabranch worker`: runs the pipes of a namespace and writes their status.
+//! `anabranch worker`: runs the pipes of a namespace and writes their status.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use anabranch_catalog::pipes::{PipeCatalog as _, PipeObject};
 use anabranch_catalog_kube::{Client, Pipes, follow_secret};
+use anabranch_client::command::{Failure, Outcome};
 use anabranch_client::{Credentials, Kinesis};
 use anabranch_crds::Secrets;
 use anabranch_crds::desired_pipe::function_object_name;
-use anabranch_pipes::{ConfiguredPipe, Environment, Worker, WorkerSettings, http_client};
-use anabranch_process::{LogOptions, logging, stop_signal};
+use anabranch_pipes::memory_limit;
+use anabranch_pipes::{ConfiguredPipe, Environment, Reports, Worker, WorkerSettings, http_client};
+use anabranch_process::{Admin, stop_signal};
+use prometheus::Registry;
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-use crate::cluster::pipe_metrics::serve_metrics;
-use crate::cluster::pipe_status::StatusWriter;
-use crate::cluster::process::Process;
-use crate::pipes::DeletedPipes;
-
-/// The settings of one `anabranch worker` process.
-#[derive(Debug)]
-pub struct WorkerOptions {
-    /// The namespace of the pipes.
-    pub namespace: String,
-    /// A name that no other worker has.
-    pub name: String,
-    /// Address of `/healthz`, `/readyz` and `/metrics`. `None` turns them off.
-    pub admin_listen: Option<SocketAddr>,
-    /// The API with the streams of the namespace.
-    pub kinesis: Kinesis,
-    /// The Secret with the access key for `kinesis`.
-    pub credentials_secret: Option<String>,
-    pub log: LogOptions,
-    /// How long a stop waits for batches that are being sent.
-    pub shutdown_grace: Duration,
-}
+use super::WorkerOptions;
+use super::pipe_status::StatusWriter;
+use crate::listeners::{ADMIN_TIMEOUTS, admin_connections, bind};
+use crate::pipes::{DeletedPipes, metrics};
+use crate::process::Process;
+use crate::runtime;
 
 /// Runs pipes until SIGTERM or ^C.
-pub async fn run_worker(options: WorkerOptions) -> anyhow::Result<()> {
-    logging::install(&options.log)?;
+pub fn run_worker(options: &WorkerOptions) -> Result<Outcome, Failure> {
+    let kinesis = if options.credentials_secret.is_some() {
+        options.client.connect_for_rotation()?
+    } else {
+        options.client.connect()?
+    };
+    // Unlike a server, a worker gives freed memory back: its budget counts only what is in use.
+    runtime::build(options.process.worker_threads)?
+        .block_on(run_until_stop(options, Arc::new(kinesis)))?;
+    Ok(Outcome::Done)
+}
+
+async fn run_until_stop(options: &WorkerOptions, kinesis: Arc<Kinesis>) -> anyhow::Result<()> {
+    options.process.install_logging()?;
     let client = super::client().await?;
-    let process = Process::new();
+    let process = Process::default();
     let namespace = options.namespace.clone();
-    let kinesis = Arc::new(options.kinesis);
-    if let Some(secret) = options.credentials_secret {
+    if let Some(secret) = options.credentials_secret.clone() {
         let following = follow_access_key(
             client.clone(),
             namespace.clone(),
@@ -54,11 +51,12 @@ pub async fn run_worker(options: WorkerOptions) -> anyhow::Result<()> {
         );
         process.background.spawn("access key watch", following);
     }
+
     let environment = Environment {
         kinesis: Arc::clone(&kinesis),
         http: http_client()?,
         connections: anabranch_pipes::Connections::from_process().without_files(),
-        memory_limit: crate::memory_limit::of_pipes()?,
+        memory_limit: memory_limit::of_pipes()?,
         function_url: Box::new(move |pipe| {
             format!("http://{}.{namespace}", function_object_name(pipe))
         }),
@@ -66,14 +64,15 @@ pub async fn run_worker(options: WorkerOptions) -> anyhow::Result<()> {
     let (configured, pipes) = watch::channel(Vec::new());
     let worker = Worker::new(WorkerSettings {
         group: "cluster".to_owned(),
-        id: options.name,
+        id: options.pod_name.clone(),
         environment: Arc::new(environment),
         pipes,
     });
     let reports = worker.reports();
-    if let Some(address) = options.admin_listen {
+    if let Some(address) = options.admin_listen.address() {
         serve_metrics(address, Arc::clone(&reports), &process).await?;
     }
+
     let catalog = Pipes::new(&client, &options.namespace);
     let (known, names) = watch::channel(BTreeSet::new());
     let deleted = DeletedPipes {
@@ -85,6 +84,7 @@ pub async fn run_worker(options: WorkerOptions) -> anyhow::Result<()> {
     process
         .background
         .spawn("cleanup of deleted pipes", deleted.run());
+
     let status = Arc::new(StatusWriter::new(catalog.clone(), reports));
     let followed = Arc::clone(&status);
     process.background.spawn("pipe watch", async move {
@@ -95,7 +95,7 @@ pub async fn run_worker(options: WorkerOptions) -> anyhow::Result<()> {
                 *current = new;
                 is_changed
             });
-            known.send_replace(objects.iter().map(|it| it.name.clone()).collect());
+            known.send_replace(objects.iter().map(|object| object.name.clone()).collect());
             followed.replace(objects);
         };
         catalog.follow(&follow).await;
@@ -103,22 +103,42 @@ pub async fn run_worker(options: WorkerOptions) -> anyhow::Result<()> {
     process
         .background
         .spawn("pipe status", async move { status.run().await });
+
     info!(namespace = options.namespace, "running pipes");
     let running = worker.run(process.requests.stop_token());
     process.requests.spawn_graceful("pipe worker", running);
+
     let outcome = process.until_stop(stop_signal()).await;
-    if tokio::time::timeout(options.shutdown_grace, process.requests.stop())
+    if tokio::time::timeout(options.process.shutdown_grace, process.requests.stop())
         .await
         .is_err()
     {
         warn!("stopped before all batches were finished: another worker sends them again");
     }
-    process.stop(options.shutdown_grace).await;
+    process.stop(options.process.shutdown_grace).await;
     info!("stopped");
     outcome
 }
 
-/// A watch, not a mounted file: the gateways watch the Secret too, so both get a new key within milliseconds.
+/// Serves `/healthz`, `/readyz` and `/metrics` until the process stops.
+async fn serve_metrics(
+    address: SocketAddr,
+    reports: Reports,
+    process: &Process,
+) -> anyhow::Result<()> {
+    let registry = Registry::new();
+    let admin = Admin {
+        before_scrape: metrics::register(&registry, reports)?,
+        registry,
+        readiness: Arc::new(|| Ok(())),
+    };
+    let connections = admin_connections(ADMIN_TIMEOUTS, process.requests.stop_token());
+    let serving = connections.serve(bind(address).await?, admin.service(), None);
+    process.requests.spawn_graceful("admin listener", serving);
+    Ok(())
+}
+
+/// Gives `kinesis` the access key of the Secret. This is a watch and not a mounted file: the gateways watch the Secret too, so both get a new key within milliseconds.
 async fn follow_access_key(
     client: Client,
     namespace: String,
@@ -144,6 +164,7 @@ async fn follow_access_key(
     .await;
 }
 
+/// The pipes with a valid spec.
 fn configure(objects: &[PipeObject], secrets: &Secrets) -> Vec<Arc<ConfiguredPipe>> {
     let desired = objects
         .iter()

@@ -4,14 +4,14 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_net::{ClientTimeouts, Connections};
+use anabranch_net::ClientTimeouts;
 use anabranch_process::Admin;
 use anabranch_store::Store;
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
 
-use super::serve::{ADMIN_CONNECTIONS_MAX, bind};
-use crate::closed_store::ClosedStore;
+use super::closed_store::ClosedStore;
+use crate::listeners::{admin_connections, bind};
 
 const TIMEOUTS: ClientTimeouts = ClientTimeouts {
     request_head_max: Duration::from_secs(10),
@@ -34,12 +34,14 @@ pub(crate) async fn open_and_answer_probes(
         }),
         before_scrape: Arc::new(|| {}),
     };
+
     let stop = CancellationToken::new();
-    let connections = Connections::new(ADMIN_CONNECTIONS_MAX, TIMEOUTS, stop.clone());
+    let connections = admin_connections(TIMEOUTS, stop.clone());
     let serving = connections.serve(bind(address).await?, admin.service(), None);
     let opening = async {
         let _stop_serving = stop.drop_guard();
         store.open().await
     };
-    tokio::join!(opening, serving).0
+    let (opened, ()) = tokio::join!(opening, serving);
+    opened
 }

@@ -5,8 +5,11 @@
 
 use std::path::Path;
 
+use anabranch_gateway::admin_key_file;
 use anabranch_store::private_files::make_private;
 use tracing::warn;
+
+use super::{CREDENTIALS_FILE, DRILL_FOLDER, KEY_FILE};
 
 /// The entries of a data directory that have records or secrets. A folder protects all that it contains.
 const PRIVATE: [&str; 9] = [
@@ -15,15 +18,15 @@ const PRIVATE: [&str; 9] = [
     "rocks.repair",
     "filled",
     "migration-1-to-2",
-    crate::restore::drill::FOLDER,
-    crate::restore::CREDENTIALS_FILE,
-    crate::standalone::admin_key::FILE,
-    crate::standalone::assemble::KEY_FILE,
+    DRILL_FOLDER,
+    CREDENTIALS_FILE,
+    admin_key_file::FILE,
+    KEY_FILE,
 ];
 /// A repair keeps the old `rocks` under this name, with a number.
 const KEPT_BY_REPAIR: &str = "rocks.damaged-";
 
-/// Protects what an earlier release or a copy has left open. A refusal is logged, because the files may belong to another user.
+/// Protects what an earlier release or a copy has left open. A failure is only logged, because the files may belong to another user.
 pub(crate) fn protect_data_dir(directory: &Path) {
     let entries = match std::fs::read_dir(directory) {
         Ok(entries) => entries.flatten(),
@@ -33,8 +36,8 @@ pub(crate) fn protect_data_dir(directory: &Path) {
         }
     };
     for entry in entries {
-        let name = entry.file_name();
-        let name = name.to_string_lossy();
+        let file_name = entry.file_name();
+        let name = file_name.to_string_lossy();
         if (PRIVATE.contains(&&*name) || name.starts_with(KEPT_BY_REPAIR))
             && let Err(error) = make_private(&entry.path())
         {

@@ -1,37 +1,51 @@
-//! The settings of workload identity, for a single server and for a gateway.
+//! Builds the authenticator of a single server or a gateway from the files that its settings name.
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
-use anabranch_gateway::{IssuerKeys, IssuerKeysFile, Services, WebIdentity};
-use anabranch_net::WatchedFile;
+use anabranch_domain::AccountId;
+use anabranch_gateway::{
+    Authenticator, CredentialsFile, IssuerKeys, IssuerKeysFile, KeySource, Services, WebIdentity,
+};
 use anabranch_process::Tasks;
 
-use super::serve::spawn_file_watch;
+use super::watch_file;
+use crate::options::{AccessOptions, Authentication};
 
-/// Which tokens `AssumeRoleWithWebIdentity` accepts.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct WebIdentityOptions {
-    /// A file with the public keys of the issuer.
-    pub keys: Option<PathBuf>,
-    pub audience: Option<String>,
+/// Creates the authenticator for `method`. Access keys are reloaded when their file changes.
+pub(crate) fn authenticator(
+    method: &Authentication,
+    access: &AccessOptions,
+    account: AccountId,
+    tasks: &Tasks,
+) -> anyhow::Result<Authenticator> {
+    match method {
+        Authentication::Anonymous => Ok(Authenticator::anonymous(account, access.region.parse()?)),
+        Authentication::Credentials(path) => {
+            let keys = KeySource::File(watch_file(CredentialsFile::new(path, account), tasks)?);
+            Ok(Authenticator::with_keys(
+                keys,
+                &access.region,
+                access.clock_skew_max,
+            ))
+        }
+    }
 }
 
+/// Decides which tokens `AssumeRoleWithWebIdentity` accepts. The keys of their issuer are reloaded when their file changes.
 pub(crate) fn web_identity(
-    options: &WebIdentityOptions,
+    access: &AccessOptions,
     default_audience: &str,
     services: &Services,
     tasks: &Tasks,
 ) -> anyhow::Result<WebIdentity> {
-    let issuer_keys = match options.keys.clone() {
-        Some(path) => {
-            let file = Arc::new(WatchedFile::open(IssuerKeysFile(path))?);
-            spawn_file_watch(tasks, &file);
-            IssuerKeys::File(file)
-        }
+    let issuer_keys = match access.web_identity_keys.clone() {
+        Some(path) => IssuerKeys::File(watch_file(IssuerKeysFile(path), tasks)?),
         None => IssuerKeys::None,
     };
-    let audience = options.audience.as_deref().unwrap_or(default_audience);
+    let audience = access
+        .web_identity_audience
+        .as_deref()
+        .unwrap_or(default_audience);
     Ok(WebIdentity {
         issuer_keys,
         audience: audience.to_owned(),

@@ -21,7 +21,7 @@ const CHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
 const REQUEST_TIME_MARGIN: Duration = Duration::from_secs(5);
 
 /// Runs the checks until `stop` is cancelled.
-pub(crate) async fn remove_deleted_series(services: Arc<Services>, stop: CancellationToken) {
+pub(super) async fn remove_deleted_series(services: Arc<Services>, stop: CancellationToken) {
     let checks = async {
         let mut versions = services.catalog.subscribe();
         while versions.changed().await.is_ok() {
@@ -43,8 +43,10 @@ fn remove_deleted(services: &Services) {
     streams.retain(|stream| services.snapshot().streams.contains_key(stream));
     services.metrics.queues.retain(|stream, queue| {
         let snapshot = services.snapshot();
-        let stream = snapshot.streams.get(stream);
-        stream.is_some_and(|it| it.queues.contains_key(queue))
+        snapshot
+            .streams
+            .get(stream)
+            .is_some_and(|stream| stream.queues.contains_key(queue))
     });
     // Read the tracked shards before the catalog. Otherwise a shard created in between would look deleted.
     let tracked = services.shards.tracked();

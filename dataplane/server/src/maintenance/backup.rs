@@ -1,10 +1,10 @@
 //! `anabranch backup`: reads the restore points in a bucket. It needs no server, so it works alike for a cluster.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
 use anabranch_backup::{
-    BackupError, Survey, list_points, list_points_after, newest_point, owners, read_point, restore,
+    BackupError, Inventory, list_points, list_points_after, newest_point, owners, read_point,
+    restore,
 };
 use anabranch_bucket::{Bucket, ConnectionArgs};
 use anabranch_client::command::{
@@ -18,8 +18,7 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::standalone::backup::BackupSettings;
-use crate::time_text::time_text;
+use crate::time_text::{describe_time, time_text};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// Keeps a deadline from overflowing.
@@ -31,7 +30,7 @@ const CHECKED: &str =
 ///
 /// Only reads the bucket. `anabranch restore` restores from it.
 #[derive(Debug, Args)]
-pub(super) struct BackupArgs {
+pub struct BackupArgs {
     #[command(subcommand)]
     command: Command,
 }
@@ -75,39 +74,40 @@ struct Location {
     output: OutputArgs,
 }
 
-pub(super) async fn run(args: BackupArgs) -> Result<Outcome, Failure> {
+/// The result of a subcommand, in both output formats.
+struct Report {
+    text: String,
+    json: Value,
+    outcome: Outcome,
+}
+
+pub async fn run(args: BackupArgs) -> Result<Outcome, Failure> {
     let (Command::Status { location, .. }
     | Command::Now { location, .. }
     | Command::Verify { location }) = &args.command;
-    let bucket = location.connection.open_for_command(&location.url);
-    let bucket = bucket.map_err(anyhow::Error::new)?;
-    let (text, json, outcome) = match args.command {
+    let bucket = location
+        .connection
+        .open_for_command(&location.url)
+        .map_err(anyhow::Error::new)?;
+
+    let report = match args.command {
         Command::Status { age_max, .. } => status(&bucket, age_max).await?,
         Command::Now { timeout: limit, .. } => {
             let time = time_text(next_intact_point(&bucket, limit).await?.time);
-            (
-                format!("restore point: {time}"),
-                json!({ "time": time }),
-                Outcome::Done,
-            )
+            Report {
+                text: format!("restore point: {time}"),
+                json: json!({ "time": time }),
+                outcome: Outcome::Done,
+            }
         }
         Command::Verify { .. } => verify(&bucket, &location.output).await?,
     };
-    match location.output.output {
-        Output::Text => print_line(&text)?,
-        Output::Json => print_json(&json)?,
-    }
-    Ok(outcome)
-}
 
-pub(super) fn describe_time(time: Timestamp) -> String {
-    let now = SystemClock.now();
-    if time > now.plus(AHEAD_MAX) {
-        let ahead = time.saturating_since(now).as_secs();
-        return format!("{} ({ahead} s in the future)", time_text(time));
+    match location.output.output {
+        Output::Text => print_line(&report.text)?,
+        Output::Json => print_json(&report.json)?,
     }
-    let age = now.saturating_since(time).as_secs();
-    format!("{} ({age} s ago)", time_text(time))
+    Ok(report.outcome)
 }
 
 fn partial_line(point: &Point) -> Option<String> {
@@ -116,50 +116,59 @@ fn partial_line(point: &Point) -> Option<String> {
     (count > 0).then(|| format!("the newest point is partial: {count} shards are behind. Last complete point: {complete}"))
 }
 
-/// What a point lacks.
-struct Lacks {
+/// What a restore point lacks, as messages.
+struct Gaps {
+    /// Objects or keys that are missing or damaged.
     loss: Option<String>,
+    /// Secrets that are not in the backup.
     secrets: Option<String>,
 }
 
-/// From listings and the footers of tails. It downloads no records.
-async fn lacks_of(bucket: &Bucket, point: &Point) -> Result<Lacks, BackupError> {
+/// Checks a point by listings and the footers of its tails. Downloads no records.
+async fn gaps_of(bucket: &Bucket, point: &Point) -> Result<Gaps, BackupError> {
     let found = match restore::open(bucket, point.clone(), None).await {
         Err(error) if error.is_loss() => {
-            let loss = Some(error.to_string());
-            let secrets = None;
-            return Ok(Lacks { loss, secrets });
+            return Ok(Gaps {
+                loss: Some(error.to_string()),
+                secrets: None,
+            });
         }
         found => found?,
     };
-    let checked = Survey::of(bucket, point).await?.check(&found.snapshot);
+    let checked = Inventory::of(bucket, point).await?.check(&found.snapshot);
     let secrets = found.unsaved_secrets();
-    let loss = checked.err().map(|error| error.to_string());
-    let loss = loss.or(found.missing_key);
-    Ok(Lacks { loss, secrets })
+    let loss = checked
+        .err()
+        .map(|error| error.to_string())
+        .or(found.missing_key);
+    Ok(Gaps { loss, secrets })
 }
 
-async fn status(bucket: &Bucket, age_max: Duration) -> anyhow::Result<(String, Value, Outcome)> {
+async fn status(bucket: &Bucket, age_max: Duration) -> anyhow::Result<Report> {
     let points = list_points(bucket).await?;
     let url = bucket.url().to_owned();
     // The first point may be from a clock that was ahead.
-    let oldest = points.iter().min_by_key(|it| it.time);
-    let (oldest, newest) = (oldest.zip(points.last())).ok_or(BackupError::NoPoint { url })?;
+    let oldest = points.iter().min_by_key(|point| point.time);
+    let Some((oldest, newest)) = oldest.zip(points.last()) else {
+        return Err(BackupError::NoPoint { url }.into());
+    };
     let mut point = match read_point(bucket, *newest).await {
         Err(error) if error.is_loss() => {
             bail!("{error}: `anabranch restore --to` takes an earlier point")
         }
         point => point?,
     };
-    // It may have left the restore window.
-    let is_kept = |time: &Timestamp| points.iter().any(|it| it.time == *time);
+    // The last complete point may have left the restore window.
+    let is_kept = |time: &Timestamp| points.iter().any(|listed| listed.time == *time);
     point.complete_at = point.complete_at.filter(is_kept);
+
     let claim = owners::list(bucket).await?.pop().unwrap_or(newest.claim);
     let owner = match owners::read(bucket, claim).await {
-        // Only the name of the object decides anything.
+        // A damaged object does no harm, because ownership follows from its name alone.
         Err(error) if error.is_loss() => format!("unknown, because {error}"),
         owner => owner?.name,
     };
+
     let is_old = SystemClock.now().saturating_since(newest.time) > age_max;
     let is_ahead = newest.time > SystemClock.now().plus(AHEAD_MAX);
     let mut lines = vec![
@@ -175,13 +184,18 @@ async fn status(bucket: &Bucket, age_max: Duration) -> anyhow::Result<(String, V
         "the age of the backup is unknown: the clock of this machine or of the owner is wrong"
             .to_owned()
     }));
-    let Lacks { loss, secrets } = lacks_of(bucket, &point).await?;
+    let Gaps { loss, secrets } = gaps_of(bucket, &point).await?;
     lines.extend(
         loss.as_ref()
-            .map(|it| format!("the backup is damaged: {it}")),
+            .map(|loss| format!("the backup is damaged: {loss}")),
     );
-    lines.extend(secrets.as_ref().map(|it| format!("warning: {it}")));
+    lines.extend(
+        secrets
+            .as_ref()
+            .map(|secrets| format!("warning: {secrets}")),
+    );
     lines.push(CHECKED.to_owned());
+
     let is_current = !is_old && !is_ahead && point.behind.is_empty() && loss.is_none();
     let json = json!({
         "owner": owner,
@@ -199,16 +213,21 @@ async fn status(bucket: &Bucket, age_max: Duration) -> anyhow::Result<(String, V
     } else {
         Outcome::Partly
     };
-    Ok((lines.join("\n"), json, outcome))
+    Ok(Report {
+        text: lines.join("\n"),
+        json,
+        outcome,
+    })
 }
 
-/// The owner uploads lost objects again if it can, so a later point may be intact. `limit` does not end a search for losses.
+/// Waits for a new point without losses. The owner uploads lost objects again if it can, so a later point may be intact. `limit`
+/// bounds the wait for a point, but does not interrupt its check.
 async fn next_intact_point(bucket: &Bucket, limit: Duration) -> anyhow::Result<PointName> {
     let deadline = Instant::now() + limit.min(TIMEOUT_MAX);
     let mut loss = None;
     while let Ok(point) = timeout_at(deadline, next_point(bucket)).await {
         let point = point?;
-        loss = lacks_of(bucket, &point).await?.loss;
+        loss = gaps_of(bucket, &point).await?.loss;
         if loss.is_none() {
             return Ok(point.name);
         }
@@ -223,7 +242,8 @@ async fn next_intact_point(bucket: &Bucket, limit: Duration) -> anyhow::Result<P
     }
 }
 
-/// The round of the next point may have begun before the call. The one after it has not, whatever the clocks show.
+/// Waits for a complete point whose round began after this call. That takes two new points: the round of the first one may have
+/// begun earlier, and clocks cannot tell.
 async fn next_point(bucket: &Bucket) -> Result<Point, BackupError> {
     let before = newest_point(bucket).await?;
     loop {
@@ -239,12 +259,13 @@ async fn next_point(bucket: &Bucket) -> Result<Point, BackupError> {
     }
 }
 
-async fn verify(bucket: &Bucket, output: &OutputArgs) -> anyhow::Result<(String, Value, Outcome)> {
+async fn verify(bucket: &Bucket, output: &OutputArgs) -> anyhow::Result<Report> {
     let found = restore::find(bucket, None, None).await?;
     let bar = output.progress(None, "bytes");
     let verified = restore::verify(bucket, &found, &|bytes| bar.inc(bytes)).await;
     bar.finish_and_clear();
     let objects = verified?;
+
     let point = &found.point;
     let time = describe_time(point.name.time);
     let mut lines = vec![format!(
@@ -258,45 +279,9 @@ async fn verify(bucket: &Bucket, output: &OutputArgs) -> anyhow::Result<(String,
     } else {
         Outcome::Partly
     };
-    Ok((lines.join("\n"), json, outcome))
-}
-
-/// The flags of a server.
-#[derive(Debug, Args)]
-#[command(next_help_heading = "Object store")]
-pub(super) struct ServerBackupArgs {
-    /// How often to write a restore point to the bucket
-    #[arg(long, value_name = "TIME", env = "ANABRANCH_BACKUP_INTERVAL", default_value = "10s", value_parser = parse_positive)]
-    backup_interval: Duration,
-
-    /// How long to keep restore points, and the deleted and expired records that they need
-    #[arg(long, value_name = "TIME", env = "ANABRANCH_RESTORE_WINDOW", default_value = "24h", value_parser = parse_window)]
-    restore_window: Duration,
-
-    /// File with 32 bytes in base64. With it, the backup has the key file, the access keys and the Secrets of pipes, encrypted
-    #[arg(long, value_name = "FILE", env = "ANABRANCH_RECOVERY_KEY")]
-    recovery_key: Option<PathBuf>,
-}
-
-fn parse_positive(text: &str) -> Result<Duration, String> {
-    let duration = Some(parse_duration(text)?).filter(|it| !it.is_zero());
-    duration.ok_or_else(|| "must be greater than 0: for example 10s".to_owned())
-}
-
-/// `24` would mean seconds, and delete all earlier points.
-fn parse_window(text: &str) -> Result<Duration, String> {
-    if text.ends_with(|it: char| it.is_ascii_digit()) {
-        return Err("needs a unit: for example 24h".to_owned());
-    }
-    parse_positive(text)
-}
-
-impl ServerBackupArgs {
-    pub(super) fn into_settings(self) -> BackupSettings {
-        BackupSettings {
-            interval: self.backup_interval,
-            window: self.restore_window,
-            recovery_key: self.recovery_key,
-        }
-    }
+    Ok(Report {
+        text: lines.join("\n"),
+        json,
+        outcome,
+    })
 }

@@ -14,14 +14,14 @@ use anyhow::Context as _;
 use clap::Args;
 use serde_json::json;
 
-use crate::closed_store::ShardNames;
+use crate::data_dir::ShardNames;
 
 /// Verify the data directory of a stopped server
 ///
 /// Reads every record and says which are damaged. A server with replicas repairs these itself. Without --repair, the command
 /// changes nothing and works on a read-only mount. Exits with 3 if it finds damage, and with 1 if it cannot read the directory.
 #[derive(Debug, Args)]
-pub(super) struct CheckArgs {
+pub struct CheckArgs {
     /// The data directory, as in `--data-dir` of the server
     directory: PathBuf,
 
@@ -48,7 +48,7 @@ pub(super) struct Report {
     pub(super) encrypted: Option<String>,
 }
 
-pub(super) fn run(args: &CheckArgs) -> Result<Outcome, Failure> {
+pub fn run(args: &CheckArgs) -> Result<Outcome, Failure> {
     let context = |verb| format!("{verb} {}", args.directory.display());
     let mut repairs = Vec::new();
     if args.repair {
@@ -57,8 +57,10 @@ pub(super) fn run(args: &CheckArgs) -> Result<Outcome, Failure> {
             .with_context(|| context("repair"))
             .map_err(Failure::Other)?;
     }
-    let report = check(&args.directory).with_context(|| context("check"));
-    let report = report.map_err(Failure::Other)?;
+
+    let report = check(&args.directory)
+        .with_context(|| context("check"))
+        .map_err(Failure::Other)?;
     report.print(args.output.output, &repairs)
 }
 
@@ -86,7 +88,9 @@ impl Report {
                 ))?;
             }
         }
-        let has_damage = !self.damaged.is_empty() || self.findings.iter().any(|it| it.is_damage);
+
+        let has_damage =
+            !self.damaged.is_empty() || self.findings.iter().any(|finding| finding.is_damage);
         Ok(if has_damage {
             Outcome::Partly
         } else {
@@ -102,6 +106,7 @@ fn check(directory: &Path) -> anyhow::Result<Report> {
     )?)
 }
 
+/// Reads and verifies every log entry.
 pub(super) fn inspect(inspection: &mut Inspection) -> anyhow::Result<Report> {
     let (catalog, other_values) = inspection.catalog()?;
     let names = ShardNames::read(&(catalog as Arc<dyn Store>));

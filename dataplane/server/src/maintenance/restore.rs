@@ -12,8 +12,8 @@ use anyhow::{Context as _, ensure};
 use clap::Args;
 
 use super::check::{self, Report};
+use crate::data_dir::KEY_FILE;
 use crate::restore::{self, Marker};
-use crate::standalone::assemble::KEY_FILE;
 
 /// Create the data directory of a single server from a backup
 ///
@@ -23,7 +23,7 @@ use crate::standalone::assemble::KEY_FILE;
 /// New shards replace all open ones, so that no consumer skips a new record. Exits with 3 if the data directory is complete but
 /// the output lists damage or something missing, and with 1 if there is no usable one.
 #[derive(Debug, Args)]
-pub(super) struct RestoreArgs {
+pub struct RestoreArgs {
     /// The URL of a bucket as for --object-store, or a copy or snapshot of a data directory, on which no server runs
     source: PathBuf,
 
@@ -37,8 +37,8 @@ pub(super) struct RestoreArgs {
     output: OutputArgs,
 }
 
-pub(super) fn run(args: &RestoreArgs) -> Result<Outcome, Failure> {
-    if let Some(url) = args.source.to_str().filter(|it| it.contains("://")) {
+pub fn run(args: &RestoreArgs) -> Result<Outcome, Failure> {
+    if let Some(url) = args.source.to_str().filter(|source| source.contains("://")) {
         return bucket::run(url, &args.data_dir, &args.bucket, &args.output);
     }
     if args.bucket.is_used() {
@@ -46,6 +46,7 @@ pub(super) fn run(args: &RestoreArgs) -> Result<Outcome, Failure> {
             "these flags need the URL of a bucket: for one in a directory, write file:///DIRECTORY",
         ));
     }
+
     let report = verify_and_copy(args).map_err(Failure::Other)?;
     let outcome = report.print(args.output.output, &[])?;
     if matches!(args.output.output, Output::Text) {
@@ -61,8 +62,9 @@ fn verify_and_copy(args: &RestoreArgs) -> anyhow::Result<Report> {
     let source = &args.source;
     let target = &args.data_dir;
     restore::check_target(source, target)?;
+
     let checking = || format!("check {}", source.display());
-    // Its lock keeps servers out of the backup until the copy is complete.
+    // The lock of the inspection keeps servers out of the backup until the copy is complete.
     let mut backup =
         Inspection::read_only(source, &RocksOptions::default()).with_context(checking)?;
     let (catalog, _) = backup.catalog().with_context(checking)?;
@@ -76,7 +78,7 @@ fn verify_and_copy(args: &RestoreArgs) -> anyhow::Result<Report> {
     let has_keys = source
         .join(KEY_FILE)
         .metadata()
-        .is_ok_and(|it| it.len() > 0);
+        .is_ok_and(|file| file.len() > 0);
     if let Some(shard) = report.encrypted.as_ref().filter(|_| !has_keys) {
         report.findings.push(Finding {
             text: format!(
@@ -87,6 +89,7 @@ fn verify_and_copy(args: &RestoreArgs) -> anyhow::Result<Report> {
             is_damage: false,
         });
     }
+
     restore::copy(source, target, Marker::new(&SystemEntropy::new()))?;
     Ok(report)
 }

@@ -7,10 +7,16 @@ use std::str::FromStr;
 use anabranch_client::command::parse_bytes;
 use anabranch_domain::quota;
 
-use crate::standalone::options::LimitSetting;
+/// The configured value of one limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LimitSetting<T> {
+    At(T),
+    /// No limit.
+    Off,
+}
 
-/// Parses a size in bytes, and warns if a manifest would read it differently. The log does not exist yet.
-pub(super) fn parse_size(text: &str) -> Result<u64, String> {
+/// Parses a size in bytes, and warns if a manifest would read it differently. The warning goes to standard error, because logging is not set up yet.
+pub(crate) fn parse_size(text: &str) -> Result<u64, String> {
     let bytes = parse_bytes(text)?;
     let text = text.trim();
     if text.ends_with(['k', 'K', 'm', 'M', 'g', 'G', 't', 'T']) {
@@ -23,7 +29,7 @@ pub(super) fn parse_size(text: &str) -> Result<u64, String> {
 }
 
 /// Parses a limit in bytes, or `off`.
-pub(super) fn parse_size_limit(text: &str) -> Result<LimitSetting<u64>, String> {
+pub(crate) fn parse_size_limit(text: &str) -> Result<LimitSetting<u64>, String> {
     if text == "off" {
         return Ok(LimitSetting::Off);
     }
@@ -31,7 +37,7 @@ pub(super) fn parse_size_limit(text: &str) -> Result<LimitSetting<u64>, String> 
 }
 
 /// Parses a rate in bytes per second, or `off`.
-pub(super) fn parse_size_rate(text: &str) -> Result<LimitSetting<u64>, String> {
+pub(crate) fn parse_size_rate(text: &str) -> Result<LimitSetting<u64>, String> {
     match parse_size_limit(text)? {
         LimitSetting::At(0) => {
             Err("the rate must be greater than 0; `off` removes the limit".to_owned())
@@ -41,7 +47,7 @@ pub(super) fn parse_size_rate(text: &str) -> Result<LimitSetting<u64>, String> {
 }
 
 /// Parses a limit on a count, or `off`.
-pub(super) fn parse_count_limit<T: FromStr>(text: &str) -> Result<LimitSetting<T>, String> {
+pub(crate) fn parse_count_limit<T: FromStr>(text: &str) -> Result<LimitSetting<T>, String> {
     if text == "off" {
         return Ok(LimitSetting::Off);
     }
@@ -52,7 +58,7 @@ pub(super) fn parse_count_limit<T: FromStr>(text: &str) -> Result<LimitSetting<T
 }
 
 /// Parses the maximum record size in KiB, within the AWS bounds. `off` stands for the upper bound.
-pub(super) fn parse_record_kib(text: &str) -> Result<LimitSetting<u32>, String> {
+pub(crate) fn parse_record_kib(text: &str) -> Result<LimitSetting<u32>, String> {
     match parse_count_limit(text)? {
         LimitSetting::At(kib)
             if !(quota::RECORD_SIZE_KIB_MIN..=quota::RECORD_SIZE_KIB_MAX).contains(&kib) =>
@@ -68,7 +74,7 @@ pub(super) fn parse_record_kib(text: &str) -> Result<LimitSetting<u32>, String> 
 }
 
 /// Parses `HOST:PORT` of a listener. A host name resolves to its first address.
-pub(super) fn parse_listen(text: &str) -> Result<SocketAddr, String> {
+pub(crate) fn parse_listen(text: &str) -> Result<SocketAddr, String> {
     if let Ok(address) = text.parse() {
         return Ok(address);
     }
@@ -87,10 +93,16 @@ pub(super) fn parse_listen(text: &str) -> Result<SocketAddr, String> {
 
 /// The address of a listener, or `None` if it is turned off.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct OptionalListen(pub(super) Option<SocketAddr>);
+pub struct OptionalListen(Option<SocketAddr>);
+
+impl OptionalListen {
+    pub fn address(self) -> Option<SocketAddr> {
+        self.0
+    }
+}
 
 /// Parses `HOST:PORT`, or `off`.
-pub(super) fn parse_optional_listen(text: &str) -> Result<OptionalListen, String> {
+pub(crate) fn parse_optional_listen(text: &str) -> Result<OptionalListen, String> {
     if text == "off" {
         Ok(OptionalListen(None))
     } else {
@@ -99,7 +111,7 @@ pub(super) fn parse_optional_listen(text: &str) -> Result<OptionalListen, String
 }
 
 /// Parses an AWS account ID of twelve digits.
-pub(super) fn parse_account_id(text: &str) -> Result<String, String> {
+pub(crate) fn parse_account_id(text: &str) -> Result<String, String> {
     if text.len() == 12 && text.bytes().all(|byte| byte.is_ascii_digit()) {
         Ok(text.to_owned())
     } else {

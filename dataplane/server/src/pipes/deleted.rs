@@ -4,7 +4,7 @@
 //! just created is never removed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use anabranch_catalog::pipes::PipeCatalog;
@@ -17,12 +17,14 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::{info, warn};
 
-/// The pause between two checks after a deletion, and after an error.
+/// The pause between two checks after a deletion.
 const INTERVAL: Duration = Duration::from_secs(1);
-const BACKOFF: Duration = Duration::from_secs(5);
+/// The pause after a check that has failed.
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 /// For this long, a worker that has not seen a deletion yet may still take the pipe.
 const CHECKS_FOR: Duration = Duration::from_secs(30);
 
+/// The task that removes the positions.
 pub(crate) struct DeletedPipes {
     pub(crate) catalog: Arc<dyn PipeCatalog>,
     pub(crate) kinesis: Arc<Kinesis>,
@@ -36,6 +38,7 @@ pub(crate) struct DeletedPipes {
 struct Deletion {
     /// When the worker was last seen with the pipe.
     seen: Instant,
+    /// Whether a check has run since the worker released the pipe.
     is_checked: bool,
 }
 
@@ -44,30 +47,38 @@ impl DeletedPipes {
     pub(crate) async fn run(mut self) {
         let mut known = BTreeSet::new();
         let mut deletions = BTreeMap::new();
-        let mut is_current = false;
+        let mut has_succeeded = false;
         loop {
             let names = self.names.borrow_and_update().clone();
             for name in known.difference(&names) {
-                let seen = Instant::now();
-                let is_checked = false;
-                deletions.insert(name.clone(), Deletion { seen, is_checked });
+                let deletion = Deletion {
+                    seen: Instant::now(),
+                    is_checked: false,
+                };
+                deletions.insert(name.clone(), deletion);
             }
-            deletions.retain(|name, it| {
-                !names.contains(name) && (!it.is_checked || it.seen.elapsed() < CHECKS_FOR)
+            deletions.retain(|name, deletion| {
+                let needs_check = !deletion.is_checked || deletion.seen.elapsed() < CHECKS_FOR;
+                !names.contains(name) && needs_check
             });
             known = names;
-            if is_current && deletions.is_empty() {
+
+            if has_succeeded && deletions.is_empty() {
                 if self.names.changed().await.is_err() {
                     return;
                 }
                 continue;
             }
             let checked = self.check(&mut deletions).await;
-            is_current = checked.is_ok();
+            has_succeeded = checked.is_ok();
             if let Err(error) = checked {
                 warn!(%error, "cannot remove the positions of deleted pipes, retrying");
             }
-            let pause = if is_current { INTERVAL } else { BACKOFF };
+            let pause = if has_succeeded {
+                INTERVAL
+            } else {
+                RETRY_INTERVAL
+            };
             if let Ok(Err(_)) = timeout(pause, self.names.changed()).await {
                 return;
             }
@@ -82,23 +93,26 @@ impl DeletedPipes {
                 return Ok(());
             }
         }
+
         let state = PipeState::new(Arc::clone(&self.kinesis));
-        let running: BTreeSet<String> = {
-            let reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
-            reports.keys().cloned().collect()
-        };
+        let running: BTreeSet<String> = self.reports.lock().keys().cloned().collect();
         let mut uids = state.uids().await?;
         let scope = self.catalog.uid_scope().await?;
         for object in self.catalog.list().await? {
             uids.remove(&object.name);
         }
+
         for (pipe, uid) in uids.iter().filter(|(pipe, _)| !running.contains(*pipe)) {
             match uid.as_deref() {
                 Some(uid) if Some(uid_scope(uid)) == scope.as_deref() => {
                     state.remove_pipe(pipe, Some(uid)).await?;
                 }
-                // It has not run since it got its UID. Later on, the name may be that of a pipe in a terminal.
-                _ if deletions.get(pipe).is_some_and(|it| !it.is_checked) => {
+                // The deleted pipe has not run since it got its UID. Only the first check removes such a state, because
+                // `anabranch pipe` may use the name later.
+                _ if deletions
+                    .get(pipe)
+                    .is_some_and(|deletion| !deletion.is_checked) =>
+                {
                     let now = timestamp(SystemTime::now()).as_millis();
                     match state.delete_pipe(pipe, now).await {
                         Err(DeleteError::Call(error)) => return Err(error.into()),
@@ -110,6 +124,7 @@ impl DeletedPipes {
             }
             info!(pipe, "removed the position of the deleted pipe");
         }
+
         for (pipe, deletion) in deletions {
             if running.contains(pipe) {
                 deletion.seen = Instant::now();

@@ -1,16 +1,9 @@
-//! The metrics of pipes, and the admin port of a worker.
+//! Exports what the pipes of this process report as metrics.
 
-use std::net::SocketAddr;
-use std::sync::{Arc, PoisonError};
-use std::time::Duration;
+use std::sync::Arc;
 
-use anabranch_net::{ClientTimeouts, Connections};
 use anabranch_pipes::{PipeRole, Reports};
-use anabranch_process::Admin;
 use prometheus::{IntCounterVec, IntGauge, IntGaugeVec, Opts, Registry};
-
-use crate::cluster::process::Process;
-use crate::standalone::serve::{ADMIN_CONNECTIONS_MAX, bind};
 
 struct PipeMetrics {
     pipes: IntGauge,
@@ -83,7 +76,7 @@ impl PipeMetrics {
         Ok(metrics)
     }
 
-    /// Takes over what the pipes of this worker report. A member does not say whether its pipe is ready.
+    /// Replaces all series by the current reports. Of the workers that share a pipe, only one exports whether it is ready.
     fn update(&self, reports: &Reports) {
         self.ready.reset();
         self.batch_window.reset();
@@ -93,10 +86,11 @@ impl PipeMetrics {
         self.expired.reset();
         self.unreadable.reset();
         self.misrouted.reset();
-        let reports = reports.lock().unwrap_or_else(PoisonError::into_inner);
+
+        let reports = reports.lock();
         let running = reports
             .values()
-            .filter(|it| matches!(it.role(), PipeRole::Owner | PipeRole::Member));
+            .filter(|report| matches!(report.role(), PipeRole::Owner | PipeRole::Member));
         self.pipes
             .set(i64::try_from(running.count()).unwrap_or(i64::MAX));
         for (pipe, report) in &*reports {
@@ -130,27 +124,4 @@ pub(crate) type Update = Arc<dyn Fn() + Send + Sync>;
 pub(crate) fn register(registry: &Registry, reports: Reports) -> Result<Update, prometheus::Error> {
     let metrics = PipeMetrics::register(registry)?;
     Ok(Arc::new(move || metrics.update(&reports)))
-}
-
-/// Serves `/healthz`, `/readyz` and `/metrics` until the process stops.
-pub(super) async fn serve_metrics(
-    address: SocketAddr,
-    reports: Reports,
-    process: &Process,
-) -> anyhow::Result<()> {
-    let registry = Registry::new();
-    let admin = Admin {
-        before_scrape: register(&registry, reports)?,
-        registry,
-        readiness: Arc::new(|| Ok(())),
-    };
-    let timeouts = ClientTimeouts {
-        request_head_max: Duration::from_secs(10),
-        idle_max: Duration::from_mins(10),
-    };
-    let ends = process.requests.stop_token();
-    let connections = Connections::new(ADMIN_CONNECTIONS_MAX, timeouts, ends);
-    let serving = connections.serve(bind(address).await?, admin.service(), None);
-    process.requests.spawn_graceful("admin listener", serving);
-    Ok(())
 }

@@ -13,8 +13,9 @@ use std::path::Path;
 use anabranch_store_rocksdb::FORMAT_OF_PARTIAL_COPY;
 use anyhow::{Context as _, bail, ensure};
 
-use super::birth;
 use super::marker::{self, Marker};
+use super::origin;
+use crate::data_dir::sync_directory;
 
 pub(super) const FORMAT: &str = "FORMAT";
 const NEW_FORMAT: &str = "FORMAT.new";
@@ -24,7 +25,7 @@ const NOT_COPIED: [&str; 6] = [
     FORMAT,
     NEW_FORMAT,
     marker::FILE,
-    birth::FILE,
+    origin::FILE,
     "LOCK",
     LOST_AND_FOUND,
 ];
@@ -37,13 +38,16 @@ pub(crate) fn check_target(source: &Path, target: &Path) -> anyhow::Result<()> {
     let source = source.canonicalize().with_context(|| reading(source))?;
     ensure!(source.is_dir(), "{} is not a directory", source.display());
     let absolute = std::path::absolute(target).with_context(|| reading(target))?;
-    let existing = absolute.ancestors().find_map(|it| it.canonicalize().ok());
-    if existing.is_some_and(|it| it.starts_with(&source)) {
+    let existing = absolute
+        .ancestors()
+        .find_map(|ancestor| ancestor.canonicalize().ok());
+    if existing.is_some_and(|ancestor| ancestor.starts_with(&source)) {
         bail!(
             "{} is inside the backup: choose another --data-dir",
             target.display()
         );
     }
+
     let entries = match fs::read_dir(target) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         entries => entries.with_context(|| reading(target))?,
@@ -66,16 +70,20 @@ pub(crate) fn copy(source: &Path, target: &Path, marker: Marker) -> anyhow::Resu
     copy_entry(&source.join(FORMAT), &target.join(NEW_FORMAT))?;
     let finish = || {
         marker.write(target)?;
-        sync(target)?;
+        sync_directory(target)?;
         fs::rename(target.join(NEW_FORMAT), target.join(FORMAT))?;
-        sync(target)
+        sync_directory(target)
     };
     finish().with_context(writing)
 }
 
+/// Creates `target` with the `FORMAT` that keeps servers out.
 fn begin(source: &Path, target: &Path) -> io::Result<()> {
     let target = std::path::absolute(target)?;
-    let missing = target.ancestors().take_while(|it| !it.exists()).count();
+    let missing = target
+        .ancestors()
+        .take_while(|ancestor| !ancestor.exists())
+        .count();
     DirBuilder::new()
         .recursive(true)
         .mode(fs::metadata(source)?.permissions().mode() | 0o700)
@@ -84,18 +92,21 @@ fn begin(source: &Path, target: &Path) -> io::Result<()> {
     let mut format = File::create_new(target.join(FORMAT))?;
     format.write_all(FORMAT_OF_PARTIAL_COPY.as_bytes())?;
     format.sync_all()?;
-    target.ancestors().take(missing + 1).try_for_each(sync)
+    target
+        .ancestors()
+        .take(missing + 1)
+        .try_for_each(sync_directory)
 }
 
 fn copy_entries(source: &Path, target: &Path, except: &[&str]) -> anyhow::Result<()> {
     let reading = || format!("read {}", source.display());
     for entry in fs::read_dir(source).with_context(reading)? {
         let name = entry.with_context(reading)?.file_name();
-        if !except.iter().any(|it| name == *it) {
+        if !except.iter().any(|skipped| name == *skipped) {
             copy_entry(&source.join(&name), &target.join(&name))?;
         }
     }
-    sync(target).with_context(|| format!("sync {}", target.display()))
+    sync_directory(target).with_context(|| format!("sync {}", target.display()))
 }
 
 /// Follows symbolic links: a server must not write to the backup through one. A backup may be read-only, so the owner gets
@@ -119,8 +130,7 @@ fn copy_entry(source: &Path, target: &Path) -> anyhow::Result<()> {
 
 fn copy_file(source: &Path, target: &Path, mode: u32) -> io::Result<()> {
     let mut source = File::open(source)?;
-    let mut options = File::options();
-    let target = options
+    let target = File::options()
         .write(true)
         .create_new(true)
         .mode(mode)
@@ -140,8 +150,4 @@ fn copy_file(source: &Path, target: &Path, mode: u32) -> io::Result<()> {
     }
     target.set_len(offset)?;
     target.sync_all()
-}
-
-pub(super) fn sync(directory: &Path) -> io::Result<()> {
-    File::open(directory)?.sync_all()
 }

@@ -9,11 +9,10 @@ use anabranch_bucket::{Backend, Bucket, BucketConfig, BucketError, Listed};
 use anyhow::Context as _;
 use bytes::Bytes;
 
-/// A data directory with this folder is a drill.
-pub(crate) const FOLDER: &str = "drill";
+use crate::data_dir::DRILL_FOLDER;
 
 pub(crate) fn is_drill(directory: &Path) -> bool {
-    directory.join(FOLDER).is_dir()
+    directory.join(DRILL_FOLDER).is_dir()
 }
 
 /// In a drill, a view of `bucket` that never writes to it. Otherwise `bucket`.
@@ -21,8 +20,8 @@ pub(crate) fn view(bucket: Bucket, directory: &Path) -> anyhow::Result<Bucket> {
     if !is_drill(directory) {
         return Ok(bucket);
     }
-    let folder = std::path::absolute(directory.join(FOLDER));
-    let folder = folder.with_context(|| format!("read {}", directory.display()))?;
+    let folder = std::path::absolute(directory.join(DRILL_FOLDER))
+        .with_context(|| format!("read {}", directory.display()))?;
     let path = folder.display().to_string().replace('%', "%25");
     let url = format!("file://{}", path.replace('#', "%23").replace('?', "%3F"));
     let own = Bucket::open(&BucketConfig::new(&url))?;
@@ -33,6 +32,7 @@ pub(crate) fn view(bucket: Bucket, directory: &Path) -> anyhow::Result<Bucket> {
     Ok(Bucket::over(bucket.url(), Arc::new(overlay)))
 }
 
+/// Writes to `own`, and reads from `shared` what `own` lacks.
 struct Overlay {
     own: Arc<dyn Backend>,
     shared: Arc<dyn Backend>,
@@ -58,7 +58,8 @@ impl Backend for Overlay {
         max: usize,
     ) -> Result<Vec<Listed>, BucketError> {
         let mut all = self.own.list(folder, after, max).await?;
-        // Readers pass a missing chunk if the newest point says that it has expired. It has not expired in the drill.
+        // The points of the bucket stay hidden. Readers skip a missing chunk if the newest point says that it has expired, but in
+        // the drill it has not.
         if !folder.starts_with(POINTS) {
             all.extend(self.shared.list(folder, after, max).await?);
         }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_backup::owners::{self, Owner};
-use anabranch_backup::restore::{self, Found, Progress, chunk_entries};
-use anabranch_backup::{BackupError, RecoveryKey, Survey};
+use anabranch_backup::restore::{self, LoadedPoint, Progress, chunk_entries};
+use anabranch_backup::{BackupError, Inventory, RecoveryKey};
 use anabranch_bucket::Bucket;
 use anabranch_catalog::LocalCatalog;
 use anabranch_catalog::pipes::LocalPipeCatalog;
@@ -16,7 +16,7 @@ use anabranch_domain::backup::{RestorePlan, StateReplay, plan_restore};
 use anabranch_domain::tiering::{CHUNK_BYTES, LOCAL_RETENTION_MIN};
 use anabranch_domain::{InitialState, Timestamp};
 use anabranch_process::{Clock as _, ClockHistory, Entropy as _, SystemClock, SystemEntropy};
-use anabranch_shard::{ShardLimits, ShardRegistry, TierSettings};
+use anabranch_shard::{LocalLogs, ShardLimits, ShardRegistry, TierSettings, Tiering};
 use anabranch_shard_api::{KeyFile, ShardLogs as _, ShardTarget};
 use anabranch_state::{Replay, ShardLog};
 use anabranch_store::{Store, failpoints};
@@ -28,19 +28,16 @@ use futures_util::future::try_join_all;
 use tokio::runtime::Builder;
 
 use super::staging::{self, Staging};
-use super::{StoredClaim, drill};
-use crate::standalone::assemble::KEY_FILE;
-use crate::standalone::backup::{WINDOW_DEFAULT, owner_name};
-use crate::standalone::clock::HISTORY;
+use super::{StoredClaim, drill, owner_name};
+use crate::data_dir::{CLOCK_HISTORY_FILE, CREDENTIALS_FILE, DRILL_FOLDER, KEY_FILE};
+use crate::options::RESTORE_WINDOW_DEFAULT;
 
-/// In the data directory: the access keys of the backup.
-pub(crate) const CREDENTIALS_FILE: &str = "credentials.yaml";
 const KEY_FILE_BYTES_MAX: u64 = 1 << 20;
 /// Logs that are written together. Their writes share group commits.
 const CONCURRENT_LOGS_MAX: usize = 256;
 /// Fail-point: the prefix is taken over, and the directory does not know it.
 const AFTER_CLAIM: &str = "restore-after-claim";
-const WAY_ON: &str = "choose an earlier point with --to, or add --allow-missing";
+const ADVICE: &str = "choose an earlier point with --to, or add --allow-missing";
 
 /// What the user has asked for.
 #[derive(Debug)]
@@ -48,7 +45,7 @@ pub(crate) struct BucketRestore {
     pub(crate) bucket: Bucket,
     pub(crate) target: PathBuf,
     pub(crate) to: Option<Timestamp>,
-    /// Empty: all.
+    /// If no stream is named, all are restored.
     pub(crate) streams: Vec<String>,
     pub(crate) is_drill: bool,
     pub(crate) allows_missing: bool,
@@ -59,8 +56,8 @@ pub(crate) struct BucketRestore {
 /// A point that was checked. Nothing is written yet.
 #[derive(Debug)]
 pub(crate) struct Prepared {
-    pub(crate) found: Found,
-    pub(crate) survey: Survey,
+    pub(crate) found: LoadedPoint,
+    pub(crate) inventory: Inventory,
     pub(crate) key_file: Option<String>,
     keys: KeyFile,
     /// The restore window with which the new server keeps what the old one kept.
@@ -70,45 +67,42 @@ pub(crate) struct Prepared {
 }
 
 impl BucketRestore {
+    /// Finds the restore point, and checks that its objects and keys are there. Writes nothing.
     pub(crate) async fn prepare(&self) -> anyhow::Result<Prepared> {
         staging::check_target(&self.target)?;
-        let found = restore::find(&self.bucket, self.to, self.recovery_key.as_ref()).await;
-        let mut found = match found {
+        let mut found = match restore::find(&self.bucket, self.to, self.recovery_key.as_ref()).await
+        {
             Err(error) if error.is_loss() => bail!("{error}: choose an earlier point with --to"),
             found => found.context("read the restore point")?,
         };
         self.select_streams(&mut found)?;
-        let key_file = if let Some(path) = &self.key_file {
-            let text = read_text(path, KEY_FILE_BYTES_MAX);
-            Some(text.with_context(|| format!("read {}", path.display()))?)
-        } else {
-            let text = found.secrets.as_ref().and_then(|it| it.key_file.clone());
-            // Release 0.3 has uploaded the file also after a bad edit.
-            text.filter(|it| KeyFile::parse(it, Path::new(KEY_FILE)).is_ok())
-        };
+
+        let key_file = self.key_file_text(&found)?;
         let path = self.key_file.as_deref().unwrap_or(Path::new(KEY_FILE));
-        let keys = key_file.as_ref().map(|text| KeyFile::parse(text, path));
-        let mut survey = Survey::of(&self.bucket, &found.point).await?;
+        let parsed_keys = key_file.as_ref().map(|text| KeyFile::parse(text, path));
+        let mut inventory = Inventory::of(&self.bucket, &found.point).await?;
         let mut missing = Vec::new();
-        if self.allows_missing && found.leave_out_foreign_state(&survey) {
+        if self.allows_missing && found.leave_out_foreign_state(&inventory) {
             let text = "the lease tables and the positions of pipes, because their log was rewound after the point";
             missing.push(text.to_owned());
-            survey = Survey::of(&self.bucket, &found.point).await?;
+            inventory = Inventory::of(&self.bucket, &found.point).await?;
         }
-        let keys = keys.transpose()?.unwrap_or_else(KeyFile::none);
+
+        let keys = parsed_keys.transpose()?.unwrap_or_else(KeyFile::none);
         let known = keys.fingerprints();
         let missing_key = restore::still_missing_key(&self.bucket, &found, &known).await;
         missing.extend(missing_key.context("check the keys of the records")?);
         let mut prepared = Prepared {
-            window: restore::window(&self.bucket, &found, WINDOW_DEFAULT).await?,
-            survey,
+            window: restore::window(&self.bucket, &found, RESTORE_WINDOW_DEFAULT).await?,
+            inventory,
             found,
             key_file,
             keys,
             missing,
         };
+
         if let Some(problem) = prepared.missing_keys(self.is_drill) {
-            let way_on = if prepared.found.secrets.is_some() && self.key_file.is_none() {
+            let advice = if prepared.found.secrets.is_some() && self.key_file.is_none() {
                 "choose an earlier point with --to, or add --encryption-keys with a copy of the key file. If it is lost, add --allow-missing"
             } else if prepared.found.has_secrets {
                 "add --recovery-key, or --encryption-keys with a copy of the key file. If both are lost, add --allow-missing"
@@ -116,27 +110,42 @@ impl BucketRestore {
                 "the point was written without a recovery key, so choose an earlier one with --to, or add --encryption-keys with a \
                  copy of the key file"
             };
-            ensure!(self.allows_missing, "{problem}: {way_on}");
+            ensure!(self.allows_missing, "{problem}: {advice}");
             prepared.missing.push(problem);
         }
-        if let Err(error) = prepared.survey.check(&prepared.found.snapshot) {
-            ensure!(self.allows_missing, "{error}: {WAY_ON}");
-            ensure!(prepared.survey.foreign.is_empty(), error);
+        if let Err(error) = prepared.inventory.check(&prepared.found.snapshot) {
+            ensure!(self.allows_missing, "{error}: {ADVICE}");
+            ensure!(prepared.inventory.foreign.is_empty(), error);
             prepared.missing.push(error.to_string());
         }
         Ok(prepared)
     }
 
-    /// Lease tables stay, because they belong to no stream.
-    fn select_streams(&self, found: &mut Found) -> anyhow::Result<()> {
+    /// The text of the file that `--encryption-keys` names, or else of the key file in the backup.
+    fn key_file_text(&self, found: &LoadedPoint) -> anyhow::Result<Option<String>> {
+        if let Some(path) = &self.key_file {
+            return read_text(path, KEY_FILE_BYTES_MAX)
+                .map(Some)
+                .with_context(|| format!("read {}", path.display()));
+        }
+        let uploaded = found
+            .secrets
+            .as_ref()
+            .and_then(|secrets| secrets.key_file.clone());
+        // Release 0.3 has uploaded the file also after a bad edit.
+        Ok(uploaded.filter(|text| KeyFile::parse(text, Path::new(KEY_FILE)).is_ok()))
+    }
+
+    /// Removes the streams that the user has not named. Lease tables stay, because they belong to no stream.
+    fn select_streams(&self, found: &mut LoadedPoint) -> anyhow::Result<()> {
         let all = found.snapshot.clone();
-        if let Some(name) = self.streams.iter().find(|it| all.stream(it).is_none()) {
+        if let Some(name) = self.streams.iter().find(|name| all.stream(name).is_none()) {
             bail!(
                 "the restore point has no stream {name}: for a deleted one, choose an earlier point with --to"
             );
         }
         for (name, stream) in &all.streams {
-            let is_named = self.streams.iter().any(|it| it == name.as_str());
+            let is_named = self.streams.iter().any(|named| named == name.as_str());
             if !(self.streams.is_empty() || is_named || name.is_internal()) {
                 found.snapshot = found.snapshot.without_stream(name);
                 for shard in stream.shards.values() {
@@ -153,15 +162,16 @@ impl BucketRestore {
         prepared: &mut Prepared,
         progress: Progress<'_>,
     ) -> anyhow::Result<()> {
-        let checking = restore::rehearse(&self.bucket, &prepared.found, &prepared.survey, progress);
+        let checking =
+            restore::rehearse(&self.bucket, &prepared.found, &prepared.inventory, progress);
         for damage in checking.await.context("download the newest records")? {
-            ensure!(self.allows_missing, "{damage}: {WAY_ON}");
+            ensure!(self.allows_missing, "{damage}: {ADVICE}");
             prepared.missing.push(damage.to_string());
         }
         Ok(())
     }
 
-    /// Blocks. `progress` gets the bytes of each tail.
+    /// Writes the data directory, and blocks until it is complete. `progress` gets the bytes of each tail.
     pub(crate) fn perform(
         &self,
         prepared: &mut Prepared,
@@ -169,11 +179,11 @@ impl BucketRestore {
     ) -> anyhow::Result<()> {
         let staging = Staging::begin(&self.target)?;
         if self.is_drill {
-            let folder = self.target.join(drill::FOLDER);
+            let folder = self.target.join(DRILL_FOLDER);
             std::fs::create_dir(&folder).with_context(|| format!("create {}", folder.display()))?;
         }
         let secrets = prepared.found.secrets.as_ref();
-        let credentials = secrets.and_then(|it| it.credentials.as_ref());
+        let credentials = secrets.and_then(|secrets| secrets.credentials.as_ref());
         for (name, text) in [
             (KEY_FILE, prepared.key_file.as_ref()),
             (CREDENTIALS_FILE, credentials),
@@ -182,9 +192,12 @@ impl BucketRestore {
         }
         // Otherwise the server would take the time of the new shards for that of its last stop.
         let history = ClockHistory::starting_at(prepared.found.point.stopped_at());
-        staging.write_secret(HISTORY, &serde_json::to_string(&history)?)?;
-        let store = RocksStore::open(&staging.store(), &RocksOptions::default());
-        let store: Arc<dyn Store> = Arc::new(store.context("create the store")?);
+        staging.write_secret(CLOCK_HISTORY_FILE, &serde_json::to_string(&history)?)?;
+
+        let store: Arc<dyn Store> = Arc::new(
+            RocksStore::open(&staging.store(), &RocksOptions::default())
+                .context("create the store")?,
+        );
         // Tasks of the shards use the store until their runtime ends.
         let runtime = Builder::new_multi_thread().enable_all().build()?;
         let built = runtime.block_on(self.build(prepared, &store, progress));
@@ -194,6 +207,7 @@ impl BucketRestore {
         staging.finish()
     }
 
+    /// Fills `store` with the catalog, the pipes and the logs of the point.
     async fn build(
         &self,
         prepared: &mut Prepared,
@@ -207,37 +221,38 @@ impl BucketRestore {
             restore::hold(&bucket, &found.point, SystemClock.now()).await?;
         }
         let converting =
-            restore::tails_to_chunks(&bucket, &found.point, &prepared.survey, progress);
+            restore::tails_to_chunks(&bucket, &found.point, &prepared.inventory, progress);
         for damage in converting.await.context("upload the newest records")? {
-            ensure!(self.allows_missing, "{damage}: {WAY_ON}");
+            ensure!(self.allows_missing, "{damage}: {ADVICE}");
             prepared.missing.push(damage);
         }
+
         let entropy = Arc::new(SystemEntropy::new());
         let now = SystemClock.now();
         let plan = plan_restore(&found.snapshot, &found.point.shards, now, &mut || {
             entropy.random_u128()
-        });
-        let plan = plan.context("replace the shards")?;
+        })
+        .context("replace the shards")?;
         LocalCatalog::import(&**store, &plan.catalog).await?;
         let pipes = LocalPipeCatalog::open(Arc::clone(store), Arc::clone(&entropy) as _, 0)?;
         let secrets = found.secrets.clone().unwrap_or_default().of_pipes;
         pipes.import(found.manifests.clone(), secrets).await?;
 
-        let shards = ShardRegistry::new(
+        let shards = Arc::new(ShardRegistry::new(
             Arc::clone(store),
             ShardLimits::default(),
             keys.ring(),
             Arc::new(SystemClock),
-        );
+        ));
         let settings = TierSettings {
             local_retention: LOCAL_RETENTION_MIN,
             memory_bytes: 64 << 20,
             chunk_bytes: CHUNK_BYTES,
         };
-        shards.set_bucket(bucket.clone(), settings);
+        Tiering::of(&shards).set_bucket(bucket.clone(), settings);
         let writing = async {
-            // It stores the URL, so that a start without the bucket is refused.
-            shards.check_bucket(&[]).await?;
+            // The check stores the URL, so that a start without the bucket is refused.
+            Tiering::of(&shards).check_bucket(&[]).await?;
             create_logs(&shards, &plan)
                 .await
                 .context("create the shards")?;
@@ -247,8 +262,8 @@ impl BucketRestore {
                 if let Err(error) =
                     replayed.context("restore the lease tables and the positions of pipes")
                 {
-                    let is_loss = error.downcast_ref().is_some_and(|it: &BackupError| {
-                        it.is_loss() || matches!(it, BackupError::Incomplete(_))
+                    let is_loss = error.downcast_ref().is_some_and(|cause: &BackupError| {
+                        cause.is_loss() || matches!(cause, BackupError::Incomplete(_))
                     });
                     if !(self.allows_missing && is_loss) {
                         return Err(error);
@@ -263,30 +278,33 @@ impl BucketRestore {
         let written = writing.await;
         shards.stop().await;
         written?;
+
         if !self.is_drill {
             self.take_over(found, &plan, &**store).await?;
         }
         Ok(())
     }
 
+    /// Makes the new data directory the owner of the prefix. The earlier owner then stops.
     async fn take_over(
         &self,
-        found: &Found,
+        found: &LoadedPoint,
         plan: &RestorePlan,
         store: &dyn Store,
     ) -> anyhow::Result<()> {
         let id = u64::try_from(SystemEntropy::new().random_u128() >> 64).expect("64 bits");
         let name = owner_name(&self.target);
         let claimed_at = SystemClock.now();
-        let claim = owners::take_over(&self.bucket, id, Owner { name, claimed_at }).await;
-        let claim = claim.context("take the prefix over")?;
+        let claim = owners::take_over(&self.bucket, id, Owner { name, claimed_at })
+            .await
+            .context("take the prefix over")?;
         failpoints::pass(AFTER_CLAIM)?;
         // The hold may have ended during a long restore.
-        let survey = Survey::of(&self.bucket, &found.point).await?;
+        let inventory = Inventory::of(&self.bucket, &found.point).await?;
         if !self.allows_missing {
-            survey.check(&found.snapshot)?;
+            inventory.check(&found.snapshot)?;
             ensure!(
-                survey.tails.is_empty(),
+                inventory.tails.is_empty(),
                 "chunks have vanished from the bucket: run the command again"
             );
         }
@@ -301,9 +319,15 @@ impl Prepared {
     /// Whether the backup's installation had keys that the restore lacks.
     pub(crate) fn lacks_keys(&self) -> bool {
         let known = self.keys.fingerprints();
-        known.is_empty() || (self.found.key_fingerprints.iter()).any(|it| !known.contains(it))
+        known.is_empty()
+            || self
+                .found
+                .key_fingerprints
+                .iter()
+                .any(|key| !known.contains(key))
     }
 
+    /// Why the missing keys prevent the restore, if they do.
     fn missing_keys(&self, is_drill: bool) -> Option<String> {
         let found = &self.found;
         if !self.lacks_keys() {
@@ -323,19 +347,20 @@ impl Prepared {
     }
 }
 
-async fn create_logs(shards: &ShardRegistry, plan: &RestorePlan) -> anyhow::Result<()> {
+/// Creates the logs of the restored shards, whose records stay in the bucket, and activates the shards that replace them.
+async fn create_logs(shards: &Arc<ShardRegistry>, plan: &RestorePlan) -> anyhow::Result<()> {
+    let logs = &LocalLogs::new(Arc::clone(shards));
     for stream in plan.catalog.streams.values() {
         let all: Vec<_> = stream.shards.values().collect();
-        for some in all.chunks(CONCURRENT_LOGS_MAX) {
-            let creations = some.iter().map(|shard| async move {
+        for batch in all.chunks(CONCURRENT_LOGS_MAX) {
+            let creations = batch.iter().map(|shard| async move {
                 if let Some(end) = plan.archived.get(&shard.uid) {
-                    shards
+                    Tiering::of(shards)
                         .adopt_archived(shard.uid, InitialState::of(shard), end)
                         .await?;
                 } else if shard.parent.is_some() {
                     let floor = shard.opened_at.unwrap_or_default();
-                    shards
-                        .activate(ShardTarget::of(stream, shard), shard.epoch, floor)
+                    logs.activate(ShardTarget::of(stream, shard), shard.epoch, floor)
                         .await?;
                 }
                 anyhow::Ok(())
@@ -346,6 +371,7 @@ async fn create_logs(shards: &ShardRegistry, plan: &RestorePlan) -> anyhow::Resu
     Ok(())
 }
 
+/// Rebuilds the log of a replicated state, such as the lease tables, from its entries in the bucket.
 async fn replay(
     bucket: &Bucket,
     shards: &ShardRegistry,

@@ -8,6 +8,8 @@ use anabranch_process::Entropy;
 use anyhow::Context as _;
 use serde::{Deserialize, Serialize};
 
+use crate::data_dir::sync_directory;
+
 pub(super) const FILE: &str = "RESTORED";
 const NEW_FILE: &str = "RESTORED.new";
 const VERSION: u32 = 1;
@@ -15,7 +17,7 @@ const VERSION: u32 = 1;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Marker {
     version: u32,
-    /// Random. With it, a start recognizes the streams that an interrupted one has completed.
+    /// A random number, by which a start recognizes the streams that an interrupted start has completed.
     pub(super) id: u64,
     /// All streams of the backup have new shards, and only damaged logs remain to be closed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -45,8 +47,9 @@ impl Marker {
             Err(_) if !path.exists() => return Ok(None),
             read => read.with_context(|| format!("read {}", path.display()))?,
         };
-        let marker = serde_json::from_slice::<Self>(&bytes).ok();
-        let marker = marker.filter(|marker| marker.version == VERSION);
+        let marker = serde_json::from_slice::<Self>(&bytes)
+            .ok()
+            .filter(|marker| marker.version == VERSION);
         marker.map(Some).with_context(|| {
             format!(
                 "{} is damaged or of a later release: restore the backup again with this release",
@@ -67,14 +70,14 @@ impl Marker {
     pub(super) fn set_replaced(mut self, directory: &Path) -> anyhow::Result<()> {
         self.is_replaced = true;
         self.write(directory)
-            .and_then(|()| File::open(directory)?.sync_all())
+            .and_then(|()| sync_directory(directory))
             .with_context(|| format!("write {}", directory.join(FILE).display()))
     }
 
     pub(super) fn remove(directory: &Path) -> anyhow::Result<()> {
         let path = directory.join(FILE);
         fs::remove_file(&path)
-            .and_then(|()| File::open(directory)?.sync_all())
+            .and_then(|()| sync_directory(directory))
             .with_context(|| format!("remove {}", path.display()))
     }
 }

@@ -6,18 +6,18 @@
 //!
 //! Invariant: a restored directory never stores a record in a shard of the backup.
 
-mod birth;
 mod copy;
 pub(crate) mod drill;
 mod from_bucket;
 mod marker;
+mod origin;
 mod replacement;
 mod staging;
 mod stored_claim;
 
-pub(crate) use birth::mark_stopped;
 pub(crate) use copy::{check_target, copy};
-pub(crate) use from_bucket::{BucketRestore, CREDENTIALS_FILE, Prepared};
+pub(crate) use from_bucket::{BucketRestore, Prepared};
 pub(crate) use marker::Marker;
-pub(crate) use replacement::replace_outdated_shards;
-pub(crate) use stored_claim::StoredClaim;
+pub(crate) use origin::mark_stopped;
+pub(crate) use replacement::Replacement;
+pub(crate) use stored_claim::{StoredClaim, owner_name};

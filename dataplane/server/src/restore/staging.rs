@@ -12,7 +12,8 @@ use anabranch_store::failpoints;
 use anabranch_store_rocksdb::FORMAT_OF_PARTIAL_COPY;
 use anyhow::{Context as _, ensure};
 
-use super::copy::{FORMAT, LOST_AND_FOUND, sync};
+use super::copy::{FORMAT, LOST_AND_FOUND};
+use crate::data_dir::sync_directory;
 
 const FOLDER: &str = "restoring";
 /// In [`FOLDER`].
@@ -32,7 +33,7 @@ fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
         all => all?,
     };
     let mut paths = all
-        .map(|it| Ok(it?.path()))
+        .map(|entry| Ok(entry?.path()))
         .collect::<io::Result<Vec<_>>>()?;
     paths.retain(|path| !path.ends_with(LOST_AND_FOUND));
     Ok(paths)
@@ -42,7 +43,7 @@ fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
 pub(super) fn check_target(target: &Path) -> anyhow::Result<()> {
     let found = entries(target).with_context(|| format!("read {}", target.display()))?;
     let format = fs::read(target.join(FORMAT)).ok();
-    let is_interrupted = format.is_some_and(|it| it == FORMAT_OF_PARTIAL_COPY.as_bytes())
+    let is_interrupted = format.is_some_and(|bytes| bytes == FORMAT_OF_PARTIAL_COPY.as_bytes())
         && (found.len() == 1 || target.join(FOLDER).is_dir());
     ensure!(
         found.is_empty() || is_interrupted,
@@ -53,22 +54,27 @@ pub(super) fn check_target(target: &Path) -> anyhow::Result<()> {
 }
 
 impl Staging {
+    /// Creates and locks `target`, and deletes what an interrupted restore has left in it.
     pub(super) fn begin(target: &Path) -> anyhow::Result<Self> {
         let writing = || format!("write to {}", target.display());
         let target = std::path::absolute(target).with_context(writing)?;
-        let missing = target.ancestors().take_while(|it| !it.exists()).count();
-        let created = DirBuilder::new()
+        let missing = target
+            .ancestors()
+            .take_while(|ancestor| !ancestor.exists())
+            .count();
+        let lock = DirBuilder::new()
             .recursive(true)
             .mode(0o700)
-            .create(&target);
-        let lock = created.and_then(|()| File::open(&target));
-        let lock = lock.with_context(writing)?;
+            .create(&target)
+            .and_then(|()| File::open(&target))
+            .with_context(writing)?;
         ensure!(
             lock.try_lock().is_ok(),
             "another process uses {}",
             target.display()
         );
         check_target(&target)?;
+
         let prepare = || {
             let format = target.join(FORMAT);
             let folder = target.join(FOLDER);
@@ -85,7 +91,10 @@ impl Staging {
                     fs::remove_file(path)?;
                 }
             }
-            target.ancestors().take(missing + 1).try_for_each(sync)
+            target
+                .ancestors()
+                .take(missing + 1)
+                .try_for_each(sync_directory)
         };
         prepare().with_context(writing)?;
         Ok(Self {
@@ -103,8 +112,7 @@ impl Staging {
     pub(super) fn write_secret(&self, name: &str, text: &str) -> anyhow::Result<()> {
         let path = self.target.join(name);
         let write = || {
-            let mut options = File::options();
-            let mut file = options
+            let mut file = File::options()
                 .write(true)
                 .create_new(true)
                 .mode(0o600)
@@ -115,18 +123,21 @@ impl Staging {
         write().with_context(|| format!("write {}", path.display()))
     }
 
-    /// The store must be closed.
+    /// Moves the files of the store into the data directory. The store must be closed.
     pub(super) fn finish(self) -> anyhow::Result<()> {
         let store = self.store();
         let target = &self.target;
         let finish = || {
-            for path in entries(&store)?.iter().filter(|it| !it.ends_with(FORMAT)) {
+            for path in entries(&store)?
+                .iter()
+                .filter(|path| !path.ends_with(FORMAT))
+            {
                 fs::rename(path, target.join(path.file_name().unwrap_or_default()))?;
                 failpoints::pass(WHILE_MOVING).map_err(io::Error::other)?;
             }
-            sync(target)?;
+            sync_directory(target)?;
             fs::rename(store.join(FORMAT), target.join(FORMAT))?;
-            sync(target)?;
+            sync_directory(target)?;
             fs::remove_dir_all(target.join(FOLDER))
         };
         finish().with_context(|| format!("write to {}", target.display()))

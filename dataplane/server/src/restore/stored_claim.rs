@@ -1,6 +1,7 @@
 //! What the store of a single server knows about its backup.
 
 use std::ops::Range;
+use std::path::Path;
 
 use anabranch_backup::Claim;
 use anabranch_store::keys::CatalogKey;
@@ -35,6 +36,13 @@ pub(crate) struct StoredClaim {
     pub(crate) is_outdated: bool,
 }
 
+/// The name by which the bucket says where its owner runs.
+pub(crate) fn owner_name(directory: &Path) -> String {
+    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let directory = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
+    format!("{}:{}", host.trim(), directory.display())
+}
+
 fn key() -> Vec<u8> {
     CatalogKey::Installation("backup".to_owned()).encode()
 }
@@ -52,12 +60,14 @@ impl StoredClaim {
         }
     }
 
-    /// For the bucket at `url`. Rounds that a copy of the directory makes elsewhere must not pass for those that the original has
+    /// The claim for the bucket at `url`. If the URL has changed, some rounds are skipped.
+    ///
+    /// Rounds that a copy of the directory makes elsewhere must not pass for those that the original has
     /// made since. So a move skips more rounds than the original can make, and a `random` number of them, in case it moves too.
-    /// Rounds for each URL would not do: one bucket can have two, and its objects can move.
+    /// Counting rounds for each URL would not help: one bucket can have two URLs, and its objects can move.
     pub(crate) fn at(mut self, url: &str, random: u64) -> Self {
         let earlier = self.url.replace(url.to_owned());
-        let has_moved = earlier.is_some_and(|it| it != url);
+        let has_moved = earlier.is_some_and(|earlier| earlier != url);
         self.is_outdated &= !has_moved;
         if has_moved && self.round < SKIP_END_MAX {
             let end = self.round + SKIP_MIN + random % SKIP_MIN;
@@ -80,15 +90,17 @@ impl StoredClaim {
 
     /// `None` if the server never had a bucket.
     pub(crate) fn read(store: &dyn Store) -> anyhow::Result<Option<Self>> {
-        let bytes = store.get(Family::Catalog, &key());
-        let bytes = bytes.context("read the claim on the bucket")?;
-        bytes.map(|bytes| Self::decode(&bytes)).transpose()
+        store
+            .get(Family::Catalog, &key())
+            .context("read the claim on the bucket")?
+            .map(|bytes| Self::decode(&bytes))
+            .transpose()
     }
 
     fn decode(bytes: &[u8]) -> anyhow::Result<Self> {
-        let stored = serde_json::from_slice::<Self>(bytes).ok();
-        let stored = stored.filter(|it| it.version == VERSION);
-        stored
+        serde_json::from_slice::<Self>(bytes)
+            .ok()
+            .filter(|stored| stored.version == VERSION)
             .context("the claim on the bucket is of a later release: run the release that wrote it")
     }
 

@@ -4,19 +4,19 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_catalog::Catalog;
+use anabranch_domain::Timestamp;
+use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::quota::RETENTION_HOURS_MIN;
-use anabranch_domain::{InitialState, ShardUid, Timestamp};
 use anabranch_process::{Clock, ClockDoubt, ClockHistory, ClockRules, GuardedClock, StateCache};
-use anabranch_shard::ShardRegistry;
+use anabranch_shard::{ShardRegistry, StoredShard};
 use prometheus::{GaugeVec, Opts, Registry};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::options::StorageOptions;
+use crate::data_dir::{CLOCK_HISTORY_FILE, Owner};
+use crate::options::StorageOptions;
 
-/// The file in the data directory.
-pub(crate) const HISTORY: &str = "clock.json";
 /// A stop counts after this many retention intervals, and no sooner than [`WAIT_MIN`].
 const WAIT_INTERVALS: u32 = 10;
 const WAIT_MIN: Duration = Duration::from_secs(5);
@@ -29,6 +29,7 @@ const CHECKS_PER_SAVE: u64 = 10;
 pub(crate) struct ClockKeeper {
     pub(crate) clock: Arc<GuardedClock>,
     cache: StateCache,
+    /// Whether `--trust-clock` is set.
     is_trusted: bool,
     doubts: GaugeVec,
 }
@@ -36,12 +37,12 @@ pub(crate) struct ClockKeeper {
 impl ClockKeeper {
     pub(crate) fn new(
         system: Arc<dyn Clock>,
-        cache: StateCache,
         storage: &StorageOptions,
+        owner: Owner,
         registry: &Registry,
     ) -> prometheus::Result<Self> {
         let rules = ClockRules {
-            downtime_max: storage.downtime_max,
+            downtime_max: downtime_max(storage, owner),
             wait: (storage.retention_interval.saturating_mul(WAIT_INTERVALS)).max(WAIT_MIN),
         };
         let options = Opts::new(
@@ -52,8 +53,8 @@ impl ClockKeeper {
         registry.register(Box::new(doubts.clone()))?;
         let keeper = Self {
             clock: Arc::new(GuardedClock::new(system, rules)),
-            cache,
-            is_trusted: storage.trusts_clock,
+            cache: storage.state_cache(),
+            is_trusted: storage.trust_clock,
             doubts,
         };
         keeper.set_metric(None);
@@ -62,52 +63,52 @@ impl ClockKeeper {
 
     /// Tells the clock when the last run ended. Call it before the first write. `stored` are the shards on this disk:
     /// they are read only if there is no saved history.
-    /// `restore` is the stop that a restore has caused, unless the history has it.
+    /// `restore` is the start and the end of the stop that a restore has caused. A saved history already has that stop.
     pub(crate) async fn resume(
         &self,
         shards: &ShardRegistry,
-        stored: &[(ShardUid, InitialState)],
+        stored: &[StoredShard],
         restore: Option<(Timestamp, Timestamp)>,
     ) {
         if self.is_trusted {
             warn!("the system clock is not checked at this start, because --trust-clock is set");
             self.clock.resume_after(&[]);
-        } else if let Some(history) = self.cache.load(HISTORY) {
+        } else if let Some(history) = self.cache.load(CLOCK_HISTORY_FILE) {
             self.clock.resume(history);
         } else {
             let mut times = Vec::new();
-            for &(uid, initial_state) in stored {
+            for &StoredShard { uid, initial_state } in stored {
                 // Users of a shard that cannot be loaded get the error.
                 let end = shards.shard(uid, initial_state).high_watermark().await;
                 times.push(end.map_or(initial_state.arrival_floor, |end| end.last_arrival));
             }
             self.clock.resume_after(&times);
-            if let Some(stop) = restore {
-                self.clock.note_restore(stop);
+            if let Some((from, to)) = restore {
+                self.clock.note_restore(from, to);
             }
         }
     }
 
     /// Whether [`Self::resume`] will find nothing that says how old the records are.
     pub(crate) fn lacks_history(&self) -> bool {
-        let saved = self.cache.load::<Option<ClockHistory>>(HISTORY);
+        let saved = self.cache.load::<Option<ClockHistory>>(CLOCK_HISTORY_FILE);
         !self.is_trusted && saved.flatten().is_none()
     }
 
     /// Whether the volume of a shard pod has never had a history. Its file says `null` until then, because logs may come first.
-    pub(crate) fn is_new_volume(&self, stored: &[(ShardUid, InitialState)]) -> bool {
-        let saved = self.cache.load::<Option<ClockHistory>>(HISTORY);
-        !self.is_trusted && saved.map_or(stored.is_empty(), |it| it.is_none())
+    pub(crate) fn is_new_volume(&self, stored: &[StoredShard]) -> bool {
+        let saved = self.cache.load::<Option<ClockHistory>>(CLOCK_HISTORY_FILE);
+        !self.is_trusted && saved.map_or(stored.is_empty(), |history| history.is_none())
     }
 
     /// See [`GuardedClock::note_restore`].
-    pub(crate) fn note_restore(&self, stop: (Timestamp, Timestamp)) {
+    pub(crate) fn note_restore(&self, from: Timestamp, to: Timestamp) {
         if !self.is_trusted {
-            self.clock.note_restore(stop);
+            self.clock.note_restore(from, to);
         }
     }
 
-    /// Runs until `stop` is cancelled.
+    /// Reports the doubts of the clock and saves its history, until `stop` is cancelled.
     pub(crate) async fn run(self, catalog: Arc<dyn Catalog>, stop: CancellationToken) {
         let mut reported = None;
         for check in 0_u64.. {
@@ -119,18 +120,7 @@ impl ClockKeeper {
                 log(doubt);
             }
             if is_changed || check.is_multiple_of(CHECKS_PER_SAVE) {
-                let snapshot = catalog.snapshot();
-                // An empty catalog may only be unknown so far. Internal streams are not trimmed by age.
-                if !snapshot.streams.is_empty() {
-                    let streams = snapshot
-                        .streams
-                        .values()
-                        .filter(|it| !it.name.is_internal());
-                    let hours = streams.fold(RETENTION_HOURS_MIN, |hours, it| {
-                        hours.max(it.retention_hours)
-                    });
-                    self.clock.forget(Duration::from_hours(hours.into()));
-                }
+                self.forget_old_history(&catalog.snapshot());
                 self.save().await;
             }
             let waited = stop.run_until_cancelled(sleep(CHECK_INTERVAL)).await;
@@ -141,11 +131,28 @@ impl ClockKeeper {
         self.save().await;
     }
 
+    /// Drops the part of the history that is older than the longest retention period.
+    fn forget_old_history(&self, catalog: &Snapshot) {
+        // An empty catalog may only be unknown so far.
+        if catalog.streams.is_empty() {
+            return;
+        }
+        // Internal streams are not trimmed by age.
+        let longest_hours = catalog
+            .streams
+            .values()
+            .filter(|stream| !stream.name.is_internal())
+            .map(|stream| stream.retention_hours)
+            .fold(RETENTION_HOURS_MIN, u32::max);
+        self.clock
+            .forget(Duration::from_hours(longest_hours.into()));
+    }
+
     pub(crate) async fn save(&self) {
         let cache = self.cache.clone();
         let history = self.clock.history();
         // The cache logs a failure.
-        let _ = tokio::task::spawn_blocking(move || cache.save(HISTORY, &history)).await;
+        let _ = tokio::task::spawn_blocking(move || cache.save(CLOCK_HISTORY_FILE, &history)).await;
     }
 
     fn set_metric(&self, doubt: Option<ClockDoubt>) {
@@ -155,6 +162,19 @@ impl ClockKeeper {
             self.doubts.with_label_values(&[reason]).set(seconds);
         }
     }
+}
+
+/// The longest stop that counts towards the age of records.
+fn downtime_max(storage: &StorageOptions, owner: Owner) -> Duration {
+    // Tests of applications expire records by a short retention interval and a restart with a later clock.
+    let is_emulator =
+        owner == Owner::SingleServer && storage.retention_interval <= Duration::from_secs(1);
+    let default = if is_emulator {
+        ClockRules::PLAUSIBLE_STOP
+    } else {
+        Duration::ZERO
+    };
+    storage.downtime_max.unwrap_or(default)
 }
 
 fn log(doubt: Option<ClockDoubt>) {

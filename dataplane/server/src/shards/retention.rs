@@ -24,7 +24,7 @@ const BACKLOG_PAUSE: Duration = Duration::from_millis(100);
 ///
 /// `clock` decides which records have expired. Pass a guarded clock, because a jump of the system clock must not delete
 /// records too early.
-pub async fn trim_periodically(
+pub(super) async fn trim_periodically(
     catalog: Arc<dyn Catalog>,
     shards: Arc<ShardRegistry>,
     is_local: impl Fn(ShardUid) -> bool + Send + Sync,
@@ -39,18 +39,24 @@ pub async fn trim_periodically(
     while !stop.is_cancelled() {
         versions.mark_unchanged();
         let snapshot = catalog.snapshot();
-        shards.set_retentions(retentions(&snapshot, &is_local));
-        let (mut expired, withheld) = horizons.targets(&snapshot, &is_local, &*clock);
+        shards
+            .retention()
+            .set_periods(retentions(&snapshot, &is_local));
+        let Targets {
+            mut expired,
+            withheld,
+        } = horizons.targets(&snapshot, &is_local, &*clock);
         let is_waiting = !withheld.is_empty();
         if is_waiting {
-            shards.withhold(withheld);
+            shards.retention().withhold(withheld);
         }
+
         let mut swept = sweeper.sweep_future(&expired).await;
-        expired.extend(internal(&snapshot, &shards, &is_local).await);
+        expired.extend(internal_targets(&snapshot, &shards, &is_local).await);
         swept.merge(sweeper.sweep(&expired).await);
-        // Only now, so that withheld records do not reappear before they are trimmed.
+        // Withholding ends only after the sweep, so that withheld records do not reappear before they are trimmed.
         if !is_waiting && !swept.has_more {
-            shards.withhold(HashMap::new());
+            shards.retention().withhold(HashMap::new());
         }
         if swept.entries > 0 {
             info!(
@@ -61,6 +67,7 @@ pub async fn trim_periodically(
             );
         }
         metrics.expired_bytes.inc_by(swept.bytes);
+
         let pause = if swept.has_more {
             BACKLOG_PAUSE
         } else {
@@ -71,6 +78,7 @@ pub async fn trim_periodically(
     }
 }
 
+/// The retention period of each local shard, except those of internal streams.
 fn retentions(
     snapshot: &Snapshot,
     is_local: impl Fn(ShardUid) -> bool,
@@ -79,7 +87,7 @@ fn retentions(
     for stream in snapshot
         .streams
         .values()
-        .filter(|it| !it.name.is_internal())
+        .filter(|stream| !stream.name.is_internal())
     {
         let retention = Duration::from_hours(stream.retention_hours.into());
         let uids = stream.shards.values().map(|shard| shard.uid);
@@ -113,22 +121,23 @@ async fn retention_changed(
 }
 
 /// The local shards that replicate internal state. Their records expire when the state no longer needs them.
-async fn internal(
+async fn internal_targets(
     snapshot: &Snapshot,
     registry: &ShardRegistry,
     is_local: impl Fn(ShardUid) -> bool,
 ) -> Vec<RetentionTarget> {
-    let streams = snapshot.streams.values();
-    let shards = streams
+    let shards = snapshot
+        .streams
+        .values()
         .filter(|stream| stream.name.is_internal())
         .flat_map(|stream| stream.shards.values());
-    let mut kept = Vec::new();
+    let mut targets = Vec::new();
     for shard in shards.filter(|shard| is_local(shard.uid)) {
         let initial_state = InitialState::of(shard);
         let handle = registry.shard(shard.uid, initial_state);
         match anabranch_state::needed_since(&handle).await {
             Ok(None) => {}
-            Ok(Some(horizon)) => kept.push(RetentionTarget {
+            Ok(Some(horizon)) => targets.push(RetentionTarget {
                 shard: shard.uid,
                 initial_state,
                 horizon,
@@ -136,56 +145,81 @@ async fn internal(
             Err(error) => warn!(shard = %shard.uid, %error, "internal shard not trimmed"),
         }
     }
-    kept
+    targets
+}
+
+/// A trim horizon, with the retention period from which it was computed.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Horizon {
+    pub(crate) time: Timestamp,
+    pub(crate) retention: Duration,
+}
+
+/// The work of one round.
+#[derive(Default)]
+struct Targets {
+    /// The local shards that may contain expired records.
+    expired: Vec<RetentionTarget>,
+    /// The horizons that will apply once the last stop of the server counts. Readers already see no earlier records.
+    withheld: HashMap<ShardUid, Timestamp>,
 }
 
 /// Computes the trim horizon of each stream.
 #[derive(Default)]
 struct Horizons {
-    /// While a stop does not count yet: the latest horizon by the system clock, and the retention period that gave it. A
-    /// longer period does not bring back what readers have seen expire.
-    pending: HashMap<StreamUid, (Timestamp, Duration)>,
+    /// The latest horizon by the system clock, while the last stop does not count yet. It is kept so that a longer retention
+    /// period does not bring back records that readers have seen expire.
+    pending: HashMap<StreamUid, Horizon>,
 }
 
 impl Horizons {
-    /// The local shards that may contain expired records, and the horizons that apply to them once a stop counts.
     fn targets(
         &mut self,
         snapshot: &Snapshot,
         is_local: impl Fn(ShardUid) -> bool,
         clock: &dyn Clock,
-    ) -> (Vec<RetentionTarget>, HashMap<ShardUid, Timestamp>) {
+    ) -> Targets {
         let is_waiting = matches!(clock.doubt(), Some(ClockDoubt::Stopped(_)));
         let now = clock.now();
-        let earlier = std::mem::take(&mut self.pending);
-        let mut targets = Vec::new();
-        let mut withheld = HashMap::new();
+        let previous_round = std::mem::take(&mut self.pending);
+        let mut targets = Targets::default();
+
         let streams = snapshot.streams.values();
         for stream in streams.filter(|stream| !stream.name.is_internal()) {
             let retention = Duration::from_hours(u64::from(stream.retention_hours));
             let local = || stream.shards.values().filter(|shard| is_local(shard.uid));
             let mut horizon = clock.horizon(retention);
-            let earlier = earlier.get(&stream.uid).copied();
+            let earlier = previous_round.get(&stream.uid).copied();
             if is_waiting {
-                let current = (now.minus(retention), retention);
+                let current = Horizon {
+                    time: now.minus(retention),
+                    retention,
+                };
                 let pending = earlier.map_or(current, |earlier| earlier.max(current));
                 self.pending.insert(stream.uid, pending);
-                withheld.extend(local().map(|shard| (shard.uid, pending.0)));
-            } else if let Some(pending) = earlier.filter(|it| it.0 <= clock.horizon(it.1))
-                && pending.0 > horizon
+                targets
+                    .withheld
+                    .extend(local().map(|shard| (shard.uid, pending.time)));
+            } else if let Some(pending) = earlier
+                && pending.time <= clock.horizon(pending.retention)
+                && pending.time > horizon
             {
+                // The clock has confirmed the pending horizon, and the retention period has grown since.
                 self.pending.insert(stream.uid, pending);
-                horizon = pending.0;
+                horizon = pending.time;
             }
+
             // A shard younger than the retention period contains nothing to trim, unless a wrong clock made it so young.
             let young = horizon..=now.plus(CLOCK_SKEW_MAX);
             let old_enough = local().filter(|shard| !young.contains(&shard.created));
-            targets.extend(old_enough.map(|shard| RetentionTarget {
-                shard: shard.uid,
-                initial_state: InitialState::of(shard),
-                horizon,
-            }));
+            targets
+                .expired
+                .extend(old_enough.map(|shard| RetentionTarget {
+                    shard: shard.uid,
+                    initial_state: InitialState::of(shard),
+                    horizon,
+                }));
         }
-        (targets, withheld)
+        targets
     }
 }

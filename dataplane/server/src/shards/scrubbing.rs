@@ -4,23 +4,40 @@ use std::num::NonZeroU64;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::{InitialState, ShardUid};
-use anabranch_shard::{Scrubber, ShardRegistry, StoreMetrics};
+use anabranch_shard::{Scrubber, ShardRegistry, StartCheck, StoreMetrics, StoredShard};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 
-use crate::standalone::options::ScrubOptions;
+use crate::options::StorageOptions;
 
 /// The pause before the first check, so that it does not slow down the start.
 const START_DELAY: Duration = Duration::from_mins(1);
 /// The pause after a read error.
 const ERROR_BACKOFF: Duration = Duration::from_mins(1);
 
+/// The periodic check of all logs for disk corruption.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ScrubOptions {
+    /// Average bytes read per second. 0 turns the check off.
+    pub bytes_per_second: u64,
+    /// Pause between two complete checks.
+    pub interval: Duration,
+}
+
+impl ScrubOptions {
+    pub(crate) fn of(storage: &StorageOptions) -> Self {
+        Self {
+            bytes_per_second: storage.scrub_rate,
+            interval: storage.scrub_interval,
+        }
+    }
+}
+
 /// Checks the ends of the logs of `stored`, and then all logs in rounds until `stop` is cancelled.
-pub(crate) async fn scrub_periodically(
+pub(super) async fn scrub_periodically(
     shards: Arc<ShardRegistry>,
-    stored: Vec<(ShardUid, InitialState)>,
+    stored: Vec<StoredShard>,
     metrics: StoreMetrics,
     options: ScrubOptions,
     stop: CancellationToken,
@@ -29,9 +46,11 @@ pub(crate) async fn scrub_periodically(
     tokio::join!(ends, scrub(shards, metrics, options, &stop));
 }
 
-async fn check_log_ends(shards: Arc<ShardRegistry>, mut unchecked: Vec<(ShardUid, InitialState)>) {
+/// Repeats the check until the disk has read the ends of all logs.
+async fn check_log_ends(shards: Arc<ShardRegistry>, mut unchecked: Vec<StoredShard>) {
+    let check = StartCheck::new(shards);
     loop {
-        unchecked = shards.check_log_ends(unchecked).await;
+        unchecked = check.check_log_ends(unchecked).await;
         if unchecked.is_empty() {
             return;
         }

@@ -10,12 +10,16 @@ use anabranch_catalog::Catalog;
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::tiering::CHUNK_BYTES;
 use anabranch_domain::{InitialState, ShardUid};
-use anabranch_shard::{ServedFrom, ShardManifest, ShardRegistry, TierSettings, TierTarget};
+use anabranch_process::Clock;
+use anabranch_shard::{
+    ServedFrom, ShardManifest, ShardRegistry, StoredShard, TierSettings, TierTarget, Tiering,
+};
 use prometheus::Registry;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use crate::standalone::StorageOptions;
+use crate::memory_budget::MemoryBudget;
+use crate::options::StorageOptions;
 
 /// The pause after a round that has left no work.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -24,29 +28,35 @@ const REVIEW_INTERVAL: Duration = Duration::from_secs(5);
 /// A file system that hangs must not keep the server from starting.
 const STAT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Gives `shards` their bucket. Fails if it lacks records of `stored`, or of the archived shards in a pod's `manifest`.
-pub(crate) async fn connect(
+/// Gives `shards` their bucket. Fails if the bucket lacks records of `stored`, or of the archived shards in a pod's `manifest`.
+pub(crate) async fn connect_bucket(
     shards: &ShardRegistry,
     bucket: Option<Bucket>,
-    (stored, manifest): (&[(ShardUid, InitialState)], Option<&ShardManifest>),
-    (storage, metrics): (&StorageOptions, &Registry),
+    stored: &[StoredShard],
+    manifest: Option<&ShardManifest>,
+    storage: &StorageOptions,
+    memory: MemoryBudget,
+    metrics: &Registry,
 ) -> anyhow::Result<()> {
+    let tiering = Tiering::of(shards);
     if let Some(bucket) = bucket {
         info!(bucket = bucket.url(), "using tiered storage");
         let settings = TierSettings {
             local_retention: storage.local_retention,
-            memory_bytes: storage.memory.tier(),
+            memory_bytes: memory.tier(),
             chunk_bytes: CHUNK_BYTES,
         };
-        shards.set_bucket(bucket, settings).register(metrics)?;
+        tiering.set_bucket(bucket, settings).register(metrics)?;
     }
+
     if let Some(manifest) = manifest {
-        shards.check_bucket_of_archives(manifest).await?;
+        tiering.check_bucket_of_archives(manifest).await?;
     }
-    Ok(shards.check_bucket(stored).await?)
+    Ok(tiering.check_bucket(stored).await?)
 }
 
-/// For the first start with a bucket, when nothing else shows that its volume is absent. A trial on one disk is no error.
+/// Warns if a bucket in a directory shares its file system with the data directory or the root. At the first start, nothing else
+/// shows that the bucket's volume is not mounted. This is no error, because users try a bucket on a single disk.
 pub(crate) async fn warn_of_local_bucket(bucket: &Bucket, data_dir: &Path) {
     for path in [data_dir, Path::new("/")] {
         if timeout(STAT_TIMEOUT, bucket.backend().is_on_file_system_of(path)).await == Ok(true) {
@@ -61,27 +71,30 @@ pub(crate) async fn warn_of_local_bucket(bucket: &Bucket, data_dir: &Path) {
 }
 
 /// Moves the records of the shards that `is_local` selects to the bucket, until it is dropped. Returns at once without a bucket.
-pub(crate) async fn tier_periodically(
+pub(super) async fn tier_periodically(
     catalog: Arc<dyn Catalog>,
     shards: Arc<ShardRegistry>,
     is_local: impl Fn(ShardUid) -> bool + Send + Sync,
+    clock: Arc<dyn Clock>,
 ) {
     let Some(tier) = shards.tier() else {
         return;
     };
+
     let rounds = async {
         loop {
-            // First, so that the local retention of streams is set before anything is trimmed.
+            // The pause comes first, so that the local retention of streams is set before anything is trimmed.
             sleep(INTERVAL).await;
             loop {
                 let targets = tier_targets(&catalog.snapshot(), &is_local);
-                let round = tier.round(&shards, &targets, shards.clock().now());
+                let round = tier.round(&shards, &targets, clock.now());
                 if !round.await.has_more {
                     break;
                 }
             }
         }
     };
+
     let reviews = async {
         // The catalog of a pod is empty until it is synced.
         let mut is_synced = false;
@@ -91,28 +104,31 @@ pub(crate) async fn tier_periodically(
             is_synced |= !snapshot.streams.is_empty();
             let served = (is_synced && catalog.is_current()).then(|| served(&snapshot, &is_local));
             tier.review_findings(&shards, served.as_ref()).await;
-            // Readers of two damaged objects change the finding all the time.
+            // Without a pause, readers of two damaged objects would cause one review after another.
             sleep(INTERVAL).await;
         }
     };
     tokio::join!(rounds, reviews);
 }
 
-/// Any pod serves an archived shard.
+/// The shards that this process serves: the local ones, and all archived ones, which every pod can read from the bucket.
 fn served(
     snapshot: &Snapshot,
     is_local: impl Fn(ShardUid) -> bool,
 ) -> HashMap<ShardUid, ServedFrom> {
-    let shards = snapshot.streams.values().flat_map(|it| it.shards.values());
-    let served = shards.filter_map(|shard| match shard.archive {
-        Some(archive) => Some((shard.uid, ServedFrom::Archive(archive))),
-        None => is_local(shard.uid).then_some((shard.uid, ServedFrom::Log)),
-    });
-    served.collect()
+    snapshot
+        .streams
+        .values()
+        .flat_map(|stream| stream.shards.values())
+        .filter_map(|shard| match shard.archive {
+            Some(archive) => Some((shard.uid, ServedFrom::Archive(archive))),
+            None => is_local(shard.uid).then_some((shard.uid, ServedFrom::Log)),
+        })
+        .collect()
 }
 
 /// The shards that `is_local` selects.
-pub fn tier_targets(snapshot: &Snapshot, is_local: impl Fn(ShardUid) -> bool) -> Vec<TierTarget> {
+fn tier_targets(snapshot: &Snapshot, is_local: impl Fn(ShardUid) -> bool) -> Vec<TierTarget> {
     let mut targets = Vec::new();
     for stream in snapshot.streams.values() {
         let local = stream.shards.values().filter(|shard| is_local(shard.uid));

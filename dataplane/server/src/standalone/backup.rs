@@ -1,95 +1,86 @@
-//! The continuous backup of a single server.
+//! Runs the continuous backup of a single server, and decides at the start whether the server may use its bucket.
 //!
-//! Invariant: the store has the claim before the bucket has, and each round before its point.
+//! Invariant: the claim is in the store before it is in the bucket, and the number of a round is in the store before its point is written.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anabranch_backup::{
-    Backup, BackupError, BackupMetrics, BackupOptions, Claim, Installation, RecoveryKey, Resources,
-    Secrets,
+    Backup, BackupError, BackupMetrics, BackupOptions, Claim, Installation, Resources, Secrets,
 };
-use anabranch_catalog::BackupReport;
 use anabranch_catalog::pipes::LocalPipeCatalog;
+use anabranch_catalog::{BackupReport, LocalStatus};
 use anabranch_domain::backup::{BackupStatus, TailReport, TailRequest};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::{InitialState, StreamUid};
 use anabranch_gateway::{CredentialsFile, Services};
 use anabranch_process::Clock;
-use anabranch_shard::{ShardRegistry, upload_tail};
+use anabranch_shard::{ShardRegistry, Tiering, upload_tail};
 use anabranch_shard_api::ServerProblem;
-use anabranch_user_files::read_text;
-use anyhow::{Context as _, anyhow, bail};
+use anyhow::{anyhow, bail};
+use parking_lot::Mutex;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::StandaloneOptions;
 use super::assemble::Components;
-use super::options::Authentication;
-use crate::restore::{StoredClaim, drill};
+use crate::options::read_recovery_key;
+use crate::restore::{StoredClaim, drill, owner_name};
+use crate::shards::warn_of_local_bucket;
 use crate::time_text::time_text;
 
 /// How long a start waits for the bucket to name its owner.
 const CLAIM_TIMEOUT: Duration = Duration::from_secs(5);
-const SECRET_FILE_BYTES_MAX: u64 = 16 << 20;
-/// A file in the data directory. It gives up the records that the backup has and the store has lost.
+/// A file in the data directory. It discards the records that the backup has and the store has lost.
 const ACCEPT_LOSS: &str = "accept-loss";
 /// A file in the data directory. It confirms that the server runs without its former bucket on purpose.
 const NO_BACKUP: &str = "no-backup";
+/// Why uploads are paused.
 const UNVERIFIED: &str = "this server is not known to own the prefix";
-
-/// The default of `--restore-window`.
-pub(crate) const WINDOW_DEFAULT: Duration = Duration::from_hours(24);
-
-/// Apply only with a bucket.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct BackupSettings {
-    pub interval: Duration,
-    /// How long restore points are kept.
-    pub window: Duration,
-    /// The file with the recovery key.
-    pub recovery_key: Option<PathBuf>,
-}
-
-pub(crate) fn read_recovery_key(path: &Path) -> anyhow::Result<RecoveryKey> {
-    let reading = || format!("read the recovery key in {}", path.display());
-    let text = read_text(path, SECRET_FILE_BYTES_MAX).with_context(reading)?;
-    text.parse().with_context(reading)
-}
-
-/// Says in the bucket where an installation runs.
-pub(crate) fn owner_name(directory: &Path) -> String {
-    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    let directory = std::path::absolute(directory).unwrap_or_else(|_| directory.to_owned());
-    format!("{}:{}", host.trim(), directory.display())
-}
 
 pub(super) struct ServerBackup {
     backup: Backup,
     server: Arc<Server>,
+    status: Arc<LocalStatus>,
     metrics: BackupMetrics,
     interval: Duration,
     /// The guarded clock, which gives the times of points.
     clock: Arc<dyn Clock>,
 }
 
-/// After a jump back, the guarded clock stays `ahead` for up to a day. Readers of the status have the system clock.
+/// Converts the times of `status` to the system clock, which its readers have. After the system clock has jumped back, the guarded
+/// clock stays `ahead` for up to a day.
 fn move_back(status: &mut BackupStatus, ahead: Duration) {
-    let check = status.full_check.iter_mut();
-    let of_check = check.flat_map(|it| [&mut it.time, &mut it.valid_until]);
-    let of_points = [&mut status.newest_point, &mut status.newest_complete_point];
-    for time in of_check.chain(of_points.into_iter().flatten()) {
-        *time = time.minus(ahead);
+    if let Some(check) = &mut status.full_check {
+        check.time = check.time.minus(ahead);
+        check.valid_until = check.valid_until.minus(ahead);
     }
+    status.newest_point = status.newest_point.map(|time| time.minus(ahead));
+    status.newest_complete_point = status.newest_complete_point.map(|time| time.minus(ahead));
+}
+
+/// Pauses the uploads of a restore drill, and warns that it is not backed up.
+fn report_drill(shards: &ShardRegistry) {
+    if let Some(tier) = shards.tier() {
+        tier.pause(Some("this server is a restore drill".to_owned()));
+    }
+    let text = "This server is a restore drill: it runs no pipes, and is not backed up.";
+    let advice = "For a real restore, run `anabranch restore` without --read-only and --stream.";
+    warn!("this server is a restore drill, which runs no pipes and is not backed up");
+    shards
+        .faults()
+        .report_start(ServerProblem::warning(text.to_owned(), advice));
 }
 
 /// Warns that a server with a backup has started without its bucket.
 fn report_end(shards: &ShardRegistry) {
     warn!("the backup has ended, because --object-store is not set");
-    shards.report_start(ServerProblem::of_ended_backup());
+    shards
+        .faults()
+        .report_start(ServerProblem::of_ended_backup());
 }
 
 impl ServerBackup {
@@ -98,48 +89,50 @@ impl ServerBackup {
         options: &StandaloneOptions,
         components: &Components,
     ) -> anyhow::Result<Option<Self>> {
-        let shards = &components.served.registry;
-        let directory = &options.data_dir;
-        let tier = shards.tier();
+        let shards = &components.shards.registry;
+        let directory = &options.storage.data_dir;
         if drill::is_drill(directory) {
-            if let Some(tier) = tier {
-                tier.pause(Some("this server is a restore drill".to_owned()));
-            }
-            let text = "This server is a restore drill: it runs no pipes, and is not backed up.";
-            let advice =
-                "For a real restore, run `anabranch restore` without --read-only and --stream.";
-            warn!("this server is a restore drill, which runs no pipes and is not backed up");
-            shards.report_start(ServerProblem::warning(text.to_owned(), advice));
+            report_drill(shards);
             return Ok(None);
         }
-        let stored = StoredClaim::read(&*components.store)?;
-        if let Some(reason) = stored.as_ref().and_then(|it| it.superseded.as_ref()) {
+
+        let earlier = StoredClaim::read(&*components.shards.store)?;
+        if let Some(reason) = earlier.as_ref().and_then(|claim| claim.superseded.as_ref()) {
             bail!("{reason}");
         }
         let confirmation = directory.join(NO_BACKUP);
-        let Some(tier) = tier else {
-            if stored.is_some() && !confirmation.exists() {
+        let Some(tier) = shards.tier() else {
+            if earlier.is_some() && !confirmation.exists() {
                 report_end(shards);
             }
             return Ok(None);
         };
         // The confirmation must not hide the next end of the backup. Usually there is none.
         let _ = std::fs::remove_file(confirmation);
+
         tier.pause(Some(UNVERIFIED.to_owned()));
-        let recovery_key = options.backup.recovery_key.as_deref();
-        let recovery_key = recovery_key.map(read_recovery_key).transpose()?;
-        let random = components.services.entropy.random_u128() >> 64;
-        let random = u64::try_from(random).expect("64 bits");
-        let stored = stored.unwrap_or_else(|| StoredClaim::new(Claim::first(random)));
-        let stored = stored.at(tier.bucket().url(), random);
+        let recovery_key = options
+            .backup
+            .recovery_key
+            .as_deref()
+            .map(read_recovery_key)
+            .transpose()?;
+        let random =
+            u64::try_from(components.services.entropy.random_u128() >> 64).expect("64 bits");
+        let stored = earlier
+            .unwrap_or_else(|| StoredClaim::new(Claim::first(random)))
+            .at(tier.bucket().url(), random);
         stored.write(&**shards.store()).await?;
         if stored.has_used_bucket() {
-            (tier.bucket().backend()).expect_claim(&stored.claim.to_string());
+            tier.bucket()
+                .backend()
+                .expect_claim(&stored.claim.to_string());
         } else {
-            crate::tiering::warn_of_local_bucket(tier.bucket(), directory).await;
+            warn_of_local_bucket(tier.bucket(), directory).await;
         }
-        let credentials = match &options.authentication {
-            Authentication::Credentials(path) if recovery_key.is_some() => {
+
+        let credentials = match &options.access.credentials {
+            Some(path) if recovery_key.is_some() => {
                 let account = components.services.snapshot().account.id;
                 Some(ValidCredentials::read(CredentialsFile::new(path, account))?)
             }
@@ -156,8 +149,8 @@ impl ServerBackup {
             credentials,
         });
         let settings = BackupOptions {
-            interval: options.backup.interval,
-            window: options.backup.window,
+            interval: options.backup.backup_interval,
+            window: options.backup.restore_window,
             recovery_key,
             name: owner_name(directory),
         };
@@ -170,6 +163,7 @@ impl ServerBackup {
             settings,
             clock,
         );
+
         match timeout(CLAIM_TIMEOUT, backup.check_claim()).await {
             Ok(Err(error)) if error.is_final() || matches!(error, BackupError::Foreign { .. }) => {
                 return Err(server.stop_with(error).await);
@@ -186,8 +180,9 @@ impl ServerBackup {
         Ok(Some(Self {
             backup,
             server,
+            status: Arc::clone(&components.status),
             metrics: BackupMetrics::register(&components.registry)?,
-            interval: options.backup.interval,
+            interval: options.backup.backup_interval,
             clock: Arc::clone(&components.keeper.clock) as _,
         }))
     }
@@ -205,7 +200,7 @@ impl ServerBackup {
                 move_back(&mut status, ahead);
                 self.metrics.observe(&status);
                 let report = BackupReport::new(status, self.interval);
-                self.server.services.catalog.report_backup(report);
+                self.status.report_backup(report);
                 if changes.changed().await.is_err() {
                     return std::future::pending().await;
                 }
@@ -217,9 +212,9 @@ impl ServerBackup {
         }
     }
 
-    /// Writes the last point, after the last request. Fails unless it is complete: the user may give up the disk next.
+    /// Writes the last point, after the last request. Fails unless it is complete: the user may delete the disk next.
     pub(super) async fn finish(&self, grace: Duration) -> anyhow::Result<()> {
-        let cause = match timeout(grace, self.backup.now()).await {
+        let cause = match timeout(grace, self.backup.run_round()).await {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(error)) => self.server.stop_with(error).await,
             Err(_) => anyhow!("the last point took longer than --shutdown-grace ({grace:?})"),
@@ -232,6 +227,7 @@ impl ServerBackup {
     }
 }
 
+/// The server as its backup sees it.
 struct Server {
     at_start: StoredClaim,
     last_round: AtomicU64,
@@ -239,8 +235,9 @@ struct Server {
     shards: Arc<ShardRegistry>,
     pipes: Arc<LocalPipeCatalog>,
     has_recovery_key: bool,
+    /// The path of the file [`ACCEPT_LOSS`].
     acceptance: PathBuf,
-    /// Only with a recovery key.
+    /// The access keys are backed up only with a recovery key.
     credentials: Option<ValidCredentials>,
 }
 
@@ -257,7 +254,7 @@ impl ValidCredentials {
     }
 
     fn current(&self) -> String {
-        let mut text = self.text.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut text = self.text.lock();
         if let Ok(valid) = self.file.valid_text() {
             *text = valid;
         }
@@ -298,14 +295,14 @@ impl Installation for Server {
     }
 
     async fn resources(&self) -> Result<Resources, String> {
-        let (manifests, of_pipes) = self.pipes.export();
+        let pipes = self.pipes.export();
         let mut secrets = Secrets::default();
         if self.has_recovery_key {
-            secrets.of_pipes = of_pipes;
+            secrets.of_pipes = pipes.secrets;
             secrets.credentials = self.credentials.as_ref().map(ValidCredentials::current);
         }
         Ok(Resources {
-            manifests,
+            manifests: pipes.manifests,
             secrets,
             ..Resources::default()
         })
@@ -319,12 +316,16 @@ impl Installation for Server {
 
     async fn upload_tails(&self, catalog: &Snapshot, request: TailRequest) -> TailReport {
         // A shard has no handle before its first use.
-        if request
+        let lacks_handle = request
             .shards
             .iter()
-            .any(|it| self.shards.get(it.uid).is_none())
-        {
-            for shard in catalog.streams.values().flat_map(|it| it.shards.values()) {
+            .any(|shard| self.shards.get(shard.uid).is_none());
+        if lacks_handle {
+            for shard in catalog
+                .streams
+                .values()
+                .flat_map(|stream| stream.shards.values())
+            {
                 self.shards.shard(shard.uid, InitialState::of(shard));
             }
         }
@@ -337,7 +338,7 @@ impl Installation for Server {
     }
 
     fn unreadable(&self) -> Option<String> {
-        self.shards.unreadable_in_bucket()
+        Tiering::of(&self.shards).unreadable_in_bucket()
     }
 
     fn are_closed_logs_final(&self) -> bool {
@@ -357,7 +358,9 @@ impl Installation for Server {
     fn set_owner(&self, is_owner: bool) {
         if let Some(tier) = self.shards.tier() {
             if is_owner {
-                (tier.bucket().backend()).expect_claim(&self.at_start.claim.to_string());
+                tier.bucket()
+                    .backend()
+                    .expect_claim(&self.at_start.claim.to_string());
             }
             tier.pause((!is_owner).then(|| UNVERIFIED.to_owned()));
         }
@@ -368,7 +371,10 @@ impl Installation for Server {
     }
 
     fn has_skipped(&self, round: u64) -> bool {
-        self.at_start.skipped.iter().any(|it| it.contains(&round))
+        self.at_start
+            .skipped
+            .iter()
+            .any(|rounds| rounds.contains(&round))
     }
 
     async fn before_point(&self, round: u64) -> Result<(), String> {

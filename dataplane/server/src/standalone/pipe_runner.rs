@@ -1,12 +1,13 @@
 //! Runs the pipes in the catalog of a single server, and follows its changes.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use anabranch_catalog::pipes::{LocalPipeCatalog, PipeCatalog, PipeObject};
+use anabranch_catalog::pipes::{CurrentPipes, LocalPipeCatalog, PipeCatalog, PipeObject};
 use anabranch_client::Kinesis;
 use anabranch_crds::Secrets;
+use anabranch_pipes::local::{LocalFunctions, LocalWorker, follow_health};
 use anabranch_pipes::{ConfiguredPipe, PipePhase, PipeRole};
 use anabranch_process::Tasks;
 use prometheus::Registry;
@@ -14,11 +15,10 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 use tracing::{info, warn};
 
-use crate::cluster::pipe_metrics;
-use crate::pipes::{DeletedPipes, LocalFunctions, LocalWorker, follow_health};
+use crate::pipes::{DeletedPipes, metrics};
 
 /// The pause before a pipe that cannot start is tried again.
-const BACKOFF: Duration = Duration::from_secs(3);
+const RETRY_INTERVAL: Duration = Duration::from_secs(3);
 /// The group and the ID of the server's worker. A data directory has one server, so after a crash the next one takes the leases at
 /// once.
 const WORKER: &str = "standalone";
@@ -28,40 +28,56 @@ pub(super) struct PipeRunner {
     pub(super) kinesis: Arc<Kinesis>,
     pub(super) functions: LocalFunctions,
     pub(super) registry: Registry,
-    pub(super) update_metrics: Arc<OnceLock<pipe_metrics::Update>>,
+    pub(super) update_metrics: Arc<OnceLock<metrics::Update>>,
     pub(super) tasks: Tasks,
-    /// Starts with the first pipe, so that a server without pipes needs nothing that they need.
-    pub(super) worker: Option<(LocalWorker, watch::Sender<BTreeSet<String>>)>,
+    /// The worker starts with the first pipe, so that its requirements do not apply to a server without pipes.
+    pub(super) worker: Option<RunningWorker>,
+}
+
+pub(super) struct RunningWorker {
+    worker: LocalWorker,
+    /// Tells the cleanup of deleted pipes which names the catalog has.
+    names: watch::Sender<BTreeSet<String>>,
 }
 
 impl PipeRunner {
     /// Fails if a pipe of `--manifests` cannot start. An applied pipe never keeps the server from starting.
     pub(super) async fn start(mut self) -> anyhow::Result<()> {
-        let (objects, secrets) = self.catalog.current();
-        let problems = self.update(&objects, &secrets).await;
-        let pipes = objects.iter().filter_map(|it| it.desired.as_ref().ok());
-        let mut of_files = pipes.filter(|pipe| pipe.uid.is_none());
-        if let Some(problem) = of_files.find_map(|pipe| problems.get(&pipe.name)) {
+        let current = self.catalog.current();
+        let problems = self.update(&current.pipes, &current.secrets).await;
+        // Only applied pipes have a UID.
+        let problem_of_file = current
+            .pipes
+            .iter()
+            .filter_map(|object| object.desired.as_ref().ok())
+            .filter(|pipe| pipe.uid.is_none())
+            .find_map(|pipe| problems.get(&pipe.name));
+        if let Some(problem) = problem_of_file {
             anyhow::bail!("{problem}");
         }
+
         let tasks = self.tasks.clone();
         tasks.spawn("pipe watch", self.follow());
         Ok(())
     }
 
+    /// Applies each change of the catalog, retries pipes that cannot start, and reports their problems to the catalog.
     async fn follow(mut self) {
         let catalog = Arc::clone(&self.catalog);
-        let (sender, mut changes) = watch::channel(Arc::new((Vec::new(), Secrets::new())));
-        let observer = move |objects, secrets| {
-            sender.send_replace(Arc::new((objects, secrets)));
+        let (sender, mut changes) = watch::channel(Arc::new(CurrentPipes {
+            pipes: Vec::new(),
+            secrets: Secrets::new(),
+        }));
+        let observer = move |pipes, secrets| {
+            sender.send_replace(Arc::new(CurrentPipes { pipes, secrets }));
         };
         let updating = async {
             let mut reported = BTreeMap::new();
             loop {
-                let is_changed = timeout(BACKOFF, changes.changed()).await.is_ok();
+                let is_changed = timeout(RETRY_INTERVAL, changes.changed()).await.is_ok();
                 if is_changed || !reported.is_empty() {
                     let current = Arc::clone(&changes.borrow_and_update());
-                    let problems = self.update(&current.0, &current.1).await;
+                    let problems = self.update(&current.pipes, &current.secrets).await;
                     for (pipe, problem) in &problems {
                         if reported.get(pipe) != Some(problem) {
                             warn!(pipe, problem, "pipe cannot start");
@@ -70,7 +86,9 @@ impl PipeRunner {
                     reported = problems;
                 }
                 let worker = self.worker.as_ref();
-                let mut problems = worker.map(|(it, _)| waiting(it)).unwrap_or_default();
+                let mut problems = worker
+                    .map(|running| waiting(&running.worker))
+                    .unwrap_or_default();
                 problems.extend(reported.clone());
                 catalog.set_problems(problems).await;
             }
@@ -87,15 +105,8 @@ impl PipeRunner {
         objects: &[PipeObject],
         secrets: &Secrets,
     ) -> BTreeMap<String, String> {
-        let hosted = objects.iter().filter(|object| {
-            let function = object.desired.as_ref().ok().and_then(|it| it.function());
-            function.is_some_and(|it| it.port.is_none())
-        });
-        let ports: BTreeMap<_, _> = (hosted.map(|it| (it.name.as_str(), port(it)))).collect();
-        let is_needed = |pipe: &str, open: u16| {
-            (ports.get(pipe)).is_some_and(|wanted| wanted.is_none_or(|it| it == 0 || it == open))
-        };
-        self.functions.retain(is_needed).await;
+        self.close_unused_runtime_apis(objects).await;
+
         let mut pipes = Vec::new();
         let mut problems = BTreeMap::new();
         for object in objects {
@@ -111,25 +122,41 @@ impl PipeRunner {
             };
             problems.insert(object.name.clone(), problem);
         }
+
         if self.worker.is_none()
             && !objects.is_empty()
             && let Err(error) = self.start_worker()
         {
-            let problem = |it: &PipeObject| (it.name.clone(), format!("{error:#}"));
+            let problem = |object: &PipeObject| (object.name.clone(), format!("{error:#}"));
             problems.extend(objects.iter().map(problem));
         }
-        if let Some((worker, names)) = &self.worker {
+        if let Some(RunningWorker { worker, names }) = &self.worker {
             worker.replace(ConfiguredPipe::all(&pipes, secrets));
-            names.send_replace(objects.iter().map(|it| it.name.clone()).collect());
+            names.send_replace(objects.iter().map(|object| object.name.clone()).collect());
         }
         problems
     }
 
+    /// Closes each Runtime API whose function is gone, or wants another port.
+    async fn close_unused_runtime_apis(&mut self, objects: &[PipeObject]) {
+        let wanted_ports: BTreeMap<_, _> = objects
+            .iter()
+            .filter(|object| needs_runtime_api(object))
+            .map(|object| (object.name.as_str(), port(object)))
+            .collect();
+        let is_needed = |pipe: &str, open_port: u16| match wanted_ports.get(pipe) {
+            None => false,
+            Some(None | Some(0)) => true,
+            Some(Some(wanted)) => *wanted == open_port,
+        };
+        self.functions.retain(is_needed).await;
+    }
+
     fn start_worker(&mut self) -> anyhow::Result<()> {
         let environment = self.functions.environment(&self.kinesis)?;
-        let worker = LocalWorker::start((WORKER, WORKER.to_owned()), environment, &self.tasks);
+        let worker = LocalWorker::start(WORKER, WORKER.to_owned(), environment, &self.tasks);
         let reports = || Arc::clone(&worker.reports);
-        let update = pipe_metrics::register(&self.registry, reports())?;
+        let update = metrics::register(&self.registry, reports())?;
         self.update_metrics.get_or_init(|| update);
         let logging = follow_health(reports(), |pipe, health| {
             if health.is_ready() || health.phase == PipePhase::Starting {
@@ -146,30 +173,40 @@ impl PipeRunner {
             names,
         };
         self.tasks.spawn("pipe log", logging);
-        // Ends with the runner, also if the start of the server fails.
+        // This task ends with the runner, also if the start of the server fails.
         self.tasks
             .spawn_finite("cleanup of deleted pipes", deleted.run());
-        self.worker = Some((worker, sender));
+        self.worker = Some(RunningWorker {
+            worker,
+            names: sender,
+        });
         Ok(())
     }
 }
 
 /// Why pipes wait for a worker with other manifests, by name.
 fn waiting(worker: &LocalWorker) -> BTreeMap<String, String> {
-    let reports = worker
+    worker
         .reports
         .lock()
-        .unwrap_or_else(PoisonError::into_inner);
-    let waiting = reports
         .iter()
-        .filter(|(_, it)| it.role() == PipeRole::Waiting);
-    waiting
-        .map(|(name, it)| (name.clone(), it.health().state))
+        .filter(|(_, report)| report.role() == PipeRole::Waiting)
+        .map(|(name, report)| (name.clone(), report.health().state))
         .collect()
 }
 
-/// `None` for the pipe of a file, which takes the next port. With 0, the system chooses one.
+/// Whether the pipe has a function that does not listen on a port of its own.
+fn needs_runtime_api(object: &PipeObject) -> bool {
+    let function = object
+        .desired
+        .as_ref()
+        .ok()
+        .and_then(|pipe| pipe.function());
+    function.is_some_and(|function| function.port.is_none())
+}
+
+/// The port of the pipe's Runtime API. `None` for the pipe of a file, which takes the next port. With 0, the system chooses one.
 fn port(object: &PipeObject) -> Option<u16> {
-    let is_applied = object.desired.as_ref().is_ok_and(|it| it.uid.is_some());
+    let is_applied = object.desired.as_ref().is_ok_and(|pipe| pipe.uid.is_some());
     is_applied.then(|| object.runtime_api_port().unwrap_or(0))
 }

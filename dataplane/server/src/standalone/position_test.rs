@@ -42,7 +42,7 @@ async fn call(components: &Components, action: Action, input: &Value) -> Result<
 #[tokio::test(start_paused = true)]
 async fn a_number_is_not_accepted_while_its_record_cannot_be_read() {
     let directory = tempfile::tempdir().unwrap();
-    let options = crate::cli::standalone_options(&[
+    let options = StandaloneOptions::from_flags(&[
         "--allow-anonymous",
         "--listen=127.0.0.1:0",
         "--admin-listen=off",

@@ -7,43 +7,50 @@ use anabranch_domain::AccountId;
 use anabranch_gateway::{CredentialsFile, IssuerKeysFile};
 use anabranch_net::{Source as _, TlsFiles};
 
-use crate::standalone::StandaloneOptions;
-use crate::standalone::options::Authentication;
-use crate::standalone::serve::bind;
+use super::StandaloneOptions;
+use crate::listeners::check_ports;
 
 /// Fails if a file of a single server is invalid, or if one of its ports is taken.
-pub(crate) async fn check_standalone(
+pub(super) async fn check(
     options: &StandaloneOptions,
     account: AccountId,
     manifests: Option<&Manifests>,
 ) -> anyhow::Result<()> {
-    if let Authentication::Credentials(path) = &options.authentication {
+    if let Some(path) = &options.access.credentials {
         CredentialsFile::new(path, account).check()?;
     }
-    if let Some(path) = &options.web_identity.keys {
+    if let Some(path) = &options.access.web_identity_keys {
         IssuerKeysFile(path.clone()).load()?;
     }
-    if let Some(tls) = &options.tls {
-        TlsFiles::new(&tls.certificate, &tls.key).load()?;
+    let listeners = &options.listeners;
+    if let Some(tls) = listeners.tls() {
+        TlsFiles::new(tls.certificate, tls.key).load()?;
     }
-    let mut addresses = vec![options.listen];
-    addresses.extend(options.admin_listen);
-    addresses.extend(options.tls.as_ref().map(|tls| tls.listen));
-    let pipes = manifests.iter().flat_map(|manifests| &manifests.pipes);
-    let functions = pipes.filter(|pipe| pipe.function().is_some_and(|it| it.port.is_none()));
-    let host = options.runtime_api.ip();
-    let first = options.runtime_api.port();
-    // With port 0, the system chooses the first one.
-    let ports = (first..=u16::MAX).take(if first == 0 { 0 } else { functions.count() });
-    addresses.extend(ports.map(|port| SocketAddr::new(host, port)));
+
+    let mut addresses = vec![listeners.listen];
+    addresses.extend(listeners.admin_listen.address());
+    addresses.extend(listeners.tls_listen);
+    addresses.extend(runtime_api_addresses(
+        options.storage.runtime_api,
+        manifests,
+    ));
     check_ports(addresses).await
 }
 
-/// Fails unless the process can listen on all `addresses` at once. They are free again afterwards.
-pub(crate) async fn check_ports(addresses: Vec<SocketAddr>) -> anyhow::Result<()> {
-    let mut listeners = Vec::new();
-    for address in addresses {
-        listeners.push(bind(address).await?);
+/// The addresses that the functions of the manifests will get, beginning with `first`.
+fn runtime_api_addresses(first: SocketAddr, manifests: Option<&Manifests>) -> Vec<SocketAddr> {
+    // With port 0, the system chooses the first port.
+    if first.port() == 0 {
+        return Vec::new();
     }
-    Ok(())
+    let count = manifests
+        .iter()
+        .flat_map(|manifests| &manifests.pipes)
+        .filter_map(|pipe| pipe.function())
+        .filter(|function| function.port.is_none())
+        .count();
+    (first.port()..=u16::MAX)
+        .take(count)
+        .map(|port| SocketAddr::new(first.ip(), port))
+        .collect()
 }

@@ -12,16 +12,16 @@ use anabranch_client::command::{
 use anabranch_crds::DesiredPipe;
 use anabranch_crds::manifest::parse_pipe;
 use anabranch_domain::Timestamp;
+use anabranch_domain::backup::Point;
 use anabranch_domain::catalog::Stream;
 use clap::Args;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::cli::backup::describe_time;
-use crate::cli::standalone::runtime;
-use crate::restore::{BucketRestore, CREDENTIALS_FILE, Prepared};
-use crate::standalone::backup::{WINDOW_DEFAULT, read_recovery_key};
-use crate::time_text::time_text;
+use crate::data_dir::CREDENTIALS_FILE;
+use crate::options::{RESTORE_WINDOW_DEFAULT, read_recovery_key};
+use crate::restore::{BucketRestore, Prepared};
+use crate::time_text::{describe_time, time_text};
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "From a bucket")]
@@ -70,7 +70,7 @@ impl BucketRestoreArgs {
 fn parse_time(text: &str) -> Result<Timestamp, String> {
     match text
         .parse()
-        .map(|it: Position| it.resolve(SystemTime::now()))
+        .map(|position: Position| position.resolve(SystemTime::now()))
     {
         Ok(Position::Time(time)) => Ok(Timestamp::from_millis(time.0.try_into().unwrap_or(0))),
         _ => Err("expected a time (2026-01-31T12:00:00Z), or how long ago (10m)".to_owned()),
@@ -101,10 +101,11 @@ pub(super) fn run(
             .transpose()?,
         key_file: args.encryption_keys.clone(),
     };
-    // It drives the connections that the second step uses again.
-    let runtime = runtime(Some(2))?;
+
+    // This runtime must outlive both steps, because it drives the connections that the second one uses again.
+    let runtime = crate::runtime::build(Some(2))?;
     let mut prepared = runtime.block_on(restore.prepare())?;
-    let total = prepared.survey.tails.iter().map(|tail| tail.bytes).sum();
+    let total = prepared.inventory.tails.iter().map(|tail| tail.bytes).sum();
     let bar = output.progress(Some(total), "bytes");
     let progress = |bytes| bar.inc(bytes);
     let done = if args.dry_run {
@@ -114,22 +115,26 @@ pub(super) fn run(
     };
     bar.finish_and_clear();
     done?;
+
     let report = Report::of(&prepared);
     match output.output {
         Output::Json => print_json(&json!(report))?,
         Output::Text => print_line(&report.text())?,
     }
-    output.print_status(&match (args.dry_run, restore.is_drill) {
-        (true, _) => "dry run: nothing was written".to_owned(),
-        (_, true) => format!(
-            "restored as a drill: start `{}`",
+    let status = if args.dry_run {
+        "dry run: nothing was written".to_owned()
+    } else {
+        let result = if restore.is_drill {
+            "restored as a drill"
+        } else {
+            "restored"
+        };
+        format!(
+            "{result}: start `{}`",
             start_command(url, target, args, &prepared)
-        ),
-        (_, false) => format!(
-            "restored: start `{}`",
-            start_command(url, target, args, &prepared)
-        ),
-    });
+        )
+    };
+    output.print_status(&status);
     Ok(if report.missing.is_empty() {
         Outcome::Done
     } else {
@@ -137,6 +142,7 @@ pub(super) fn run(
     })
 }
 
+/// The command line of a server on the restored directory.
 fn start_command(
     url: &str,
     target: &Path,
@@ -145,17 +151,17 @@ fn start_command(
 ) -> String {
     let shown = |path: &Path| path.display().to_string();
     let account = &prepared.found.snapshot.account;
-    let credentials = target.join(CREDENTIALS_FILE);
-    let credentials = if credentials.exists() {
-        shown(&credentials)
+    let credentials_file = target.join(CREDENTIALS_FILE);
+    let credentials = if credentials_file.exists() {
+        shown(&credentials_file)
     } else {
         "FILE".to_owned()
     };
     // A single server always uploads its key file with its secrets.
-    let was_anonymous = (prepared.found.secrets.as_ref()).is_some_and(|it| {
-        it.key_file.is_some() && it.credentials.is_none() && it.of_cluster.is_empty()
+    let was_anonymous = prepared.found.secrets.as_ref().is_some_and(|secrets| {
+        secrets.key_file.is_some() && secrets.credentials.is_none() && secrets.of_cluster.is_empty()
     });
-    let window = Some(prepared.window).filter(|it| *it != WINDOW_DEFAULT);
+    let window = Some(prepared.window).filter(|window| *window != RESTORE_WINDOW_DEFAULT);
     let flags = [
         ("data-dir", Some(shown(target))),
         ("credentials", (!was_anonymous).then_some(credentials)),
@@ -177,14 +183,15 @@ fn start_command(
         ("recovery-key", args.recovery_key.as_deref().map(shown)),
         ("restore-window", window.map(window_text)),
     ];
-    let flags = flags
+    let flags_text: String = flags
         .into_iter()
-        .filter_map(|(name, value)| Some(format!(" --{name} {}", value?)));
-    let flags = flags.chain(was_anonymous.then(|| " --allow-anonymous".to_owned()));
-    format!("anabranch standalone{}", flags.collect::<String>())
+        .filter_map(|(name, value)| Some(format!(" --{name} {}", value?)))
+        .chain(was_anonymous.then(|| " --allow-anonymous".to_owned()))
+        .collect();
+    format!("anabranch standalone{flags_text}")
 }
 
-/// Never shorter than `window`.
+/// The value for `--restore-window`, rounded up.
 fn window_text(window: Duration) -> String {
     let seconds = window.as_millis().div_ceil(1_000);
     if seconds.is_multiple_of(3_600) {
@@ -214,49 +221,59 @@ struct RestoredStream {
     records: u64,
 }
 
+impl RestoredStream {
+    fn of(stream: &Stream, point: &Point) -> Self {
+        let records = stream
+            .shards
+            .values()
+            .filter_map(|shard| point.shards.get(&shard.uid))
+            .map(|span| span.next_ordinal.saturating_sub(span.start_ordinal))
+            .sum();
+        Self {
+            name: stream.name.to_string(),
+            shards: stream.open_shards.ids().len(),
+            records,
+        }
+    }
+}
+
 impl Report {
     fn of(prepared: &Prepared) -> Self {
         let found = &prepared.found;
-        let stream = |stream: &Stream| {
-            let ends = stream
-                .shards
-                .values()
-                .filter_map(|it| found.point.shards.get(&it.uid));
-            RestoredStream {
-                name: stream.name.to_string(),
-                shards: stream.open_shards.ids().len(),
-                records: ends
-                    .map(|it| it.next_ordinal.saturating_sub(it.start_ordinal))
-                    .sum(),
-            }
-        };
         let streams = found
             .snapshot
             .streams
             .values()
-            .filter(|it| !it.name.is_internal());
+            .filter(|stream| !stream.name.is_internal())
+            .map(|stream| RestoredStream::of(stream, &found.point));
         let queues = found
             .snapshot
             .streams
             .values()
-            .flat_map(|it| it.queues.keys());
-        let (pipes, others): (Vec<_>, Vec<_>) =
-            found.manifests.iter().partition(|it| it["kind"] == "Pipe");
-        let pipes = pipes
+            .flat_map(|stream| stream.queues.keys());
+        let (pipe_manifests, other_manifests): (Vec<_>, Vec<_>) = found
+            .manifests
+            .iter()
+            .partition(|manifest| manifest["kind"] == "Pipe");
+        let pipes: Vec<_> = pipe_manifests
             .into_iter()
-            .filter_map(|it| DesiredPipe::of(&parse_pipe(it).ok()?).ok());
-        let pipes: Vec<_> = pipes.collect();
-        let secrets: BTreeSet<_> = pipes.iter().flat_map(DesiredPipe::secret_names).collect();
-        let has = |name: &str| {
+            .filter_map(|manifest| DesiredPipe::of(&parse_pipe(manifest).ok()?).ok())
+            .collect();
+
+        let needed_secrets: BTreeSet<_> =
+            pipes.iter().flat_map(DesiredPipe::secret_names).collect();
+        let is_restored = |name: &str| {
             found
                 .secrets
                 .as_ref()
-                .is_some_and(|it| it.of_pipes.contains_key(name))
+                .is_some_and(|secrets| secrets.of_pipes.contains_key(name))
         };
-        let secrets = secrets.into_iter().filter(|name| !has(name));
+        let missing_secrets = needed_secrets.into_iter().filter(|name| !is_restored(name));
         let mut missing = prepared.missing.clone();
-        missing.extend(secrets.map(|name| format!("the Secret {name}, which a pipe needs")));
+        missing
+            .extend(missing_secrets.map(|name| format!("the Secret {name}, which a pipe needs")));
         missing.extend(found.missing(time_text));
+
         let notes = [
             (
                 !pipes.is_empty(),
@@ -271,32 +288,32 @@ impl Report {
                 "Keys for encryption at rest are missing. Only records that were encrypted need them",
             ),
             (
-                !others.is_empty(),
+                !other_manifests.is_empty(),
                 "Settings that only manifests have, such as autoscaling, need --manifests",
             ),
         ];
         Self {
             time: time_text(found.point.name.time),
             point_time: found.point.name.time,
-            streams: streams.map(|it| stream(it)).collect(),
+            streams: streams.collect(),
             queues: queues.map(ToString::to_string).collect(),
             pipes: pipes.iter().map(|pipe| pipe.name.clone()).collect(),
             missing,
             notes: notes
-                .iter()
-                .filter(|it| it.0)
-                .map(|it| it.1.to_owned())
+                .into_iter()
+                .filter(|(applies, _)| *applies)
+                .map(|(_, note)| note.to_owned())
                 .collect(),
         }
     }
 
     fn text(&self) -> String {
         let mut rows = vec![["STREAM", "SHARDS", "RECORDS"].map(str::to_owned).to_vec()];
-        let row = |it: &RestoredStream| {
+        let row = |stream: &RestoredStream| {
             vec![
-                it.name.clone(),
-                it.shards.to_string(),
-                group_digits(it.records),
+                stream.name.clone(),
+                stream.shards.to_string(),
+                group_digits(stream.records),
             ]
         };
         rows.extend(self.streams.iter().map(row));
@@ -307,8 +324,8 @@ impl Report {
         for (kind, names) in [("queues", &self.queues), ("pipes", &self.pipes)] {
             lines.extend((!names.is_empty()).then(|| format!("{kind}: {}", names.join(", "))));
         }
-        lines.extend(self.missing.iter().map(|it| format!("missing: {it}")));
-        lines.extend(self.notes.iter().map(|it| format!("note: {it}")));
+        lines.extend(self.missing.iter().map(|what| format!("missing: {what}")));
+        lines.extend(self.notes.iter().map(|note| format!("note: {note}")));
         lines.join("\n")
     }
 }

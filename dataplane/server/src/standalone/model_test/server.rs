@@ -196,7 +196,7 @@ impl Server {
         machine.store.set(DiskMode::Blocks);
         tokio::spawn(commit_slowly(Arc::clone(&machine.store), random));
         let downtime_max = if machine.counts_stops { "4d" } else { "0s" };
-        let options = crate::cli::standalone_options(&[
+        let options = crate::standalone::StandaloneOptions::from_flags(&[
             "--allow-anonymous",
             "--listen=127.0.0.1:0",
             "--admin-listen=off",

@@ -1,15 +1,15 @@
 //! Options from flags and the config file.
 
+use anabranch_server::options::{Authentication, LimitSetting};
+use anabranch_server::standalone::StandaloneOptions;
 use clap::{FromArgMatches as _, Parser as _};
 
-use crate::cli::config_file;
-use crate::cli::standalone::*;
-use crate::standalone::options::LimitSetting;
+use super::{config_file, setting_names};
 
 #[derive(Debug, clap::Parser)]
 struct TestCommand {
     #[command(flatten)]
-    args: StandaloneArgs,
+    args: StandaloneOptions,
 }
 
 /// Parses `flags` with a config file of `settings`. Environment variables are not tested: all tests share one process.
@@ -25,10 +25,8 @@ fn options(flags: &[&str], settings: &[(&str, &str)]) -> Result<StandaloneOption
         .try_get_matches_from(line)
         .map_err(|error| error.to_string())?;
     let command = TestCommand::from_arg_matches(&matches).map_err(|error| error.to_string())?;
-    command
-        .args
-        .into_options()
-        .map_err(|failure| format!("{failure:?}"))
+    command.args.validate().map_err(|error| error.to_string())?;
+    Ok(command.args)
 }
 
 #[test]
@@ -39,21 +37,24 @@ fn a_flag_wins_over_the_file_and_the_file_over_the_default() {
         ("allow-anonymous", "true"),
     ];
     let options = options(&["--listen", "127.0.0.1:2222"], &file).expect("well-formed");
-    assert_eq!(options.listen.port(), 2222);
-    assert_eq!(options.region, "eu-west-1");
-    assert_eq!(options.account_id, "000000000000");
-    assert_eq!(options.authentication, Authentication::Anonymous);
+    assert_eq!(options.listeners.listen.port(), 2222);
+    assert_eq!(options.access.region, "eu-west-1");
+    assert_eq!(options.access.account_id, "000000000000");
+    assert_eq!(
+        options.authentication().expect("a method"),
+        Authentication::Anonymous
+    );
 }
 
 #[test]
 fn a_flag_can_turn_off_what_the_file_turned_on() {
     let file = [("no-limits", "true"), ("allow-anonymous", "yes")];
-    assert!(options(&[], &file).expect("well-formed").limits.unlimited);
+    assert!(options(&[], &file).expect("well-formed").limits.no_limits);
     assert!(
         !options(&["--no-limits=false"], &file)
             .expect("well-formed")
             .limits
-            .unlimited
+            .no_limits
     );
 }
 
@@ -88,7 +89,13 @@ fn tls_needs_all_three_settings() {
             .contains("--tls-cert")
     );
     let file = [("tls-cert", "a.pem"), ("tls-key", "a.key")];
-    assert!(options(&partly, &file).expect("whole").tls.is_some());
+    assert!(
+        options(&partly, &file)
+            .expect("whole")
+            .listeners
+            .tls()
+            .is_some()
+    );
 }
 
 #[test]
@@ -115,7 +122,7 @@ fn each_limit_is_a_number_or_off_in_flags_and_in_the_file() {
     assert_eq!(limits.creating_streams, Some(LimitSetting::Off));
     assert_eq!(limits.shards_per_account, Some(LimitSetting::At(7)));
     assert_eq!(limits.consumers_per_stream, None);
-    assert!(limits.control_plane && !limits.unlimited);
+    assert!(limits.control_plane_limits && !limits.no_limits);
 }
 
 #[test]
@@ -123,7 +130,9 @@ fn the_admin_listener_can_be_turned_off() {
     assert_eq!(
         options(&["--allow-anonymous", "--admin-listen", "off"], &[])
             .expect("well-formed")
-            .admin_listen,
+            .listeners
+            .admin_listen
+            .address(),
         None
     );
 }

@@ -24,9 +24,12 @@ fn key_id(put: Put<'_>) -> String {
     id.map(|id| id.as_str().to_owned()).unwrap_or_default()
 }
 
-fn halves(bits: u128) -> (u64, u64) {
-    let half = |bits: u128| u64::try_from(bits & u128::from(u64::MAX)).expect("64 bits are left");
-    (half(bits >> 64), half(bits))
+fn high_half(bits: u128) -> u64 {
+    low_half(bits >> 64)
+}
+
+fn low_half(bits: u128) -> u64 {
+    u64::try_from(bits & u128::from(u64::MAX)).expect("64 bits are left")
 }
 
 fn whole(high: u64, low: u64) -> u128 {
@@ -40,20 +43,23 @@ pub(crate) fn many_to<'a>(
     time_limit: Duration,
 ) -> pb::AppendManyRequest {
     let mut records = Vec::with_capacity(parts.clone().map(|it| it.places.len()).sum());
-    let appends = parts.clone().map(|part| {
-        records.extend(put.records_of(part).cloned().map(messages::record_to));
-        let (uid_high, uid_low) = halves(part.shard.uid.to_bits());
-        let (token_high, token_low) = halves(part.token.to_bits());
-        pb::ShardAppend {
-            uid_high,
-            uid_low,
-            token_high,
-            token_low,
-            record_count: u32::try_from(part.places.len()).expect("a request has fewer records"),
-            is_admitted: part.attempt == Attempt::Repeated,
-        }
-    });
-    let appends = appends.collect();
+    let appends = parts
+        .clone()
+        .map(|part| {
+            records.extend(put.records_of(part).cloned().map(messages::record_to));
+            let uid = part.shard.uid.to_bits();
+            let token = part.token.to_bits();
+            pb::ShardAppend {
+                uid_high: high_half(uid),
+                uid_low: low_half(uid),
+                token_high: high_half(token),
+                token_low: low_half(token),
+                record_count: u32::try_from(part.places.len())
+                    .expect("a request has fewer records"),
+                is_admitted: part.attempt == Attempt::Repeated,
+            }
+        })
+        .collect();
     let indexes = parts.flat_map(|part| &part.indexes);
     pb::AppendManyRequest {
         id: 0,
@@ -83,12 +89,17 @@ pub(crate) fn one_to(put: Put<'_>, part: &PutPart) -> pb::AppendRequest {
 /// Decodes the request of a gateway of an earlier release.
 pub fn one_from(request: pb::AppendRequest) -> Result<ReceivedAppend, Malformed> {
     let shard = messages::shard_from(request.shard.as_ref())?.uid;
-    let records = request.records.into_iter().map(messages::record_from);
-    let records: Vec<_> = records.collect::<Result<_, _>>()?;
+    let records = request
+        .records
+        .into_iter()
+        .map(messages::record_from)
+        .collect::<Result<Vec<_>, _>>()?;
     if records.is_empty() {
         return Err(Malformed("records"));
     }
-    let call = request.call.map(|call| calls::part_from(&call, records.len()));
+    let call = request
+        .call
+        .map(|call| calls::part_from(&call, records.len()));
     Ok(ReceivedAppend {
         shard,
         append: Append {
@@ -123,8 +134,10 @@ pub fn many_from(request: pb::AppendManyRequest) -> Result<Vec<ReceivedAppend>, 
         for record in rest.by_ref().take(count) {
             records.push(messages::record_from(record)?);
         }
-        let call = request.call.as_ref();
-        let call = call.map(|call| calls::part_with(call, &call.indexes[first..first + count]));
+        let call = request
+            .call
+            .as_ref()
+            .map(|call| calls::part_with(call, &call.indexes[first..first + count]));
         let token = AppendToken::from_bits(whole(append.token_high, append.token_low));
         received.push(ReceivedAppend {
             shard: ShardUid::from_bits(whole(append.uid_high, append.uid_low)),

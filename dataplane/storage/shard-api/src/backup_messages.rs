@@ -59,8 +59,7 @@ pub fn request_to(request: &TailRequest) -> pb::UploadTailRequest {
 }
 
 pub fn request_from(request: &pb::UploadTailRequest) -> Result<TailRequest, Malformed> {
-    let shards = request.shards.iter();
-    let shards = shards.map(|shard| {
+    let shards = request.shards.iter().map(|shard| {
         Ok(BackedUp {
             uid: uid_from(&shard.uid)?,
             span: end_from(shard.span.clone())?,

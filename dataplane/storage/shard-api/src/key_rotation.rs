@@ -139,8 +139,10 @@ impl Schedule {
             Arc::clone(still_listed.filter(|_| is_early).unwrap_or(new))
         };
         let default = listed.default.as_ref();
-        let by_id = listed.by_id.iter();
-        let by_id = by_id.map(|(id, key)| (id.clone(), choose(key, before.encryption_key(id))));
+        let by_id = listed
+            .by_id
+            .iter()
+            .map(|(id, key)| (id.clone(), choose(key, before.encryption_key(id))));
         Keys {
             default: default.map(|key| choose(key, before.default.as_ref())),
             by_id: by_id.collect(),

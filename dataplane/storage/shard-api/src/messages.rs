@@ -12,12 +12,12 @@ use anabranch_store::entry::{Entry, EntryError, KeyRing};
 use anabranch_store::keys::LogKey;
 use bytestring::ByteString;
 
-use super::{AppendError, Freshness, ReadError, Retry, ShardTraffic, StateError};
-use crate::position::{ReadFrom, ReadLimits, Resume};
+use crate::interface::position::{ReadFrom, ReadLimits, Resume};
+use crate::interface::read_batch::{EntrySlice, ReadBatch};
+use crate::interface::results::ShardSummary;
+use crate::interface::shard_ref::OwnedShardRef;
 use crate::proto as pb;
-use crate::read_batch::{EntrySlice, ReadBatch};
-use crate::results::ShardSummary;
-use crate::shard_ref::OwnedShardRef;
+use crate::{AppendError, Freshness, ReadError, Retry, ShardTraffic, StateError};
 
 /// The `ErrorMessage` of `PutRecords` for [`AppendError::StorageLow`]. `anabranch put` knows from it that nothing was written:
 /// AWS's result of a record has no other member for that, and SDKs must see the code `InternalFailure`.
@@ -339,10 +339,13 @@ pub fn batch_from(
             take: slice.take,
         })
     });
-    let slices: Result<Vec<_>, EntryError> = slices.collect();
-    let batch = slices
-        .and_then(|slices| ReadBatch::from_slices(resume_from(next), high_watermark, slices, keys));
-    Ok(batch?)
+    let verified = slices.collect::<Result<Vec<_>, EntryError>>()?;
+    Ok(ReadBatch::from_slices(
+        resume_from(next),
+        high_watermark,
+        verified,
+        keys,
+    )?)
 }
 
 pub fn refused(reason: pb::refused::Reason, text: impl std::fmt::Display) -> pb::Refused {

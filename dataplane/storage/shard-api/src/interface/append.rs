@@ -6,7 +6,7 @@ use anabranch_domain::Record;
 use anabranch_domain::shard_state::AppendToken;
 use anabranch_store::entry::{self, RecordKey};
 
-use crate::calls::{CallPart, remove_at};
+use super::call::{CallPart, remove_at};
 
 /// Records that are appended together: all of them or none, with consecutive ordinals.
 #[derive(Clone, Debug, Default)]

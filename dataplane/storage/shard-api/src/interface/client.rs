@@ -12,10 +12,10 @@ use anabranch_domain::shard_state::StoredRun;
 use anabranch_domain::{HighWatermark, LoadCounts, LoadPeriod, Resolution, ShardUid, Timestamp};
 use tokio::time::Instant;
 
-use super::{AppendError, CallAttempt, Put, PutPart, ReadError, ReplicaSelector};
-use crate::position::{ReadFrom, ReadLimits, Resume};
-use crate::read_batch::ReadBatch;
-use crate::results::{Appended, Unread};
+use crate::interface::position::{ReadFrom, ReadLimits, Resume};
+use crate::interface::read_batch::ReadBatch;
+use crate::interface::results::{Appended, Unread};
+use crate::{AppendError, CallAttempt, Put, PutPart, ReadError, ReplicaSelector};
 
 /// Appends to and reads from any shard.
 ///
@@ -27,8 +27,8 @@ pub trait ShardClient: fmt::Debug + Send + Sync {
     /// outcome is unknown, the caller retries that part with the same token.
     async fn append_many(&self, put: Put<'_>, parts: &[PutPart]) -> Vec<AppendResult>;
 
-    /// The records of a call that its earlier attempts have stored in each shard, which may be closed. Their appends that have not
-    /// reached the leader yet are rejected from now on.
+    /// The records of a call that its earlier attempts have stored in each shard, which may be closed. Their appends that
+    /// have not reached the leader yet are rejected from now on.
     async fn find_call(
         &self,
         stream: &Stream,
@@ -55,7 +55,7 @@ pub trait ShardClient: fmt::Debug + Send + Sync {
         shard: &Shard,
         from: ReadFrom,
         limits: ReadLimits,
-        mode: (Reader, Freshness),
+        mode: ReadMode,
     ) -> Result<ReadBatch, ReadError>;
 
     /// Charges a completed read to the shard's read limit. Only needed if the shard does not measure the size itself.
@@ -97,8 +97,8 @@ pub trait ShardClient: fmt::Debug + Send + Sync {
         deadline: Instant,
     );
 
-    /// The traffic of `shards` since `since`: the periods with traffic, oldest first. Shards without traffic are missing,
-    /// and traffic that a lost pod has served.
+    /// The traffic of `shards` since `since`: the periods with traffic, oldest first. The result omits shards without
+    /// traffic, and the traffic that a lost pod has served.
     async fn load_history(
         &self,
         shards: &[Arc<Shard>],
@@ -152,24 +152,11 @@ pub struct AppendResult {
     pub outcome: Option<Result<Appended, AppendError>>,
 }
 
-/// Whether an earlier attempt of an append was already counted against the write limit.
+/// Who reads, and how current the result must be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Attempt {
-    /// Counts against the write limit.
-    First,
-    /// Already counted. Whether the records were written is unknown.
-    Repeated,
-}
-
-impl Attempt {
-    /// From the field `is_admitted`.
-    pub(crate) fn of_message(is_admitted: bool) -> Self {
-        if is_admitted {
-            Self::Repeated
-        } else {
-            Self::First
-        }
-    }
+pub struct ReadMode {
+    pub reader: Reader,
+    pub freshness: Freshness,
 }
 
 /// Which limit a read counts against.

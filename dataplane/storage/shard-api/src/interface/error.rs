@@ -93,7 +93,8 @@ pub enum ReadError {
     /// The shard's pod has found that stored bytes are corrupt.
     #[error("{0}")]
     Damaged(String),
-    /// The shard's pod lacks the encryption key of the records, or is of release 0.3, which reports that in the same way as damage.
+    /// The shard's pod lacks the encryption key of the records, or is of release 0.3, which reports that in the same way as
+    /// damage.
     #[error("{0}")]
     MissingKeyOrDamaged(String),
 }

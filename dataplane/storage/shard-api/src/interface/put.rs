@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::shard_state::AppendToken;
-use anabranch_domain::{HashKey, Record, Timestamp};
+use anabranch_domain::{HashKey, Record};
 use anabranch_store::entry::RecordKey;
 
-use crate::calls::{CallAttempt, CallPart, remove_at};
-use crate::{Append, Attempt};
+use super::append::Append;
+use super::call::{CallPart, ReceivedAttempt, remove_at};
 
 /// A record with the hash key that decides its shard: the MD5 of the partition key, the producer's choice, or a random
 /// one.
@@ -24,7 +24,7 @@ pub struct Put<'a> {
     pub stream: &'a Stream,
     pub records: &'a [KeyedRecord],
     /// The attempt of an SDK and when it reached the gateway, if the client identifies its calls.
-    pub call: Option<(CallAttempt, Timestamp)>,
+    pub call: Option<ReceivedAttempt>,
     /// The key that encrypts the records at rest, if the stream is encrypted.
     pub encryption_key: Option<&'a Arc<RecordKey>>,
 }
@@ -40,6 +40,26 @@ pub struct PutPart {
     /// Identical in all attempts, so that the shard appends the records only once.
     pub token: AppendToken,
     pub attempt: Attempt,
+}
+
+/// Whether an earlier attempt of an append was already counted against the write limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Attempt {
+    /// Counts against the write limit.
+    First,
+    /// Already counted. Whether the records were written is unknown.
+    Repeated,
+}
+
+impl Attempt {
+    /// Decodes the field `is_admitted` of a message.
+    pub(crate) fn of_message(is_admitted: bool) -> Self {
+        if is_admitted {
+            Self::Repeated
+        } else {
+            Self::First
+        }
+    }
 }
 
 impl PutPart {
@@ -60,10 +80,10 @@ impl Put<'_> {
         Append {
             records: self.records_of(part).cloned().collect(),
             token: Some(part.token),
-            call: self.call.map(|(attempt, received)| CallPart {
-                attempt,
+            call: self.call.map(|call| CallPart {
+                attempt: call.attempt,
                 indexes: part.indexes.clone(),
-                received,
+                received: call.received,
             }),
             encryption_key: self.encryption_key.cloned(),
         }

@@ -6,7 +6,7 @@ use anabranch_domain::{HashKey, HighWatermark, Timestamp};
 use anabranch_store::entry::{BatchView, Entry, EntryError, EntryKind, KeyRing};
 use bytes::Bytes;
 
-use crate::position::{ReadLimits, Resume};
+use crate::interface::position::{ReadLimits, Resume};
 
 #[derive(Clone, Copy, Debug)]
 pub struct StoredRecord<'a> {

@@ -5,7 +5,7 @@ use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_store::LogError;
 use bytes::Bytes;
 
-use crate::error::{AppendError, ReadError, Retry};
+use crate::interface::error::{AppendError, ReadError, Retry};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StateRequest {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anabranch_domain::PodName;
 
-use super::KnownAddresses;
+use super::known_addresses::KnownAddresses;
 
 #[derive(Debug, Clone)]
 pub enum PodAddresses {

@@ -2,7 +2,6 @@
 //! call. A pod of an earlier release gets one message for each part.
 
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anabranch_domain::Record;
@@ -11,15 +10,16 @@ use anabranch_process::Admission;
 use futures_util::future::join_all;
 use futures_util::stream::BoxStream;
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic::{Code, Response, Status};
 
-use crate::pod_window::{NoRoom, PodWindow};
+use super::window::{NoRoom, PodWindow};
+use crate::pods::Client;
+use crate::pods::leaders::LeaderError;
+use crate::pods::responses::{describe, within};
 use crate::proto::refused::Reason;
 use crate::proto::{self as pb, append_call_result, append_response};
-use crate::redirects::LeaderError;
-use crate::remote::Client;
-use crate::responses::{describe, within};
 use crate::{Attempt, Put, PutPart, append_messages, refused};
 
 /// Messages with more data use a unary call: its overhead is small in comparison, and other appends do not queue behind it.
@@ -52,7 +52,8 @@ impl PodAppender {
         }
     }
 
-    /// One response for each of `parts`, within `time_limit` after it has room. If there is none from the pod, it is an unknown outcome.
+    /// Returns one response for each of `parts`. `time_limit` starts when the window has room for the message. If the pod
+    /// does not respond, the outcome of each part is unknown.
     pub(crate) async fn append<'a>(
         &self,
         put: Put<'_>,
@@ -61,7 +62,7 @@ impl PodAppender {
     ) -> Result<Vec<pb::AppendResponse>, LeaderError> {
         // A repeated append may be stored already. An SDK retries a throttled `PutRecord`, and only the shard can tell that
         // retry from one of another call with the same ID.
-        if put.records.len() == 1 || parts.clone().any(|it| it.attempt == Attempt::Repeated) {
+        if put.records.len() == 1 || parts.clone().any(|part| part.attempt == Attempt::Repeated) {
             return Ok(self.send(put, parts, time_limit).await);
         }
         let bytes_of = |part| put.records_of(part).map(Record::counted_len).sum::<usize>();
@@ -73,11 +74,14 @@ impl PodAppender {
                 let responses = self.send(put, parts, time_limit).await;
                 let mut appended = 0;
                 let mut unknown = 0;
-                for outcome in responses.iter().filter_map(|it| it.outcome.as_ref()) {
+                for outcome in responses
+                    .iter()
+                    .filter_map(|response| response.outcome.as_ref())
+                {
                     match outcome {
                         append_response::Outcome::Appended(_) => appended += 1,
-                        append_response::Outcome::Refused(it) => {
-                            unknown += usize::from(it.reason() == Reason::OutcomeUnknown);
+                        append_response::Outcome::Refused(refusal) => {
+                            unknown += usize::from(refusal.reason() == Reason::OutcomeUnknown);
                         }
                     }
                 }
@@ -104,14 +108,13 @@ impl PodAppender {
         parts: impl ExactSizeIterator<Item = &'a PutPart> + Clone,
         time_limit: Duration,
     ) -> Vec<pb::AppendResponse> {
-        let lock = || {
-            self.unimplemented_at
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-        };
-        if lock().is_none_or(|at| at.elapsed() > EARLIER_RELEASE_FOR) {
-            let of_pod = time_limit.saturating_sub(RESPONSE_MARGIN);
-            let mut request = append_messages::many_to(put, parts.clone(), of_pod);
+        if self
+            .unimplemented_at
+            .lock()
+            .is_none_or(|at| at.elapsed() > EARLIER_RELEASE_FOR)
+        {
+            let pod_time_limit = time_limit.saturating_sub(RESPONSE_MARGIN);
+            let mut request = append_messages::many_to(put, parts.clone(), pod_time_limit);
             request.throttled_records = self.throttled_records.swap(0, Relaxed);
             let status = match within(time_limit, self.send_many(request)).await {
                 Ok(response) if response.results.len() == parts.len() => return response.results,
@@ -124,7 +127,7 @@ impl PodAppender {
             if status.code() != Code::Unimplemented {
                 return vec![outcome_unknown(&status); parts.len()];
             }
-            *lock() = Some(Instant::now());
+            *self.unimplemented_at.lock() = Some(Instant::now());
         }
         let mut calls = Vec::with_capacity(parts.len());
         for part in parts {
@@ -132,8 +135,9 @@ impl PodAppender {
             calls.push(within(time_limit, call));
         }
         let responses = join_all(calls).await.into_iter();
-        let responses = responses.map(|response| response.unwrap_or_else(|status| outcome_unknown(&status)));
-        responses.collect()
+        responses
+            .map(|response| response.unwrap_or_else(|status| outcome_unknown(&status)))
+            .collect()
     }
 
     async fn send_many(

@@ -4,17 +4,18 @@
 //! return one by one, so a command that waits for an election delays no other.
 
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status, Streaming};
 
+use crate::pods::Client;
+use crate::pods::responses::within;
 use crate::proto as pb;
 use crate::proto::command::Kind;
-use crate::remote::Client;
-use crate::responses::within;
 
 /// Timeout of one command. Creating a log, or freeing the space of a large one, waits for the disk.
 pub(crate) const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
@@ -31,7 +32,7 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(400);
 
 type Reply = oneshot::Sender<Result<pb::CommandResult, Status>>;
 
-pub(crate) struct PodCommands {
+pub(crate) struct CommandQueue {
     client: Client,
     queue: Mutex<Queue>,
     is_silent: watch::Sender<bool>,
@@ -41,7 +42,7 @@ pub(crate) struct PodCommands {
 #[derive(Default)]
 struct Queue {
     waiting: Vec<Waiting>,
-    /// Whether [`PodCommands::send_all`] runs.
+    /// Whether [`CommandQueue::send_all`] runs.
     is_sending: bool,
 }
 
@@ -50,7 +51,13 @@ struct Waiting {
     reply: Reply,
 }
 
-impl PodCommands {
+/// The commands of one message, and the receivers of their results in the same order.
+struct Message {
+    commands: Vec<pb::Command>,
+    replies: Vec<Reply>,
+}
+
+impl CommandQueue {
     pub(crate) fn new(client: Client) -> Arc<Self> {
         Arc::new(Self {
             client,
@@ -76,7 +83,7 @@ impl PodCommands {
         let silence = async {
             let mut is_silent = self.is_silent.subscribe();
             loop {
-                let _ = is_silent.wait_for(|it| *it).await;
+                let _ = is_silent.wait_for(|is_silent| *is_silent).await;
                 sleep(RETURN_TIME).await;
                 if *is_silent.borrow() {
                     return;
@@ -116,14 +123,10 @@ impl PodCommands {
             .send_if_modified(|known| std::mem::replace(known, is_silent) != is_silent);
     }
 
-    fn queue(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     async fn enqueue(self: &Arc<Self>, command: pb::Command) -> Result<pb::CommandResult, Status> {
         let (reply, result) = oneshot::channel();
         {
-            let mut queue = self.queue();
+            let mut queue = self.queue.lock();
             queue.waiting.push(Waiting { command, reply });
             if !std::mem::replace(&mut queue.is_sending, true) {
                 tokio::spawn(Arc::clone(self).send_all());
@@ -135,21 +138,23 @@ impl PodCommands {
     }
 
     /// Leaves out the commands whose callers have gone. `None` ends the sending.
-    fn next_message(&self) -> Option<(Vec<pb::Command>, Vec<Reply>)> {
-        let mut queue = self.queue();
-        queue.waiting.retain(|it| !it.reply.is_closed());
+    fn next_message(&self) -> Option<Message> {
+        let mut queue = self.queue.lock();
+        queue.waiting.retain(|waiting| !waiting.reply.is_closed());
         let count = queue.waiting.len().min(COMMANDS_PER_MESSAGE_MAX);
         queue.is_sending = count > 0;
         let taken = queue.waiting.drain(..count);
-        let message = taken.map(|it| (it.command, it.reply)).unzip();
-        (count > 0).then_some(message)
+        let (commands, replies) = taken
+            .map(|waiting| (waiting.command, waiting.reply))
+            .unzip();
+        (count > 0).then_some(Message { commands, replies })
     }
 
     async fn send_all(self: Arc<Self>) {
         loop {
             // Lets the caller add the commands of its other shards.
             tokio::task::yield_now().await;
-            let Some((commands, replies)) = self.next_message() else {
+            let Some(Message { commands, replies }) = self.next_message() else {
                 return;
             };
             match self.send(commands).await {

@@ -1,5 +1,5 @@
-//! Sends a command to one replica of a shard, to its leader, or to all of them. None of these waits for a silent pod if
-//! the other replicas are enough.
+//! Sends a command to one replica of a shard, or to all of them. A silent pod is not awaited if the other replicas are
+//! enough.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,24 +7,19 @@ use std::time::Duration;
 use anabranch_domain::PodName;
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::timeout;
 use tonic::{Code, Status};
 
-use crate::pod_commands::COMMAND_TIMEOUT;
+use super::command_queue::COMMAND_TIMEOUT;
+use super::responses::describe;
+use super::{ShardPods, single_commands};
 use crate::proto as pb;
 use crate::proto::command::Kind;
 use crate::proto::refused::Reason;
-use crate::remote::RemoteShards;
-use crate::remote_logs::{check_refused, pod_error, unassigned};
-use crate::responses::{ShardResponse as _, describe};
-use crate::shard_logs::{LogsError, ShardTarget};
-use crate::single_commands;
 
 /// How long a pod that answers may be slower than the others, for example because of its disk.
 const LAG_MAX: Duration = Duration::from_secs(5);
-/// Long enough for the replicas to find their leader silent, and to elect another.
-const ELECTION_WAIT_MAX: Duration = Duration::from_secs(4);
-const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The failure of a pod that has fallen silent.
 pub(crate) const SILENT: &str = "no response";
 
 /// The results of one command on several pods.
@@ -41,14 +36,14 @@ pub(crate) fn majority_of<T>(all: &[T]) -> usize {
 
 /// Names each pod with its failure.
 pub(crate) fn describe_failures(failures: &BTreeMap<PodName, String>) -> String {
-    let texts = failures.iter();
-    let texts: Vec<_> = texts
+    let texts: Vec<_> = failures
+        .iter()
         .map(|(pod, why)| format!("pod {pod}: {why}"))
         .collect();
     texts.join("; ")
 }
 
-impl RemoteShards {
+impl ShardPods {
     pub(crate) async fn command(
         &self,
         pod: &PodName,
@@ -113,57 +108,6 @@ impl RemoteShards {
             silences.push(self.until_silent(pod));
         }
         let _ = timeout(LAG_MAX, join_all(silences)).await;
-    }
-
-    /// Sends an idempotent command to the shard's leader. While the replicas elect one, it tries each in turn.
-    pub(crate) async fn command_leader(
-        &self,
-        target: ShardTarget<'_>,
-        kind: &Kind,
-    ) -> Result<(), LogsError> {
-        let shard = target.shard;
-        let deadline = Instant::now() + ELECTION_WAIT_MAX;
-        let mut failures = BTreeMap::new();
-        loop {
-            let mut may_be_electing = false;
-            let mut is_log_missing = false;
-            for _ in 0..=shard.replicas.len() {
-                let pod = self.leader_of(shard).ok_or_else(|| unassigned(target))?;
-                let result = tokio::select! {
-                    biased;
-                    result = self.command(&pod, kind) => result.map_err(|it| describe(&it)),
-                    () = self.until_silent(&pod), if shard.replicas.len() > 1 => Err(SILENT.to_owned()),
-                };
-                let why = match result {
-                    Ok(result) => {
-                        self.note_response(shard, &pod, &result);
-                        let is_redirect = result.redirect().is_some();
-                        if !is_redirect && !result.needs_next_replica() {
-                            return check_refused(target, result.refused);
-                        }
-                        may_be_electing |= is_redirect;
-                        is_log_missing |= !is_redirect;
-                        result.refused.map(|it| it.text).unwrap_or_default()
-                    }
-                    Err(why) => {
-                        self.note_leader(shard, &pod, None);
-                        why
-                    }
-                };
-                failures.insert(pod, why);
-                if Instant::now() >= deadline {
-                    break;
-                }
-            }
-            if !may_be_electing || Instant::now() >= deadline {
-                return Err(pod_error(target, describe_failures(&failures)));
-            }
-            if is_log_missing {
-                // After a failure, an election may still succeed.
-                let _ = self.complete_creation(target).await;
-            }
-            sleep(ELECTION_POLL_INTERVAL).await;
-        }
     }
 }
 

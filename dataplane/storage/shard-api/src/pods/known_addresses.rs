@@ -35,8 +35,7 @@ impl KnownAddresses {
     /// Pods with a reported address.
     pub fn pods(&self) -> Vec<PodName> {
         let known = self.pods.load();
-        let known = known.iter().flat_map(|pods| pods.keys().cloned());
-        known.collect()
+        known.iter().flat_map(|pods| pods.keys().cloned()).collect()
     }
 
     /// Returns `None` if the pod has no address at the moment.

@@ -1,15 +1,19 @@
-//! Finds the leader of a shard by following the redirects of its replicas. Other retries are left to the caller.
+//! Keeps the presumed leader of each shard, and finds the real one by following the redirects of its replicas. Other
+//! retries are left to the caller.
+//!
+//! The presumed leader is the one that the last response named, or the next replica while none responds. Invariant: a
+//! shard without assigned pods is unavailable. No pod is guessed.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
-use anabranch_domain::PodName;
 use anabranch_domain::catalog::Shard;
+use anabranch_domain::{PodName, ShardUid};
 use tonic::{Response, Status};
 
+use super::{Client, ShardPods};
+use crate::pods::responses::{ShardResponse, describe, was_not_sent, within};
 use crate::proto::refused::Reason;
-use crate::remote::{Client, RemoteShards};
-use crate::responses::{ShardResponse, describe, was_not_sent, within};
 
 /// Pods that one attempt calls before it gives up, or pauses.
 pub(crate) const REDIRECTS_MAX: usize = 3;
@@ -51,7 +55,91 @@ impl LeaderError {
     }
 }
 
-impl RemoteShards {
+/// Items whose shards have the same presumed leader.
+pub(crate) struct LeaderGroup<T> {
+    /// `None` for shards without assigned pods.
+    pub pod: Option<PodName>,
+    pub items: Vec<T>,
+}
+
+fn presumed_leader<'a>(
+    leaders: &'a HashMap<ShardUid, PodName>,
+    shard: &'a Shard,
+) -> Option<&'a PodName> {
+    let first = shard.replicas.first()?;
+    Some(leaders.get(&shard.uid).unwrap_or(first))
+}
+
+impl ShardPods {
+    /// The client for the presumed leader.
+    pub(crate) fn leader_client(&self, shard: &Shard) -> Result<Client, Status> {
+        let pod = self
+            .leader_of(shard)
+            .ok_or_else(|| Status::unavailable("the shard is not assigned to pods yet"))?;
+        self.client(&pod)
+    }
+
+    /// The presumed leader. `None` if the shard has no assigned pods. While replicas move, this may be a pod that is
+    /// not in `shard.replicas`.
+    pub fn leader_of(&self, shard: &Shard) -> Option<PodName> {
+        let leaders = self.leaders.lock();
+        presumed_leader(&leaders, shard).cloned()
+    }
+
+    /// Groups `items` by the presumed leaders of their shards, and keeps their order.
+    pub(crate) fn by_leader<T>(
+        &self,
+        items: impl Iterator<Item = T>,
+        shard_of: impl Fn(&T) -> &Shard,
+    ) -> Vec<LeaderGroup<T>> {
+        let leaders = self.leaders.lock();
+        let mut groups: Vec<LeaderGroup<T>> = Vec::new();
+        for item in items {
+            let pod = presumed_leader(&leaders, shard_of(&item));
+            let found = groups.binary_search_by(|group| group.pod.as_ref().cmp(&pod));
+            let index = found.unwrap_or_else(|index| {
+                groups.insert(
+                    index,
+                    LeaderGroup {
+                        pod: pod.cloned(),
+                        items: Vec::new(),
+                    },
+                );
+                index
+            });
+            groups[index].items.push(item);
+        }
+        groups
+    }
+
+    /// Records that `previous` does not lead, and the leader that it named. If it named none, the next replica becomes
+    /// the presumed leader.
+    pub fn note_leader(&self, shard: &Shard, previous: &PodName, leader: Option<PodName>) {
+        self.note_leader_among(shard, &shard.replicas, previous, leader);
+    }
+
+    /// Like [`Self::note_leader`], but takes the next replica from `candidates`.
+    pub fn note_leader_among(
+        &self,
+        shard: &Shard,
+        candidates: &[PodName],
+        previous: &PodName,
+        leader: Option<PodName>,
+    ) {
+        let index = candidates.iter().position(|pod| pod == previous);
+        let next = index.map_or(0, |index| (index + 1) % candidates.len());
+        let named = leader.filter(|leader| leader != previous);
+        let Some(leader) = named.or_else(|| candidates.get(next).cloned()) else {
+            return;
+        };
+        let mut leaders = self.leaders.lock();
+        if shard.replicas.first() == Some(&leader) {
+            leaders.remove(&shard.uid);
+        } else {
+            leaders.insert(shard.uid, leader);
+        }
+    }
+
     /// Updates the presumed leader from the response of `pod`.
     pub(crate) fn note_response(
         &self,
@@ -127,13 +215,13 @@ impl RemoteShards {
 #[cfg(test)]
 mod tests {
     use std::future::ready;
+    use std::sync::Arc;
 
     use anabranch_domain::catalog::ShardStatus;
-    use anabranch_domain::{HashKeyRange, ShardId, ShardUid, StreamName, Timestamp};
-    use anabranch_store::entry::KeyRing;
+    use anabranch_domain::{HashKeyRange, ShardId, StreamName, Timestamp};
 
     use super::*;
-    use crate::{PodAddresses, ShardLogs as _, ShardTarget, proto as pb};
+    use crate::{PodAddresses, RemoteLogs, ShardLogs as _, ShardTarget, proto as pb};
 
     fn pod(ordinal: u32) -> PodName {
         format!("p-{ordinal}").parse().expect("a pod's name")
@@ -155,8 +243,8 @@ mod tests {
         }
     }
 
-    fn remote(addresses: Vec<(PodName, String)>) -> RemoteShards {
-        RemoteShards::new(PodAddresses::Listed(addresses), KeyRing::new())
+    fn remote(addresses: Vec<(PodName, String)>) -> Arc<ShardPods> {
+        ShardPods::new(PodAddresses::Listed(addresses))
     }
 
     /// A port that refuses connections while the socket exists.
@@ -167,7 +255,7 @@ mod tests {
     }
 
     /// Each pod with an address answers as the leader.
-    async fn ask(remote: &RemoteShards) -> Result<pb::ExecuteResponse, LeaderError> {
+    async fn ask(remote: &ShardPods) -> Result<pb::ExecuteResponse, LeaderError> {
         let answer = |_| ready(Ok(Response::new(pb::ExecuteResponse::default())));
         remote
             .ask_leader(&shard(), Duration::from_mins(1), answer)
@@ -216,7 +304,7 @@ mod tests {
             stream: &stream,
             shard: &shard(),
         };
-        let remote = remote(vec![(pod(0), address)]);
+        let remote = RemoteLogs::new(remote(vec![(pod(0), address)]));
         let error = remote.create(target).await.expect_err("the pod refuses");
         let text = anabranch_domain::with_causes(&error);
         assert!(text.contains("pod p-0: "), "{text}");

@@ -1,141 +1,77 @@
-//! Shard pods as this process reaches them: one HTTP/2 connection per pod, shared by all requests, and the presumed
-//! leader of each shard.
+//! The pool of connections to the shard pods: one HTTP/2 connection per pod, shared by all requests of this process.
 //!
-//! The leader is the one in the last response, or the next replica while none responds. Invariant: a shard without
-//! assigned pods is unavailable. No pod is guessed.
+//! The pool also remembers what its users learn about the pods: the presumed leader of each shard (`leaders`), and which
+//! pods have fallen silent (`command_queue`).
+
+pub(crate) mod addresses;
+pub(crate) mod appender;
+pub(crate) mod command_queue;
+pub(crate) mod commands;
+pub(crate) mod known_addresses;
+pub(crate) mod leaders;
+pub(crate) mod responses;
+mod single_commands;
+mod window;
 
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+use std::time::Duration;
 
-use anabranch_domain::catalog::Shard;
 use anabranch_domain::{PodName, ShardUid};
 use anabranch_net::{Connector, MESSAGE_BYTES_MAX, Tcp};
-use anabranch_store::entry::KeyRing;
-use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use tonic::Status;
 use tonic::transport::Channel;
 
-use super::PodAddresses;
-use crate::appends::PodAppender;
-use crate::cluster_health::HealthCache;
-use crate::pod_commands::PodCommands;
-use crate::problems::MissingKeys;
+use self::addresses::PodAddresses;
+use self::appender::PodAppender;
+use self::command_queue::CommandQueue;
+use self::responses::{describe, within};
+use crate::proto as pb;
 use crate::proto::shard_service_client::ShardServiceClient;
+
+/// A pod answers `Describe` from memory. A pod that takes longer counts as unreachable.
+const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub(crate) type Client = ShardServiceClient<Channel>;
 
-/// Implements [`ShardClient`] and [`ShardLogs`](crate::ShardLogs) for shards on shard pods.
-pub struct RemoteShards {
-    pub(crate) addresses: PodAddresses,
-    pub(crate) keys: ArcSwap<KeyRing>,
-    pub(crate) missing_keys: MissingKeys,
-    pub(crate) health_cache: HealthCache,
+/// The shard pods as this process reaches them. Clients such as [`RemoteShards`](crate::RemoteShards) share one pool.
+pub struct ShardPods {
+    addresses: PodAddresses,
     connector: Arc<dyn Connector>,
-    clients: Mutex<HashMap<PodName, Arc<Connection>>>,
+    connections: Mutex<HashMap<PodName, Arc<Connection>>>,
     /// Presumed leaders of shards that are not led by their first replica.
     leaders: Mutex<HashMap<ShardUid, PodName>>,
 }
 
-/// A gRPC client and the URL that it connects to.
+/// The connection to one pod, and the URL at which it reaches the pod.
 pub(crate) struct Connection {
     url: String,
     client: Client,
     pub(crate) channel: Channel,
     pub(crate) appends: PodAppender,
-    pub(crate) commands: Arc<PodCommands>,
+    pub(crate) commands: Arc<CommandQueue>,
 }
 
-impl RemoteShards {
-    /// `keys` decrypt records that are encrypted at rest.
-    pub fn new(addresses: PodAddresses, keys: KeyRing) -> Self {
-        Self::with_connector(Arc::new(Tcp), addresses, keys)
+impl ShardPods {
+    /// Connects over plain TCP, to each pod at its first request.
+    pub fn new(addresses: PodAddresses) -> Arc<Self> {
+        Self::with_connector(Arc::new(Tcp), addresses)
     }
 
     /// Uses `connector` instead of plain TCP.
-    pub fn with_connector(
-        connector: Arc<dyn Connector>,
-        addresses: PodAddresses,
-        keys: KeyRing,
-    ) -> Self {
-        Self {
+    pub fn with_connector(connector: Arc<dyn Connector>, addresses: PodAddresses) -> Arc<Self> {
+        Arc::new(Self {
             addresses,
-            keys: ArcSwap::from_pointee(keys),
-            missing_keys: MissingKeys::default(),
-            health_cache: HealthCache::default(),
             connector,
-            clients: Mutex::default(),
+            connections: Mutex::default(),
             leaders: Mutex::default(),
-        }
+        })
     }
 
-    /// Replaces the keys that decrypt records.
-    pub fn reload_keys(&self, keys: KeyRing) {
-        self.missing_keys.forget_those_in(&keys);
-        self.keys.store(Arc::new(keys));
-    }
-
-    /// The client for the presumed leader.
-    pub(crate) fn leader_client(&self, shard: &Shard) -> Result<Client, Status> {
-        let pod = self.leader_of(shard);
-        let pod =
-            pod.ok_or_else(|| Status::unavailable("the shard is not assigned to pods yet"))?;
-        self.client(&pod)
-    }
-
-    /// The presumed leader. `None` if the shard has no assigned pods. While replicas move, this may be a pod that is
-    /// not in `shard.replicas`.
-    pub fn leader_of(&self, shard: &Shard) -> Option<PodName> {
-        let leaders = self.leaders.lock().unwrap_or_else(PoisonError::into_inner);
-        presumed_leader(&leaders, shard).cloned()
-    }
-
-    /// Groups `items` by the presumed leaders of their shards, and keeps their order.
-    pub(crate) fn by_leader<T>(
-        &self,
-        items: impl Iterator<Item = T>,
-        shard_of: impl Fn(&T) -> &Shard,
-    ) -> Vec<(Option<PodName>, Vec<T>)> {
-        let leaders = self.leaders.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut groups: Vec<(Option<PodName>, Vec<T>)> = Vec::new();
-        for item in items {
-            let pod = presumed_leader(&leaders, shard_of(&item));
-            let found = groups.binary_search_by(|(other, _)| other.as_ref().cmp(&pod));
-            let index = found.unwrap_or_else(|index| {
-                groups.insert(index, (pod.cloned(), Vec::new()));
-                index
-            });
-            groups[index].1.push(item);
-        }
-        groups
-    }
-
-    /// Records that `previous` does not lead, and the leader that it named. If it named none, the next replica becomes
-    /// the presumed leader.
-    pub fn note_leader(&self, shard: &Shard, previous: &PodName, leader: Option<PodName>) {
-        self.note_leader_among(shard, &shard.replicas, previous, leader);
-    }
-
-    /// Like [`Self::note_leader`], but takes the next replica from `candidates`.
-    pub fn note_leader_among(
-        &self,
-        shard: &Shard,
-        candidates: &[PodName],
-        previous: &PodName,
-        leader: Option<PodName>,
-    ) {
-        let index = candidates.iter().position(|pod| pod == previous);
-        let next = index.map_or(0, |index| (index + 1) % candidates.len());
-        let named = leader.filter(|leader| leader != previous);
-        let Some(leader) = named.or_else(|| candidates.get(next).cloned()) else {
-            return;
-        };
-        let mut leaders = self.leaders.lock().unwrap_or_else(PoisonError::into_inner);
-        if shard.replicas.first() == Some(&leader) {
-            leaders.remove(&shard.uid);
-        } else {
-            leaders.insert(shard.uid, leader);
-        }
+    pub fn pods_with_address(&self) -> Vec<PodName> {
+        self.addresses.pods()
     }
 
     pub fn client(&self, pod: &PodName) -> Result<Client, Status> {
@@ -143,13 +79,13 @@ impl RemoteShards {
     }
 
     pub(crate) fn connection(&self, pod: &PodName) -> Result<Arc<Connection>, Status> {
-        let mut clients = self.clients.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut connections = self.connections.lock();
         let Some(url) = self.addresses.url(pod) else {
-            clients.remove(pod);
+            connections.remove(pod);
             return Err(Status::unavailable(format!("pod {pod} has no address")));
         };
         // If the pod has a new address, connect there. Pending calls to the old address fail on their own.
-        if let Some(known) = clients.get(pod).filter(|known| known.url == url) {
+        if let Some(known) = connections.get(pod).filter(|known| known.url == url) {
             return Ok(Arc::clone(known));
         }
         let endpoint = anabranch_net::grpc::endpoint(url.clone())?;
@@ -160,26 +96,39 @@ impl RemoteShards {
         let connection = Arc::new(Connection {
             url,
             appends: PodAppender::new(client.clone()),
-            commands: PodCommands::new(client.clone()),
+            commands: CommandQueue::new(client.clone()),
             client,
             channel,
         });
-        clients.insert(pod.clone(), Arc::clone(&connection));
+        connections.insert(pod.clone(), Arc::clone(&connection));
         Ok(connection)
+    }
+
+    /// Asks a pod for its disk, its shard manifest and its feature level. The error says why the pod did not answer.
+    pub(crate) async fn describe_pod(&self, pod: &PodName) -> Result<pb::DescribeResponse, String> {
+        self.describe_with(pod, pb::DescribeRequest::default())
+            .await
+    }
+
+    /// Like [`Self::describe_pod`], with the further details that `request` asks for.
+    pub(crate) async fn describe_with(
+        &self,
+        pod: &PodName,
+        request: pb::DescribeRequest,
+    ) -> Result<pb::DescribeResponse, String> {
+        let connection = self.connection(pod).map_err(|status| describe(&status))?;
+        let call = async { self.client(pod)?.describe(request).await };
+        let response = connection
+            .commands
+            .observe(within(DESCRIBE_TIMEOUT, call))
+            .await;
+        response.map_err(|status| describe(&status))
     }
 }
 
-fn presumed_leader<'a>(
-    leaders: &'a HashMap<ShardUid, PodName>,
-    shard: &'a Shard,
-) -> Option<&'a PodName> {
-    let first = shard.replicas.first()?;
-    Some(leaders.get(&shard.uid).unwrap_or(first))
-}
-
-impl fmt::Debug for RemoteShards {
+impl fmt::Debug for ShardPods {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("RemoteShards")
+        f.debug_struct("ShardPods")
             .field("addresses", &self.addresses)
             .finish_non_exhaustive()
     }

@@ -6,13 +6,13 @@ use anabranch_domain::{PodName, Timestamp};
 use tokio::time::timeout;
 use tonic::{Code, ConnectError, Response, Status};
 
-use super::{AppendError, AppendResult, messages};
+use crate::interface::results::Appended;
 use crate::proto::refused::Reason;
 use crate::proto::{
     self as pb, append_response, facts_response, high_watermark_response, locate_response,
     read_response, unread_response,
 };
-use crate::results::Appended;
+use crate::{AppendError, AppendResult, messages};
 
 /// The response to `call`, or `DeadlineExceeded` after `limit`.
 pub(crate) async fn within<T>(
@@ -98,6 +98,12 @@ macro_rules! commands {
 }
 
 commands!(ControlResponse, ChangeReplicasResponse, CommandResult);
+
+impl ShardResponse for pb::FoundRuns {
+    fn refused(&self) -> Option<&pb::Refused> {
+        self.refused.as_ref()
+    }
+}
 
 impl ShardResponse for pb::AdmitIteratorResponse {
     fn refused(&self) -> Option<&pb::Refused> {

@@ -3,11 +3,11 @@
 use tonic::Status;
 
 use crate::messages;
+use crate::pods::Client;
 use crate::proto as pb;
 use crate::proto::command::Kind;
 use crate::proto::creation_request::Step;
 use crate::proto::refused::Reason;
-use crate::remote::Client;
 
 pub(crate) async fn execute(mut client: Client, kind: Kind) -> Result<pb::CommandResult, Status> {
     let refused = match kind {
@@ -53,7 +53,11 @@ async fn creation_step(
         let described = client.describe(request).await?.into_inner();
         let node = messages::node_of(&described.disk_uid);
         state.node = node.ok_or_else(|| Status::internal("the pod reported no disk"))?;
-        if let Some(stored) = described.shards.into_iter().find(|it| it.uid == shard.uid) {
+        if let Some(stored) = described
+            .shards
+            .into_iter()
+            .find(|stored| stored.uid == shard.uid)
+        {
             state.is_used = stored.is_joining;
             state.initial_members = stored.initial_members;
         }

@@ -5,9 +5,9 @@
 //!
 //! Invariant: only a pod that keeps completing appends causes a throttle. A stalled disk or an election causes none.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 
@@ -38,15 +38,21 @@ pub(crate) struct PodWindow {
 struct State {
     limit: u32,
     waiting_bytes: u64,
-    /// The first and the last of the newest completions that have no pause of [`WAIT_MAX`] between them.
-    completions: Option<(Instant, Instant)>,
+    completions: Option<Completions>,
     throttled_at: Option<Instant>,
+}
+
+/// The newest series of completed messages that has no pause of [`WAIT_MAX`].
+#[derive(Debug, Clone, Copy)]
+struct Completions {
+    first: Instant,
+    last: Instant,
 }
 
 impl State {
     fn has_completed_since(&self, since: Instant) -> bool {
         let is_steady =
-            |(first, last): (Instant, Instant)| first <= since && last.elapsed() < WAIT_MAX;
+            |series: Completions| series.first <= since && series.last.elapsed() < WAIT_MAX;
         self.completions.is_some_and(is_steady)
     }
 }
@@ -64,13 +70,9 @@ impl PodWindow {
         }
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Waits for room, at most for [`WAIT_MAX`].
     pub(crate) async fn enter(&self, bytes: usize) -> Result<InFlight<'_>, NoRoom> {
-        let bytes = u32::try_from(bytes).map_or(LIMIT_MIN, |it| it.min(LIMIT_MIN));
+        let bytes = u32::try_from(bytes).map_or(LIMIT_MIN, |bytes| bytes.min(LIMIT_MIN));
         match self.free.try_acquire_many(bytes) {
             Ok(permit) => permit.forget(),
             // Boxed, so that the future of a put stays small.
@@ -86,7 +88,7 @@ impl PodWindow {
     async fn wait(&self, bytes: u32) -> Result<(), NoRoom> {
         let began = Instant::now();
         let _waiting = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             // Under a lasting overload, a longer queue only adds delay, and takes the memory that other streams need.
             let is_overloaded = state.throttled_at.is_some_and(|at| began - at < WAIT_MAX);
             if is_overloaded
@@ -97,13 +99,16 @@ impl PodWindow {
                 return Err(NoRoom::Overloaded);
             }
             state.waiting_bytes += u64::from(bytes);
-            Waiting(self, bytes)
+            Waiting {
+                window: self,
+                bytes,
+            }
         };
         if let Ok(Ok(permit)) = timeout(WAIT_MAX, self.free.acquire_many(bytes)).await {
             permit.forget();
             return Ok(());
         }
-        let mut state = self.state();
+        let mut state = self.state.lock();
         // The first completion comes after the first messages have begun to wait.
         if !state.has_completed_since(began + DELAY_TARGET) {
             return Err(NoRoom::Stalled);
@@ -113,11 +118,15 @@ impl PodWindow {
     }
 }
 
-struct Waiting<'a>(&'a PodWindow, u32);
+/// Counts a message in `State::waiting_bytes` until it is dropped.
+struct Waiting<'a> {
+    window: &'a PodWindow,
+    bytes: u32,
+}
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        self.0.state().waiting_bytes -= u64::from(self.1);
+        self.window.state.lock().waiting_bytes -= u64::from(self.bytes);
     }
 }
 
@@ -133,12 +142,17 @@ impl InFlight<'_> {
     /// Adjusts the limit by the outcomes of the message's appends: in one round trip, by a factor of at most two.
     pub(crate) fn finish(mut self, appended: usize, unknown: usize) {
         let now = Instant::now();
-        let mut state = self.window.state();
+        let mut state = self.window.state.lock();
         if appended > 0 {
-            let running = state.completions.filter(|(_, last)| now - *last < WAIT_MAX);
-            state.completions = Some((running.map_or(now, |(first, _)| first), now));
+            let running = state
+                .completions
+                .filter(|series| now - series.last < WAIT_MAX);
+            state.completions = Some(Completions {
+                first: running.map_or(now, |series| series.first),
+                last: now,
+            });
         }
-        let delay = match (appended, unknown) {
+        let observed = match (appended, unknown) {
             // Refusals return at once, and say nothing about the pod's speed.
             (0, 0) => return,
             (_, 0) => now - self.sent_at,
@@ -146,7 +160,7 @@ impl InFlight<'_> {
             _ if unknown < appended => Duration::ZERO,
             _ => Duration::MAX,
         };
-        let delay = delay.clamp(DELAY_TARGET / 2, DELAY_TARGET * 2);
+        let delay = observed.clamp(DELAY_TARGET / 2, DELAY_TARGET * 2);
         let scaled = u128::from(self.bytes) * DELAY_TARGET.as_micros() / delay.as_micros();
         let others = state.limit - self.bytes;
         let wanted = others + u32::try_from(scaled).unwrap_or(LIMIT_MIN);
@@ -212,7 +226,7 @@ mod tests {
                 }
             };
             let done_at = {
-                let mut free_at = self.free_at.lock().expect("not poisoned");
+                let mut free_at = self.free_at.lock();
                 *free_at = Instant::now().max(*free_at) + self.work;
                 *free_at + self.latency
             };
@@ -259,7 +273,7 @@ mod tests {
     async fn a_stall_or_a_slow_disk_alone_throttles_nothing() {
         let pod = Pod::new(2, 5);
         pod.offer(40, 2, 0).await;
-        *pod.free_at.lock().expect("not poisoned") = Instant::now() + Duration::from_secs(3);
+        *pod.free_at.lock() = Instant::now() + Duration::from_secs(3);
         assert_eq!(pod.offer(40, 6, 0).await.throttled, 0);
         assert_eq!(Pod::new(2, 150).offer(40, 10, 0).await.throttled, 0);
     }
@@ -278,7 +292,7 @@ mod tests {
         let first = window.enter(usize::MAX).await.expect("fits alone");
         assert!(timeout(DELAY_TARGET, window.enter(1)).await.is_err());
         drop(first);
-        assert_eq!(window.state().waiting_bytes, 0);
+        assert_eq!(window.state.lock().waiting_bytes, 0);
         assert_eq!(window.free.available_permits(), LIMIT_MIN as usize);
     }
 }

@@ -1,6 +1,7 @@
 //! Archived shards in messages, the pods that serve them, and the operator's calls about them (ADR 31).
 
 use std::borrow::Cow;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::catalog::{Shard, ShardStatus, Stream};
@@ -11,9 +12,9 @@ use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use crate::messages::{self, Malformed};
+use crate::pods::responses::{describe, within};
 use crate::proto::archive_service_client::ArchiveServiceClient;
-use crate::responses::{describe, within};
-use crate::{RemoteShards, proto as pb};
+use crate::{ShardPods, proto as pb};
 
 /// The pod may list the bucket, or read its disk.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -46,9 +47,12 @@ impl ArchivedShard {
     pub fn from_message(message: &pb::ArchivedShard) -> Result<Self, Malformed> {
         let described = message.shard.as_ref().ok_or(Malformed("shard"))?;
         let shard_ref = messages::shard_from(Some(described))?;
-        let parents = message.parents.iter().map(|index| ShardId::new(*index));
-        let parents: Result<Vec<_>, _> = parents.collect();
-        let parents = parents.map_err(|_| Malformed("parents"))?;
+        let parents = message
+            .parents
+            .iter()
+            .map(|index| ShardId::new(*index))
+            .collect::<Result<Vec<_>, _>>()
+            .map_err(|_| Malformed("parents"))?;
         let ending = message.ending_sequence_number.parse();
         let stream_uid = message.stream_uid[..].try_into();
         Ok(Self {
@@ -98,14 +102,17 @@ impl From<pb::Archive> for Archive {
     }
 }
 
-/// `shard`, with the pods that serve its readers as its replicas. An archived one borrows those of the open shard with its first
-/// hash key. So all gateways choose the same pod, which enforces the read limits, and that pod is in the stream's pool.
+/// `shard`, with the pods that serve its readers as its replicas. An archived shard borrows the replicas of the open shard
+/// with its first hash key. So all gateways choose the same pod, which enforces the read limits, and that pod is in the
+/// stream's pool.
 pub fn with_serving_pods<'a>(stream: &Stream, shard: &'a Shard) -> Cow<'a, Shard> {
     if shard.archive.is_none() {
         return Cow::Borrowed(shard);
     }
-    let open = stream.open_shards.shard_of(shard.range.start());
-    let open = open.and_then(|id| stream.shards.get(&id));
+    let open = stream
+        .open_shards
+        .shard_of(shard.range.start())
+        .and_then(|id| stream.shards.get(&id));
     let mut replicas = open.map(|it| it.replicas.clone()).unwrap_or_default();
     let first = (shard.id.index() as usize).checked_rem(replicas.len());
     replicas.rotate_left(first.unwrap_or(0));
@@ -115,32 +122,52 @@ pub fn with_serving_pods<'a>(stream: &Stream, shard: &'a Shard) -> Cow<'a, Shard
     })
 }
 
-impl RemoteShards {
+/// How thoroughly a pod checks an archive before it describes it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ArchiveCheck {
+    Regular,
+    /// Also verifies that the bucket has all chunks of a shard that is already archived.
+    Audit,
+}
+
+/// Asks shard pods about archived shards.
+#[derive(Clone, Debug)]
+pub struct RemoteArchives {
+    pods: Arc<ShardPods>,
+}
+
+impl RemoteArchives {
+    pub fn new(pods: Arc<ShardPods>) -> Self {
+        Self { pods }
+    }
+
     fn archive_client(&self, pod: &PodName) -> Result<ArchiveServiceClient<Channel>, Status> {
         Ok(ArchiveServiceClient::new(
-            self.connection(pod)?.channel.clone(),
+            self.pods.connection(pod)?.channel.clone(),
         ))
     }
 
     /// `None` if the shard needs its replica on `pod`, or if the pod does not know the shard.
     pub async fn describe_archive(
         &self,
-        (stream, shard): (&Stream, &Shard),
+        stream: &Stream,
+        shard: &Shard,
         pod: &PodName,
-        is_audit: bool,
+        check: ArchiveCheck,
     ) -> Result<Option<Archive>, String> {
         let request = pb::DescribeArchiveRequest {
             shard: Some(messages::shard_to(&stream.name, shard)),
             retention_hours: stream.retention_hours,
-            is_audit,
+            is_audit: check == ArchiveCheck::Audit,
         };
         let call = async { self.archive_client(pod)?.describe_archive(request).await };
-        let response = within(CALL_TIMEOUT, call).await;
-        let response = response.map_err(|status| format!("pod {pod}: {}", describe(&status)))?;
+        let response = within(CALL_TIMEOUT, call)
+            .await
+            .map_err(|status| format!("pod {pod}: {}", describe(&status)))?;
         Ok(response.archive.map(Into::into))
     }
 
-    /// The archived shards of a stream that the volume of `pod` remembers. That of an earlier release has none.
+    /// The archived shards of a stream that the volume of `pod` remembers. A pod of an earlier release has none.
     pub async fn stored_archives(
         &self,
         pod: &PodName,
@@ -148,7 +175,9 @@ impl RemoteShards {
     ) -> Result<Vec<Shard>, String> {
         let mut all = Vec::<Shard>::new();
         loop {
-            let after = all.last().map(|shard| Bytes::from(shard.uid.to_bytes().to_vec()));
+            let after = all
+                .last()
+                .map(|shard| Bytes::from(shard.uid.to_bytes().to_vec()));
             let request = pb::ListArchivesRequest {
                 stream_uid: stream.to_bytes().to_vec().into(),
                 after: after.unwrap_or_default(),
@@ -164,7 +193,11 @@ impl RemoteShards {
             }
             for message in &page {
                 let archived = ArchivedShard::from_message(message);
-                all.push(archived.map_err(|it| format!("pod {pod}: {it}"))?.shard);
+                all.push(
+                    archived
+                        .map_err(|malformed| format!("pod {pod}: {malformed}"))?
+                        .shard,
+                );
             }
         }
     }

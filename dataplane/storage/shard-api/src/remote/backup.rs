@@ -1,5 +1,6 @@
 //! The operator's calls for backup and restore. All of them can be repeated.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::backup::{StateReplay, TailReport, TailRequest};
@@ -11,17 +12,17 @@ use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
 use crate::backup_messages::{end_to, report_from, request_to};
+use crate::pods::responses::{describe, within};
 use crate::proto::backup_service_client::BackupServiceClient;
-use crate::remote::RemoteShards;
-use crate::responses::{describe, within};
-use crate::{ShardTarget, messages, proto as pb};
+use crate::{ShardPods, ShardTarget, messages, proto as pb};
 
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a call that waits for the bucket or the disk may make no progress.
 const STALL_MAX: Duration = Duration::from_mins(2);
-/// Ends a call whatever its pod reports. A link of 1 Mbit/s carries 10 GB in this time, which is the most that 80 shards put into tails.
+/// Ends a call whatever its pod reports. A link of 1 Mbit/s carries 10 GB in this time, which is the most that 80 shards
+/// put into tails.
 const CALL_MAX: Duration = Duration::from_hours(24);
-/// Between two questions for the progress of such a call.
+/// How often the pod is asked for the progress of such a call.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The bucket of a pod.
@@ -40,9 +41,19 @@ pub struct PodBucket {
     pub clock_history: String,
 }
 
-impl RemoteShards {
+/// Lets shard pods upload logs to the bucket, and restore logs from it.
+#[derive(Clone, Debug)]
+pub struct RemoteBackup {
+    pods: Arc<ShardPods>,
+}
+
+impl RemoteBackup {
+    pub fn new(pods: Arc<ShardPods>) -> Self {
+        Self { pods }
+    }
+
     fn backup_client(&self, pod: &PodName) -> Result<BackupServiceClient<Channel>, Status> {
-        let client = BackupServiceClient::new(self.connection(pod)?.channel.clone());
+        let client = BackupServiceClient::new(self.pods.connection(pod)?.channel.clone());
         Ok(client.max_decoding_message_size(MESSAGE_BYTES_MAX))
     }
 
@@ -55,9 +66,9 @@ impl RemoteShards {
                 url: response.url,
                 has_sole_copies: response.has_sole_copies,
                 key_fingerprints: response.key_fingerprints,
-                unreadable: Some(response.unreadable).filter(|it| !it.is_empty()),
+                unreadable: Some(response.unreadable).filter(|reason| !reason.is_empty()),
                 earliest: Some(Timestamp::from_millis(response.earliest_ms))
-                    .filter(|it| *it > Timestamp::EPOCH),
+                    .filter(|time| *time > Timestamp::EPOCH),
                 clock_history: response.clock_history,
             }),
             Err(status) if status.code() == Code::Unimplemented => Ok(PodBucket::default()),
@@ -81,8 +92,9 @@ impl RemoteShards {
         };
         let request = request_to(request);
         let call = async { self.backup_client(pod)?.upload_tail(request).await };
-        let response = until_stalled(call, || self.is_progressing(pod, own_tails)).await;
-        let response = response.map_err(|status| describe(&status))?;
+        let response = until_stalled(call, || self.is_progressing(pod, own_tails))
+            .await
+            .map_err(|status| describe(&status))?;
         report_from(response).map_err(|malformed| malformed.to_string())
     }
 
@@ -92,8 +104,11 @@ impl RemoteShards {
         target: ShardTarget<'_>,
         end: &ShardEnd,
     ) -> Result<(), String> {
-        let pod = target.shard.replicas.first();
-        let pod = pod.ok_or("the shard is not assigned to pods yet")?;
+        let pod = target
+            .shard
+            .replicas
+            .first()
+            .ok_or("the shard is not assigned to pods yet")?;
         let request = pb::AdoptArchivedRequest {
             shard: Some(messages::shard_to(target.stream, target.shard)),
             end: Some(end_to(end)),

@@ -1,6 +1,7 @@
-//! Asks a shard pod for the report from which the health of its shards follows.
+//! Asks a shard pod about its disk, and for the report from which the health of its shards follows.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::health::{PodReport, ReplicaReport};
@@ -9,10 +10,11 @@ use futures_util::TryFutureExt as _;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use tonic::{Response, Status};
 
+use crate::pods::commands::SILENT;
+use crate::pods::responses::{ShardResponse as _, describe, within};
+use crate::pods::{Client, ShardPods};
 use crate::proto::facts_response::Outcome;
 use crate::proto::refused::Reason;
-use crate::remote::{Client, RemoteShards};
-use crate::responses::{ShardResponse as _, describe, within};
 use crate::{messages, proto as pb};
 
 /// For a pod of an earlier release, which needs a call for each shard.
@@ -29,7 +31,62 @@ pub struct PodAnswer {
     pub awaiting: BTreeSet<ShardUid>,
 }
 
-impl RemoteShards {
+/// The state of a pod's disk.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Disk {
+    /// The disk's replica number.
+    pub node: u64,
+    /// Shards in the disk's manifest.
+    pub shards: HashSet<ShardUid>,
+    /// Names of the streams of those shards.
+    pub streams: BTreeSet<String>,
+    /// True if free space is below the reserve. The pod then refuses records.
+    pub is_storage_low: bool,
+    /// Size of the pod's store.
+    pub used_bytes: u64,
+    pub free_bytes: u64,
+    /// For how long the pod has been overloaded.
+    pub overloaded_secs: u64,
+}
+
+/// Asks shard pods about their own state.
+#[derive(Clone, Debug)]
+pub struct RemoteHealth {
+    pods: Arc<ShardPods>,
+}
+
+impl RemoteHealth {
+    pub fn new(pods: Arc<ShardPods>) -> Self {
+        Self { pods }
+    }
+
+    /// Like [`Self::disk`], but does not wait for a pod that is known to be silent. Only other calls notice its return.
+    pub async fn disk_unless_silent(&self, pod: &PodName) -> Result<Disk, String> {
+        tokio::select! {
+            biased;
+            disk = self.disk(pod) => disk,
+            () = self.pods.until_silent(pod) => Err(SILENT.to_owned()),
+        }
+    }
+
+    /// Returns the state of a pod's disk.
+    pub async fn disk(&self, pod: &PodName) -> Result<Disk, String> {
+        let response = self.pods.describe_pod(pod).await?;
+        let shards = response
+            .shards
+            .iter()
+            .map(|shard| messages::uid_from(&shard.uid));
+        Ok(Disk {
+            node: messages::node_of(&response.disk_uid).ok_or("the pod reported no disk")?,
+            shards: shards.map_while(Result::ok).collect(),
+            streams: response.shards.into_iter().map(|it| it.stream).collect(),
+            is_storage_low: response.is_storage_low,
+            used_bytes: response.disk_used_bytes,
+            free_bytes: response.disk_free_bytes,
+            overloaded_secs: response.overloaded_seconds,
+        })
+    }
+
     /// The error says why the pod did not answer.
     pub async fn pod_report(&self, pod: &PodName) -> Result<PodReport, String> {
         Ok(self.pod_answer(pod).await?.report)
@@ -41,16 +98,19 @@ impl RemoteShards {
             with_replicas: true,
             ..pb::DescribeRequest::default()
         };
-        let mut described = self.describe_with(pod, request).await?;
+        let mut described = self.pods.describe_with(pod, request).await?;
         if described.replicas.len() != described.shards.len() {
-            let client = self.client(pod).map_err(|status| describe(&status))?;
+            let client = self.pods.client(pod).map_err(|status| describe(&status))?;
             let calls = ask_one_by_one(client, described.shards.clone());
             let replicas = within(ALL_CALLS_TIMEOUT, calls.map_ok(Response::new)).await;
             described.replicas = replicas.map_err(|status| describe(&status))?;
         }
+
         let loading = logs_where(&described, is_loading);
-        let closed = logs_where(&described, |it| is_in(it, ShardPhase::Closed));
-        let awaiting = logs_where(&described, |it| is_in(it, ShardPhase::AwaitingActivation));
+        let closed = logs_where(&described, |facts| is_in(facts, ShardPhase::Closed));
+        let awaiting = logs_where(&described, |facts| {
+            is_in(facts, ShardPhase::AwaitingActivation)
+        });
         let logs = described.shards.iter().zip(described.replicas);
         let replicas = logs.filter_map(|(shard, facts)| {
             Some((messages::uid_from(&shard.uid).ok()?, replica_from(facts)))
@@ -112,7 +172,7 @@ fn is_in(response: &pb::FactsResponse, phase: ShardPhase) -> bool {
     let Some(Outcome::Facts(facts)) = &response.outcome else {
         return false;
     };
-    messages::phase_from(facts.phase).is_ok_and(|it| it == phase)
+    messages::phase_from(facts.phase).is_ok_and(|actual| actual == phase)
 }
 
 fn replica_from(response: pb::FactsResponse) -> Option<ReplicaReport> {

@@ -14,17 +14,27 @@ use futures_util::stream;
 use tonic::Status;
 use tracing::debug;
 
-use super::{RemoteShards, ShardTraffic, messages};
 use crate::load_reports::PodReports;
+use crate::pods::responses::within;
 use crate::proto as pb;
-use crate::responses::within;
+use crate::{ShardPods, ShardTraffic, messages};
 
 /// A later response would be about a load that has changed.
 const LOADS_TIMEOUT: Duration = Duration::from_secs(3);
 /// Pods that are asked at the same time.
 const CONCURRENT_PODS_MAX: usize = 16;
 
-impl RemoteShards {
+/// Reads the traffic of shards from their pods.
+#[derive(Clone, Debug)]
+pub struct RemoteLoads {
+    pods: Arc<ShardPods>,
+}
+
+impl RemoteLoads {
+    pub fn new(pods: Arc<ShardPods>) -> Self {
+        Self { pods }
+    }
+
     /// Returns the counters of all shards of a pod.
     pub async fn counters(&self, pod: &PodName) -> Result<Vec<ShardTraffic>, Status> {
         self.loads(pod, pb::LoadsRequest::default()).await
@@ -37,7 +47,7 @@ impl RemoteShards {
             is_only_sketched: true,
             with_reports: true,
         };
-        let mut client = self.client(pod)?;
+        let mut client = self.pods.client(pod)?;
         let response = within(LOADS_TIMEOUT, client.loads(request)).await?;
         PodReports::of(response).map_err(|malformed| Status::internal(malformed.to_string()))
     }
@@ -54,7 +64,9 @@ impl RemoteShards {
             with_reports: false,
         };
         let loads = self.loads(pod, request).await?.into_iter();
-        Ok(loads.filter_map(|it| Some((it.uid, it.sketch?))).collect())
+        Ok(loads
+            .filter_map(|load| Some((load.uid, load.sketch?)))
+            .collect())
     }
 
     async fn loads(
@@ -62,10 +74,9 @@ impl RemoteShards {
         pod: &PodName,
         request: pb::LoadsRequest,
     ) -> Result<Vec<ShardTraffic>, Status> {
-        let mut client = self.client(pod)?;
+        let mut client = self.pods.client(pod)?;
         let response = within(LOADS_TIMEOUT, client.loads(request)).await?;
-        let loads = response.loads.iter().map(messages::load_from);
-        let loads: Result<_, _> = loads.collect();
+        let loads: Result<_, _> = response.loads.iter().map(messages::load_from).collect();
         loads.map_err(|malformed| Status::internal(malformed.to_string()))
     }
 
@@ -82,15 +93,16 @@ impl RemoteShards {
                 by_pod.entry(pod.clone()).or_default().push(shard.uid);
             }
         }
-        let responses = by_pod.into_iter().map(|(pod, uids)| async move {
+        let calls = by_pod.into_iter().map(|(pod, uids)| async move {
             let periods = self.history_from(&pod, &uids, resolution, since).await;
             periods.unwrap_or_else(|error| {
                 debug!(%pod, %error, "no load history from the pod");
                 Vec::new()
             })
         });
-        let responses = stream::iter(responses).buffer_unordered(CONCURRENT_PODS_MAX);
+        let responses = stream::iter(calls).buffer_unordered(CONCURRENT_PODS_MAX);
         let periods: Vec<(ShardUid, LoadPeriod)> = responses.concat().await;
+
         let mut sums = BTreeMap::<(ShardUid, Timestamp), LoadCounts>::new();
         for (uid, period) in periods {
             *sums.entry((uid, period.start)).or_default() += period.counts;
@@ -115,10 +127,9 @@ impl RemoteShards {
             period_seconds: u32::try_from(resolution.period().as_secs()).unwrap_or(u32::MAX),
             since_ms: since.as_millis(),
         };
-        let mut client = self.client(pod)?;
+        let mut client = self.pods.client(pod)?;
         let response = within(LOADS_TIMEOUT, client.load_history(request)).await?;
-        let periods = response.periods.iter().map(messages::period_from);
-        let periods: Result<_, _> = periods.collect();
+        let periods: Result<_, _> = response.periods.iter().map(messages::period_from).collect();
         periods.map_err(|malformed| Status::internal(malformed.to_string()))
     }
 

@@ -1,23 +1,36 @@
 //! Requests to replicated state on shard pods, over gRPC.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::catalog::{Shard, Stream};
 
+use crate::interface::state::{StateClient, StateError, StateRequest, StateResponse};
 use crate::messages;
+use crate::pods::ShardPods;
+use crate::pods::leaders::LeaderError;
+use crate::pods::responses::{ShardResponse, was_not_sent};
 use crate::proto as pb;
 use crate::proto::execute_response::Outcome;
 use crate::proto::refused::Reason;
-use crate::redirects::LeaderError;
-use crate::remote::RemoteShards;
-use crate::responses::{ShardResponse, was_not_sent};
-use crate::state::{StateClient, StateError, StateRequest, StateResponse};
 
 /// Timeout of one request. A new leader first reads the state from its log.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Sends requests for replicated state to the leaders of internal shards.
+#[derive(Clone, Debug)]
+pub struct RemoteState {
+    pods: Arc<ShardPods>,
+}
+
+impl RemoteState {
+    pub fn new(pods: Arc<ShardPods>) -> Self {
+        Self { pods }
+    }
+}
+
 #[tonic::async_trait]
-impl StateClient for RemoteShards {
+impl StateClient for RemoteState {
     async fn execute(
         &self,
         stream: &Stream,
@@ -31,11 +44,11 @@ impl StateClient for RemoteShards {
             body: request.body,
             key_id: key_id.unwrap_or_default(),
         };
-        let response = self.ask_leader(shard, TIMEOUT, |mut client| {
+        let call = self.pods.ask_leader(shard, TIMEOUT, |mut client| {
             let request = request.clone();
             async move { client.execute(request).await }
         });
-        let response = response.await.map_err(|error| match &error {
+        let response = call.await.map_err(|error| match &error {
             // Until an election ends, the followers name the dead leader.
             LeaderError::NoResponse(status) if !was_not_sent(status) => {
                 StateError::OutcomeUnknown(error.to_string())

@@ -1,6 +1,7 @@
 //! What the volume of a shard pod says about its logs, and the calls that recover from it (ADR 19).
 
 use std::collections::HashSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::catalog::{Shard, Stream};
@@ -11,8 +12,8 @@ use anabranch_domain::{
 use tonic::{Code, Status};
 
 use crate::messages::{self, Malformed};
-use crate::responses::{describe, within};
-use crate::{RemoteShards, ShardSummary, proto as pb};
+use crate::pods::responses::{describe, within};
+use crate::{ShardPods, ShardSummary, proto as pb};
 
 /// A pod may have to load each of its logs, or to free the space of a large one.
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,12 +47,19 @@ pub struct StoredLog {
     pub entry: Option<CatalogEntry>,
     /// When the log of a child was activated. Only without `entry`, and until the log is trimmed.
     pub activated_at: Option<Timestamp>,
-    /// That of an open, empty log if the log is damaged.
+    /// A damaged log is reported as open and empty.
     pub summary: ShardSummary,
     /// Empty if the log is damaged, or is still being copied.
     pub voters: Vec<ReplicaId>,
-    /// Term and index of the last entry, committed or not.
-    pub last_entry: (u64, u64),
+    /// The last entry, committed or not.
+    pub last_entry: EntryId,
+}
+
+/// Identifies an entry of a Raft log. The log with the greater last entry is more up to date.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct EntryId {
+    pub term: u64,
+    pub index: u64,
 }
 
 /// The logs on the volume of one pod.
@@ -131,8 +139,7 @@ impl Closing {
 }
 
 fn shard_ids(indexes: &[u32]) -> Result<Vec<ShardId>, Malformed> {
-    let ids = indexes.iter().map(|index| ShardId::new(*index));
-    let ids: Result<_, _> = ids.collect();
+    let ids: Result<_, _> = indexes.iter().map(|index| ShardId::new(*index)).collect();
     ids.map_err(|_| Malformed("shard ID"))
 }
 
@@ -164,7 +171,10 @@ fn log_from(log: &pb::StoredLog, holder: &ReplicaId) -> Result<StoredLog, Malfor
         voters: voters
             .map(messages::replica_from)
             .collect::<Result<_, _>>()?,
-        last_entry: (log.last_term, log.last_index),
+        last_entry: EntryId {
+            term: log.last_term,
+            index: log.last_index,
+        },
     })
 }
 
@@ -183,13 +193,28 @@ fn logs_from(pod: &PodName, response: &pb::ListLogsResponse) -> Result<StoredLog
     })
 }
 
-impl RemoteShards {
+/// Lists and repairs the logs on the volumes of shard pods.
+#[derive(Clone, Debug)]
+pub struct RemoteVolumes {
+    pods: Arc<ShardPods>,
+}
+
+impl RemoteVolumes {
+    pub fn new(pods: Arc<ShardPods>) -> Self {
+        Self { pods }
+    }
+
     pub fn pods_with_address(&self) -> Vec<PodName> {
-        self.addresses.pods()
+        self.pods.pods_with_address()
     }
 
     pub async fn stored_logs(&self, pod: &PodName) -> Result<StoredLogs, VolumeError> {
-        let listed = async { self.client(pod)?.list_logs(pb::ListLogsRequest {}).await };
+        let listed = async {
+            self.pods
+                .client(pod)?
+                .list_logs(pb::ListLogsRequest {})
+                .await
+        };
         let response = match within(CALL_TIMEOUT, listed).await {
             Err(status) if status.code() == Code::Unimplemented => return self.manifest(pod).await,
             response => response.map_err(|status| failed(pod, &describe(&status)))?,
@@ -198,8 +223,11 @@ impl RemoteShards {
     }
 
     async fn manifest(&self, pod: &PodName) -> Result<StoredLogs, VolumeError> {
-        let described = self.describe_pod(pod).await;
-        let described = described.map_err(|text| failed(pod, &text))?;
+        let described = self
+            .pods
+            .describe_pod(pod)
+            .await
+            .map_err(|text| failed(pod, &text))?;
         let log = |shard| pb::StoredLog {
             shard: Some(shard),
             ..pb::StoredLog::default()
@@ -232,7 +260,7 @@ impl RemoteShards {
             }),
         };
         let pod = &log.holder.pod;
-        let call = async { self.client(pod)?.force_leader(request).await };
+        let call = async { self.pods.client(pod)?.force_leader(request).await };
         let response = within(CALL_TIMEOUT, call).await;
         accepted(pod, response.map(|response| response.refused))
     }
@@ -244,7 +272,7 @@ impl RemoteShards {
             is_final: true,
         };
         let pod = &log.holder.pod;
-        let call = async { self.client(pod)?.destroy(request).await };
+        let call = async { self.pods.client(pod)?.destroy(request).await };
         let response = within(CALL_TIMEOUT, call).await;
         accepted(pod, response.map(|response| response.refused))
     }

@@ -1,54 +1,44 @@
 //! Implements [`ShardLogs`] for shards on shard pods, for reshards and for the operator. Commands are idempotent.
 
-use std::collections::{BTreeSet, HashSet};
+mod creation;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::catalog::ShardStatus;
 use anabranch_domain::reshard::ShardFacts;
-use anabranch_domain::{PodName, ReplicaId, ShardId, ShardPhase, ShardUid, Timestamp};
+use anabranch_domain::{PodName, ShardId, ShardPhase, Timestamp};
 use futures_util::future::BoxFuture;
-use tonic::{Response, Status};
+use tokio::time::{Instant, sleep};
 
-use super::{RemoteShards, messages};
-use crate::creation::History;
-use crate::pod_commands::COMMAND_TIMEOUT;
-use crate::proto as pb;
+use self::creation::History;
+use super::logs_error::{call_error, call_pod, check_refused, pod_error, status_error, unassigned};
+use crate::pods::commands::{SILENT, describe_failures, majority_of};
+use crate::pods::responses::{ShardResponse as _, describe};
 use crate::proto::command::Kind;
-use crate::proto::refused::Reason;
-use crate::remote::Client;
-use crate::remote_commands::{SILENT, describe_failures, majority_of};
-use crate::responses::{ShardResponse, describe, within};
-use crate::shard_logs::{LogsError, ShardLogs, ShardTarget};
+use crate::{LogsError, ShardLogs, ShardPods, ShardTarget, messages, proto as pb};
 
-/// A pod answers from memory. One that takes longer counts as unreachable.
-const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Long enough for the replicas to find their leader silent, and to elect another.
+const ELECTION_WAIT_MAX: Duration = Duration::from_secs(4);
+const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Disk {
-    /// The disk's replica number.
-    pub node: u64,
-    /// Shards in the disk's manifest.
-    pub shards: HashSet<ShardUid>,
-    /// Names of the streams of those shards.
-    pub streams: BTreeSet<String>,
-    /// True if free space is below the reserve. The pod then refuses records.
-    pub is_storage_low: bool,
-    /// Size of the pod's store.
-    pub used_bytes: u64,
-    pub free_bytes: u64,
-    /// For how long the pod has been overloaded.
-    pub overloaded_secs: u64,
+/// Creates, activates, closes and deletes the logs of shards on shard pods.
+#[derive(Clone, Debug)]
+pub struct RemoteLogs {
+    pods: Arc<ShardPods>,
 }
 
-/// A refused or failed call to a shard pod.
-#[derive(Debug, thiserror::Error)]
-#[error("shard {shard}: {text}")]
-struct PodError {
-    shard: ShardId,
-    text: String,
+/// Why a log is deleted from a pod.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Deletion {
+    /// The shard has expired, or was deleted with its stream.
+    Shard,
+    /// The shard lives on, but the pod is no longer one of its replicas.
+    Replica,
 }
 
-impl ShardLogs for RemoteShards {
+impl ShardLogs for RemoteLogs {
     fn facts<'a>(
         &'a self,
         target: ShardTarget<'a>,
@@ -80,9 +70,12 @@ impl ShardLogs for RemoteShards {
             });
             let pods = &target.shard.replicas;
             let majority = majority_of(pods);
-            let answers = self.command_all(pods, &kind, majority).await;
+            let answers = self.pods.command_all(pods, &kind, majority).await;
             // Any replica may lag or have lost its disk, so one with records decides.
-            let mut facts = answers.results.values().filter_map(|it| it.facts.as_ref());
+            let mut facts = answers
+                .results
+                .values()
+                .filter_map(|result| result.facts.as_ref());
             let has_records = facts.any(|facts| facts.has_records || is_written(facts));
             // For other shards, the answer decides about their deletion.
             let is_enough =
@@ -145,14 +138,18 @@ impl ShardLogs for RemoteShards {
         Box::pin(async move {
             // A shard without assigned pods has no log to delete.
             for pod in &target.shard.replicas {
-                self.destroy_on(target, pod, true).await?;
+                self.destroy_on(target, pod, Deletion::Shard).await?;
             }
             Ok(())
         })
     }
 }
 
-impl RemoteShards {
+impl RemoteLogs {
+    pub fn new(pods: Arc<ShardPods>) -> Self {
+        Self { pods }
+    }
+
     async fn create_log(&self, target: ShardTarget<'_>, history: History) -> Result<(), LogsError> {
         match target.shard.replicas.as_slice() {
             _ if target.shard.archive.is_some() => Ok(()),
@@ -165,251 +162,88 @@ impl RemoteShards {
         }
     }
 
-    async fn create_on(
+    pub(super) async fn create_on(
         &self,
         target: ShardTarget<'_>,
         pod: &PodName,
         shard: pb::Shard,
     ) -> Result<(), LogsError> {
         let kind = Kind::Create(pb::CreateRequest { shard: Some(shard) });
-        let result = self.command(pod, &kind).await;
+        let result = self.pods.command(pod, &kind).await;
         check_refused(target, result.map_err(call_error(target, pod))?.refused)
     }
 
-    pub(crate) async fn describe_pod(&self, pod: &PodName) -> Result<pb::DescribeResponse, String> {
-        self.describe_with(pod, pb::DescribeRequest::default())
-            .await
-    }
-
-    pub(crate) async fn describe_with(
-        &self,
-        pod: &PodName,
-        request: pb::DescribeRequest,
-    ) -> Result<pb::DescribeResponse, String> {
-        let connection = self.connection(pod).map_err(|status| describe(&status))?;
-        let call = async { self.client(pod)?.describe(request).await };
-        let response = within(DESCRIBE_TIMEOUT, call);
-        let response = connection.commands.observe(response).await;
-        response.map_err(|status| describe(&status))
-    }
-
-    /// Like [`Self::disk`], but does not wait for a pod that is known to be silent. Only other calls notice its return.
-    pub async fn disk_unless_silent(&self, pod: &PodName) -> Result<Disk, String> {
-        tokio::select! {
-            biased;
-            disk = self.disk(pod) => disk,
-            () = self.until_silent(pod) => Err(SILENT.to_owned()),
-        }
-    }
-
-    /// Returns the state of a pod's disk.
-    pub async fn disk(&self, pod: &PodName) -> Result<Disk, String> {
-        let response = self.describe_pod(pod).await?;
-        let shards = response
-            .shards
-            .iter()
-            .map(|shard| messages::uid_from(&shard.uid));
-        Ok(Disk {
-            node: messages::node_of(&response.disk_uid).ok_or("the pod reported no disk")?,
-            shards: shards.map_while(Result::ok).collect(),
-            streams: response.shards.into_iter().map(|it| it.stream).collect(),
-            is_storage_low: response.is_storage_low,
-            used_bytes: response.disk_used_bytes,
-            free_bytes: response.disk_free_bytes,
-            overloaded_secs: response.overloaded_seconds,
-        })
-    }
-
-    /// Returns the shard's leader and voters, as reported by the leader. `None` while no leader is known. `holders` are
-    /// the pods that have a log of the shard, desired or not. The shard's creation must be complete.
-    pub async fn roles(
-        &self,
-        target: ShardTarget<'_>,
-        holders: &[PodName],
-    ) -> Result<Option<(PodName, Vec<ReplicaId>)>, LogsError> {
-        let shard = target.shard;
-        let desired = shard.replicas.iter().filter(|pod| holders.contains(pod));
-        let surplus = holders.iter().filter(|pod| !shard.replicas.contains(pod));
-        let candidates: Vec<PodName> = desired.chain(surplus).cloned().collect();
-        if let Some(pod) = self
-            .leader_of(shard)
-            .filter(|pod| !candidates.contains(pod))
-        {
-            self.note_leader_among(shard, &candidates, &pod, None);
-        }
-        let Some(presumed_leader) = self.leader_of(shard) else {
-            return Ok(None);
-        };
-        let request = pb::FactsRequest {
-            shard: Some(messages::shard_to(target.stream, shard)),
-            needs_leader: true,
-        };
-        let response = self.call_replica(target, |mut client| {
-            let request = request.clone();
-            async move { client.facts(request).await }
-        });
-        let response = response.await;
-        let Ok(Some(pb::facts_response::Outcome::Facts(facts))) =
-            response.as_ref().map(|response| &response.outcome)
-        else {
-            self.note_leader_among(shard, &candidates, &presumed_leader, None);
-            return response.map(|_| None);
-        };
-        let leader: Option<PodName> = facts.leader.parse().ok();
-        if leader.as_ref() == Some(&presumed_leader) {
-            let voters = facts.voters.iter().map(messages::replica_from);
-            return Ok(Some((
-                presumed_leader,
-                voters.map_while(Result::ok).collect(),
-            )));
-        }
-        self.note_leader_among(shard, &candidates, &presumed_leader, leader);
-        if facts.next_ordinal == 0 && shard.replicas.iter().any(|pod| !holders.contains(pod)) {
-            self.complete_creation(target).await?;
-        }
-        Ok(None)
-    }
-
-    /// Prepares `pod`, whose disk lacks the shard, to receive its log.
-    pub async fn join(&self, target: ShardTarget<'_>, pod: &PodName) -> Result<(), LogsError> {
-        let mut shard = messages::shard_to(target.stream, target.shard);
-        shard.is_joining = true;
-        self.create_on(target, pod, shard).await
-    }
-
-    /// Asks the shard's leader for the next step towards the desired replicas. Returns whether the change is complete.
-    pub async fn change_replicas(
-        &self,
-        target: ShardTarget<'_>,
-        desired: &[ReplicaId],
-    ) -> Result<bool, LogsError> {
-        let request = pb::ChangeReplicasRequest {
-            shard: Some(messages::shard_to(target.stream, target.shard)),
-            desired: desired.iter().map(messages::replica_to).collect(),
-        };
-        let response = self.call_replica(target, |mut client| {
-            let request = request.clone();
-            async move { client.change_replicas(request).await }
-        });
-        let response = response.await?;
-        check_refused(target, response.refused)?;
-        Ok(response.is_done)
-    }
-
-    /// Asks the shard's leader to transfer leadership to `transfer_target`.
-    pub async fn transfer_leadership(
-        &self,
-        target: ShardTarget<'_>,
-        transfer_target: &ReplicaId,
-    ) -> Result<(), LogsError> {
-        let request = pb::TransferLeadershipRequest {
-            shard: Some(messages::shard_to(target.stream, target.shard)),
-            transfer_target: Some(messages::replica_to(transfer_target)),
-        };
-        let response = self.call_replica(target, |mut client| {
-            let request = request.clone();
-            async move { client.transfer_leadership(request).await }
-        });
-        check_refused(target, response.await?.refused)
-    }
-
-    /// Deletes the shard's log from `pod`, which is no longer a replica.
-    pub async fn remove(&self, target: ShardTarget<'_>, pod: &PodName) -> Result<(), LogsError> {
-        self.destroy_on(target, pod, false).await
-    }
-
-    async fn destroy_on(
+    pub(super) async fn destroy_on(
         &self,
         target: ShardTarget<'_>,
         pod: &PodName,
-        is_final: bool,
+        deletion: Deletion,
     ) -> Result<(), LogsError> {
-        let mut client = self.client(pod).map_err(status_error(target))?;
+        let mut client = self.pods.client(pod).map_err(status_error(target))?;
         let request = pb::DestroyRequest {
             uid: target.shard.uid.to_bytes().to_vec().into(),
-            is_final,
+            is_final: deletion == Deletion::Shard,
         };
-        check_refused(
-            target,
-            call_pod(target, pod, client.destroy(request))
-                .await?
-                .refused,
-        )
+        let response = call_pod(target, pod, client.destroy(request)).await?;
+        check_refused(target, response.refused)
     }
 
-    /// Calls the presumed leader once. If it does not respond, has no log or does not lead, the next call goes to another replica.
-    async fn call_replica<T, F>(
-        &self,
-        target: ShardTarget<'_>,
-        call: impl Fn(Client) -> F,
-    ) -> Result<T, LogsError>
-    where
-        T: ShardResponse,
-        F: Future<Output = Result<Response<T>, Status>>,
-    {
-        let pod = self.leader_of(target.shard);
-        let pod = pod.ok_or_else(|| unassigned(target))?;
-        let response = match self.client(&pod) {
-            Ok(client) => call_pod(target, &pod, call(client)).await,
-            Err(no_address) => Err(status_error(target)(no_address)),
-        };
-        match &response {
-            Ok(response) => {
-                self.note_response(target.shard, &pod, response);
+    /// Sends an idempotent command to the shard's leader. While the replicas elect one, it tries each in turn.
+    async fn command_leader(&self, target: ShardTarget<'_>, kind: &Kind) -> Result<(), LogsError> {
+        let shard = target.shard;
+        let deadline = Instant::now() + ELECTION_WAIT_MAX;
+        let mut failures = BTreeMap::new();
+        loop {
+            let mut may_be_electing = false;
+            let mut is_log_missing = false;
+            for _ in 0..=shard.replicas.len() {
+                let pod = self
+                    .pods
+                    .leader_of(shard)
+                    .ok_or_else(|| unassigned(target))?;
+                let result = tokio::select! {
+                    biased;
+                    result = self.pods.command(&pod, kind) => result.map_err(|status| describe(&status)),
+                    () = self.pods.until_silent(&pod), if shard.replicas.len() > 1 => Err(SILENT.to_owned()),
+                };
+                let why = match result {
+                    Ok(result) => {
+                        self.pods.note_response(shard, &pod, &result);
+                        let is_redirect = result.redirect().is_some();
+                        if !is_redirect && !result.needs_next_replica() {
+                            return check_refused(target, result.refused);
+                        }
+                        may_be_electing |= is_redirect;
+                        is_log_missing |= !is_redirect;
+                        result
+                            .refused
+                            .map(|refused| refused.text)
+                            .unwrap_or_default()
+                    }
+                    Err(why) => {
+                        self.pods.note_leader(shard, &pod, None);
+                        why
+                    }
+                };
+                failures.insert(pod, why);
+                if Instant::now() >= deadline {
+                    break;
+                }
             }
-            Err(_) => self.note_leader(target.shard, &pod, None),
+            if !may_be_electing || Instant::now() >= deadline {
+                return Err(pod_error(target, describe_failures(&failures)));
+            }
+            if is_log_missing {
+                // After a failure, an election may still succeed.
+                let _ = self.complete_creation(target).await;
+            }
+            sleep(ELECTION_POLL_INTERVAL).await;
         }
-        response
     }
-}
-
-async fn call_pod<T>(
-    target: ShardTarget<'_>,
-    pod: &PodName,
-    call: impl Future<Output = Result<Response<T>, Status>>,
-) -> Result<T, LogsError> {
-    let response = within(COMMAND_TIMEOUT, call).await;
-    response.map_err(call_error(target, pod))
-}
-
-fn call_error(target: ShardTarget<'_>, pod: &PodName) -> impl FnOnce(Status) -> LogsError {
-    move |status| pod_error(target, format!("pod {pod}: {}", describe(&status)))
 }
 
 /// Whether an open log has ever had a record. Earlier releases tell only this.
 fn is_written(facts: &pb::Facts) -> bool {
     facts.next_ordinal > 0
-        && messages::phase_from(facts.phase).is_ok_and(|it| it == ShardPhase::Open)
-}
-
-pub(crate) fn check_refused(
-    target: ShardTarget<'_>,
-    refused: Option<pb::Refused>,
-) -> Result<(), LogsError> {
-    match refused {
-        None => Ok(()),
-        Some(refused) if refused.reason() == Reason::StaleEpoch => Err(LogsError::StaleEpoch),
-        Some(refused) => Err(pod_error(target, refused.text)),
-    }
-}
-
-fn status_error(target: ShardTarget<'_>) -> impl FnOnce(Status) -> LogsError {
-    let shard = target.shard.id;
-    move |status| {
-        LogsError::Failed(Box::new(PodError {
-            shard,
-            text: describe(&status),
-        }))
-    }
-}
-
-pub(crate) fn unassigned(target: ShardTarget<'_>) -> LogsError {
-    pod_error(target, "the shard is not assigned to pods yet".to_owned())
-}
-
-pub(crate) fn pod_error(target: ShardTarget<'_>, text: String) -> LogsError {
-    LogsError::Failed(Box::new(PodError {
-        shard: target.shard.id,
-        text,
-    }))
+        && messages::phase_from(facts.phase).is_ok_and(|phase| phase == ShardPhase::Open)
 }

@@ -9,10 +9,9 @@ use anabranch_domain::PodName;
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 
-use crate::redirects::{Hop, LeaderError, REDIRECTS_MAX};
-use crate::remote::RemoteShards;
-use crate::remote_client::append_timeout;
-use crate::responses::{append_result, unavailable};
+use super::{RemoteShards, append_timeout};
+use crate::pods::leaders::{Hop, LeaderError, REDIRECTS_MAX};
+use crate::pods::responses::{append_result, unavailable};
 use crate::{AppendResult, Attempt, Put, PutPart, proto as pb};
 
 /// A part without a result.
@@ -25,34 +24,49 @@ struct Pending<'a> {
     redirects: usize,
 }
 
-/// The responses of a pod, or why it was not called.
-type Responses = Result<Vec<pb::AppendResponse>, LeaderError>;
+/// The parts of one message to a pod, and what came back.
+struct Exchange<'a> {
+    /// `None` for shards without assigned pods.
+    pod: Option<PodName>,
+    parts: Vec<Pending<'a>>,
+    /// One response for each part, or why the pod was not called.
+    responses: Result<Vec<pb::AppendResponse>, LeaderError>,
+}
 
 impl RemoteShards {
-    pub(crate) async fn append_at_leaders(
+    /// Returns one result for each part.
+    pub(super) async fn append_at_leaders(
         &self,
         put: Put<'_>,
         parts: &[PutPart],
     ) -> Vec<AppendResult> {
         let mut results: Vec<Option<AppendResult>> = parts.iter().map(|_| None).collect();
-        let unsent = parts.iter().enumerate().map(|(index, part)| Pending {
-            index,
-            part: Cow::Borrowed(part),
-            throttled: Vec::new(),
-            redirects: 0,
-        });
-        let mut unsent: Vec<_> = unsent.collect();
+        let mut unsent: Vec<_> = parts
+            .iter()
+            .enumerate()
+            .map(|(index, part)| Pending {
+                index,
+                part: Cow::Borrowed(part),
+                throttled: Vec::new(),
+                redirects: 0,
+            })
+            .collect();
+
         let mut messages = FuturesUnordered::new();
         loop {
-            for (pod, pending) in self.by_leader(unsent.drain(..), |it| &it.part.shard) {
-                messages.push(self.send(put, pod, pending));
+            for group in self
+                .pods
+                .by_leader(unsent.drain(..), |pending| &pending.part.shard)
+            {
+                messages.push(self.send(put, group.pod, group.items));
             }
-            let Some((pod, pending, responses)) = messages.next().await else {
+            let Some(exchange) = messages.next().await else {
                 break;
             };
-            let mut responses = responses.map(Vec::into_iter);
-            for mut pending in pending {
-                let result = match (&pod, &mut responses) {
+
+            let mut responses = exchange.responses.map(Vec::into_iter);
+            for mut pending in exchange.parts {
+                let result = match (&exchange.pod, &mut responses) {
                     (Some(pod), Ok(responses)) => {
                         let response = responses.next().expect("one for each part");
                         self.result_of(&mut pending, pod, response)
@@ -72,33 +86,47 @@ impl RemoteShards {
                 }
             }
         }
-        let results = results.into_iter();
-        results.map(|it| it.expect("no part is pending")).collect()
+        let results = results
+            .into_iter()
+            .map(|result| result.expect("no part is pending"));
+        results.collect()
     }
 
     async fn send<'a>(
         &self,
         put: Put<'_>,
         pod: Option<PodName>,
-        pending: Vec<Pending<'a>>,
-    ) -> (Option<PodName>, Vec<Pending<'a>>, Responses) {
+        parts: Vec<Pending<'a>>,
+    ) -> Exchange<'a> {
         let Some(name) = &pod else {
-            return (pod, pending, Err(LeaderError::Unassigned));
+            return Exchange {
+                pod,
+                parts,
+                responses: Err(LeaderError::Unassigned),
+            };
         };
-        let responses = match self.connection(name) {
+        let responses = match self.pods.connection(name) {
             Ok(connection) => {
-                let limits = pending.iter().map(|it| append_timeout(&it.part.shard));
+                let limits = parts
+                    .iter()
+                    .map(|pending| append_timeout(&pending.part.shard));
                 let time_limit = limits.min().unwrap_or_default();
-                let parts = pending.iter().map(Pending::part);
-                connection.appends.append(put, parts, time_limit).await
+                let sent = parts.iter().map(Pending::part);
+                connection.appends.append(put, sent, time_limit).await
             }
             Err(no_address) => Err(LeaderError::NoAddress(no_address)),
         };
         // The pod may be down for long while other replicas lead.
-        for it in pending.iter().filter(|_| responses.is_err()) {
-            self.note_leader(&it.part.shard, name, None);
+        if responses.is_err() {
+            for pending in &parts {
+                self.pods.note_leader(&pending.part.shard, name, None);
+            }
         }
-        (pod, pending, responses)
+        Exchange {
+            pod,
+            parts,
+            responses,
+        }
     }
 
     /// `None` if the part must be sent again at once.
@@ -108,7 +136,7 @@ impl RemoteShards {
         pod: &PodName,
         response: pb::AppendResponse,
     ) -> Option<AppendResult> {
-        let hop = self.note_response(&pending.part.shard, pod, &response);
+        let hop = self.pods.note_response(&pending.part.shard, pod, &response);
         pending.redirects += usize::from(hop == Hop::Redirected);
         match hop {
             Hop::Redirected if pending.redirects < REDIRECTS_MAX => return None,

@@ -9,23 +9,21 @@ use anabranch_domain::health::pods_with_replicas;
 use futures_util::future::join_all;
 use tracing::debug;
 
-use crate::remote::RemoteShards;
+use crate::ShardPods;
 
-impl RemoteShards {
-    /// Asks all pods that have an address or a replica. Nothing is cached, because a rollback lowers the level of a pod.
-    pub(crate) async fn pod_levels(&self, catalog: &Snapshot) -> PodLevels {
-        let assigned = pods_with_replicas(catalog).cloned();
-        let pods: BTreeSet<PodName> = assigned.chain(self.addresses.pods()).collect();
-        let levels = pods.into_iter().map(|pod| async move {
-            let level = match self.describe_pod(&pod).await {
-                Ok(response) => Some(FeatureLevel(response.feature_level)),
-                Err(failure) => {
-                    debug!(%pod, failure, "pod reports no feature level");
-                    None
-                }
-            };
-            (pod, level)
-        });
-        join_all(levels).await.into_iter().collect()
-    }
+/// Asks all pods that have an address or a replica. Nothing is cached, because a rollback lowers the level of a pod.
+pub(super) async fn of_all_pods(pods: &ShardPods, catalog: &Snapshot) -> PodLevels {
+    let assigned = pods_with_replicas(catalog).cloned();
+    let asked: BTreeSet<PodName> = assigned.chain(pods.pods_with_address()).collect();
+    let levels = asked.into_iter().map(|pod| async move {
+        let level = match pods.describe_pod(&pod).await {
+            Ok(response) => Some(FeatureLevel(response.feature_level)),
+            Err(failure) => {
+                debug!(%pod, failure, "pod reports no feature level");
+                None
+            }
+        };
+        (pod, level)
+    });
+    join_all(levels).await.into_iter().collect()
 }

@@ -1,6 +1,17 @@
-//! Implements [`ShardClient`] for shards on shard pods, over gRPC. Reads are retried here, up to a time limit.
+//! The data path of a gateway: implements [`ShardClient`] for shards on shard pods, over gRPC.
+//!
+//! Appends go to the leaders (`appends`), and the caller retries them. Reads are retried here, up to a time limit
+//! (`read_retries`).
+
+mod appends;
+mod cluster_health;
+mod earlier_attempts;
+mod levels;
+mod problems;
+mod read_retries;
 
 use std::collections::HashMap;
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,25 +22,23 @@ use anabranch_domain::shard_state::StoredRun;
 use anabranch_domain::{
     HighWatermark, LoadPeriod, PodName, Resolution, ShardUid, StreamName, Timestamp,
 };
-use anabranch_store::entry::EntryFault;
+use anabranch_store::entry::{EntryFault, KeyRing};
+use arc_swap::ArcSwap;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 use tracing::debug;
 
-use super::{
-    AppendError, AppendResult, Freshness, Put, PutPart, ReadError, Reader, ReplicaSelector,
-    ShardClient, Unread, messages,
+use self::cluster_health::HealthObserver;
+use self::problems::MissingKeys;
+use super::archives::with_serving_pods;
+use super::loads::RemoteLoads;
+use crate::messages::{self, BatchError};
+use crate::pods::responses::{ShardResponse as _, describe};
+use crate::{
+    AppendError, AppendResult, CallAttempt, ClusterHealth, Freshness, Put, PutPart, ReadBatch,
+    ReadError, ReadFrom, ReadLimits, ReadMode, Reader, ReplicaSelector, Resume, ServerProblem,
+    ShardClient, ShardPods, Unread, proto as pb,
 };
-use crate::archived_shards::with_serving_pods;
-use crate::calls::CallAttempt;
-use crate::messages::BatchError;
-use crate::position::{ReadFrom, ReadLimits, Resume};
-use crate::proto as pb;
-use crate::proto::refused::Reason;
-use crate::read_batch::ReadBatch;
-use crate::redirects::REDIRECTS_MAX;
-use crate::remote::{Client, RemoteShards};
-use crate::responses::{Redirect, ShardResponse, describe};
 
 /// HTTP/2 keep-alive interval, and the timeout after which an unresponsive pod counts as lost.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
@@ -39,19 +48,12 @@ const APPEND_TIMEOUT: Duration = Duration::from_secs(4);
 /// Timeout of one append or read if the shard has several replicas. Shorter, because another replica may have taken
 /// over.
 const REPLICATED_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// Timeout of one read from a shard with one replica.
-const READ_TIMEOUT: Duration = Duration::from_secs(10);
-/// Total time for the retries of one read.
-const READ_RETRIES_MAX: Duration = Duration::from_secs(8);
-/// How long a read waits for a leader: longer than an election. After that, any replica responds, and the result is
-/// marked as possibly behind.
-const LEADER_WAIT_MAX: Duration = Duration::from_secs(3);
 /// First pause between two attempts of a read. It doubles up to 16 times this value.
 const READ_BACKOFF: Duration = Duration::from_millis(20);
 /// Timeout for the leader's end index. The leader responds without waiting.
 const LAG_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
-pub(crate) fn append_timeout(shard: &Shard) -> Duration {
+fn append_timeout(shard: &Shard) -> Duration {
     if shard.replicas.len() > 1 {
         REPLICATED_TIMEOUT
     } else {
@@ -59,7 +61,33 @@ pub(crate) fn append_timeout(shard: &Shard) -> Duration {
     }
 }
 
+/// Appends to and reads from shards on shard pods.
+pub struct RemoteShards {
+    pods: Arc<ShardPods>,
+    keys: ArcSwap<KeyRing>,
+    missing_keys: MissingKeys,
+    loads: RemoteLoads,
+    health: HealthObserver,
+}
+
 impl RemoteShards {
+    /// `keys` decrypt records that are encrypted at rest.
+    pub fn new(pods: Arc<ShardPods>, keys: KeyRing) -> Self {
+        Self {
+            keys: ArcSwap::from_pointee(keys),
+            missing_keys: MissingKeys::default(),
+            loads: RemoteLoads::new(Arc::clone(&pods)),
+            health: HealthObserver::new(Arc::clone(&pods)),
+            pods,
+        }
+    }
+
+    /// Replaces the keys that decrypt records.
+    pub fn reload_keys(&self, keys: KeyRing) {
+        self.missing_keys.forget_those_in(&keys);
+        self.keys.store(Arc::new(keys));
+    }
+
     /// Reads from the shard's leader. If there is none, reads from any replica and marks the batch as possibly behind.
     async fn read_from_leader(
         &self,
@@ -67,18 +95,18 @@ impl RemoteShards {
         shard: &Shard,
         from: ReadFrom,
         limits: ReadLimits,
-        (reader, freshness): (Reader, Freshness),
+        mode: ReadMode,
     ) -> Result<ReadBatch, ReadError> {
         let shard = &*with_serving_pods(stream, shard);
-        let request = read_request(&stream.name, shard, from, limits, reader);
-        let response = self.call_with_freshness(shard, freshness, |mut client, freshness| {
+        let request = read_request(&stream.name, shard, from, limits, mode.reader);
+        let call = self.call_with_freshness(shard, mode.freshness, |mut client, freshness| {
             let mut request = request.clone();
             request.set_freshness(freshness);
             async move { client.read(request).await }
         });
-        let (response, is_fresh) = response.await?;
-        let mut batch = self.batch(shard, response)?;
-        batch.may_be_behind = !is_fresh;
+        let answer = call.await?;
+        let mut batch = self.batch(shard, answer.response)?;
+        batch.may_be_behind = answer.may_be_behind;
         Ok(batch)
     }
 
@@ -109,155 +137,36 @@ impl RemoteShards {
         request: pb::ReadRequest,
     ) -> Result<ReadBatch, ReadError> {
         let remote = |status: Status| ReadError::Unavailable(describe(&status));
-        let mut client = self.client(pod).map_err(remote)?;
-        let response = timeout(REPLICATED_TIMEOUT, client.read(request)).await;
-        let response =
-            response.map_err(|_| ReadError::Unavailable("no response from the pod".to_owned()))?;
+        let mut client = self.pods.client(pod).map_err(remote)?;
+        let response = timeout(REPLICATED_TIMEOUT, client.read(request))
+            .await
+            .map_err(|_| ReadError::Unavailable("no response from the pod".to_owned()))?;
         self.batch(shard, response.map_err(remote)?.into_inner())
     }
 
-    /// The leader's end index. `None` if no check `is_due`, or if the leader does not respond at once: subscriptions do
-    /// not wait for it.
-    async fn leader_end_if(&self, is_due: bool, stream: &Stream, shard: &Shard) -> Option<u64> {
-        if !is_due {
-            return None;
-        }
-        let pod = self.leader_of(shard)?;
-        let mut client = self.client(&pod).ok()?;
+    /// The leader's end index. `None` if the leader does not respond at once: subscriptions do not wait for it.
+    async fn leader_end(&self, stream: &Stream, shard: &Shard) -> Option<u64> {
+        let pod = self.pods.leader_of(shard)?;
+        let mut client = self.pods.client(&pod).ok()?;
         let mut request = high_watermark_request(&stream.name, shard, None, Duration::ZERO);
         request.set_freshness(pb::Freshness::Leading);
         let response = timeout(LAG_CHECK_TIMEOUT, client.high_watermark(request))
             .await
             .ok()?
-            .ok()?;
-        let response = response.into_inner();
+            .ok()?
+            .into_inner();
         if let Some(redirect) = response.redirect() {
-            self.note_leader(shard, &pod, redirect.leader);
+            self.pods.note_leader(shard, &pod, redirect.leader);
         }
         Some(high_watermark_of(response).ok()?.end_index)
     }
+}
 
-    /// Calls the shard's leader. If no replica can respond with the requested freshness in time, calls any replica.
-    /// Returns whether the response has the requested freshness.
-    async fn call_with_freshness<T, F>(
-        &self,
-        shard: &Shard,
-        freshness: Freshness,
-        call: impl Fn(Client, pb::Freshness) -> F,
-    ) -> Result<(T, bool), ReadError>
-    where
-        T: ShardResponse,
-        F: Future<Output = Result<tonic::Response<T>, Status>>,
-    {
-        let requested = messages::freshness_to(freshness);
-        let response = self
-            .call_with_retries(shard, Some(freshness), |client| call(client, requested))
-            .await?;
-        if response.redirect().is_none() {
-            return Ok((response, true));
-        }
-        debug!(shard = %shard.id, "no leader found, reading from any replica");
-        let any =
-            self.call_with_retries(shard, None, |client| call(client, pb::Freshness::Applied));
-        Ok((any.await?, false))
-    }
-
-    /// Calls the presumed leader, and retries until the time limit. Returns a refusal only after all replicas refused,
-    /// or after no leader was found for [`LEADER_WAIT_MAX`].
-    ///
-    /// A read that fails or is late may only wait for the bucket. It tries the other replicas, but puts keep their leader.
-    async fn call_with_retries<T, F>(
-        &self,
-        shard: &Shard,
-        freshness: Option<Freshness>,
-        call: impl Fn(Client) -> F,
-    ) -> Result<T, ReadError>
-    where
-        T: ShardResponse,
-        F: Future<Output = Result<tonic::Response<T>, Status>>,
-    {
-        let mut refusals = 0;
-        let mut redirects = 0;
-        let started = Instant::now();
-        let deadline = started + READ_RETRIES_MAX;
-        let mut pause = READ_BACKOFF;
-        let mut detour: Option<PodName> = None;
-        loop {
-            let is_detour = detour.is_some();
-            let presumed = self.leader_of(shard);
-            let pod = detour.take().or_else(|| presumed.clone());
-            let unassigned = || "the shard is not assigned to pods yet".to_owned();
-            let pod = pod.ok_or_else(|| ReadError::Unavailable(unassigned()))?;
-            let attempt = async { call(self.client(&pod)?).await };
-            let time_limit = if shard.replicas.len() > 1 {
-                REPLICATED_TIMEOUT
-            } else {
-                READ_TIMEOUT
-            };
-            // Returns the next detour.
-            let try_next = |keeps_leader: bool| {
-                if keeps_leader || is_detour {
-                    return replica_after(shard, &pod);
-                }
-                self.note_leader(shard, &pod, None);
-                None
-            };
-            let failure = match timeout(time_limit, attempt).await {
-                Ok(Ok(response)) => {
-                    let response = response.into_inner();
-                    if let Some(Redirect { leader }) = response.redirect() {
-                        // No leader was found. The caller can still read from this replica.
-                        if started.elapsed() >= LEADER_WAIT_MAX {
-                            return Ok(response);
-                        }
-                        let is_named = leader.is_some();
-                        self.note_leader(shard, &pod, leader);
-                        redirects += 1;
-                        if is_named && redirects % REDIRECTS_MAX != 0 {
-                            continue;
-                        }
-                        "no known leader".to_owned()
-                    } else if shard.archive.is_some()
-                        && started.elapsed() < LEADER_WAIT_MAX
-                        && response
-                            .refused()
-                            .is_some_and(|refused| refused.reason() == Reason::NoReplica)
-                    {
-                        detour = try_next(false);
-                        "the pod's catalog does not have the archived shard yet".to_owned()
-                    } else if response.needs_next_replica() {
-                        let reason = response.refused().map(pb::Refused::reason);
-                        detour = try_next(reason == Some(Reason::Failed));
-                        refusals += 1;
-                        if refusals >= shard.replicas.len() {
-                            return Ok(response);
-                        }
-                        continue;
-                    } else {
-                        let has_led =
-                            freshness == Some(Freshness::Current) && response.refused().is_none();
-                        if let Some(former) = presumed.filter(|former| has_led && *former != pod) {
-                            self.note_leader(shard, &former, Some(pod));
-                        }
-                        return Ok(response);
-                    }
-                }
-                Ok(Err(status)) => {
-                    detour = try_next(false);
-                    describe(&status)
-                }
-                Err(_) => {
-                    detour = try_next(true);
-                    format!("no response within {time_limit:?}")
-                }
-            };
-            if Instant::now() + pause >= deadline {
-                return Err(ReadError::Unavailable(failure));
-            }
-            debug!(shard = %shard.id, failure, "retrying read");
-            sleep(pause).await;
-            pause = (pause * 2).min(READ_BACKOFF * 16);
-        }
+impl fmt::Debug for RemoteShards {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RemoteShards")
+            .field("pods", &self.pods)
+            .finish_non_exhaustive()
     }
 }
 
@@ -284,7 +193,10 @@ impl ShardClient for RemoteShards {
         limits: ReadLimits,
         reader: Reader,
     ) -> Result<ReadBatch, ReadError> {
-        let mode = (reader, Freshness::Current);
+        let mode = ReadMode {
+            reader,
+            freshness: Freshness::Current,
+        };
         self.read_from_leader(stream, shard, from, limits, mode)
             .await
     }
@@ -297,17 +209,22 @@ impl ShardClient for RemoteShards {
         shard: &Shard,
         from: ReadFrom,
         limits: ReadLimits,
-        mode: (Reader, Freshness),
+        mode: ReadMode,
     ) -> Result<ReadBatch, ReadError> {
-        let request = read_request(&stream.name, shard, from, limits, mode.0);
+        let request = read_request(&stream.name, shard, from, limits, mode.reader);
         while let Some(pod) = selector.pod().cloned() {
             let is_due = selector
                 .next_lag_check()
                 .is_some_and(|at| Instant::now() >= at);
-            let (read, leader_end) = tokio::join!(
-                self.read_once(&pod, shard, request.clone()),
-                self.leader_end_if(is_due, stream, shard),
-            );
+            let lag_check = async {
+                if is_due {
+                    self.leader_end(stream, shard).await
+                } else {
+                    None
+                }
+            };
+            let (read, leader_end) =
+                tokio::join!(self.read_once(&pod, shard, request.clone()), lag_check,);
             match read {
                 Ok(batch) => {
                     if is_due
@@ -336,11 +253,11 @@ impl ShardClient for RemoteShards {
         let request = pb::AdmitIteratorRequest {
             shard: Some(messages::shard_to(&stream.name, shard)),
         };
-        let response = self.call_with_retries(shard, None, |mut client| {
+        let call = self.call_with_retries(shard, None, |mut client| {
             let request = request.clone();
             async move { client.admit_iterator(request).await }
         });
-        if response.await?.is_admitted {
+        if call.await?.is_admitted {
             Ok(())
         } else {
             Err(ReadError::Throttled)
@@ -361,14 +278,13 @@ impl ShardClient for RemoteShards {
             horizon_ms: 0,
             ..pb::LocateRequest::default()
         };
-        let response =
-            self.call_with_freshness(shard, Freshness::Current, |mut client, freshness| {
-                let mut request = request.clone();
-                request.set_freshness(freshness);
-                async move { client.locate(request).await }
-            });
+        let call = self.call_with_freshness(shard, Freshness::Current, |mut client, freshness| {
+            let mut request = request.clone();
+            request.set_freshness(freshness);
+            async move { client.locate(request).await }
+        });
         // Positions before the end of the log are the same on every replica, so freshness does not matter.
-        match response.await?.0.outcome {
+        match call.await?.response.outcome {
             Some(Outcome::Resume(resume)) => Ok(messages::resume_from(resume)),
             Some(Outcome::Refused(refused)) => Err(ReadError::Unavailable(refused.text)),
             None => Err(empty_response()),
@@ -381,13 +297,12 @@ impl ShardClient for RemoteShards {
         shard: &Shard,
     ) -> Result<HighWatermark, ReadError> {
         let shard = &*with_serving_pods(stream, shard);
-        let response =
-            self.call_with_freshness(shard, Freshness::Current, |mut client, freshness| {
-                let mut request = high_watermark_request(&stream.name, shard, None, Duration::ZERO);
-                request.set_freshness(freshness);
-                async move { client.high_watermark(request).await }
-            });
-        high_watermark_of(response.await?.0)
+        let call = self.call_with_freshness(shard, Freshness::Current, |mut client, freshness| {
+            let mut request = high_watermark_request(&stream.name, shard, None, Duration::ZERO);
+            request.set_freshness(freshness);
+            async move { client.high_watermark(request).await }
+        });
+        high_watermark_of(call.await?.response)
     }
 
     async fn unread(
@@ -403,11 +318,11 @@ impl ShardClient for RemoteShards {
             next_ordinal,
             horizon_ms: 0,
         };
-        let response = self.call_with_retries(shard, None, |mut client| {
+        let call = self.call_with_retries(shard, None, |mut client| {
             let request = request.clone();
             async move { client.unread(request).await }
         });
-        match response.await?.outcome {
+        match call.await?.outcome {
             Some(Outcome::Unread(unread)) => Ok(Unread {
                 records: unread.records,
                 oldest_arrival: unread.oldest_arrival_ms.map(Timestamp::from_millis),
@@ -433,8 +348,8 @@ impl ShardClient for RemoteShards {
         let request = high_watermark_request(&stream.name, shard, Some(end_index), wait);
         let response = async {
             let mut client = match selector.pod() {
-                Some(pod) => self.client(pod)?,
-                None => self.leader_client(shard)?,
+                Some(pod) => self.pods.client(pod)?,
+                None => self.pods.leader_client(shard)?,
             };
             client.high_watermark(request).await
         };
@@ -451,29 +366,26 @@ impl ShardClient for RemoteShards {
         resolution: Resolution,
         since: Timestamp,
     ) -> HashMap<ShardUid, Vec<LoadPeriod>> {
-        self.history_of(shards, resolution, since).await
+        self.loads.history_of(shards, resolution, since).await
     }
 
-    async fn server_problems(&self, catalog: &Snapshot) -> Vec<crate::ServerProblem> {
-        self.pod_problems(catalog).await
+    async fn server_problems(&self, catalog: &Snapshot) -> Vec<ServerProblem> {
+        let mut all = problems::of_all_pods(&self.pods, catalog).await;
+        all.extend(self.missing_keys.problems());
+        all
     }
 
     async fn feature_levels(&self, catalog: &Snapshot) -> PodLevels {
-        self.pod_levels(catalog).await
+        levels::of_all_pods(&self.pods, catalog).await
     }
 
     async fn load_sketch(&self, shard: &Shard, now: Timestamp) -> Option<LoadSketch> {
-        self.sketch_of(shard, now).await
+        self.loads.sketch_of(shard, now).await
     }
 
-    async fn health(&self, catalog: &Snapshot, now: Timestamp) -> Arc<crate::ClusterHealth> {
-        self.cluster_health(catalog, now).await
+    async fn health(&self, catalog: &Snapshot, now: Timestamp) -> Arc<ClusterHealth> {
+        self.health.health(catalog, now).await
     }
-}
-
-fn replica_after(shard: &Shard, pod: &PodName) -> Option<PodName> {
-    let mut later = shard.replicas.iter().skip_while(|it| *it != pod);
-    later.nth(1).or(shard.replicas.first()).cloned()
 }
 
 fn read_request(

@@ -12,9 +12,9 @@
 //! **Invariant:** all logs of a shard have the same initial members. A pod promises a ballot only once, so no two attempts
 //! get a majority for the same one. No disk has the number of a placeholder: its pod later joins as a new replica.
 
-mod survey;
+mod replies;
 #[cfg(test)]
-mod survey_test;
+mod replies_test;
 
 use std::time::Duration;
 
@@ -23,13 +23,13 @@ use anabranch_domain::catalog::ShardStatus;
 use anabranch_domain::reshard::ShardFacts;
 use tokio::time::sleep;
 
-use self::survey::{Decision, Proposal, Survey};
+use self::replies::{Decision, Proposal, Replies};
+use super::RemoteLogs;
+use crate::interface::shard_logs::{LogsError, ShardTarget};
+use crate::pods::commands::{describe_failures, majority_of};
 use crate::proto::command::Kind;
 use crate::proto::creation_request::Step;
-use crate::remote::RemoteShards;
-use crate::remote_commands::{describe_failures, majority_of};
-use crate::remote_logs::pod_error;
-use crate::shard_logs::{LogsError, ShardTarget};
+use crate::remote::logs_error::pod_error;
 use crate::{messages, proto as pb};
 
 /// An attempt is repeated if another one has a higher ballot, or after logs were discarded.
@@ -64,7 +64,7 @@ impl Request<'_> {
     }
 }
 
-impl RemoteShards {
+impl RemoteLogs {
     /// The facts of the replica that has come furthest. A log that a majority of its members lacks counts as missing.
     pub(crate) async fn inspect(
         &self,
@@ -72,14 +72,16 @@ impl RemoteShards {
     ) -> Result<Option<ShardFacts>, LogsError> {
         let pods = &target.shard.replicas;
         let request = Request::of(Step::Inspect, 0);
-        let survey = self.survey(target, pods, request, majority_of(pods)).await;
-        let facts = survey.facts();
+        let replies = self
+            .send_step(target, pods, request, majority_of(pods))
+            .await;
+        let facts = replies.facts();
         // The creation that follows finds out by itself whether it needs the other pods.
-        let may_create = target.shard.status == ShardStatus::Creating && survey.has_majority();
-        if facts.is_some() || survey.is_complete() || may_create {
+        let may_create = target.shard.status == ShardStatus::Creating && replies.has_majority();
+        if facts.is_some() || replies.is_complete() || may_create {
             Ok(facts)
         } else {
-            Err(failure(target, &survey))
+            Err(failure(target, &replies))
         }
     }
 
@@ -93,7 +95,9 @@ impl RemoteShards {
         let mut ballot = 1;
         for attempt in 0..ATTEMPTS_MAX {
             let request = Request::of(Step::Promise, ballot);
-            let promises = self.survey(target, pods, request, majority_of(pods)).await;
+            let promises = self
+                .send_step(target, pods, request, majority_of(pods))
+                .await;
             match promises.decide() {
                 Decision::Done => return Ok(()),
                 Decision::Wait => return Err(failure(target, &promises)),
@@ -110,7 +114,7 @@ impl RemoteShards {
                         members: &members,
                         ..Request::of(Step::Discard, ballot)
                     };
-                    self.survey(target, &pods, request, pods.len()).await;
+                    self.send_step(target, &pods, request, pods.len()).await;
                 }
                 Decision::Propose(proposal) => {
                     let shard = target.shard;
@@ -137,14 +141,16 @@ impl RemoteShards {
     pub(crate) async fn require_log(&self, target: ShardTarget<'_>) -> Result<(), LogsError> {
         let pods = &target.shard.replicas;
         let request = Request::of(Step::Inspect, 0);
-        let survey = self.survey(target, pods, request, majority_of(pods)).await;
-        if survey.has_log() {
+        let replies = self
+            .send_step(target, pods, request, majority_of(pods))
+            .await;
+        if replies.has_log() {
             Ok(())
-        } else if survey.is_complete() {
+        } else if replies.is_complete() {
             let text = "its log is lost, and it may have had records: restore its volume";
             Err(pod_error(target, text.to_owned()))
         } else {
-            Err(failure(target, &survey))
+            Err(failure(target, &replies))
         }
     }
 
@@ -152,8 +158,10 @@ impl RemoteShards {
     pub(crate) async fn complete_creation(&self, target: ShardTarget<'_>) -> Result<(), LogsError> {
         let pods = &target.shard.replicas;
         let request = Request::of(Step::Inspect, 0);
-        let survey = self.survey(target, pods, request, majority_of(pods)).await;
-        if survey.lacks_first_member() {
+        let replies = self
+            .send_step(target, pods, request, majority_of(pods))
+            .await;
+        if replies.lacks_first_member() {
             self.create_replicated(target, History::MayHaveRecords)
                 .await?;
         }
@@ -172,8 +180,9 @@ impl RemoteShards {
             ..Request::of(step, ballot)
         };
         let needed = proposal.acceptances_needed;
-        let accepts = self.survey(target, &proposal.acceptors, request(Step::Accept), needed);
-        let accepts = accepts.await;
+        let accepts = self
+            .send_step(target, &proposal.acceptors, request(Step::Accept), needed)
+            .await;
         if accepts.has_rejection() {
             return Ok(false);
         }
@@ -181,8 +190,9 @@ impl RemoteShards {
             return Err(failure(target, &accepts));
         }
         let needed = majority_of(&proposal.members);
-        let logs = self.survey(target, &proposal.hosts, request(Step::Create), needed);
-        let logs = logs.await;
+        let logs = self
+            .send_step(target, &proposal.hosts, request(Step::Create), needed)
+            .await;
         if logs.is_created() || logs.is_complete() {
             Ok(logs.is_created())
         } else {
@@ -192,19 +202,20 @@ impl RemoteShards {
 
     /// Whether one of `pods` has never answered, and another has only just begun to.
     fn is_pool_starting(&self, pods: &[PodName]) -> bool {
-        let first_answer = |pod| self.connection(pod).ok()?.commands.first_answer();
+        let first_answer = |pod| self.pods.connection(pod).ok()?.commands.first_answer();
         let first_answers: Vec<_> = pods.iter().map(first_answer).collect();
         let mut answered = first_answers.iter().flatten();
         first_answers.contains(&None) && answered.any(|at| at.elapsed() < POOL_START_TIME)
     }
 
-    async fn survey<'a>(
+    /// Sends `request` to `pods`, and waits until `needed` of them have answered and the others are silent or lag.
+    async fn send_step<'a>(
         &self,
         target: ShardTarget<'_>,
         pods: &'a [PodName],
         request: Request<'_>,
         needed: usize,
-    ) -> Survey<'a> {
+    ) -> Replies<'a> {
         let shard = pb::Shard {
             initial_members: request.members.to_vec(),
             ..messages::shard_to(target.stream, target.shard)
@@ -215,11 +226,11 @@ impl RemoteShards {
             step: request.step.into(),
             ballot: request.ballot,
         });
-        let answers = self.command_all(pods, &kind, needed).await;
-        Survey::new(pods, answers, is_child)
+        let answers = self.pods.command_all(pods, &kind, needed).await;
+        Replies::new(pods, answers, is_child)
     }
 }
 
-fn failure(target: ShardTarget<'_>, survey: &Survey<'_>) -> LogsError {
-    pod_error(target, describe_failures(&survey.failures))
+fn failure(target: ShardTarget<'_>, replies: &Replies<'_>) -> LogsError {
+    pod_error(target, describe_failures(&replies.failures))
 }

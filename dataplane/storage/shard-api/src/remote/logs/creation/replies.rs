@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anabranch_domain::reshard::ShardFacts;
 use anabranch_domain::{PodName, ReplicaId, ShardPhase, Timestamp};
 
-use crate::remote_commands::{Answers, majority_of};
+use crate::pods::commands::{Answers, majority_of};
 use crate::{Malformed, messages, proto as pb};
 
 #[derive(Debug, PartialEq)]
@@ -35,7 +35,8 @@ pub(super) struct Proposal {
     pub hosts: Vec<PodName>,
 }
 
-pub(super) struct Survey<'a> {
+/// The replies of a shard's pods to one step of its creation.
+pub(super) struct Replies<'a> {
     pods: &'a [PodName],
     replicas: Vec<Replica>,
     pub failures: BTreeMap<PodName, String>,
@@ -115,7 +116,7 @@ fn pods_of<'a>(replicas: impl Iterator<Item = &'a Replica>) -> Vec<PodName> {
     replicas.map(|replica| replica.id.pod.clone()).collect()
 }
 
-impl<'a> Survey<'a> {
+impl<'a> Replies<'a> {
     /// `pods` were asked.
     pub(super) fn new(pods: &'a [PodName], answers: Answers, is_child: bool) -> Self {
         let mut failures = answers.failures;
@@ -146,11 +147,14 @@ impl<'a> Survey<'a> {
     }
 
     pub(super) fn has_rejection(&self) -> bool {
-        self.replicas.iter().any(|it| !it.is_granted)
+        self.replicas.iter().any(|replica| !replica.is_granted)
     }
 
     pub(super) fn highest_ballot(&self) -> u64 {
-        self.agreements().map(|it| it.promised).max().unwrap_or(0)
+        self.agreements()
+            .map(|agreement| agreement.promised)
+            .max()
+            .unwrap_or(0)
     }
 
     pub(super) fn has_log(&self) -> bool {
@@ -164,11 +168,14 @@ impl<'a> Survey<'a> {
     }
 
     /// Whether replaced disks are a majority of a log's members. They may have acknowledged records that no other member
-    /// has seen. The survey must be complete.
+    /// has seen. All pods must have answered.
     pub(super) fn has_lost_majority(&self) -> bool {
         let is_lost = |member: &&pb::Replica| {
             !ReplicaId::is_placeholder(member.node)
-                && self.replicas.iter().all(|replica| replica.id.node != member.node)
+                && self
+                    .replicas
+                    .iter()
+                    .all(|replica| replica.id.node != member.node)
         };
         let mut members = self.logs().map(|log| &log.members);
         !self.is_created()
@@ -188,10 +195,12 @@ impl<'a> Survey<'a> {
             && first_members.any(is_without_log)
     }
 
-    /// Those of the replica that has come furthest. `None` for a child whose creation is not complete.
+    /// The facts of the replica that has come furthest. `None` for a child whose creation is not complete.
     pub(super) fn facts(&self) -> Option<ShardFacts> {
-        let facts = self.logs().map(|log| log.facts);
-        let facts = facts.max_by_key(|it| (it.phase.code(), it.last_arrival))?;
+        let facts = self
+            .logs()
+            .map(|log| log.facts)
+            .max_by_key(|facts| (facts.phase.code(), facts.last_arrival))?;
         let is_new = facts.phase == ShardPhase::AwaitingActivation && self.pods.len() > 1;
         (!is_new || self.is_created()).then_some(facts)
     }
@@ -202,38 +211,53 @@ impl<'a> Survey<'a> {
         if self.logs().any(|log| log.is_used) {
             return Decision::Done;
         }
-        let created = self.logs().map(|log| &log.members);
-        let created = created.filter(|members| self.is_viable(members));
-        let created = created.max_by_key(|members| self.holder_count(members));
+        let created = self
+            .logs()
+            .map(|log| &log.members)
+            .filter(|members| self.is_viable(members))
+            .max_by_key(|members| self.holder_count(members));
         if let Some(members) = created {
-            let lacks_log = |replica: &Replica| replica.is_among(members) && !replica.has_log_of(members);
+            let lacks_log =
+                |replica: &Replica| replica.is_among(members) && !replica.has_log_of(members);
             if self.is_created() && !self.replicas.iter().any(lacks_log) {
                 return Decision::Done;
             }
         }
-        let accepted = self.agreements().filter(|it| it.accepted > 0);
-        let accepted = accepted.max_by_key(|it| it.accepted);
-        let accepted = accepted.map(|it| &it.members);
+
+        let accepted = self
+            .agreements()
+            .filter(|agreement| agreement.accepted > 0)
+            .max_by_key(|agreement| agreement.accepted)
+            .map(|agreement| &agreement.members);
         let known = created.or(accepted.filter(|members| self.is_viable(members)));
         let mut others = self.logs().filter(|log| Some(&log.members) != known);
         // A pod that does not answer may have records in the log that would be discarded.
-        let gives_up = others.next().is_some() || (known.is_none() && accepted.is_some());
-        let has_earlier_release = self.replicas.iter().any(|it| it.agreement.is_none());
-        let acceptors = pods_of(self.replicas.iter().filter(|it| it.is_acceptor()));
+        let abandons_members = others.next().is_some() || (known.is_none() && accepted.is_some());
+        let has_earlier_release = self
+            .replicas
+            .iter()
+            .any(|replica| replica.agreement.is_none());
+        let acceptors = pods_of(self.replicas.iter().filter(|replica| replica.is_acceptor()));
         let acceptances_needed = match created {
             Some(_) => 0,
             // Such pods accept nothing. But attempts that reach all pods want the same members.
             None if has_earlier_release && self.is_complete() => acceptors.len(),
             None => majority_of(self.pods),
         };
-        if gives_up && !self.is_complete() {
+
+        if abandons_members && !self.is_complete() {
             return Decision::Wait;
         }
         if let Some(discard) = self.discard_other_than(known) {
             return discard;
         }
+
         let members = known.cloned().unwrap_or_else(|| self.new_members());
-        let hosts = pods_of(self.replicas.iter().filter(|it| it.is_among(&members)));
+        let hosts = pods_of(
+            self.replicas
+                .iter()
+                .filter(|replica| replica.is_among(&members)),
+        );
         if acceptors.len() < acceptances_needed || hosts.len() < majority_of(&members) {
             return Decision::Wait;
         }
@@ -251,11 +275,15 @@ impl<'a> Survey<'a> {
     }
 
     fn logs(&self) -> impl Iterator<Item = &Log> {
-        self.replicas.iter().filter_map(|it| it.log.as_ref())
+        self.replicas
+            .iter()
+            .filter_map(|replica| replica.log.as_ref())
     }
 
     fn agreements(&self) -> impl Iterator<Item = &pb::Agreement> {
-        self.replicas.iter().filter_map(|it| it.agreement.as_ref())
+        self.replicas
+            .iter()
+            .filter_map(|replica| replica.agreement.as_ref())
     }
 
     fn holder_count(&self, members: &[pb::Replica]) -> usize {
@@ -267,7 +295,9 @@ impl<'a> Survey<'a> {
     fn is_viable(&self, members: &[pb::Replica]) -> bool {
         let may_exist = |member: &&pb::Replica| {
             let mut silent = self.failures.keys();
-            self.replicas.iter().any(|replica| replica.id.node == member.node)
+            self.replicas
+                .iter()
+                .any(|replica| replica.id.node == member.node)
                 || (silent.any(|pod| pod.as_str() == member.pod)
                     && !ReplicaId::is_placeholder(member.node))
         };
@@ -276,10 +306,13 @@ impl<'a> Survey<'a> {
 
     /// A pod of an earlier release needs no such step, because `Create` replaces its log.
     fn discard_other_than(&self, kept: Option<&Vec<pb::Replica>>) -> Option<Decision> {
-        let replicas = self.replicas.iter().filter(|it| it.agreement.is_some());
-        let mut logs = replicas.clone().filter_map(|it| it.log.as_ref());
+        let replicas = self
+            .replicas
+            .iter()
+            .filter(|replica| replica.agreement.is_some());
+        let mut logs = replicas.clone().filter_map(|replica| replica.log.as_ref());
         let members = logs.find(|log| Some(&log.members) != kept)?.members.clone();
-        let pods = pods_of(replicas.filter(|it| it.has_log_of(&members)));
+        let pods = pods_of(replicas.filter(|replica| replica.has_log_of(&members)));
         Some(Decision::Discard { pods, members })
     }
 
@@ -288,10 +321,14 @@ impl<'a> Survey<'a> {
         let answer_of = |pod: &PodName| self.replicas.iter().find(|replica| replica.id.pod == *pod);
         let present = self.pods.iter().filter_map(answer_of);
         let absent = self.pods.iter().filter(|pod| answer_of(pod).is_none());
-        let placeholders = (0..=u8::MAX).zip(absent);
-        let placeholders =
-            placeholders.map(|(number, pod)| ReplicaId::placeholder(number, pod.clone()));
-        let members = present.map(|it| it.id.clone()).chain(placeholders);
-        members.map(|it| messages::replica_to(&it)).collect()
+        let placeholders = (0..=u8::MAX)
+            .zip(absent)
+            .map(|(number, pod)| ReplicaId::placeholder(number, pod.clone()));
+        let members = present
+            .map(|replica| replica.id.clone())
+            .chain(placeholders);
+        members
+            .map(|member| messages::replica_to(&member))
+            .collect()
     }
 }

@@ -1,7 +1,7 @@
 use anabranch_domain::{PodName, ReplicaId};
 
-use super::survey::{Decision, Proposal, Survey};
-use crate::remote_commands::Answers;
+use super::replies::{Decision, Proposal, Replies};
+use crate::pods::commands::Answers;
 use crate::{messages, proto as pb};
 
 /// In a list of disks: the pod has a placeholder.
@@ -92,7 +92,7 @@ fn decide(all: [Pod; 3]) -> Decision {
         };
         answers.results.insert(pod(ordinal), result);
     }
-    Survey::new(&pods(&[0, 1, 2]), answers, true).decide()
+    Replies::new(&pods(&[0, 1, 2]), answers, true).decide()
 }
 
 fn proposal(all: [Pod; 3]) -> Proposal {

@@ -1,9 +1,10 @@
 //! An in-memory store with disk failures on demand, for tests.
 
 use std::ops::ControlFlow;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use crate::{
     CommitCallback, DiskFault, Family, KeyRange, MemoryStore, Operation, Order, Store, StoreError,
@@ -47,22 +48,21 @@ impl FaultyStore {
     }
 
     pub fn set(&self, mode: DiskMode) {
-        *self.mode.lock().expect("no test panics holding it") = mode;
+        *self.mode.lock() = mode;
     }
 
     fn mode(&self) -> DiskMode {
-        *self.mode.lock().expect("no test panics holding it")
+        *self.mode.lock()
     }
 
     /// Takes the blocked write sets out, without writing them.
     pub fn take_blocked(&self) -> Vec<(WriteSet, CommitCallback)> {
-        std::mem::take(&mut *self.blocked.lock().expect("no test panics holding it"))
+        std::mem::take(&mut *self.blocked.lock())
     }
 
     /// The number of blocked write sets.
     pub fn blocked_count(&self) -> usize {
-        let blocked = self.blocked.lock().expect("no test panics holding it");
-        blocked.len()
+        self.blocked.lock().len()
     }
 
     /// The error of a failed write.
@@ -108,7 +108,7 @@ impl Store for FaultyStore {
                 .submit(set, Box::new(|_| done(Err(Self::error())))),
             DiskMode::BlocksEntries if !has_entries(&set) => self.inner.submit(set, done),
             DiskMode::Blocks | DiskMode::BlocksEntries => {
-                let mut blocked = self.blocked.lock().expect("no test panics holding it");
+                let mut blocked = self.blocked.lock();
                 blocked.push((set, done));
             }
         }

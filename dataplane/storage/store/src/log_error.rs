@@ -1,4 +1,4 @@
-//! Why a shard's log cannot be used, by what went wrong.
+//! The errors of a shard's log, which the Raft layer and the shard layer share.
 
 use std::time::Duration;
 

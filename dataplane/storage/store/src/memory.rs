@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use crate::entry::HEADER_LEN;
 use crate::{
@@ -21,11 +21,6 @@ pub struct MemoryStore {
 impl MemoryStore {
     pub fn new() -> Self {
         Self::default()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, [Map; Family::ALL.len()]> {
-        // After a panic in a visitor the maps are still valid, because a scan does not hold the lock.
-        self.families.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -53,7 +48,7 @@ fn apply(families: &mut [Map], operation: Operation) {
 
 impl Store for MemoryStore {
     fn submit(&self, set: WriteSet, done: CommitCallback) {
-        let mut families = self.lock();
+        let mut families = self.families.lock();
         for operation in set.into_operations() {
             apply(&mut families[..], operation);
         }
@@ -66,7 +61,7 @@ impl Store for MemoryStore {
     }
 
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
-        Ok(self.lock()[slot(family)].get(key).cloned())
+        Ok(self.families.lock()[slot(family)].get(key).cloned())
     }
 
     fn head(&self, key: &[u8]) -> Result<Option<Bytes>, StoreError> {
@@ -85,7 +80,7 @@ impl Store for MemoryStore {
             return Ok(());
         }
         // Values are reference-counted, so this is cheap. The visitor may be slow or use the store.
-        let found: Vec<(Vec<u8>, Bytes)> = self.lock()[slot(family)]
+        let found: Vec<(Vec<u8>, Bytes)> = self.families.lock()[slot(family)]
             .range::<[u8], _>(bounds(range))
             .map(|(key, value)| (key.clone(), value.clone()))
             .collect();
@@ -107,6 +102,7 @@ impl Store for MemoryStore {
 
     fn usage(&self) -> Result<Usage, StoreError> {
         let bytes: usize = self
+            .families
             .lock()
             .iter()
             .flatten()

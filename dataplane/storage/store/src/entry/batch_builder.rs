@@ -49,7 +49,7 @@ pub struct BatchFull;
 pub struct BatchBuilder {
     buffer: BytesMut,
     record_count: u32,
-    /// With the marks.
+    /// The tokens of the appends, each followed by its call marks.
     tokens: Vec<TokenOfAppend>,
     encryption: Option<Arc<RecordKey>>,
 }

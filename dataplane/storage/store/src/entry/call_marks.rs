@@ -4,7 +4,7 @@
 //! mark = call ID XOR (token + number of the mark in its append) 16 ‖ bit 1 ‖ first index 15 bits ‖ count u16
 //! ```
 //!
-//! The runs of the marks cover the records of the append in order. Releases up to `743f1a3` read a mark as one more token, and
+//! The runs of the marks cover the records of the append in order. Releases up to 0.2 read a mark as one more token, and
 //! do not apply an entry with a token that they know. The XOR with the random token makes each mark unique, also for a call
 //! that is stored twice.
 

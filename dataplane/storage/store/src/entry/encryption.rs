@@ -189,8 +189,9 @@ impl KeyRing {
         let (fingerprint, rest) = sealed.split_first_chunk().ok_or(UnsealError::Damaged)?;
         let (salt, encrypted) = rest.split_first_chunk().ok_or(UnsealError::Damaged)?;
         let fingerprint = KeyFingerprint(*fingerprint);
-        let key = self.get(fingerprint);
-        let key = key.ok_or(UnsealError::MissingKey(fingerprint))?;
+        let key = self
+            .get(fingerprint)
+            .ok_or(UnsealError::MissingKey(fingerprint))?;
         let mut content = encrypted.to_vec();
         let length = key.open(salt, name.as_bytes(), &mut content);
         content.truncate(length.ok_or(UnsealError::Damaged)?);

@@ -84,7 +84,8 @@ impl EntryBuilder {
 
     /// Returns the bytes of the entry at `position` in the log of `shard`. Does not copy or read the payload.
     pub fn place(self, shard: ShardUid, position: Position) -> Bytes {
-        self.place_as_entry(shard, position).1
+        let (_entry, bytes) = self.place_as_entry(shard, position);
+        bytes
     }
 
     /// Like [`Self::place`], and also returns the decoded entry, which shares the bytes.

@@ -12,10 +12,10 @@ use anabranch_store::{Family, GroupCommitStats, Operation, Reserve, StoreError, 
 use tracing::{error, info, warn};
 
 use crate::data_dir::DataDir;
+use crate::directory_scan::DirectoryScan;
 use crate::fsync_probe::FsyncProbe;
 use crate::health::{Health, Shortage, has_headroom};
 use crate::index::{Deleted, Index};
-use crate::inspection::Survey;
 use crate::options::RocksOptions;
 use crate::queue::{Answer, CommitQueue, Pending, Request};
 use crate::reserve::DiskReserve;
@@ -85,7 +85,10 @@ impl Committer {
 
     fn run(mut self) {
         let queue = Arc::clone(&self.queue);
-        let _refuse_on_exit = RefuseOnExit(&queue, Arc::clone(&self.health));
+        let _refuse_on_exit = RefuseOnExit {
+            queue: &queue,
+            health: Arc::clone(&self.health),
+        };
         let mut group = Vec::new();
         while queue.take(&mut group, self.wake_at()) {
             if let Err(error) = self.commit_or_sync(&mut group) {
@@ -109,7 +112,10 @@ impl Committer {
                 refuse(group.drain(..), &error);
                 self.flushes.refuse(&error);
                 self.health.fail(&error);
-                drop(RefuseOnExit(&queue, Arc::clone(&self.health)));
+                drop(RefuseOnExit {
+                    queue: &queue,
+                    health: Arc::clone(&self.health),
+                });
                 return;
             }
         }
@@ -231,11 +237,11 @@ impl Committer {
     fn open_index(&self) -> Result<Index, StoreError> {
         let rocks = self.data_dir.rocks_path();
         let files = Arc::clone(&self.files);
-        let mut survey = Survey::take(&self.data_dir, &rocks, files, &self.options)?;
+        let mut scan = DirectoryScan::read(&self.data_dir, &rocks, files, &self.options)?;
         // A write that has failed may have left a whole frame behind the end of the log.
         let end = self.log.position();
-        survey.replay.frames.retain(|frame| frame.end() <= end);
-        survey.open_index(&self.data_dir, &self.options)
+        scan.replay.frames.retain(|frame| frame.end() <= end);
+        scan.open_index(&self.data_dir, &self.options)
     }
 
     /// Writes `group` and notifies its writers. Also syncs earlier unsynced writes and flushes the index when that is due.
@@ -390,14 +396,17 @@ impl Committer {
 }
 
 /// Refuses all requests when the thread ends, even after a panic in a callback, so that no caller waits forever.
-struct RefuseOnExit<'a>(&'a CommitQueue, Arc<Health>);
+struct RefuseOnExit<'a> {
+    queue: &'a CommitQueue,
+    health: Arc<Health>,
+}
 
 impl Drop for RefuseOnExit<'_> {
     fn drop(&mut self) {
-        self.1.fail(&StoreError::Closed);
-        self.0.close();
-        refuse(self.0.drain(), &StoreError::Closed);
-        self.0.refuse_requests(&StoreError::Closed);
+        self.health.fail(&StoreError::Closed);
+        self.queue.close();
+        refuse(self.queue.drain(), &StoreError::Closed);
+        self.queue.refuse_requests(&StoreError::Closed);
     }
 }
 
@@ -426,8 +435,10 @@ impl Flushes {
     }
 
     fn refuse(&mut self, error: &StoreError) {
-        let running = self.running.take();
-        let running = running.map_or_else(Vec::new, |flush| flush.waiting);
+        let running = self
+            .running
+            .take()
+            .map_or_else(Vec::new, |flush| flush.waiting);
         let waiting = std::mem::take(&mut self.waiting);
         for done in running.into_iter().chain(waiting) {
             done(Err(error.clone()));

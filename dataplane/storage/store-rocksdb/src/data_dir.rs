@@ -20,7 +20,7 @@ use ring::rand::{SecureRandom, SystemRandom};
 use rustix::fs::{FlockOperation, flock};
 
 use crate::fault::io_error;
-use crate::segments::files::has_segments;
+use crate::segments::names::has_segments;
 
 /// The format that this release writes. It migrates all earlier ones.
 pub const FORMAT: u32 = 2;
@@ -41,7 +41,7 @@ pub(crate) enum Access {
     Write,
 }
 
-/// What the file `FORMAT` says.
+/// The data format of a directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Format {
     One,
@@ -92,6 +92,13 @@ impl fmt::Debug for DataDirUid {
     }
 }
 
+/// The contents of the file `FORMAT`.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FormatFile {
+    pub(crate) format: Format,
+    uid: DataDirUid,
+}
+
 /// A data directory locked by this process.
 #[derive(Debug)]
 pub(crate) struct DataDir {
@@ -111,12 +118,15 @@ impl DataDir {
         read_format(path)?;
         let lock = lock(path, Access::Write)?;
         failpoints::pass(failpoints::OPEN_BEFORE_FORMAT)?;
-        let (format, uid) = if let Some(found) = read_format(path)? {
+        let FormatFile { format, uid } = if let Some(found) = read_format(path)? {
             found
         } else {
             let uid = DataDirUid::random();
             write_format(path, Format::Current, uid)?;
-            (Format::Current, uid)
+            FormatFile {
+                format: Format::Current,
+                uid,
+            }
         };
         Ok(Self {
             path: path.to_owned(),
@@ -130,7 +140,7 @@ impl DataDir {
     /// Keeps writers out of `path`, and changes nothing in it.
     pub(crate) fn open_read_only(path: &Path) -> Result<Self, StoreError> {
         let lock = lock(path, Access::Read)?;
-        let (format, uid) = existing_format(path)?;
+        let FormatFile { format, uid } = existing_format(path)?;
         Ok(Self {
             path: path.to_owned(),
             format,
@@ -167,7 +177,7 @@ impl DataDir {
     }
 
     /// Creates an empty data directory of the current format with the ID of this one.
-    pub(crate) fn create_twin(&self, path: &Path) -> Result<(), StoreError> {
+    pub(crate) fn create_empty_copy(&self, path: &Path) -> Result<(), StoreError> {
         fs::create_dir(path).map_err(|error| io_error("create the data directory", &error))?;
         write_format(path, Format::Current, self.uid)
     }
@@ -247,7 +257,7 @@ fn lock(path: &Path, access: Access) -> Result<Option<File>, StoreError> {
 }
 
 /// Fails if the directory is new.
-pub(crate) fn existing_format(path: &Path) -> Result<(Format, DataDirUid), StoreError> {
+pub(crate) fn existing_format(path: &Path) -> Result<FormatFile, StoreError> {
     read_format(path)?.ok_or_else(|| StoreError::NotADataDirectory {
         path: path.to_owned(),
         detail: "it has no FORMAT file".into(),
@@ -255,7 +265,7 @@ pub(crate) fn existing_format(path: &Path) -> Result<(Format, DataDirUid), Store
 }
 
 /// `None` if the directory is new.
-pub(crate) fn read_format(path: &Path) -> Result<Option<(Format, DataDirUid)>, StoreError> {
+pub(crate) fn read_format(path: &Path) -> Result<Option<FormatFile>, StoreError> {
     let invalid = |detail: &str| StoreError::NotADataDirectory {
         path: path.to_owned(),
         detail: detail.into(),
@@ -280,11 +290,13 @@ pub(crate) fn read_format(path: &Path) -> Result<Option<(Format, DataDirUid)>, S
         ));
     }
     let mut lines = text.lines();
-    let text = lines.next().and_then(|line| line.strip_prefix(MAGIC));
-    let text = text.unwrap_or_default();
+    let format_text = lines
+        .next()
+        .and_then(|line| line.strip_prefix(MAGIC))
+        .unwrap_or_default();
     let mut known = [Format::One, Format::Switching, Format::Current].into_iter();
-    let Some(format) = known.find(|format| format.text() == text) else {
-        return Err(match text.parse() {
+    let Some(format) = known.find(|format| format.text() == format_text) else {
+        return Err(match format_text.parse() {
             Ok(found) if found > FORMAT => StoreError::NewerFormat {
                 path: path.to_owned(),
                 found,
@@ -297,8 +309,13 @@ pub(crate) fn read_format(path: &Path) -> Result<Option<(Format, DataDirUid)>, S
     let uid = uid
         .filter(|uid| uid.len() == 32)
         .and_then(|uid| u128::from_str_radix(uid, 16).ok());
-    uid.map(|uid| Some((format, DataDirUid(uid))))
-        .ok_or_else(|| invalid("its FORMAT file has no valid uid"))
+    uid.map(|uid| {
+        Some(FormatFile {
+            format,
+            uid: DataDirUid(uid),
+        })
+    })
+    .ok_or_else(|| invalid("its FORMAT file has no valid uid"))
 }
 
 fn write_format(path: &Path, format: Format, uid: DataDirUid) -> Result<(), StoreError> {

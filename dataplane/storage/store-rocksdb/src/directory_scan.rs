@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -9,50 +10,64 @@ use anabranch_store::keys::LogKey;
 use anabranch_store::{Family, StoreError};
 use bytes::Bytes;
 
-use super::{Finding, SmallValues, VisitEntry};
 use crate::data_dir::DataDir;
 use crate::fault::{damaged_value, io_error};
 use crate::filled::{Filled, Source};
 use crate::index::{Index, Replay, decode_pointer, pointer_of, position};
 use crate::manifest::{self, Manifest};
-use crate::open::Database;
+use crate::open::{Database, TableCheck};
 use crate::options::RocksOptions;
 use crate::segments::files::SegmentFiles;
 use crate::segments::frame::{Frame, LogPosition, StoredOperation, ValuePointer};
 use crate::segments::reader::read_value;
-use crate::view::View;
+use crate::values::{SmallValues, VisitEntry};
+use crate::view::{ShortenedFile, View};
 use crate::{index_rebuild, read};
 
-pub(crate) struct Survey {
+/// Something that is wrong with the files of a data directory, and that a repair corrects.
+#[derive(Clone, Debug)]
+pub struct Finding {
+    pub text: String,
+    /// False for what a power loss leaves behind on a healthy disk.
+    pub is_damage: bool,
+}
+
+/// What a data directory contains, and what is damaged in it.
+pub(crate) struct DirectoryScan {
     pub(crate) files: Arc<SegmentFiles>,
     pub(crate) replay: Replay,
-    pub(super) small_values: SmallValues,
+    pub(crate) small_values: SmallValues,
     /// Why the index must be built again. The segments have all that this needs.
-    pub(super) index_damage: Option<StoreError>,
+    pub(crate) index_damage: Option<StoreError>,
     /// Segments with entries that are missing or too short.
-    pub(super) lost: BTreeSet<u64>,
+    pub(crate) lost: BTreeSet<u64>,
     manifest: Option<Manifest>,
     /// `None` if RocksDB has stored nothing yet.
     database: Option<Database>,
-    /// After `database`, which has its files open.
+    /// Declared after `database`, which has the files of the view open until it is dropped.
     view: Option<View>,
     directory: u128,
     filled: Filled,
 }
 
-impl Survey {
+impl DirectoryScan {
     /// Fails if the store cannot be opened with the database in `rocks`.
-    pub(crate) fn take(
+    pub(crate) fn read(
         data_dir: &DataDir,
         rocks: &Path,
         files: Arc<SegmentFiles>,
         options: &RocksOptions,
     ) -> Result<Self, StoreError> {
         let manifest = Manifest::read(rocks)?;
-        let torn = manifest
+        let torn: Vec<_> = manifest
             .iter()
-            .filter_map(|it| Some((it.path.clone(), it.invalid_at?)));
-        let torn: Vec<_> = torn.collect();
+            .filter_map(|manifest| {
+                Some(ShortenedFile {
+                    path: manifest.path.clone(),
+                    bytes: manifest.invalid_at?,
+                })
+            })
+            .collect();
         let view = View::if_needed(rocks, &torn, data_dir.scratch_path())?;
         let blame = |error: StoreError| match (&manifest, &error) {
             (Some(manifest), StoreError::Corrupt { .. }) => manifest.blame(&error),
@@ -67,11 +82,14 @@ impl Survey {
         };
         let directory = data_dir.uid().to_bits();
         let read = || -> Result<Self, StoreError> {
-            let (database, index_damage) = match database {
+            let CheckedTables {
+                database,
+                index_damage,
+            } = match database {
                 Some(database) => check_tables(database, rocks, open_error.flatten())?,
-                None => (None, None),
+                None => CheckedTables::default(),
             };
-            let mut survey = Self {
+            let mut scan = Self {
                 replay: Replay::read(database.as_ref(), &files.segments(), directory)?,
                 files,
                 small_values: SmallValues::new(),
@@ -83,10 +101,10 @@ impl Survey {
                 directory,
                 filled: Filled::of(data_dir.path()),
             };
-            survey.read_small_values()?;
-            let found = index_damage.map_or_else(|| survey.find_lost_segments(), Err);
-            survey.note_index_damage(found, options)?;
-            Ok(survey)
+            scan.read_small_values()?;
+            let found = index_damage.map_or_else(|| scan.find_lost_segments(), Err);
+            scan.note_index_damage(found, options)?;
+            Ok(scan)
         };
         // A manifest without its end describes an earlier state, of which tables and segments are gone.
         if lacks_tables || !torn.is_empty() {
@@ -122,7 +140,7 @@ impl Survey {
         }
         let segments = self.files.segments();
         let operations = self.replay.frames.iter().flat_map(Frame::operations);
-        for operation in operations.filter(|it| it.family() != Family::Log) {
+        for operation in operations.filter(|operation| operation.family() != Family::Log) {
             match operation {
                 StoredOperation::Put { family, key, value } => {
                     values.insert(
@@ -176,7 +194,7 @@ impl Survey {
         Ok(())
     }
 
-    /// Takes damage in `read` for damage to the index. Fails if the index cannot be built again.
+    /// If `read` has failed because of damage, records that the index is damaged. Fails if the index cannot be built again.
     fn note_index_damage(
         &mut self,
         read: Result<(), StoreError>,
@@ -199,7 +217,7 @@ impl Survey {
     }
 
     /// Reads the whole index.
-    pub(super) fn verify_index(&mut self, options: &RocksOptions) -> Result<(), StoreError> {
+    pub(crate) fn verify_index(&mut self, options: &RocksOptions) -> Result<(), StoreError> {
         let read = match (&self.database, &self.index_damage) {
             (Some(database), None) => database.scan_all(Family::Log, &mut |_, _| ()),
             _ => Ok(()),
@@ -208,7 +226,7 @@ impl Survey {
     }
 
     /// Accepts the loss of a segment.
-    pub(super) fn fill(&self, segment: u64) -> Result<(), StoreError> {
+    pub(crate) fn fill(&self, segment: u64) -> Result<(), StoreError> {
         if let Some(database) = self
             .database
             .as_ref()
@@ -220,7 +238,7 @@ impl Survey {
     }
 
     /// Fails if a segment with records is lost.
-    pub(super) fn check_segments(&self) -> Result<(), StoreError> {
+    pub(crate) fn check_segments(&self) -> Result<(), StoreError> {
         self.lost_segments().next().map_or(Ok(()), Err)
     }
 
@@ -240,7 +258,7 @@ impl Survey {
         })
     }
 
-    pub(super) fn findings(&self) -> Vec<Finding> {
+    pub(crate) fn findings(&self) -> Vec<Finding> {
         let torn = self.manifest.iter().filter_map(|manifest| {
             let file = manifest.path.display();
 let at = manifest.invalid_at?;
@@ -261,7 +279,7 @@ let at = manifest.invalid_at?;
     }
 
     /// Visits the entries that the index has after the replay.
-    pub(super) fn visit_entries(&self, visit: &mut VisitEntry<'_>) -> Result<(), StoreError> {
+    pub(crate) fn visit_entries(&self, visit: &mut VisitEntry<'_>) -> Result<(), StoreError> {
         let segments = self.files.segments();
         let mut changes = Changes::of(&self.replay.frames);
         let mut is_done = false;
@@ -292,7 +310,8 @@ let at = manifest.invalid_at?;
             }
             (Some(_), Some(_)) => {
                 let contents = self.replay.final_contents();
-                // Of one segment at a time. After a truncation it has an entry twice, and the later one counts.
+                // Holds the entries of one segment at a time. After a truncation, a segment has an entry twice, and the later
+                // copy counts.
                 let mut entries = BTreeMap::<Vec<u8>, ValuePointer>::new();
                 let mut take_all = |entries: BTreeMap<Vec<u8>, ValuePointer>| {
                     entries.iter().try_for_each(|(key, value)| {
@@ -305,7 +324,7 @@ let at = manifest.invalid_at?;
                         && !changes.entries.contains_key(key)
                     {
                         let any = entries.values().next();
-                        if any.is_some_and(|it| it.position.segment != segment) {
+                        if any.is_some_and(|entry| entry.position.segment != segment) {
                             take_all(std::mem::take(&mut entries))?;
                         }
                         entries.insert(key.to_vec(), value);
@@ -313,14 +332,18 @@ let at = manifest.invalid_at?;
                     Ok(())
                 };
                 let mut visit = |source: Source<'_>| match source {
-                    Source::Frame(frame) => frame.operations().try_for_each(|it| match it {
-                        StoredOperation::Put {
-                            family: Family::Log,
-                            key,
-                            value,
-                        } => add(key, value),
-                        _ => Ok(()),
-                    }),
+                    Source::Frame(frame) => {
+                        frame
+                            .operations()
+                            .try_for_each(|operation| match operation {
+                                StoredOperation::Put {
+                                    family: Family::Log,
+                                    key,
+                                    value,
+                                } => add(key, value),
+                                _ => Ok(()),
+                            })
+                    }
                     Source::Kept { key, stored, .. } => {
                         decode_pointer(stored).map_or(Ok(()), |(value, _)| add(key, value))
                     }
@@ -345,7 +368,7 @@ struct Changes<'a> {
     /// `None` for a deleted entry.
     entries: BTreeMap<&'a [u8], Option<ValuePointer>>,
     /// The deleted ranges that [`Changes::replaces`] has not passed yet, with the first one at the end.
-    deleted: Vec<(&'a [u8], &'a [u8])>,
+    deleted: Vec<Range<&'a [u8]>>,
 }
 
 impl<'a> Changes<'a> {
@@ -353,7 +376,7 @@ impl<'a> Changes<'a> {
         let mut entries = BTreeMap::new();
         let mut deleted = Vec::new();
         let operations = frames.iter().flat_map(Frame::operations);
-        for operation in operations.filter(|it| it.family() == Family::Log) {
+        for operation in operations.filter(|operation| operation.family() == Family::Log) {
             match operation {
                 StoredOperation::Put { key, value, .. } => {
                     entries.insert(key, Some(value));
@@ -363,20 +386,18 @@ impl<'a> Changes<'a> {
                 }
                 StoredOperation::DeleteRange { start, end, .. } => {
                     remove_range(&mut entries, start, end);
-                    deleted.push((start, end));
+                    deleted.push(start..end);
                 }
             }
         }
-        deleted.sort_unstable_by(|one, other| other.cmp(one));
+        deleted.sort_unstable_by(|one, other| (other.start, other.end).cmp(&(one.start, one.end)));
         Self { entries, deleted }
     }
 
     /// Whether the frames delete or write `key`. Call it with increasing keys.
     fn replaces(&mut self, key: &[u8]) -> bool {
-        while self.deleted.pop_if(|(_, end)| **end <= *key).is_some() {}
-        self.deleted
-            .last()
-            .is_some_and(|(start, _)| **start <= *key)
+        while self.deleted.pop_if(|range| range.end <= key).is_some() {}
+        self.deleted.last().is_some_and(|range| range.start <= key)
             || self.entries.contains_key(key)
     }
 }
@@ -390,10 +411,13 @@ fn open_database(
     path: &Path,
     options: &RocksOptions,
 ) -> Result<(Database, Option<StoreError>), StoreError> {
-    match Database::open_read_only(path, options, true) {
+    match Database::open_read_only(path, options, TableCheck::AtOpen) {
         Ok(database) => Ok((database, None)),
         Err(error) if error.is_retryable() => Err(error),
-        Err(error) => Ok((Database::open_read_only(path, options, false)?, Some(error))),
+        Err(error) => Ok((
+            Database::open_read_only(path, options, TableCheck::AtRead)?,
+            Some(error),
+        )),
     }
 }
 
@@ -404,16 +428,24 @@ fn lacks_newest_table(database: &Database, rocks: &Path) -> Result<bool, StoreEr
     Ok(newest.is_some_and(|path| {
         !named
             .iter()
-            .any(|it| path.ends_with(it.name.trim_start_matches('/')))
+            .any(|table| path.ends_with(table.name.trim_start_matches('/')))
     }))
 }
 
-/// Fails if a table with small values is missing. Returns the database if it has stored anything, and the damage to its index.
+/// The result of [`check_tables`].
+#[derive(Default)]
+struct CheckedTables {
+    /// `None` if RocksDB has stored nothing yet.
+    database: Option<Database>,
+    index_damage: Option<StoreError>,
+}
+
+/// Compares the table files with the manifest. Fails if a table with small values is missing.
 fn check_tables(
     database: Database,
     rocks: &Path,
     open_error: Option<StoreError>,
-) -> Result<(Option<Database>, Option<StoreError>), StoreError> {
+) -> Result<CheckedTables, StoreError> {
     let corrupt = |family, detail: String| StoreError::Corrupt {
         doing: "open the database",
         family,
@@ -432,7 +464,7 @@ fn check_tables(
         };
         let family = Family::ALL
             .into_iter()
-            .find(|it| it.name() == table.column_family_name);
+            .find(|family| family.name() == table.column_family_name);
         let damage = corrupt(
             family.unwrap_or(Family::Log),
             format!("{} {fault}", path.display()),
@@ -451,17 +483,19 @@ fn check_tables(
         if family == Family::Log {
             index_damage = Some(damage);
         } else if position(&database)? == LogPosition::default() {
-            return Ok((None, None));
+            return Ok(CheckedTables::default());
         } else {
             return Err(damage);
         }
     }
-    match (index_damage, open_error) {
+    let index_damage = match (index_damage, open_error) {
         // If the table belongs to another family, reading its values fails.
-        (None, Some(damage @ StoreError::Corrupt { .. })) | (Some(damage), _) => {
-            Ok((Some(database), Some(damage)))
-        }
-        (None, Some(error)) => Err(error),
-        (None, None) => Ok((Some(database), None)),
-    }
+        (None, Some(damage @ StoreError::Corrupt { .. })) | (Some(damage), _) => Some(damage),
+        (None, Some(error)) => return Err(error),
+        (None, None) => None,
+    };
+    Ok(CheckedTables {
+        database: Some(database),
+        index_damage,
+    })
 }

@@ -53,7 +53,8 @@ impl Filled {
     pub(crate) fn keep(&self, database: &Database, segment: u64) -> Result<(), StoreError> {
         let mut bytes = Vec::new();
         database.scan_all(Family::Log, &mut |key, stored| {
-            if decode_pointer(stored).is_some_and(|(it, _)| it.position.segment == segment)
+            if decode_pointer(stored)
+                .is_some_and(|(pointer, _)| pointer.position.segment == segment)
                 && let Ok(len) = u8::try_from(stored.len())
             {
                 bytes.extend([key, &[len], stored].concat());
@@ -86,16 +87,17 @@ impl Filled {
     ) -> Result<(), StoreError> {
         let mut whole = BTreeMap::clone(segments);
         let old = segments.range(..end.segment).map(|(number, _)| *number);
-        let mut filled: VecDeque<u64> = old.filter(|it| self.path(*it).exists()).collect();
+        let mut filled: VecDeque<u64> =
+            old.filter(|segment| self.path(*segment).exists()).collect();
         whole.retain(|number, _| !filled.contains(number));
         visit_frames(&Arc::new(whole), directory, end, &mut |frame| {
             while filled
                 .front()
-                .is_some_and(|it| *it < frame.placement.position.segment)
+                .is_some_and(|segment| *segment < frame.placement.position.segment)
             {
                 filled
                     .pop_front()
-                    .map_or(Ok(()), |it| self.visit_kept(it, visit))?;
+                    .map_or(Ok(()), |segment| self.visit_kept(segment, visit))?;
             }
             visit(Source::Frame(frame))
         })?;

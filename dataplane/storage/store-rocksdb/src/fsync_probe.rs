@@ -25,8 +25,8 @@ impl FsyncProbe {
             .write(true)
             .create(true)
             .truncate(false)
-            .open(dir.join("SYNCED"));
-        let file = file.map_err(|error| io_error("create SYNCED", &error))?;
+            .open(dir.join("SYNCED"))
+            .map_err(|error| io_error("create SYNCED", &error))?;
         Ok(Self { file })
     }
 

@@ -3,11 +3,12 @@
 use std::fs::{self, File};
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
 use anabranch_store::{DiskFault, StoreError, Unwritable};
+use parking_lot::Mutex;
 use tracing::{info, warn};
 
 use crate::fault::io_error;
@@ -41,13 +42,9 @@ enum State {
 pub(crate) struct Health(Mutex<State>);
 
 impl Health {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// The first failure stays.
+    /// Records that the store has failed. A later failure does not replace the first one.
     pub(crate) fn fail(&self, error: &StoreError) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         if !matches!(*state, State::Failed(_)) {
             *state = State::Failed(error.clone());
         }
@@ -55,7 +52,7 @@ impl Health {
 
     /// Why the store in the data directory `dir` does not write at `now`.
     pub(crate) fn unwritable(&self, dir: &Path, now: Instant) -> Option<Unwritable> {
-        let state = self.lock().clone();
+        let state = self.0.lock().clone();
         match state {
             State::Waiting { since, error } if now >= since + LASTING => Some(Unwritable {
                 // A restart frees descriptors and memory, but no disk space.
@@ -105,7 +102,7 @@ impl Shortage {
             warn!(%error, "writes wait for a shortage to pass");
             Instant::now()
         });
-        *self.health.lock() = State::Waiting { since, error };
+        *self.health.0.lock() = State::Waiting { since, error };
         thread::sleep(RETRY_INTERVAL);
         Ok(())
     }
@@ -114,7 +111,7 @@ impl Shortage {
 impl Drop for Shortage {
     fn drop(&mut self) {
         if let Some(since) = self.since {
-            *self.health.lock() = State::Writing;
+            *self.health.0.lock() = State::Writing;
             info!(waited = ?since.elapsed(), "writes no longer wait");
         }
     }

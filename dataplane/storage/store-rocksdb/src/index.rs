@@ -80,8 +80,11 @@ impl Replay {
         segments: &OpenSegments,
         directory: u128,
     ) -> Result<Self, StoreError> {
-        let stored =
-            |key| database.map_or(Ok(LogPosition::default()), |it| stored_position(it, key));
+        let stored = |key| {
+            database.map_or(Ok(LogPosition::default()), |database| {
+                stored_position(database, key)
+            })
+        };
         let flushed = stored(POSITION)?;
         let known_end = flushed.max(stored(END)?);
         check_present(segments, flushed.segment, known_end)?;

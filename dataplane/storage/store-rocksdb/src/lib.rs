@@ -9,6 +9,7 @@
 
 mod commit_thread;
 mod data_dir;
+mod directory_scan;
 mod fault;
 mod filled;
 mod fsync_probe;
@@ -29,11 +30,13 @@ mod rocks_store;
 mod segments;
 mod shared_database;
 mod tuning;
+mod values;
 mod view;
 
 pub use commit_thread::ASYNC_SYNC_DELAY_MAX;
 pub use data_dir::{DataDirUid, FORMAT, FORMAT_OF_PARTIAL_COPY};
-pub use inspection::{Finding, Inspection, repair};
+pub use directory_scan::Finding;
+pub use inspection::{Inspection, repair};
 pub use migration::needs_migration;
 pub use options::{ReserveSize, RocksOptions};
 pub use rocks_store::RocksStore;

@@ -113,7 +113,7 @@ pub(crate) fn tables(rocks: &Path) -> Result<Vec<PathBuf>, StoreError> {
     };
     let paths: io::Result<Vec<_>> = entries.map(|entry| Ok(entry?.path())).collect();
     let mut paths = paths.map_err(fail)?;
-    paths.retain(|path| path.extension().is_some_and(|it| it == "sst"));
+    paths.retain(|path| path.extension().is_some_and(|extension| extension == "sst"));
     paths.sort_by_key(|path| (path.as_os_str().len(), path.clone()));
     Ok(paths)
 }

@@ -18,6 +18,13 @@ use crate::tuning;
 /// Exists while the index of the log is damaged. The next start builds it again.
 const DAMAGED: &str = "INDEX_DAMAGED";
 
+/// When RocksDB finds a damaged table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum TableCheck {
+    AtOpen,
+    AtRead,
+}
+
 /// An open RocksDB.
 pub(crate) struct Database {
     db: DB,
@@ -48,17 +55,17 @@ impl Database {
         Self::open(path, options)
     }
 
-    /// Changes no file, and may lack families. Unless it `checks_tables`, a damaged table is found only when it is read.
+    /// Opens the database without changing a file. It may lack column families.
     pub(crate) fn open_read_only(
         path: &Path,
         options: &RocksOptions,
-        checks_tables: bool,
+        table_check: TableCheck,
     ) -> Result<Self, StoreError> {
         let fail = |error: rocksdb::Error| rocks_error("open the database", Family::Log, &error);
         let mut base = tuning::database(options);
         base.create_if_missing(false);
         base.create_missing_column_families(false);
-        base.set_paranoid_checks(checks_tables);
+        base.set_paranoid_checks(table_check == TableCheck::AtOpen);
         let names = DB::list_cf(&base, path).map_err(fail)?;
         let mut families = tuning::column_families(options);
         families.retain(|family| names.iter().any(|name| name == family.name()));
@@ -215,7 +222,9 @@ impl Database {
 
     /// Starts to write everything in memory to tables.
     pub(crate) fn start_flush(&self) -> Result<(), StoreError> {
-        self.flush_with(false)
+        let mut options = FlushOptions::default();
+        options.set_wait(false);
+        self.flush_with(&options)
     }
 
     /// Whether RocksDB has written all that [`Database::start_flush`] found.
@@ -230,15 +239,15 @@ impl Database {
 
     /// Writes everything in memory to tables, so that the next start has no log to replay.
     pub(crate) fn flush(&self) -> Result<(), StoreError> {
-        self.flush_with(true)
+        let mut options = FlushOptions::default();
+        options.set_wait(true);
+        self.flush_with(&options)
     }
 
-    fn flush_with(&self, wait: bool) -> Result<(), StoreError> {
-        let mut options = FlushOptions::default();
-        options.set_wait(wait);
+    fn flush_with(&self, options: &FlushOptions) -> Result<(), StoreError> {
         let families = self.families();
-        let families: Vec<_> = families.iter().collect();
-        let flushed = self.db.flush_cfs_opt(&families, &options);
+        let references: Vec<_> = families.iter().collect();
+        let flushed = self.db.flush_cfs_opt(&references, options);
         flushed.map_err(|error| rocks_error("flush", Family::Log, &error))
     }
 }

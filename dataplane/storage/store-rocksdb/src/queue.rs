@@ -1,10 +1,10 @@
 //! The queue between writers and the commit thread. It is bounded in bytes and write sets, and keeps their order.
 
 use std::collections::VecDeque;
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
 use anabranch_store::{CommitCallback, StoreError, WriteSet};
+use parking_lot::{Condvar, Mutex};
 
 use crate::segments::contents::Remains;
 use crate::segments::sparse::Copied;
@@ -14,6 +14,12 @@ pub(crate) struct Pending {
     pub(crate) set: WriteSet,
     pub(crate) done: CommitCallback,
     pub(crate) queued_at: Instant,
+}
+
+/// A write set that was not queued. The caller reports `error` to `done`, outside of the lock of the queue.
+pub(crate) struct Rejected {
+    pub(crate) done: CommitCallback,
+    pub(crate) error: StoreError,
 }
 
 /// Takes the answer to a request.
@@ -68,14 +74,9 @@ impl CommitQueue {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // The state stays valid even if a thread panics while holding the lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Whether a refusable write set of `bytes` would be accepted now.
     pub(crate) fn admits(&self, bytes: usize) -> Result<(), StoreError> {
-        self.check(&self.lock(), bytes)
+        self.check(&self.state.lock(), bytes)
     }
 
     fn check(&self, state: &State, bytes: usize) -> Result<(), StoreError> {
@@ -90,21 +91,20 @@ impl CommitQueue {
         Ok(())
     }
 
-    /// Queues `set`. If that fails, returns `done` with the error.
-    pub(crate) fn push(
-        &self,
-        set: WriteSet,
-        done: CommitCallback,
-    ) -> Result<(), (CommitCallback, StoreError)> {
-        let mut state = self.lock();
+    /// Queues `set`, unless the queue is closed or full.
+    pub(crate) fn push(&self, set: WriteSet, done: CommitCallback) -> Result<(), Rejected> {
+        let mut state = self.state.lock();
         if state.closed {
-            return Err((done, StoreError::Closed));
+            return Err(Rejected {
+                done,
+                error: StoreError::Closed,
+            });
         }
         // Other sets are limited where they are created: they are trims, or entries that `admits` has accepted.
         if set.grows()
             && let Err(error) = self.check(&state, set.bytes())
         {
-            return Err((done, error));
+            return Err(Rejected { done, error });
         }
         state.waiting_bytes += set.bytes();
         state.waiting.push_back(Pending {
@@ -122,7 +122,7 @@ impl CommitQueue {
     }
 
     pub(crate) fn request(&self, request: Request) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.closed {
             drop(state);
             return request.refuse(StoreError::Closed);
@@ -133,14 +133,14 @@ impl CommitQueue {
     }
 
     pub(crate) fn take_requests(&self) -> Vec<Request> {
-        std::mem::take(&mut self.lock().requests)
+        std::mem::take(&mut self.state.lock().requests)
     }
 
     /// Waits for write sets and moves the next group into `group`, or leaves it empty if none arrive until `deadline`, or if
     /// there are requests.
     /// Returns false once the queue is closed and empty.
     pub(crate) fn take(&self, group: &mut Vec<Pending>, deadline: Option<Instant>) -> bool {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         while state.waiting.is_empty() {
             if state.closed {
                 return false;
@@ -149,18 +149,14 @@ impl CommitQueue {
                 return true;
             }
             let Some(deadline) = deadline else {
-                state = self
-                    .not_empty
-                    .wait(state)
-                    .unwrap_or_else(PoisonError::into_inner);
+                self.not_empty.wait(&mut state);
                 continue;
             };
             let remaining = deadline.saturating_duration_since(Instant::now());
             if remaining.is_zero() {
                 return true;
             }
-            let waited = self.not_empty.wait_timeout(state, remaining);
-            state = waited.unwrap_or_else(PoisonError::into_inner).0;
+            self.not_empty.wait_for(&mut state, remaining);
         }
         let mut bytes = 0;
         while let Some(next) = state.waiting.front() {
@@ -179,7 +175,7 @@ impl CommitQueue {
 
     /// Removes all write sets, so that they can be refused.
     pub(crate) fn drain(&self) -> VecDeque<Pending> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.waiting_bytes = 0;
         std::mem::take(&mut state.waiting)
     }
@@ -191,17 +187,17 @@ impl CommitQueue {
     }
 
     pub(crate) fn is_empty(&self) -> bool {
-        let state = self.lock();
+        let state = self.state.lock();
         state.waiting.is_empty() && state.requests.is_empty()
     }
 
     pub(crate) fn is_closed(&self) -> bool {
-        self.lock().closed
+        self.state.lock().closed
     }
 
     /// Refuses new write sets. Those in the queue are still written.
     pub(crate) fn close(&self) {
-        self.lock().closed = true;
+        self.state.lock().closed = true;
         self.not_empty.notify_one();
     }
 }

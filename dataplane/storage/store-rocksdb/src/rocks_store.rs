@@ -1,9 +1,9 @@
-//! [`RocksStore`] combines the other modules.
+//! Implements [`Store`] for an open data directory: writes go to the commit thread, and reads go to the index and the log.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError, mpsc};
+use std::sync::{Arc, mpsc};
 use std::thread::{self, JoinHandle};
 use std::time::Instant;
 
@@ -12,15 +12,16 @@ use anabranch_store::{
     Usage, WriteSet, failpoints,
 };
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use crate::commit_thread::{Committer, Flushes};
 use crate::data_dir::{DataDir, DataDirUid};
+use crate::directory_scan::DirectoryScan;
 use crate::fault::io_error;
 use crate::fsync_probe::FsyncProbe;
 use crate::health::Health;
-use crate::inspection::{Inspection, Survey};
 use crate::options::RocksOptions;
-use crate::queue::{Answer, Bounds, CommitQueue, Request};
+use crate::queue::{Answer, Bounds, CommitQueue, Rejected, Request};
 use crate::read;
 use crate::reserve::DiskReserve;
 use crate::segments::contents::Remains;
@@ -33,7 +34,8 @@ use crate::shared_database::SharedDatabase;
 enum CommitsOn {
     /// `None` once the thread was waited for.
     Thread(Option<JoinHandle<()>>),
-    Caller(Box<Mutex<Committer>>),
+    /// The lock is that of std, because it is poisoned: after a panic in a commit, no later caller may write to the log.
+    Caller(Box<std::sync::Mutex<Committer>>),
 }
 
 /// An open data directory. Dropping the store writes all queued sets first.
@@ -53,27 +55,21 @@ pub struct RocksStore {
 }
 
 impl RocksStore {
-    /// Opens the data directory `dir`, or creates it. The time does not depend on the amount of data, unless the directory
-    /// [needs a migration](crate::needs_migration).
-    pub fn open(dir: &Path, options: &RocksOptions) -> Result<Self, StoreError> {
-        Inspection::for_writing(dir, options)?.open()
-    }
-
-    /// Opens a directory in which `survey` has found nothing against it.
+    /// Opens a directory that `scan` has found to be usable.
     pub(crate) fn start(
         data_dir: DataDir,
-        survey: Survey,
+        scan: DirectoryScan,
         options: &RocksOptions,
     ) -> Result<Self, StoreError> {
         let data_dir = Arc::new(data_dir);
         let dir = data_dir.path();
         let reserve = Arc::new(DiskReserve::new(dir, options.reserve)?);
         failpoints::pass(failpoints::OPEN_BEFORE_ROCKS)?;
-        let files = Arc::clone(&survey.files);
+        let files = Arc::clone(&scan.files);
         let directory = data_dir.uid().to_bits();
-        let end = survey.replay.end;
-        let epoch = survey.replay.epoch;
-        let index = survey.open_index(&data_dir, options)?;
+        let end = scan.replay.end;
+        let epoch = scan.replay.epoch;
+        let index = scan.open_index(&data_dir, options)?;
         let database = Arc::new(SharedDatabase::new(Arc::clone(index.database()?)));
         failpoints::pass(failpoints::OPEN_AFTER_ROCKS)?;
         let queue = Arc::new(CommitQueue::new(Bounds {
@@ -97,7 +93,7 @@ impl RocksStore {
             data_dir: Arc::clone(&data_dir),
         };
         let committer = if options.writes_on_caller {
-            CommitsOn::Caller(Box::new(Mutex::new(committer)))
+            CommitsOn::Caller(Box::new(std::sync::Mutex::new(committer)))
         } else {
             let started = committer.start();
             let thread = started.map_err(|error| io_error("start the commit thread", &error))?;
@@ -204,7 +200,7 @@ fn by_segment(remains: Remains) -> (u64, Remains) {
 
 impl Store for RocksStore {
     fn submit(&self, set: WriteSet, done: CommitCallback) {
-        if let Err((done, error)) = self.queue.push(set, done) {
+        if let Err(Rejected { done, error }) = self.queue.push(set, done) {
             self.report_refusal();
             done(Err(error));
         }
@@ -259,16 +255,11 @@ impl Store for RocksStore {
     }
 
     fn release(&self) -> Result<(), StoreError> {
-        let unreleased = || {
-            self.unreleased
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-        };
-        let mut sparse: BTreeMap<_, _> = unreleased().drain(..).map(by_segment).collect();
+        let mut sparse: BTreeMap<_, _> = self.unreleased.lock().drain(..).map(by_segment).collect();
         let mut released = self.flush_index(&mut sparse);
         while let Some((_, remains)) = sparse.pop_first() {
             if let Err(error) = self.shrink(&remains, &mut sparse) {
-                unreleased().push(remains);
+                self.unreleased.lock().push(remains);
                 released = released.and(Err(error));
             }
         }

@@ -1,9 +1,10 @@
 //! Gives readers the database, which the commit thread closes and opens again after a shortage.
 
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_store::StoreError;
+use parking_lot::{Condvar, Mutex};
 
 use crate::open::Database;
 
@@ -26,26 +27,22 @@ impl SharedDatabase {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Slot> {
-        self.slot.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Keep it for one read only: the commit thread waits for all readers before it closes the database.
+    /// Waits while the database is being opened again. Keep the result for one read only:
+    /// the commit thread waits for all readers before it closes the database.
     pub(crate) fn get(&self) -> Slot {
         let is_reopening = |slot: &mut Slot| slot.as_ref().is_err_and(StoreError::is_retryable);
-        let waited = self
-            .changed
-            .wait_timeout_while(self.lock(), WAIT_MAX, is_reopening);
-        let (slot, _) = waited.unwrap_or_else(PoisonError::into_inner);
+        let mut slot = self.slot.lock();
+        self.changed
+            .wait_while_for(&mut slot, is_reopening, WAIT_MAX);
         slot.clone()
     }
 
     pub(crate) fn get_now(&self) -> Slot {
-        self.lock().clone()
+        self.slot.lock().clone()
     }
 
     pub(crate) fn set(&self, slot: Slot) {
-        *self.lock() = slot;
+        *self.slot.lock() = slot;
         self.changed.notify_all();
     }
 }

@@ -47,8 +47,7 @@ const LOG_OPTIONS_TEXT: &str =
 
 pub(crate) fn column_families(options: &RocksOptions) -> Vec<ColumnFamilyDescriptor> {
     let cache = Cache::new_lru_cache(options.block_cache_bytes);
-    let names = Family::ALL.map(Family::name).into_iter();
-    let names = names.chain(["default"]);
+    let names = Family::ALL.map(Family::name).into_iter().chain(["default"]);
     let descriptor = |name| {
         let mut options = column_family(&cache);
         if name == Family::Log.name() {

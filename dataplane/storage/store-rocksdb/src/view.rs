@@ -9,15 +9,21 @@ use anabranch_store::StoreError;
 
 use crate::fault::io_error;
 
+/// A file of which a view shows only the first `bytes`.
+pub(crate) struct ShortenedFile {
+    pub(crate) path: PathBuf,
+    pub(crate) bytes: u64,
+}
+
 /// Removes the folder when it is dropped.
 pub(crate) struct View(PathBuf);
 
 impl View {
-    /// Shows the folder `rocks` at `path`. The files in `shortened` are copied, up to the length beside each. `None` if there are
-    /// none.
+    /// Shows the folder `rocks` at `path`. The files in `shortened` are copied, and the others are linked. `None` if no file
+    /// needs to be shortened.
     pub(crate) fn if_needed(
         rocks: &Path,
-        shortened: &[(PathBuf, u64)],
+        shortened: &[ShortenedFile],
         path: PathBuf,
     ) -> Result<Option<Self>, StoreError> {
         // Removes the view that a crash has left.
@@ -37,15 +43,15 @@ impl View {
         &self.0
     }
 
-    fn fill(&self, rocks: &Path, shortened: &[(PathBuf, u64)]) -> io::Result<()> {
+    fn fill(&self, rocks: &Path, shortened: &[ShortenedFile]) -> io::Result<()> {
         fs::create_dir(&self.0)?;
         for entry in fs::read_dir(std::path::absolute(rocks)?)? {
             let source = entry?.path();
             let name = source.file_name();
             let target = self.0.join(name.unwrap_or_default());
-            match shortened.iter().find(|(path, _)| path.file_name() == name) {
-                Some((_, bytes)) => {
-                    let mut complete = File::open(&source)?.take(*bytes);
+            match shortened.iter().find(|file| file.path.file_name() == name) {
+                Some(file) => {
+                    let mut complete = File::open(&source)?.take(file.bytes);
                     io::copy(&mut complete, &mut File::create(target)?)?;
                 }
                 None => symlink(&source, target)?,

@@ -1,8 +1,7 @@
-//! Reads a data directory without a change. A check does nothing else, and a start does it first: all that can make it refuse the
-//! directory is found before the first write.
+//! Reads a data directory without changing it. `anabranch check` does only this. A start does it first, so that every reason
+//! to reject the directory is found before the first write.
 
 mod repair;
-mod survey;
 
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -14,38 +13,29 @@ use bytes::Bytes;
 use tracing::warn;
 
 pub use self::repair::repair;
-pub(crate) use self::survey::Survey;
+
 use crate::data_dir::{DataDir, Format};
+use crate::directory_scan::{DirectoryScan, Finding};
 use crate::migration::{self, OldStore};
 use crate::options::RocksOptions;
 use crate::rocks_store::RocksStore;
 use crate::segments::files::SegmentFiles;
-
-/// Takes a log entry, or the [`StoreError::Corrupt`] that reading it gives.
-pub(crate) type VisitEntry<'a> =
-    dyn FnMut(LogKey, Result<Bytes, StoreError>) -> ControlFlow<()> + 'a;
-
-/// Something that is wrong with the files of a data directory, and that a repair corrects.
-#[derive(Clone, Debug)]
-pub struct Finding {
-    pub text: String,
-    /// False for what a power loss leaves behind on a healthy disk.
-    pub is_damage: bool,
-}
+use crate::values::SmallValues;
 
 /// A locked data directory that is readable.
 pub struct Inspection {
-    /// Before `data_dir`, whose lock must outlast it.
+    /// Declared before `data_dir`, so that its files are closed before the directory is unlocked.
     found: Found,
     data_dir: DataDir,
     options: RocksOptions,
 }
 
+/// The contents of a data directory, by its format.
 enum Found {
     One(Box<OldStore>),
     /// Nothing is readable until the migration is complete.
     Switching,
-    Current(Box<Survey>),
+    Current(Box<DirectoryScan>),
 }
 
 impl Found {
@@ -53,17 +43,23 @@ impl Found {
         Ok(match data_dir.format() {
             Format::One => Self::One(Box::new(OldStore::open(data_dir)?)),
             Format::Switching => Self::Switching,
-            Format::Current => {
-                Self::Current(Box::new(survey(data_dir, &data_dir.rocks_path(), options)?))
-            }
+            Format::Current => Self::Current(Box::new(scan_directory(
+                data_dir,
+                &data_dir.rocks_path(),
+                options,
+            )?)),
         })
     }
 }
 
 /// Reads the log of `data_dir` with the database in `rocks`.
-fn survey(data_dir: &DataDir, rocks: &Path, options: &RocksOptions) -> Result<Survey, StoreError> {
+fn scan_directory(
+    data_dir: &DataDir,
+    rocks: &Path,
+    options: &RocksOptions,
+) -> Result<DirectoryScan, StoreError> {
     let files = SegmentFiles::open(&data_dir.log_path(), options, data_dir.access())?;
-    Survey::take(data_dir, rocks, Arc::new(files), options)
+    DirectoryScan::read(data_dir, rocks, Arc::new(files), options)
 }
 
 impl Inspection {
@@ -97,7 +93,7 @@ impl Inspection {
         let values = match &self.found {
             Found::One(old) => old.small_values()?,
             Found::Switching => SmallValues::new(),
-            Found::Current(survey) => survey.small_values.clone(),
+            Found::Current(scan) => scan.small_values.clone(),
         };
         let count = values.len() as u64;
         let mut set = WriteSet::new();
@@ -124,9 +120,9 @@ impl Inspection {
         match &mut self.found {
             Found::One(old) => old.visit_entries(&mut visit)?,
             Found::Switching => {}
-            Found::Current(survey) => {
-                survey.verify_index(options)?;
-                survey.visit_entries(&mut visit)?;
+            Found::Current(scan) => {
+                scan.verify_index(options)?;
+                scan.visit_entries(&mut visit)?;
             }
         }
         options.check_cancelled()
@@ -135,7 +131,7 @@ impl Inspection {
     /// Complete only after [`Inspection::visit_entries`].
     pub fn findings(&self) -> Vec<Finding> {
         match &self.found {
-            Found::Current(survey) => survey.findings(),
+            Found::Current(scan) => scan.findings(),
             Found::One(_) | Found::Switching => Vec::new(),
         }
     }
@@ -143,7 +139,7 @@ impl Inspection {
     /// Fails if [`Inspection::open`] would, because a segment with records is lost.
     pub fn check_segments(&self) -> Result<(), StoreError> {
         match &self.found {
-            Found::Current(survey) => survey.check_segments(),
+            Found::Current(scan) => scan.check_segments(),
             Found::One(_) | Found::Switching => Ok(()),
         }
     }
@@ -155,26 +151,31 @@ impl Inspection {
             found,
             options,
         } = self;
-        let survey = match found {
-            Found::Current(survey) => *survey,
+        let scan = match found {
+            Found::Current(scan) => *scan,
             Found::One(old) => {
                 migration::migrate(&mut data_dir, *old, &options)?;
-                survey(&data_dir, &data_dir.rocks_path(), &options)?
+                scan_directory(&data_dir, &data_dir.rocks_path(), &options)?
             }
             Found::Switching => {
                 migration::complete(&mut data_dir)?;
-                survey(&data_dir, &data_dir.rocks_path(), &options)?
+                scan_directory(&data_dir, &data_dir.rocks_path(), &options)?
             }
         };
-        survey.check_segments()?;
-        if let Some(damage) = &survey.index_damage {
+        scan.check_segments()?;
+        if let Some(damage) = &scan.index_damage {
             warn!(%damage, "the index of the log is damaged");
         }
         data_dir.claim()?;
         migration::remove_old_files(&data_dir)?;
-        RocksStore::start(data_dir, survey, &options)
+        RocksStore::start(data_dir, scan, &options)
     }
 }
 
-/// The values that are not log entries.
-pub(crate) type SmallValues = std::collections::BTreeMap<(Family, Vec<u8>), Bytes>;
+impl RocksStore {
+    /// Opens the data directory `dir`, or creates it. The time does not depend on the amount of data, unless the directory
+    /// [needs a migration](crate::needs_migration).
+    pub fn open(dir: &Path, options: &RocksOptions) -> Result<Self, StoreError> {
+        Inspection::for_writing(dir, options)?.open()
+    }
+}

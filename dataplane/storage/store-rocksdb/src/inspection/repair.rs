@@ -1,4 +1,6 @@
-//! Repairs what a start refuses to. A repair that fails changes nothing, and none deletes a file that it cannot build again.
+//! Implements `anabranch check --repair`: repairs the damage that makes a start reject a data directory.
+//!
+//! A repair that fails changes nothing. No repair deletes a file that it cannot build again.
 
 use std::fs;
 use std::io;
@@ -9,7 +11,7 @@ use anabranch_store::{Family, StoreError};
 use rocksdb::DB;
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
-use super::{Found, Inspection, survey};
+use super::{Found, Inspection, scan_directory};
 use crate::data_dir::{DataDir, existing_format, sync_directory};
 use crate::fault::{io_error, rocks_error};
 use crate::open::Database;
@@ -86,7 +88,7 @@ pub fn repair(dir: &Path, options: &RocksOptions) -> Result<Vec<String>, StoreEr
 fn rebuild_manifest(data_dir: &DataDir, options: &RocksOptions) -> Result<PathBuf, StoreError> {
     let rocks = data_dir.rocks_path();
     let staging = data_dir.path().join(STAGING);
-    // What an interrupted repair has left. If this fails, creating the folder reports it.
+    // An interrupted repair may have left the folder. If the removal fails, creating the folder reports the cause.
     let _ = fs::remove_dir_all(&staging);
     let replaced = stage(data_dir, &staging, options).and_then(|()| {
         let exchanged = renameat_with(CWD, &staging, CWD, &rocks, RenameFlags::EXCHANGE);
@@ -121,9 +123,10 @@ fn stage(data_dir: &DataDir, staging: &Path, options: &RocksOptions) -> Result<(
         fs::hard_link(&table, link).map_err(|error| fail(&error))?;
     }
     let base = tuning::database(options);
-    let families = DB::repair(&base, staging).and_then(|()| DB::list_cf(&base, staging));
-    let families = families.map_err(|error| rocks_error(DOING, Family::Log, &error))?;
-    // RocksDB moves the tables that it cannot read there, and goes on without them.
+    let families = DB::repair(&base, staging)
+        .and_then(|()| DB::list_cf(&base, staging))
+        .map_err(|error| rocks_error(DOING, Family::Log, &error))?;
+    // RocksDB moves the tables that it cannot read to the folder `lost`, and goes on without them.
     if let Some(table) = manifest::tables(&staging.join("lost"))?.first() {
         let name = table.file_name().unwrap_or_default().display();
         return Err(corrupt(
@@ -143,7 +146,7 @@ fn stage(data_dir: &DataDir, staging: &Path, options: &RocksOptions) -> Result<(
     drop(Database::open(staging, options)?);
     // Only the manifest knew the order of the tables, so the log is the better source.
     Database::mark(staging)?;
-    survey(data_dir, staging, options).map(drop)
+    scan_directory(data_dir, staging, options).map(drop)
 }
 
 const DOING: &str = "build the manifest again";

@@ -52,10 +52,8 @@ const MIB: u64 = 1 << 20;
 
 /// Whether [`RocksStore::open`] migrates `dir`. That takes time in proportion to its size.
 pub fn needs_migration(dir: &Path) -> bool {
-    matches!(
-        data_dir::read_format(dir),
-        Ok(Some((Format::One | Format::Switching, _)))
-    )
+    let file = data_dir::read_format(dir).ok().flatten();
+    file.is_some_and(|file| matches!(file.format, Format::One | Format::Switching))
 }
 
 /// Brings `data_dir` from format 1 to the current one. The old files stay until [`remove_old_files`].
@@ -129,7 +127,7 @@ fn stage(
     check_space(needed_bytes, disk.free_bytes() + file_bytes(staging))?;
     data_dir.claim()?;
     if !resumes {
-        data_dir.create_twin(staging)?;
+        data_dir.create_empty_copy(staging)?;
         failpoints::pass(BEFORE_SOURCE)?;
         let written = fs::write(staging.join(SOURCE), source);
         written.map_err(|error| io_error("start the migration", &error))?;

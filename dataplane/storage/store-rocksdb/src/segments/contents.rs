@@ -1,8 +1,9 @@
-//! Which log entries each segment has. Pure.
+//! Tracks which log entries each segment has. This module does no I/O.
 //!
 //! The entries of a shard are consecutive, so a few runs describe a segment.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use anabranch_store::KeyRange;
 use anabranch_store::keys::LogKey;
@@ -38,7 +39,7 @@ impl Run {
         [before, after]
     }
 
-    /// Its bytes are as if all entries had the same size, but never none.
+    /// The entries `first..=last` of this run. Their size is estimated as if all entries were equally large, and is never 0.
     fn part(self, first: u64, last: u64) -> Self {
         let entries = u128::from(self.last - self.first) + 1;
         let left = u128::from(last - first) + 1;
@@ -59,7 +60,7 @@ pub(crate) struct Contents {
     runs: BTreeMap<u128, Vec<Run>>,
     /// The size of the entries in each segment.
     live_bytes: BTreeMap<u64, u64>,
-    /// The same with the deleted entries whose space is not released yet.
+    /// Like `live_bytes`, but including the deleted entries whose space is not released yet.
     used_bytes: BTreeMap<u64, u64>,
 }
 
@@ -101,19 +102,28 @@ impl ShardRanges {
     }
 }
 
-/// The entries that are left in a segment, as shard, first and last index.
+/// The entries that are left in a segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Remains {
     pub(crate) segment: u64,
-    runs: Vec<(u128, u64, u64)>,
+    /// Sorted by shard.
+    runs: Vec<RemainingRun>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct RemainingRun {
+    shard: u128,
+    indexes: RangeInclusive<u64>,
 }
 
 impl Remains {
     pub(crate) fn has(&self, key: &[u8]) -> bool {
         let (shard, index) = place(key);
-        let start = self.runs.partition_point(|run| run.0 < shard);
-        let runs = self.runs[start..].iter().take_while(|run| run.0 == shard);
-        runs.into_iter().any(|run| (run.1..=run.2).contains(&index))
+        let start = self.runs.partition_point(|run| run.shard < shard);
+        let mut runs = self.runs[start..]
+            .iter()
+            .take_while(|run| run.shard == shard);
+        runs.any(|run| run.indexes.contains(&index))
     }
 }
 
@@ -167,9 +177,19 @@ impl Contents {
         if end <= start {
             return;
         }
-        for (shard, runs) in self.runs.range_mut(start.0..=end.0) {
-            let first = if *shard == start.0 { start.1 } else { 0 };
-            let end = if *shard == end.0 { end.1 } else { u64::MAX };
+        let (start_shard, start_index) = start;
+        let (end_shard, end_index) = end;
+        for (shard, runs) in self.runs.range_mut(start_shard..=end_shard) {
+            let first = if *shard == start_shard {
+                start_index
+            } else {
+                0
+            };
+            let end = if *shard == end_shard {
+                end_index
+            } else {
+                u64::MAX
+            };
             // A shard has a run in each of thousands of segments, and a copy deletes one entry at a time.
             let from = runs.partition_point(|run| run.last < first);
             let to = runs.partition_point(|run| run.first < end).max(from);
@@ -233,7 +253,10 @@ impl Contents {
         for (shard, runs) in &self.runs {
             for run in runs {
                 if let Some(left) = sparse.get_mut(&run.segment) {
-                    left.push((*shard, run.first, run.last));
+                    left.push(RemainingRun {
+                        shard: *shard,
+                        indexes: run.first..=run.last,
+                    });
                 }
             }
         }

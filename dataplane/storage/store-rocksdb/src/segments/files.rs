@@ -6,15 +6,17 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
 use anabranch_store::{Reserve, StoreError};
 use bytes::{Bytes, BytesMut};
+use parking_lot::{Mutex, RwLock};
 
 use super::direct_writer::DirectWriter;
 use super::frame::LogPosition;
+use super::names::{file_name, number_of};
 use super::platform::{allocate, allow_many_files, read_ahead};
 use crate::data_dir::{Access, sync_directory};
 use crate::fault::{io_error, sync_error};
@@ -91,8 +93,8 @@ impl SegmentFiles {
             let file = File::options()
                 .read(true)
                 .write(access == Access::Write)
-                .open(&path);
-            let file = file.map_err(fail)?;
+                .open(&path)
+                .map_err(fail)?;
             open.insert(number, Arc::new(Segment { number, file }));
         }
         Ok(Self {
@@ -104,7 +106,8 @@ impl SegmentFiles {
         })
     }
 
-    /// The segments, and what `look` finds in the index at a moment when there are just these.
+    /// Returns the segments together with the result of `look`, which reads the index. Repeats `look` if the set of segments
+    /// has changed meanwhile, so that the result points only to these segments.
     pub(crate) fn with<T>(&self, look: impl Fn() -> T) -> (OpenSegments, T) {
         loop {
             let before = self.segments();
@@ -116,18 +119,14 @@ impl SegmentFiles {
     }
 
     pub(crate) fn segments(&self) -> OpenSegments {
-        Arc::clone(&self.open.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.open.read())
     }
 
     fn change(&self, change: impl FnOnce(&mut BTreeMap<u64, Arc<Segment>>)) {
-        let mut open = self.open.write().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.write();
         let mut changed = BTreeMap::clone(&open);
         change(&mut changed);
         *open = Arc::new(changed);
-    }
-
-    fn released(&self) -> MutexGuard<'_, Released> {
-        self.released.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The size of a segment.
@@ -154,7 +153,7 @@ impl SegmentFiles {
             sync_directory(&self.directory.join(".."))?;
         }
         let path = self.path(number);
-        let spare = self.released().spare.pop();
+        let spare = self.released.lock().spare.pop();
         let is_new = spare.is_none();
         if let Some(spare) = spare {
             let renamed = fs::rename(&spare, &path);
@@ -200,7 +199,7 @@ impl SegmentFiles {
     /// Gives up segments without entries, whose files become spare. Nothing in the index may point to them.
     pub(crate) fn release(&self, numbers: &[u64]) {
         if !numbers.is_empty() {
-            let read = &mut self.released().read;
+            let read = &mut self.released.lock().read;
             self.change(|open| {
                 read.extend(numbers.iter().filter_map(|number| open.remove(number)));
             });
@@ -210,7 +209,7 @@ impl SegmentFiles {
 
     /// A released file becomes spare when its last reader is done.
     fn collect_spare(&self) {
-        let Released { read, spare } = &mut *self.released();
+        let Released { read, spare } = &mut *self.released.lock();
         let free = read.extract_if(.., |segment| Arc::strong_count(segment) == 1);
         spare.extend(free.map(|segment| self.path(segment.number)));
     }
@@ -223,7 +222,7 @@ impl SegmentFiles {
             Reserve::Low => 0,
         };
         self.collect_spare();
-        let mut released = self.released();
+        let mut released = self.released.lock();
         let has_too_many = released.spare.len() > spare_max;
         let Some(path) = released.spare.pop_if(|_| has_too_many) else {
             return Ok(false);
@@ -238,7 +237,7 @@ impl SegmentFiles {
     /// Takes a spare file back after `error`, so that its space is not forgotten.
     fn keep_spare(&self, path: PathBuf, error: io::Error) -> io::Error {
         if error.kind() != io::ErrorKind::NotFound {
-            self.released().spare.insert(0, path);
+            self.released.lock().spare.insert(0, path);
         }
         error
     }
@@ -256,7 +255,7 @@ impl SegmentFiles {
     }
 
     pub(crate) fn path(&self, number: u64) -> PathBuf {
-        self.directory.join(format!("{number:016}.segment"))
+        self.directory.join(file_name(number))
     }
 
     /// Starts to read what is needed next. A small value is read as fast without this.
@@ -280,16 +279,4 @@ impl SegmentFiles {
         })?;
         segment.read(position.offset, len)
     }
-}
-
-/// `None` if `path` is not the name of a segment.
-fn number_of(path: &Path) -> Option<u64> {
-    let name = path.file_name()?.to_str()?;
-    name.strip_suffix(".segment")?.parse().ok()
-}
-
-/// Whether `directory` exists and has segments.
-pub(crate) fn has_segments(directory: &Path) -> bool {
-    let mut entries = fs::read_dir(directory).into_iter().flatten().flatten();
-    entries.any(|entry| number_of(&entry.path()).is_some())
 }

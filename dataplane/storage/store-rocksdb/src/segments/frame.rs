@@ -317,8 +317,10 @@ fn take_operation<'a>(
 ) -> Result<StoredOperation<'a>, UnknownOperation> {
     let mut take = |len: usize| rest.split_off(..len).ok_or(UnknownOperation::Length);
     let header = take(OPERATION_BYTES)?;
-    let family = Family::ALL.into_iter().find(|it| *it as u8 == header[1]);
-    let family = family.ok_or(UnknownOperation::Family(header[1]))?;
+    let family = Family::ALL
+        .into_iter()
+        .find(|family| *family as u8 == header[1])
+        .ok_or(UnknownOperation::Family(header[1]))?;
     let key_bytes = usize::from(u16::from_be_bytes([header[2], header[3]]));
     let len = u32_at(header, 4);
     match header[0] {

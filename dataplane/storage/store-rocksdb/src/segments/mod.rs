@@ -8,6 +8,7 @@ pub(crate) mod contents;
 pub(crate) mod direct_writer;
 pub(crate) mod files;
 pub(crate) mod frame;
+pub(crate) mod names;
 pub(crate) mod platform;
 pub(crate) mod reader;
 pub(crate) mod sparse;

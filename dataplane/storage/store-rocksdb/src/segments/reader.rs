@@ -43,7 +43,7 @@ pub(crate) fn check_present(
 ) -> Result<(), StoreError> {
     let written = (known_end > LogPosition::default()).then_some(known_end.segment);
     let last = segments.keys().next_back().copied().max(written);
-    match last.and_then(|last| (first..=last).find(|it| !segments.contains_key(it))) {
+    match last.and_then(|last| (first..=last).find(|number| !segments.contains_key(number))) {
         None => Ok(()),
         Some(number) => Err(StoreError::Corrupt {
             doing: "read the log",

@@ -32,6 +32,14 @@ pub(crate) struct Copied {
     pub(crate) from: LogPosition,
 }
 
+/// The place of a value in its segment. The derived order is that of the offsets.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Extent {
+    offset: u32,
+    len: u32,
+    is_needed: bool,
+}
+
 /// A segment with deleted entries. No reader may need them.
 pub(crate) struct SparseSegment<'a> {
     pub(crate) segments: &'a OpenSegments,
@@ -55,19 +63,23 @@ impl SparseSegment<'_> {
             for operation in frame.operations() {
                 if let StoredOperation::Put { family, key, value } = operation {
                     let is_needed = family == Family::Log && self.remains.has(key);
-                    values.push((value.position.offset, value.len, is_needed));
+                    values.push(Extent {
+                        offset: value.position.offset,
+                        len: value.len,
+                        is_needed,
+                    });
                     needed += u64::from(value.len) * u64::from(is_needed);
                 }
             }
             values.sort_unstable();
-            for deleted in values.chunk_by(|one, other| one.2 == other.2) {
-                let (Some(first), Some(last)) = (deleted.first(), deleted.last()) else {
+            for run in values.chunk_by(|one, other| one.is_needed == other.is_needed) {
+                let (Some(first), Some(last)) = (run.first(), run.last()) else {
                     continue;
                 };
-                let start = u64::from(first.0).next_multiple_of(BLOCK_BYTES);
-                let end = u64::from(last.0) + u64::from(last.1);
+                let start = u64::from(first.offset).next_multiple_of(BLOCK_BYTES);
+                let end = u64::from(last.offset) + u64::from(last.len);
                 let len = (end / BLOCK_BYTES * BLOCK_BYTES).saturating_sub(start);
-                if first.2 || len == 0 {
+                if first.is_needed || len == 0 {
                     continue;
                 }
                 punch_hole(&segment.file, start, len).map_err(fail)?;

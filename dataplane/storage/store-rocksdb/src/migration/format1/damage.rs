@@ -36,8 +36,9 @@ impl DamagedEntry {
             raw.status().is_err()
         };
         let is_damaged = |key: &Key| db.get_pinned_cf(log, key).is_err();
-        let next = LogKey::decode(passed).ok();
-        let next = next.map(|key| LogKey::new(key.shard, key.index.saturating_add(1)).encode());
+        let next = LogKey::decode(passed)
+            .ok()
+            .map(|key| LogKey::new(key.shard, key.index.saturating_add(1)).encode());
         let key = next.filter(is_damaged).unwrap_or_else(|| bisect(is_before));
         if &key[..] <= passed || !is_damaged(&key) {
             return None;

@@ -19,8 +19,8 @@ use tracing::warn;
 use self::damage::DamagedEntry;
 use crate::data_dir::DataDir;
 use crate::fault::{damaged_value, io_error, rocks_error};
-use crate::inspection::{SmallValues, VisitEntry};
-use crate::view::View;
+use crate::values::{SmallValues, VisitEntry};
+use crate::view::{ShortenedFile, View};
 
 /// Table and blob files that are open at the same time.
 const OPEN_FILES: i32 = 256;
@@ -31,7 +31,7 @@ pub(crate) struct OldStore {
     db: Option<DB>,
     wal_bytes: u64,
     keeps_damage: bool,
-    /// After `db`, which has its files open.
+    /// Declared after `db`, which has the files of the view open until it is dropped.
     _view: Option<View>,
 }
 
@@ -68,7 +68,10 @@ impl OldStore {
             if complete_bytes < file.bytes {
                 let bytes = file.bytes - complete_bytes;
                 warn!(file = %file.path.display(), bytes, "ignoring an incomplete write at the end of a file");
-                shortened.push((file.path.clone(), complete_bytes));
+                shortened.push(ShortenedFile {
+                    path: file.path.clone(),
+                    bytes: complete_bytes,
+                });
             }
         }
         let view = View::if_needed(&rocks, &shortened, data_dir.scratch_path())?;

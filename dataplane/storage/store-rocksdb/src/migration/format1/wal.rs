@@ -44,7 +44,7 @@ pub(super) fn complete_bytes(path: &Path) -> Result<u64, StoreError> {
         let read = (&file).take(BLOCK_BYTES as u64).read_to_end(&mut block);
         if read.map_err(fail)? == 0 {
             return match scan.invalid {
-                Some((at, false)) => Err(damaged(Damage(at))),
+                Some(invalid) if !invalid.is_incomplete => Err(damaged(Damage(invalid.offset))),
                 _ => Ok(scan.complete_bytes),
             };
         }
@@ -61,8 +61,15 @@ struct Scan {
     complete_bytes: u64,
     /// A record has started after `complete_bytes`.
     is_in_record: bool,
-    /// The offset of the first invalid fragment, and whether it looks like an incomplete write.
-    invalid: Option<(u64, bool)>,
+    /// The first invalid fragment of the file.
+    invalid: Option<InvalidFragment>,
+}
+
+#[derive(Clone, Copy)]
+struct InvalidFragment {
+    offset: u64,
+    /// Whether the fragment looks like an incomplete write, and not like damage.
+    is_incomplete: bool,
 }
 
 impl Scan {
@@ -70,21 +77,24 @@ impl Scan {
         let mut at = 0;
         while block.len() - at >= HEADER_BYTES {
             let offset = start + at as u64;
-            let Some((part, bytes)) = fragment(&block[at..]) else {
+            let Some(Fragment { part, len }) = fragment(&block[at..]) else {
                 if self.invalid.is_none() {
                     // Its length may be wrong, so a record can start at any later byte.
                     if (at + 1..block.len()).any(|later| starts_record(&block[later..])) {
                         return Err(Damage(offset));
                     }
-                    self.invalid = Some((offset, is_incomplete(&block[at..], at)));
+                    self.invalid = Some(InvalidFragment {
+                        offset,
+                        is_incomplete: is_incomplete(&block[at..], at),
+                    });
                 }
                 return Ok(());
             };
-            at += bytes;
+            at += len;
             match (self.invalid, part, self.is_in_record) {
                 // The disk wrote the pages of the incomplete record in another order.
                 (Some(_), Part::Middle | Part::Last, _) | (None, Part::Middle, true) => {}
-                (Some((invalid, _)), ..) => return Err(Damage(invalid)),
+                (Some(invalid), ..) => return Err(Damage(invalid.offset)),
                 (None, Part::Full, false) | (None, Part::Last, true) => {
                     self.is_in_record = false;
                     self.complete_bytes = start + at as u64;
@@ -105,8 +115,14 @@ enum Part {
     Last,
 }
 
-/// The valid fragment at the start of `bytes`, and its length with the header.
-fn fragment(bytes: &[u8]) -> Option<(Part, usize)> {
+struct Fragment {
+    part: Part,
+    /// The length in bytes, including the header.
+    len: usize,
+}
+
+/// The fragment at the start of `bytes`, if it is valid.
+fn fragment(bytes: &[u8]) -> Option<Fragment> {
     let [c0, c1, c2, c3, l0, l1, kind] = *bytes.first_chunk::<HEADER_BYTES>()?;
     let part = match kind {
         // From 9 on, RocksDB's notes about the log itself. The odd ones after 9 belong to recycled logs, as do 5 to 8.
@@ -119,7 +135,7 @@ fn fragment(bytes: &[u8]) -> Option<(Part, usize)> {
     };
     let len = HEADER_BYTES + usize::from(u16::from_le_bytes([l0, l1]));
     let checksum = masked(crc32c::crc32c(bytes.get(HEADER_BYTES - 1..len)?));
-    (checksum == u32::from_le_bytes([c0, c1, c2, c3])).then_some((part, len))
+    (checksum == u32::from_le_bytes([c0, c1, c2, c3])).then_some(Fragment { part, len })
 }
 
 fn starts_record(bytes: &[u8]) -> bool {
@@ -131,7 +147,10 @@ fn starts_record(bytes: &[u8]) -> bool {
 fn is_incomplete(bytes: &[u8], at: usize) -> bool {
     let is_zero = |bytes: &[u8]| bytes.iter().all(|byte| *byte == 0);
     let len = HEADER_BYTES + usize::from(u16::from_le_bytes([bytes[4], bytes[5]]));
-    let Some(fragment) = bytes.get(..len).filter(|it| !is_zero(&it[..HEADER_BYTES])) else {
+    let Some(fragment) = bytes
+        .get(..len)
+        .filter(|fragment| !is_zero(&fragment[..HEADER_BYTES]))
+    else {
         return true;
     };
     let (head, rest) = fragment.split_at((SECTOR_BYTES - at % SECTOR_BYTES).min(len));

@@ -6,17 +6,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::{Bootstrap, PodName, ReplicaId};
+use anabranch_domain::PodName;
 use anabranch_store::LogError;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::group_state::GroupState;
 use crate::leadership::{Leader, Leadership};
-use crate::lifecycle::Lifecycle;
-use crate::log_state::LogState;
+
 use crate::pod_loop::ReplicaHandle;
 use crate::proto::response::Answer;
 use crate::quorum::{Ballot, Quorum};
+use crate::replica::Campaign;
 use crate::transport::messages;
 use crate::types::{LeaderId, Vote};
 
@@ -57,9 +57,9 @@ impl Election<'_> {
             })?;
             if let Some(leader) = leads {
                 if has_quorum && leadership.has_caught_up(leader) {
-                    let mut suspicion = self.0.suspicion();
-                    suspicion.leaderless_since = None;
-                    suspicion.is_asked_to_lead = false;
+                    let mut leader_watch = self.0.leader_watch.lock();
+                    leader_watch.leaderless_since = None;
+                    leader_watch.is_asked_to_lead = false;
                     return Ok(leader);
                 }
             } else {
@@ -83,7 +83,7 @@ impl Election<'_> {
                         }
                     }
                     next_round = Instant::now() + VOTE_ROUND_TIMEOUT;
-                    replica.try_change(|replica| replica.campaign(false))?;
+                    replica.try_change(|replica| replica.campaign(Campaign::Election))?;
                 }
             }
             if Instant::now() >= deadline {
@@ -92,28 +92,6 @@ impl Election<'_> {
             // Which pods are alive changes without a notice.
             let _ = timeout(ELECTION_POLL_INTERVAL, changed).await;
         }
-    }
-
-    /// Starts a group that never ran if its first member, which would lead, is down or has lost its disk. The other
-    /// replicas then elect a leader as usual.
-    ///
-    /// Only for a shard whose creation is complete: until then, it may be created again with other members.
-    pub async fn replace_missing_first_member(self) -> Result<(), LogError> {
-        let (Bootstrap::InitialMembers(members), Some(peers)) =
-            (&self.0.bootstrap, &self.0.settings.peers)
-        else {
-            return Ok(());
-        };
-        let is_missing = |first: &ReplicaId| {
-            first.node != self.0.settings.node
-                && !peers.may_lead(&first.pod, first.node, self.0.journal.shard())
-        };
-        if self.0.journal.with(LogState::is_uninitialized) == Some(true)
-            && members.first().is_some_and(is_missing)
-        {
-            Lifecycle(self.0).running_or_start().await?;
-        }
-        Ok(())
     }
 
     /// Makes an idle leader run again: the pre-vote tells it that a replica waits for the commit index.

@@ -23,7 +23,7 @@ use crate::repair::LogRepair;
 use crate::replica::Replica;
 use crate::running::Running;
 use crate::transport::receive::Receiver;
-use crate::trimming::Trim;
+use crate::types::Trim;
 use crate::{GroupSettings, Journal, Outcome, archived, divergence, sync, trimming};
 
 /// This process's replica of one shard's Raft group.
@@ -48,6 +48,12 @@ impl Group {
     /// Starts the group if it is stopped, and makes this replica its leader.
     pub async fn start(&self) -> Result<LeaderState, LogError> {
         Lifecycle(&self.0).start().await
+    }
+
+    /// Starts a group that never ran if its first member is down or has lost its disk. Call it only for a shard whose creation
+    /// is complete.
+    pub async fn replace_missing_first_member(&self) -> Result<(), LogError> {
+        Lifecycle(&self.0).replace_missing_first_member().await
     }
 
     /// Stops the group. Proposals that are not committed yet end without an outcome.
@@ -83,7 +89,7 @@ impl Group {
         respond: impl FnOnce(Option<Outcome>) + Send + 'static,
     ) {
         let responder = ProposalResponder::new(respond);
-        let running = self.0.running().clone();
+        let running = self.0.running.lock().clone();
         if let Some(Running {
             replica,
             leader: Some(leader),
@@ -131,7 +137,7 @@ impl Group {
 
     /// Whether the group runs, as a leader or a follower.
     pub fn is_running(&self) -> bool {
-        self.0.running().is_some()
+        self.0.running.lock().is_some()
     }
 
     /// The term of this replica's vote. `None` without other replicas, and before the log is loaded.
@@ -149,7 +155,7 @@ impl Group {
 
     /// Whether a message of another replica arrived within the last `duration`.
     pub fn had_message_within(&self, duration: Duration) -> bool {
-        let last = self.0.suspicion().last_message_at;
+        let last = self.0.leader_watch.lock().last_message_at;
         last.is_some_and(|last| last.elapsed() < duration)
     }
 

@@ -1,11 +1,12 @@
 //! The state of one group that its parts share: [`Lifecycle`](crate::lifecycle::Lifecycle),
 //! [`Leadership`](crate::leadership::Leadership) and the others borrow it. It knows none of them.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anabranch_domain::Bootstrap;
 use anabranch_store::LogError;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::divergence::Refusal;
@@ -18,7 +19,8 @@ pub(crate) struct GroupState {
     pub journal: Arc<Journal>,
     pub settings: GroupSettings,
     pub bootstrap: Bootstrap,
-    running: Mutex<Option<Running>>,
+    /// `None` while the group is stopped.
+    pub running: Mutex<Option<Running>>,
     /// Held during a start, a stop and a trim: one at a time.
     pub lifecycle_lock: tokio::sync::Mutex<()>,
     /// Whether the group stopped in this process with every write finished. Only then may it resume its leadership
@@ -29,12 +31,12 @@ pub(crate) struct GroupState {
     /// Whether the process is shutting down: the group does not start again.
     pub has_ended: AtomicBool,
     pub repair: LogRepair,
-    suspicion: Mutex<LeaderSuspicion>,
+    pub leader_watch: Mutex<LeaderWatch>,
 }
 
 /// What this replica knows about the leader besides the stored vote. Lost in a restart.
 #[derive(Debug, Default)]
-pub(crate) struct LeaderSuspicion {
+pub(crate) struct LeaderWatch {
     /// Whether the last known leader asked for votes itself: it no longer leads.
     pub leader_is_candidate: bool,
     pub leaderless_since: Option<Instant>,
@@ -69,23 +71,13 @@ impl GroupState {
             may_have_run: AtomicBool::new(false),
             has_ended: AtomicBool::new(false),
             repair,
-            suspicion: Mutex::default(),
+            leader_watch: Mutex::default(),
         }
-    }
-
-    pub(crate) fn running(&self) -> MutexGuard<'_, Option<Running>> {
-        self.running.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// `None` while the group is stopped.
     pub(crate) fn replica(&self) -> Option<Arc<ReplicaHandle>> {
-        Some(self.running().as_ref()?.replica.clone())
-    }
-
-    pub(crate) fn suspicion(&self) -> MutexGuard<'_, LeaderSuspicion> {
-        self.suspicion
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        Some(self.running.lock().as_ref()?.replica.clone())
     }
 
     pub(crate) fn is_cleanly_stopped(&self) -> bool {

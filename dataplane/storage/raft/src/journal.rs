@@ -3,23 +3,37 @@
 //! The group writes it. Readers share it and see applied entries only. It needs a few hundred bytes of memory until
 //! its first use, which loads it from the last entry on disk.
 
+mod tail_cache;
+
 use std::fmt;
+use std::ops::{ControlFlow, Range};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use anabranch_domain::tiering::ColdRange;
 use anabranch_domain::{HighWatermark, InitialState, ShardUid, Timestamp};
 use anabranch_store::entry::{Entry, EntryPosition, Envelope, Position};
 use anabranch_store::keys::{LogKey, RaftItem, RaftKey};
-use anabranch_store::{Family, LogError, Store, StoreError, WriteSet, commit, run_blocking};
+use anabranch_store::{Family, LogError, Order, Store, StoreError, WriteSet, commit, run_blocking};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 
-use super::{ShardSnapshot, TailCache, recovery};
+pub use self::tail_cache::TailCache;
+use super::{ShardSnapshot, recovery};
 use crate::divergence::Divergence;
 use crate::in_flight::InFlightWrites;
 use crate::log_state::LogState;
+use crate::message_size::MessageSize;
 use crate::stored_values::encode_position;
-use crate::trimming::Trim;
+use crate::types::Trim;
+
+/// What a load of the recent appends does at a damaged entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum IfDamaged {
+    Fail,
+    /// Loads only the tokens of the entries after the damaged one.
+    SkipOlder,
+}
 
 /// One shard's log.
 pub struct Journal {
@@ -83,13 +97,7 @@ impl Journal {
 
     /// The state of the shard before its first entry.
     pub fn initial_state(&self) -> InitialState {
-        *self.lock_initial_state()
-    }
-
-    fn lock_initial_state(&self) -> MutexGuard<'_, InitialState> {
-        self.initial_state
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        *self.initial_state.lock()
     }
 
     /// Corrects the creation time of the shard to that of its first entry, which the leader sends. A replica that
@@ -97,7 +105,7 @@ impl Journal {
     /// its parents is known.
     pub fn set_created_at(&self, time: Timestamp) {
         let initial_state = {
-            let mut initial_state = self.lock_initial_state();
+            let mut initial_state = self.initial_state.lock();
             initial_state.arrival_floor = time;
             *initial_state
         };
@@ -117,20 +125,16 @@ impl Journal {
         &self.store
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<LogState>> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Reads the end of the log from disk, unless it is loaded.
     pub async fn load(&self) -> Result<(), LogError> {
         if self.is_destroyed() {
             return Err(LogError::Destroyed);
         }
-        if self.lock().is_some() {
+        if self.state.lock().is_some() {
             return Ok(());
         }
         let _one_at_a_time = self.loading.lock().await;
-        if self.lock().is_some() {
+        if self.state.lock().is_some() {
             return Ok(());
         }
         let store = self.store.clone();
@@ -145,14 +149,14 @@ impl Journal {
             set.delete_range(Family::Log, LogKey::from(shard, index));
             commit(&*self.store, set).await?;
         }
-        *self.lock() = Some(found.state);
+        *self.state.lock() = Some(found.state);
         Ok(())
     }
 
     /// Drops the state in memory, so that the next use loads it from disk. No write may be in flight.
     pub fn unload(&self) {
-        *self.lock() = None;
-        *self.failure() = None;
+        *self.state.lock() = None;
+        *self.failure.lock() = None;
         // Readers that wait for the next entry load the log again.
         self.advanced.notify_waiters();
     }
@@ -177,24 +181,23 @@ impl Journal {
         self.rewinds.load(Ordering::Acquire)
     }
 
-    /// How the committed entries differ from the leader's. `None` if no difference is known, too.
+    /// How the committed entries differ from the leader's. `None` if no difference is known, or the log is not loaded.
     pub fn divergence(&self) -> Option<Divergence> {
         self.with(|state| state.divergence).flatten()
     }
 
-    /// Loads the tokens of recent appends from the end of the log, unless they are loaded. A damaged entry there is
-    /// an error; with `skips_damage`, only the tokens behind it are loaded.
-    pub async fn load_recent_appends(&self, skips_damage: bool) -> Result<(), LogError> {
+    /// Loads the tokens of recent appends from the end of the log, unless they are loaded.
+    pub(crate) async fn load_recent_appends(&self, if_damaged: IfDamaged) -> Result<(), LogError> {
         if self.with(|state| state.has_recent_appends) == Some(true) {
             return Ok(());
         }
         let store = self.store.clone();
         let shard = self.shard;
         let end = self.with(LogState::visible_end).unwrap_or(0);
-        let (recent, damage) = self
+        let recovery::RecoveredAppends { recent, damage } = self
             .read_blocking(move || recovery::recent_appends(&*store, shard, end))
             .await?;
-        if let Some(damage) = damage.filter(|_| !skips_damage) {
+        if let Some(damage) = damage.filter(|_| if_damaged == IfDamaged::Fail) {
             return Err(damage);
         }
         self.with_mut(|state| {
@@ -219,11 +222,11 @@ impl Journal {
 
     /// Reads the state. `None` before the log is loaded, here and in the methods below.
     pub fn with<T>(&self, look: impl FnOnce(&LogState) -> T) -> Option<T> {
-        self.lock().as_ref().map(look)
+        self.state.lock().as_ref().map(look)
     }
 
     pub fn with_mut<T>(&self, change: impl FnOnce(&mut LogState) -> T) -> Option<T> {
-        self.lock().as_mut().map(change)
+        self.state.lock().as_mut().map(change)
     }
 
     /// Reads the state machine.
@@ -249,11 +252,11 @@ impl Journal {
     }
 
     /// The indexes of the entries that readers may see: not trimmed and applied.
-    pub fn visible(&self) -> Option<std::ops::Range<u64>> {
+    pub fn visible(&self) -> Option<Range<u64>> {
         self.with(|state| state.first_index()..state.visible_end())
     }
 
-    /// The entries before [`Self::visible`] that the bucket serves. `None` if there are none, too.
+    /// The entries before [`Self::visible`] that the bucket serves. `None` if there are none, or the log is not loaded.
     pub fn cold_range(&self) -> Option<ColdRange> {
         self.with(|state| state.cold).flatten()
     }
@@ -262,11 +265,13 @@ impl Journal {
     /// it has changed.
     pub fn expire_cold(&self, before: Timestamp) -> bool {
         let is_changed = self.with_mut(|state| {
-            let left = state.cold.filter(|cold| cold.newest >= before);
-            let left = left.map(|cold| ColdRange {
-                expired_before: cold.expired_before.max(before),
-                ..cold
-            });
+            let left = state
+                .cold
+                .filter(|cold| cold.newest >= before)
+                .map(|cold| ColdRange {
+                    expired_before: cold.expired_before.max(before),
+                    ..cold
+                });
             std::mem::replace(&mut state.cold, left) != left
         });
         is_changed == Some(true)
@@ -303,7 +308,7 @@ impl Journal {
     }
 
     /// The first of the visible entries `indexes`, and a few megabytes of the next ones. None if the first is trimmed. Blocks.
-    pub fn first_entries(&self, indexes: std::ops::Range<u64>) -> Result<Vec<Entry>, LogError> {
+    pub fn first_entries(&self, indexes: Range<u64>) -> Result<Vec<Entry>, LogError> {
         let mut entries = Vec::new();
         let mut bytes = 0;
         self.visit_tail(indexes.start, indexes.end, |entry| {
@@ -312,7 +317,43 @@ impl Journal {
             bytes < 1 << 20
         });
         if entries.is_empty() {
-            return crate::catch_up::read_message(self, indexes);
+            return self.read_message(indexes);
+        }
+        Ok(entries)
+    }
+
+    /// Reads the first of `indexes` from disk, and as many of the next as one message takes. None if the first is trimmed. Blocks.
+    pub(crate) fn read_message(&self, indexes: Range<u64>) -> Result<Vec<Entry>, LogError> {
+        if indexes.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut entries = Vec::new();
+        let mut size = MessageSize::default();
+        let mut failure = None;
+        let range = LogKey::between(self.shard, indexes.start, indexes.end);
+        let mut visit = |key: &[u8], value| match recovery::decode(key, &value) {
+            Ok(entry) if entry.key().index == indexes.start + entries.len() as u64 => {
+                size.add(&entry);
+                entries.push(entry);
+                if size.is_full() {
+                    ControlFlow::Break(())
+                } else {
+                    ControlFlow::Continue(())
+                }
+            }
+            other => {
+                failure = other.err();
+                ControlFlow::Break(())
+            }
+        };
+        let scanned = self
+            .store
+            .scan(Family::Log, &range, Order::Forward, &mut visit);
+        if entries.is_empty() {
+            // What is wrong with a later entry shows when it is the first.
+            scanned?;
+            failure.map_or(Ok(()), Err)?;
+            self.check_trimmed(indexes.start)?;
         }
         Ok(entries)
     }
@@ -367,16 +408,12 @@ impl Journal {
 
     /// Keeps the cause of a failed write for [`last_failure`](Self::last_failure).
     pub fn record_failure(&self, error: &StoreError) {
-        self.failure().get_or_insert_with(|| error.clone());
+        self.failure.lock().get_or_insert_with(|| error.clone());
     }
 
     /// The first failure since the log was loaded.
     pub fn last_failure(&self) -> Option<StoreError> {
-        self.failure().clone()
-    }
-
-    fn failure(&self) -> MutexGuard<'_, Option<StoreError>> {
-        self.failure.lock().unwrap_or_else(PoisonError::into_inner)
+        self.failure.lock().clone()
     }
 
     /// The snapshot at the start of the trimmed log, for replicas that are further behind. `None` if nothing was

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::group_state::GroupState;
 use crate::log_state::LogState;
-use crate::membership::Host;
+
 use crate::quorum::Quorum;
 use crate::types::{LeaderId, Vote};
 
@@ -59,7 +59,7 @@ impl Leadership<'_> {
         match known.flatten() {
             Some((node, _)) if node == self.0.settings.node => Leader::This,
             Some((node, Some(pod)))
-                if !self.0.suspicion().leader_is_candidate
+                if !self.0.leader_watch.lock().leader_is_candidate
                     && peers.may_lead(&pod, node, self.0.journal.shard()) =>
             {
                 Leader::Other(pod)
@@ -108,9 +108,9 @@ impl Leadership<'_> {
             }
             let members = &state.membership.members;
             let voters = state.hosts().filter(|(node, _)| members.has_voter(*node));
-            let replica =
-                |(node, host): (u64, &Host)| host.0.clone().map(|pod| ReplicaId { node, pod });
-            voters.filter_map(replica).collect()
+            voters
+                .filter_map(|(node, host)| host.replica(node))
+                .collect()
         });
         Roles {
             leader: self.leader_pod(),
@@ -141,7 +141,7 @@ impl Leadership<'_> {
 
     /// Whether this replica led the running group and no longer does.
     pub fn is_lost(self) -> bool {
-        let running = self.0.running().clone();
+        let running = self.0.running.lock().clone();
         let Some(running) = running.filter(|_| self.0.has_peers()) else {
             return false;
         };
@@ -156,18 +156,24 @@ impl Leadership<'_> {
         }
         match self.leader() {
             Leader::Other(_) => {
-                self.0.suspicion().leaderless_since = None;
+                self.0.leader_watch.lock().leaderless_since = None;
                 false
             }
             Leader::This => {
-                let running = self.0.running().clone();
+                let running = self.0.running.lock().clone();
                 let is_leader = running.is_some_and(|running| running.leadership().is_some());
                 // After a clean stop nothing is unfinished, unless another replica reports otherwise.
-                !is_leader && (!self.0.is_cleanly_stopped() || self.0.suspicion().is_asked_to_lead)
+                !is_leader
+                    && (!self.0.is_cleanly_stopped() || self.0.leader_watch.lock().is_asked_to_lead)
             }
             Leader::Unknown => {
                 let now = Instant::now();
-                let since = *self.0.suspicion().leaderless_since.get_or_insert(now);
+                let since = *self
+                    .0
+                    .leader_watch
+                    .lock()
+                    .leaderless_since
+                    .get_or_insert(now);
                 let turn = CAMPAIGN_STAGGER * u32::try_from(self.rank()).unwrap_or(u32::MAX);
                 let time_limit = if self.leader_is_down() {
                     Duration::ZERO
@@ -186,15 +192,15 @@ impl Leadership<'_> {
             && matches!(self.leader(), Leader::Other(_))
             && self.0.journal.with(LogState::is_behind) == Some(true);
         let now = Instant::now();
-        let mut suspicion = self.0.suspicion();
+        let mut leader_watch = self.0.leader_watch.lock();
         let since = if is_waiting {
-            Some(*suspicion.uncommitted_since.get_or_insert(now))
+            Some(*leader_watch.uncommitted_since.get_or_insert(now))
         } else {
             None
         };
         let is_overdue =
             since.is_some_and(|since| now.saturating_duration_since(since) >= COMMIT_INDEX_TIMEOUT);
-        suspicion.uncommitted_since = since.filter(|_| !is_overdue);
+        leader_watch.uncommitted_since = since.filter(|_| !is_overdue);
         is_overdue
     }
 
@@ -208,9 +214,10 @@ impl Leadership<'_> {
 
     /// The number of living replicas that campaign before this one.
     fn rank(self) -> usize {
-        let (Some(peers), shard) = (&self.0.settings.peers, self.0.journal.shard()) else {
+        let Some(peers) = &self.0.settings.peers else {
             return 0;
         };
+        let shard = self.0.journal.shard();
         let own = campaign_order(shard, self.0.settings.node);
         let before = self.0.journal.with(|state| {
             let others = state.hosts().filter(|(node, host)| {

@@ -29,14 +29,17 @@ impl LeadershipTransfer<'_> {
             return;
         };
         let target = replica.look(|replica| {
-            let (members, _) = replica.members();
-            let others = members.hosts().iter().filter(|(node, host)| {
-                let is_alive = |pod| peers.is_alive(pod, **node);
-                **node != peers.node()
-                    && members.has_voter(**node)
-                    && host.0.as_ref().is_some_and(is_alive)
-            });
-            let others = others.map(|(node, _)| *node);
+            let members = replica.members();
+            let others = members
+                .hosts()
+                .iter()
+                .filter(|(node, host)| {
+                    let is_alive = |pod| peers.is_alive(pod, **node);
+                    **node != peers.node()
+                        && members.has_voter(**node)
+                        && host.0.as_ref().is_some_and(is_alive)
+                })
+                .map(|(node, _)| *node);
             others.max_by_key(|node| replica.matched(*node))
         });
         if let Some(target) = target {
@@ -47,13 +50,15 @@ impl LeadershipTransfer<'_> {
     /// Transfers the leadership to the voter `target`. This replica keeps it if the target does not take it in time.
     pub async fn to(self, target: u64) -> Result<(), LogError> {
         Lifecycle(self.0).start().await?;
-        let Some(running) = self.0.running().clone() else {
+        let Some(running) = self.0.running.lock().clone() else {
             return Err(LogError::Reloading);
         };
         if target == self.0.settings.node {
             return Ok(());
         }
-        let is_voter = running.replica.look(|it| it.members().0.has_voter(target));
+        let is_voter = running
+            .replica
+            .look(|replica| replica.members().has_voter(target));
         if !is_voter || !running.are_caught_up(&BTreeSet::from([target])).await {
             let reason = "the target is not a voter, or lacks too much of the log";
             return Err(LogError::LeadershipNotTransferred(reason));
@@ -67,7 +72,7 @@ impl LeadershipTransfer<'_> {
 
     /// Whether `replica` gave up the leadership in time.
     async fn transfer(self, replica: &Arc<ReplicaHandle>, target: u64) -> bool {
-        let pod = replica.look(|it| it.members().0.hosts().get(&target)?.0.clone());
+        let pod = replica.look(|replica| replica.members().hosts().get(&target)?.0.clone());
         let (Some(peers), Some(pod)) = (&self.0.settings.peers, pod) else {
             return false;
         };
@@ -79,7 +84,7 @@ impl LeadershipTransfer<'_> {
         let request = transport::request(self.0.journal.shard(), target, transfer.to_proto());
         // Only the vote request of the target shows that it has worked.
         let _ = timeout_at(deadline, peers.link(&pod).call(request)).await;
-        let has_ended = |it: &Replica| it.leadership().is_none().then_some(());
+        let has_ended = |replica: &Replica| replica.leadership().is_none().then_some(());
         replica.wait_for(deadline, has_ended).await.is_some()
     }
 }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use anabranch_domain::ShardId;
+use anabranch_domain::{Bootstrap, ReplicaId, ShardId};
 use anabranch_store::entry::EntryPosition;
 use anabranch_store::{LogError, StoreError};
 use tokio::time::{Instant, timeout};
@@ -24,6 +24,7 @@ use crate::bootstrap::bootstrap;
 use crate::catch_up::CatchUp;
 use crate::election::Election;
 use crate::group_state::GroupState;
+use crate::journal::IfDamaged;
 use crate::log_state::LogState;
 use crate::pod_loop::ReplicaHandle;
 use crate::replica::Replica;
@@ -52,7 +53,7 @@ impl Lifecycle<'_> {
         let running = self.start_replica().await?;
         if running.leader.is_none() || running.leader != running.leadership() {
             let leader = Election(self.0).lead(&running.replica).await?;
-            if let Some(running) = &mut *self.0.running() {
+            if let Some(running) = &mut *self.0.running.lock() {
                 running.leader = Some(leader);
             }
         }
@@ -65,7 +66,7 @@ impl Lifecycle<'_> {
 
     /// Starts the group if it is stopped, as a leader or a follower. The caller holds the lifecycle lock.
     async fn start_replica(self) -> Result<Running, LogError> {
-        if let Some(running) = &*self.0.running() {
+        if let Some(running) = &*self.0.running.lock() {
             return Ok(running.clone());
         }
         if self.0.has_ended.load(Ordering::Acquire) {
@@ -78,7 +79,7 @@ impl Lifecycle<'_> {
         self.watch_hosts();
         self.load_recent_appends().await?;
         let running = self.launch().await?;
-        *self.0.running() = Some(running.clone());
+        *self.0.running.lock() = Some(running.clone());
         Ok(running)
     }
 
@@ -86,6 +87,28 @@ impl Lifecycle<'_> {
     pub(crate) async fn running_or_start(self) -> Result<Arc<ReplicaHandle>, LogError> {
         let _one_at_a_time = self.0.lifecycle_lock.lock().await;
         Ok(self.start_replica().await?.replica)
+    }
+
+    /// Starts a group that never ran if its first member, which would lead, is down or has lost its disk. The other
+    /// replicas then elect a leader as usual.
+    ///
+    /// Only for a shard whose creation is complete: until then, it may be created again with other members.
+    pub(crate) async fn replace_missing_first_member(self) -> Result<(), LogError> {
+        let (Bootstrap::InitialMembers(members), Some(peers)) =
+            (&self.0.bootstrap, &self.0.settings.peers)
+        else {
+            return Ok(());
+        };
+        let is_missing = |first: &ReplicaId| {
+            first.node != self.0.settings.node
+                && !peers.may_lead(&first.pod, first.node, self.0.journal.shard())
+        };
+        if self.0.journal.with(LogState::is_uninitialized) == Some(true)
+            && members.first().is_some_and(is_missing)
+        {
+            self.running_or_start().await?;
+        }
+        Ok(())
     }
 
     /// Monitors every pod that has a replica.
@@ -110,12 +133,16 @@ impl Lifecycle<'_> {
     async fn load_recent_appends(self) -> Result<(), LogError> {
         let mut attempts = RepairAttempts::default();
         loop {
-            match self.0.journal.load_recent_appends(false).await {
+            match self.0.journal.load_recent_appends(IfDamaged::Fail).await {
                 Err(error) if self.0.repair.repair_after(&error, &mut attempts).await => {}
                 Err(error) if error.damaged_entry().is_some() => {
                     let shard = self.0.journal.shard();
                     tracing::warn!(%shard, %error, "append tokens before a damaged entry skipped; retried puts may be duplicated");
-                    return self.0.journal.load_recent_appends(true).await;
+                    return self
+                        .0
+                        .journal
+                        .load_recent_appends(IfDamaged::SkipOlder)
+                        .await;
                 }
                 loaded => return loaded,
             }
@@ -164,7 +191,7 @@ impl Lifecycle<'_> {
 
     /// The caller holds the lifecycle lock.
     pub(crate) async fn stop_locked(self) {
-        let running = self.0.running().take();
+        let running = self.0.running.lock().take();
         let Some(Running {
             replica, crashed, ..
         }) = running
@@ -195,8 +222,10 @@ impl Lifecycle<'_> {
 
     /// Returns why `replica` has not answered a request. Stops it if it has failed and still runs.
     pub(crate) async fn stop_if_failed(self, replica: &Arc<ReplicaHandle>) -> LogError {
-        let error = replica.look(Replica::check_running).err();
-        let error = error.unwrap_or(LogError::Reloading);
+        let error = replica
+            .look(Replica::check_running)
+            .err()
+            .unwrap_or(LogError::Reloading);
         if replica.look(Replica::has_failed) {
             let _one_at_a_time = self.0.lifecycle_lock.lock().await;
             if self.0.replica().is_some_and(|it| Arc::ptr_eq(&it, replica)) {

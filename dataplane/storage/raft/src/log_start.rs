@@ -4,7 +4,7 @@ use anabranch_store::LogError;
 use anabranch_store::entry::Position;
 
 use crate::bootstrap::FIRST_TERM;
-use crate::catch_up::read_message;
+
 use crate::group_state::GroupState;
 use crate::types::LeaderId;
 use crate::{Journal, RepairAttempts, recovery};
@@ -15,13 +15,14 @@ const DAMAGED_ENTRIES_MAX: usize = 64;
 /// Brings the entries that are not applied into memory. Only a crash leaves any that are only on disk.
 pub(crate) async fn load_unapplied(group: &GroupState) -> Result<(), LogError> {
     let journal = &group.journal;
-    let indexes = journal.with(|state| state.visible_end()..state.tail_start());
-    let mut indexes = indexes.ok_or(LogError::Reloading)?;
+    let mut indexes = journal
+        .with(|state| state.visible_end()..state.tail_start())
+        .ok_or(LogError::Reloading)?;
     let mut entries = Vec::new();
     while !indexes.is_empty() {
         let reading = journal.clone();
         let rest = indexes.clone();
-        let read = journal.read_blocking(move || read_message(&reading, rest));
+        let read = journal.read_blocking(move || reading.read_message(rest));
         match read.await {
             Ok(read) if read.is_empty() => {
                 return Err(recovery::missing(journal.shard(), indexes.start).into());
@@ -69,8 +70,9 @@ fn search(
     last: Position,
 ) -> Result<Vec<Position>, LogError> {
     let position = |index| {
-        let envelope = journal.envelope(index)?;
-        let envelope = envelope.ok_or_else(|| recovery::missing(journal.shard(), index))?;
+        let envelope = journal
+            .envelope(index)?
+            .ok_or_else(|| recovery::missing(journal.shard(), index))?;
         Ok::<_, LogError>(envelope.position)
     };
     let mut newest = first.map_or_else(|| position(0), Ok)?;

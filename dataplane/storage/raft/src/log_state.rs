@@ -14,8 +14,8 @@ use anabranch_store::entry::{Entry, EntryKind, EntryPosition, Envelope, Position
 use super::ShardSnapshot;
 use crate::divergence::Divergence;
 use crate::membership::{Host, StoredMembership};
-use crate::trimming::Trim;
-use crate::types::{Vote, end_of};
+
+use crate::types::{Trim, Vote, end_of};
 
 #[derive(Debug)]
 pub struct LogState {
@@ -250,8 +250,10 @@ impl LogState {
 
     /// Drops the entries up to `index` from memory, as far as they are applied and on disk.
     pub fn evict_through(&mut self, index: u64) {
-        let end = self.visible_end().min(self.stored_end);
-        let end = end.min(index.saturating_add(1));
+        let end = self
+            .visible_end()
+            .min(self.stored_end)
+            .min(index.saturating_add(1));
         while self
             .tail
             .front()

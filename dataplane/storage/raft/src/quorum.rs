@@ -38,7 +38,7 @@ impl Quorum {
     /// Theory and Practice*, §4.1). The applied one may need a replica that is gone, and only a leader can replace it.
     /// `None` while the group is stopped.
     pub(crate) fn of_election(group: &GroupState) -> Option<Self> {
-        let newest = group.replica()?.look(|replica| replica.members().0.clone());
+        let newest = group.replica()?.look(|replica| replica.members().clone());
         Some(Self(newest))
     }
 
@@ -62,13 +62,13 @@ impl Quorum {
         let own = group.settings.node;
         let peers = group.settings.peers.as_ref();
         let others = self.0.hosts().iter().filter(|(node, _)| **node != own);
-        let answers = others.map(|(node, Host(pod))| async move {
+        let requests = others.map(|(node, Host(pod))| async move {
             let request = transport::request(group.journal.shard(), *node, call.clone());
             let link = peers?.link(pod.as_ref()?);
             let answer = timeout(time_limit, link.call(request)).await.ok()?;
             Some((*node, answer))
         });
-        let mut answers: FuturesUnordered<_> = answers.collect();
+        let mut answers: FuturesUnordered<_> = requests.collect();
         let mut granted = BTreeSet::from([own]);
         let mut leader = None;
         while !self.0.has_majority(|node| granted.contains(&node)) {

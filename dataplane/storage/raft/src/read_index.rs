@@ -16,9 +16,10 @@ use anabranch_domain::{Bootstrap, PodName};
 use anabranch_store::LogError;
 
 use crate::bootstrap::FIRST_TERM;
-use crate::election::Election;
+
 use crate::group_state::GroupState;
 use crate::leadership::Leadership;
+use crate::lifecycle::Lifecycle;
 use crate::log_state::LogState;
 use crate::proto as pb;
 use crate::proto::response::Answer;
@@ -42,7 +43,7 @@ impl ReadIndex<'_> {
         }
         let not_leader = |leader: Option<PodName>| LogError::NotLeader { leader };
         let Some((vote, quorum)) = self.claim() else {
-            Election(self.0).replace_missing_first_member().await?;
+            Lifecycle(self.0).replace_missing_first_member().await?;
             return Err(not_leader(Leadership(self.0).other_leader()));
         };
         let call = messages::confirm_to_proto(vote);
@@ -79,7 +80,7 @@ impl ReadIndex<'_> {
             .journal
             .with(|state| (state.vote, Quorum::of(state)))?;
         let vote = vote.filter(|vote| vote.elected(own))?;
-        let running = self.0.running().clone();
+        let running = self.0.running.lock().clone();
         let leads = match running {
             None => self.0.is_cleanly_stopped(),
             Some(running) => {
@@ -94,11 +95,14 @@ impl ReadIndex<'_> {
     /// Answers another replica that asks whether it still leads: yes, if this replica has not voted since `vote`.
     pub(crate) async fn answer(self, vote: &Vote) -> Result<pb::Confirmed, String> {
         self.0.load().await.map_err(|error| error.to_string())?;
-        let is_followed = self.0.journal.with(|state| {
-            // A joining replica does not know yet who the voters are.
-            !state.is_joining && state.vote.is_none_or(|newest| newest <= *vote)
-        });
-        let is_followed = is_followed.ok_or("the log is being read again")?;
+        let is_followed = self
+            .0
+            .journal
+            .with(|state| {
+                // A joining replica does not know yet who the voters are.
+                !state.is_joining && state.vote.is_none_or(|newest| newest <= *vote)
+            })
+            .ok_or("the log is being read again")?;
         let leader = Leadership(self.0).leader_pod().filter(|_| !is_followed);
         Ok(pb::Confirmed {
             is_followed,

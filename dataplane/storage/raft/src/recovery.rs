@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use anabranch_domain::shard_state::{RecentAppends, RecentCalls, RetryWindow};
-use anabranch_domain::{InitialState, PodName, ShardUid};
+use anabranch_domain::{InitialState, ReplicaId, ShardUid};
 use anabranch_store::entry::{Close, Entry, EntryError, EntryKind, Envelope, Tokens, tokens};
 use anabranch_store::keys::{LogKey, RaftItem, RaftKey};
 use anabranch_store::{Family, LogError, Order, Store, StoreError};
@@ -174,10 +174,10 @@ pub(crate) fn missing(shard: ShardUid, index: u64) -> StoreError {
 }
 
 /// The replicas in the stored snapshot. Empty on a disk that has just joined.
-pub(crate) fn hosts(store: &dyn Store, shard: ShardUid) -> Result<Vec<(u64, PodName)>, LogError> {
+pub(crate) fn hosts(store: &dyn Store, shard: ShardUid) -> Result<Vec<ReplicaId>, LogError> {
     let snapshot = StoredValues::read(store, shard)?.snapshot;
     let nodes = snapshot.iter().flat_map(|it| it.membership.members.hosts());
-    let hosts = nodes.filter_map(|(node, host)| Some((*node, host.0.clone()?)));
+    let hosts = nodes.filter_map(|(node, host)| host.replica(*node));
     Ok(hosts.collect())
 }
 
@@ -201,13 +201,19 @@ fn gap_before(
     Ok(None)
 }
 
+pub(crate) struct RecoveredAppends {
+    pub recent: RecentAppends,
+    /// The error of the damaged entry at which the read stopped.
+    pub damage: Option<LogError>,
+}
+
 /// Reads the recent appends before index `end`, the end of the applied entries: later ones may still be removed.
-/// Stops at a damaged entry and returns its error too.
+/// Stops at a damaged entry.
 pub(crate) fn recent_appends(
     store: &dyn Store,
     shard: ShardUid,
     end: u64,
-) -> Result<(RecentAppends, Option<LogError>), LogError> {
+) -> Result<RecoveredAppends, LogError> {
     let mut entries: Vec<(Envelope, Option<Tokens>)> = Vec::new();
     let mut amount = Amount::default();
     let mut failed = None;
@@ -261,7 +267,10 @@ pub(crate) fn recent_appends(
             recent.insert(envelope.time, append.token, first_ordinal);
         }
     }
-    Ok((recent, failed))
+    Ok(RecoveredAppends {
+        recent,
+        damage: failed,
+    })
 }
 
 /// The values that are stored besides the entries.

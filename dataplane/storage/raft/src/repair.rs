@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use anabranch_domain::PodName;
+use anabranch_domain::{PodName, ReplicaId};
 use anabranch_store::entry::{Entry, Envelope};
 use anabranch_store::keys::LogKey;
 use anabranch_store::{Family, LogError, WriteSet, commit};
@@ -52,6 +52,14 @@ pub struct Damage {
     archive: OnceLock<Box<Archive>>,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DamageCounts {
+    /// The reads that found a damaged entry.
+    pub found: u64,
+    /// The entries that were replaced by an intact copy.
+    pub replaced: u64,
+}
+
 impl fmt::Debug for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("Damage").field(&self.counts()).finish()
@@ -69,12 +77,11 @@ impl Damage {
         self.archive.get_or_init(|| archive);
     }
 
-    /// The number of reads that found a damaged entry, and the number of replaced entries.
-    pub fn counts(&self) -> (u64, u64) {
-        (
-            self.found.load(Ordering::Relaxed),
-            self.replaced.load(Ordering::Relaxed),
-        )
+    pub fn counts(&self) -> DamageCounts {
+        DamageCounts {
+            found: self.found.load(Ordering::Relaxed),
+            replaced: self.replaced.load(Ordering::Relaxed),
+        }
     }
 }
 
@@ -204,19 +211,23 @@ impl LogRepair {
             let hosts = recovery::hosts(&**journal.store(), journal.shard())?;
             Ok::<_, LogError>((damaged_up_to(&journal, index)?, hosts))
         });
-        let (damaged, mut hosts) = read.await?;
-        let Some((last_intact, damaged)) = damaged else {
+        let (log_end, mut hosts) = read.await?;
+        let Some(DamagedEnd {
+            last_intact,
+            damaged,
+        }) = log_end
+        else {
             return Ok(RepairOutcome::Lost);
         };
         if damaged.is_empty() {
             return Ok(RepairOutcome::Intact);
         }
         hosts.extend(peers.known());
-        for (_, pod) in &hosts {
-            peers.watch(pod);
+        for host in &hosts {
+            peers.watch(&host.pod);
         }
         let is_committed_elsewhere = async {
-            for (node, pod) in &hosts {
+            for ReplicaId { node, pod } in &hosts {
                 let copy = self.fetch(*node, pod, last_intact.key().index).await;
                 if copy.is_some_and(|copy| copy.header() == last_intact.header()) {
                     return true;
@@ -261,11 +272,12 @@ impl LogRepair {
         Ok(())
     }
 
-    fn hosts(&self) -> Vec<(u64, PodName)> {
+    fn hosts(&self) -> Vec<ReplicaId> {
         let hosts = self.journal.with(|state| {
-            let hosts = state.hosts();
-            let hosts = hosts.filter_map(|(node, host)| Some((node, host.0.clone()?)));
-            hosts.collect()
+            state
+                .hosts()
+                .filter_map(|(node, host)| host.replica(node))
+                .collect()
         });
         hosts.unwrap_or_default()
     }
@@ -278,7 +290,7 @@ impl LogRepair {
             is_header_enough: true,
         };
         let mut headers = Vec::new();
-        for (node, pod) in self.hosts() {
+        for ReplicaId { node, pod } in self.hosts() {
             if self
                 .peers
                 .as_ref()
@@ -297,12 +309,8 @@ impl LogRepair {
     }
 
     /// Entry `index` from the first of `hosts` that has committed it, and the pod that sent it.
-    async fn fetch_from_any(
-        &self,
-        hosts: &[(u64, PodName)],
-        index: u64,
-    ) -> Option<(Entry, PodName)> {
-        for (node, pod) in hosts {
+    async fn fetch_from_any(&self, hosts: &[ReplicaId], index: u64) -> Option<(Entry, PodName)> {
+        for ReplicaId { node, pod } in hosts {
             if let Some(entry) = self.fetch(*node, pod, index).await {
                 return Some((entry, pod.clone()));
             }
@@ -361,25 +369,33 @@ impl fmt::Debug for LogRepair {
 /// Reads entry `index` and checks it. Blocks.
 fn read_from_disk(journal: &Journal, index: u64) -> Result<Entry, LogError> {
     let key = LogKey::new(journal.shard(), index);
-    let bytes = journal.store().get(Family::Log, &key.encode())?;
-    let bytes = bytes.ok_or_else(|| recovery::missing(key.shard, index))?;
+    let bytes = journal
+        .store()
+        .get(Family::Log, &key.encode())?
+        .ok_or_else(|| recovery::missing(key.shard, index))?;
     Ok(Entry::decode(key, &bytes)?)
+}
+
+/// The damaged entries at the end of a log.
+struct DamagedEnd {
+    /// The entry right before the damaged ones.
+    last_intact: Entry,
+    /// The error of each entry by its index, the last entry first.
+    damaged: Vec<(u64, LogError)>,
 }
 
 /// The damaged entries from `index` downwards, and the first intact entry below them. `None` if there is no intact
 /// entry. Blocks.
-#[allow(
-    clippy::type_complexity,
-    reason = "the only caller destructures it at once"
-)]
-fn damaged_up_to(
-    journal: &Journal,
-    index: u64,
-) -> Result<Option<(Entry, Vec<(u64, LogError)>)>, LogError> {
+fn damaged_up_to(journal: &Journal, index: u64) -> Result<Option<DamagedEnd>, LogError> {
     let mut damaged = Vec::new();
     for index in (index.saturating_sub(DAMAGED_END_ENTRIES_MAX)..=index).rev() {
         match read_from_disk(journal, index) {
-            Ok(last_intact) => return Ok(Some((last_intact, damaged))),
+            Ok(last_intact) => {
+                return Ok(Some(DamagedEnd {
+                    last_intact,
+                    damaged,
+                }));
+            }
             Err(error) if error.is_damage() => damaged.push((index, error)),
             Err(error) => return Err(error),
         }

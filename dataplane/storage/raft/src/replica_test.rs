@@ -190,7 +190,7 @@ async fn a_membership_applies_while_it_is_in_the_log() {
             .receiver()
             .0
             .replica()
-            .map(|replica| replica.look(|it| it.members().0.has_voter(OWN)))
+            .map(|replica| replica.look(|it| it.members().has_voter(OWN)))
     };
     assert_eq!(is_voter(&group), Some(false));
     let group = started_on(&disk).await;
@@ -256,6 +256,6 @@ fn entries_for_a_lagging_follower_are_read_on_a_blocking_thread() {
         );
         drop(release);
         assert!(busy.await.expect("no panic"));
-        assert_eq!(reading.await.expect("readable").0.len(), 3);
+        assert_eq!(reading.await.expect("readable").entries.len(), 3);
     });
 }

@@ -12,12 +12,18 @@ use crate::membership::StoredMembership;
 use crate::membership::encoding::membership_in;
 use crate::{Journal, recovery};
 
-/// Applies entry `index`, which is in memory. Also returns whether a snapshot must be written, because a start could not
-/// derive the state from the header of a later entry.
-pub(crate) fn apply(journal: &Journal, index: u64) -> Result<(Applied, bool), LogError> {
+pub(crate) struct AppliedEntry {
+    pub applied: Applied,
+    /// Whether a snapshot must be written, because a start could not derive the state from the header of a later entry.
+    pub needs_snapshot: bool,
+}
+
+/// Applies entry `index`, which is in memory.
+pub(crate) fn apply(journal: &Journal, index: u64) -> Result<AppliedEntry, LogError> {
     let applied = journal.with_mut(|state| {
-        let entry = state.in_tail(index);
-        let entry = entry.ok_or_else(|| recovery::missing(journal.shard(), index))?;
+        let entry = state
+            .in_tail(index)
+            .ok_or_else(|| recovery::missing(journal.shard(), index))?;
         let envelope = *entry.envelope();
         let command = command(entry)?;
         if let Some(members) = membership_in(entry).transpose()? {
@@ -34,10 +40,10 @@ pub(crate) fn apply(journal: &Journal, index: u64) -> Result<(Applied, bool), Lo
             EntryKind::Append | EntryKind::Activate | EntryKind::Blank => false,
         };
         let timed = Some(&envelope).filter(|_| !matches!(command, ShardCommand::Blank));
-        Ok((
-            state.apply(envelope.position, timed, &command),
+        Ok(AppliedEntry {
+            applied: state.apply(envelope.position, timed, &command),
             needs_snapshot,
-        ))
+        })
     });
     applied.ok_or(LogError::Reloading)?
 }

@@ -5,15 +5,7 @@ use anabranch_store::{LogError, WriteSet, commit};
 
 use crate::group_state::GroupState;
 use crate::replica::Replica;
-
-/// Why entries leave the log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Trim {
-    /// They have expired, and so have all before them.
-    Expired,
-    /// The bucket has them. `newest` is their latest arrival time.
-    Offloaded { newest: Timestamp },
-}
+use crate::types::Trim;
 
 /// Trims the log of `group` through entry `index`.
 pub(crate) async fn trim_through(

@@ -1,5 +1,6 @@
-//! Votes and outcomes.
+//! Small values that the modules of this crate share: leaders, votes, the outcome of a proposal, and the reason for a trim.
 
+use anabranch_domain::Timestamp;
 use anabranch_domain::shard_state::Applied;
 use anabranch_store::entry::Position;
 
@@ -75,4 +76,13 @@ pub(crate) fn end_of(last: Option<Position>) -> u64 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Outcome {
     pub applied: Applied,
+}
+
+/// Why entries leave the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Trim {
+    /// They have expired, and so have all before them.
+    Expired,
+    /// The bucket has them. `newest` is their latest arrival time.
+    Offloaded { newest: Timestamp },
 }

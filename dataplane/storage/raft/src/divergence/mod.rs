@@ -8,15 +8,17 @@
 //! records only if the stream allows their loss: otherwise it may have the only copy.
 
 mod content;
+mod majority;
+mod refusal;
 mod rewind;
 mod stored;
-mod survey;
 
 use anabranch_store::entry::Position;
 
 pub(crate) use self::content::has_other_content;
-pub(crate) use self::rewind::{Refusal, repair};
-pub(crate) use self::survey::is_outvoted;
+pub(crate) use self::majority::is_outvoted;
+pub(crate) use self::refusal::Refusal;
+pub(crate) use self::rewind::repair;
 
 /// What a replica knows about the difference between its log and its leader's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -10,7 +10,7 @@ use anabranch_store::entry::{Envelope, Position};
 use anabranch_store::keys::{LogKey, RaftItem};
 use anabranch_store::{Family, LogError, WriteSet};
 
-use super::{Difference, Divergence};
+use super::{Difference, Divergence, Refusal};
 use crate::group_state::GroupState;
 use crate::lifecycle::Lifecycle;
 use crate::log_state::LogState;
@@ -18,29 +18,6 @@ use crate::pod_loop::ReplicaHandle;
 use crate::stored_values::encode_position;
 use crate::types::{LeaderId, Vote};
 use crate::{Journal, ShardSnapshot, recovery};
-
-/// The circumstances in which a replica has kept its records. While they last, it refuses the leader's probes too. Otherwise the
-/// leader would read and send the same entries again and again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Refusal {
-    leader: LeaderId,
-    has_async_durability: bool,
-    first_index: Option<u64>,
-}
-
-impl Refusal {
-    pub(crate) fn now(journal: &Journal, leader: LeaderId) -> Self {
-        Self {
-            leader,
-            has_async_durability: journal.has_async_durability(),
-            first_index: journal.with(LogState::first_index),
-        }
-    }
-
-    pub(crate) fn error() -> LogError {
-        LogError::Raft("the replica keeps committed records that the leader lacks".to_owned())
-    }
-}
 
 /// Rewinds the log in which `replica` has found `difference`, unless it must keep its records. Returns the answer to the request
 /// of `leader`, which has had no effect.
@@ -70,19 +47,28 @@ async fn rewind(
     let suffix = Suffix::read(journal, difference).await?;
     let records = suffix.records;
     if records > 0 && !(circumstances.has_async_durability && suffix.is_superseded) {
-        if group.suspicion().refusal.replace(circumstances).is_none() {
+        if group
+            .leader_watch
+            .lock()
+            .refusal
+            .replace(circumstances)
+            .is_none()
+        {
             tracing::error!(%shard, records, "replica has committed records that its leader lacks, keeping them");
         }
         return Err(Refusal::error());
     }
     Lifecycle(group).stop_locked().await;
-    let set = journal.with(|state| {
-        // A later leader may have this log, and count on what the replica has confirmed to it.
-        let is_current = state.vote == Some(Vote::for_leader(leader)) && state.divergence.is_some();
-        is_current.then(|| suffix.deletion(journal, state))
-    });
-    let set = set.flatten().ok_or(LogError::Reloading)?;
-    group.suspicion().refusal = None;
+    let set = journal
+        .with(|state| {
+            // A later leader may have this log, and count on what the replica has confirmed to it.
+            let is_current =
+                state.vote == Some(Vote::for_leader(leader)) && state.divergence.is_some();
+            is_current.then(|| suffix.deletion(journal, state))
+        })
+        .flatten()
+        .ok_or(LogError::Reloading)?;
+    group.leader_watch.lock().refusal = None;
     journal.rewind(set).await?;
     tracing::warn!(%shard, records, "replica had committed entries that its leader lacks, deleted them");
     Ok(())
@@ -101,8 +87,9 @@ struct Suffix {
 impl Suffix {
     /// The caller holds the lifecycle lock, so nothing is trimmed meanwhile.
     async fn read(journal: &Arc<Journal>, difference: Difference) -> Result<Self, LogError> {
-        let first = journal.with(LogState::first_index);
-        let first = first.ok_or(LogError::Reloading)?;
+        let first = journal
+            .with(LogState::first_index)
+            .ok_or(LogError::Reloading)?;
         let last_shared = match difference {
             Difference::From(theirs) if theirs.index > first => {
                 Some(envelope(journal, theirs.index - 1).await?)
@@ -115,8 +102,9 @@ impl Suffix {
             None if journal.with(LogState::next_index) == Some(first) => end.first_ordinal,
             None => envelope(journal, first).await?.first_ordinal,
         };
-        let applied = journal.with(|state| state.applied);
-        let applied = applied.ok_or(LogError::Reloading)?;
+        let applied = journal
+            .with(|state| state.applied)
+            .ok_or(LogError::Reloading)?;
         Ok(Self {
             last_shared,
             records: end.first_ordinal.saturating_sub(first_ordinal),

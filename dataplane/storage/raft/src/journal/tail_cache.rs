@@ -5,7 +5,9 @@
 //! shard need its newest entries, and a shard without writes needs no memory.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::Weak;
+
+use parking_lot::Mutex;
 
 use super::Journal;
 
@@ -44,7 +46,7 @@ impl TailCache {
         let bytes = entry_bytes + ENTRY_OVERHEAD_BYTES;
         let mut evicted = Vec::new();
         {
-            let mut queue = self.lock();
+            let mut queue = self.queue.lock();
             queue.bytes += bytes;
             queue.entries.push_back(CachedEntry {
                 journal: journal.clone(),
@@ -69,10 +71,6 @@ impl TailCache {
 
     /// The size of all entries in the cache.
     pub fn bytes(&self) -> usize {
-        self.lock().bytes
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock().bytes
     }
 }

@@ -32,8 +32,9 @@ pub(crate) fn encode_membership(membership: &Membership) -> Vec<u8> {
 }
 
 fn put_hosts(bytes: &mut Vec<u8>, membership: &Membership) {
-    let hosts = membership.hosts().iter();
-    let hosts: Vec<_> = hosts
+    let hosts: Vec<_> = membership
+        .hosts()
+        .iter()
         .filter_map(|(node, host)| host.0.as_ref().map(|pod| (*node, pod.as_str())))
         .collect();
     if hosts.is_empty() {

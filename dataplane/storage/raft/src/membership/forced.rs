@@ -41,8 +41,8 @@ pub(crate) async fn force_leader(
         (first, state.entry_position, state.shard.children.clone())
     });
     let (first, mut at, mut children) = end.ok_or(LogError::Reloading)?;
-    let membership = Membership::of_voters(hosts(std::slice::from_ref(own)));
-    let membership = membership.ok_or_else(invalid_replicas)?;
+    let membership =
+        Membership::of_voters(hosts(std::slice::from_ref(own))).ok_or_else(invalid_replicas)?;
     let mut entries = vec![EntryBuilder::membership(
         at,
         &encode_membership(&membership),
@@ -53,7 +53,8 @@ pub(crate) async fn force_leader(
             entries.push(EntryBuilder::activate(at, Activate { epoch: at.epoch }));
         }
         if at.phase == ShardPhase::Open {
-            (at.phase, at.epoch) = (ShardPhase::Closed, at.epoch.max(close.epoch));
+            at.phase = ShardPhase::Closed;
+            at.epoch = at.epoch.max(close.epoch);
             let close = Close {
                 epoch: at.epoch,
                 children: close.children.clone(),

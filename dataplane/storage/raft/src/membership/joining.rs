@@ -127,7 +127,7 @@ mod tests {
             .pre_vote(candidate(8))
             .await
             .expect("the group runs");
-        assert_eq!(answer, (false, None));
+        assert_eq!((answer.is_granted, answer.leader), (false, None));
         assert!(!gets_vote(8).await);
         group.journal().with_mut(|state| state.is_joining = false);
         let answer = group
@@ -135,7 +135,7 @@ mod tests {
             .pre_vote(candidate(9))
             .await
             .expect("the group runs");
-        assert_eq!(answer, (true, None));
+        assert_eq!((answer.is_granted, answer.leader), (true, None));
         assert!(gets_vote(9).await);
         assert!(!gets_vote(8).await, "it has one vote per term");
         group.end().await;

@@ -3,11 +3,19 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_domain::{PodName, ReplicaId};
+use anabranch_store::LogError;
 use anabranch_store::entry::Position;
 
 /// The pod of a replica. `None` in a process without peers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Host(pub Option<PodName>);
+
+impl Host {
+    /// The replica with the disk `node` on this host. `None` in a process without peers.
+    pub(crate) fn replica(&self, node: u64) -> Option<ReplicaId> {
+        self.0.clone().map(|pod| ReplicaId { node, pod })
+    }
+}
 
 /// Nodes are identified by the number of their disk. The default, without any, is that of an empty log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -90,6 +98,11 @@ impl Membership {
         hosts.retain(|node, _| newest.contains(node) || goal.contains(node));
         Self::new(voter_sets, hosts)
     }
+}
+
+/// The error for replicas that [`Membership::new`] rejects.
+pub(crate) fn invalid_replicas() -> LogError {
+    LogError::InvalidReplicas("a shard needs a voter, and no disk has the number 0".to_owned())
 }
 
 /// Replicas as the nodes of a membership.

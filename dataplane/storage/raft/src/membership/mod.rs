@@ -17,7 +17,7 @@ use anabranch_domain::ReplicaId;
 use anabranch_store::LogError;
 use tokio::time::Instant;
 
-pub(crate) use self::members::{Host, Membership, StoredMembership, hosts};
+pub(crate) use self::members::{Host, Membership, StoredMembership, hosts, invalid_replicas};
 use crate::group_state::GroupState;
 use crate::leadership_transfer::LeadershipTransfer;
 use crate::lifecycle::Lifecycle;
@@ -39,11 +39,12 @@ impl MembershipChange<'_> {
             return Err(LogError::InvalidReplicas(reason.to_owned()));
         }
         Lifecycle(self.0).start().await?;
-        let Some(running) = self.0.running().clone() else {
+        let Some(running) = self.0.running.lock().clone() else {
             return Err(LogError::Reloading);
         };
         let (voters, members, is_joint, is_committed) = running.replica.look(|replica| {
-            let (members, is_committed) = replica.members();
+            let members = replica.members();
+            let is_committed = replica.is_membership_applied();
             let nodes: BTreeSet<u64> = members.hosts().keys().copied().collect();
             (members.voters(), nodes, members.is_joint(), is_committed)
         });
@@ -72,14 +73,13 @@ impl MembershipChange<'_> {
             // The others would follow a removed leader until its log is deleted, and then have no leader. So another
             // replica leads first, and removes this one.
             let matched = |node: &&u64| running.replica.look(|replica| replica.matched(**node));
-            let target = ids.iter().max_by_key(matched);
-            let target = target.copied().unwrap_or(own);
+            let target = ids.iter().max_by_key(matched).copied().unwrap_or(own);
             LeadershipTransfer(self.0).to(target).await?;
             return Ok(false);
         }
         let next = ids.into_iter().chain([own]).collect();
         commit(&running, |members| members.towards(&next)).await?;
-        if running.replica.look(|it| it.members().0.is_joint()) {
+        if running.replica.look(|replica| replica.members().is_joint()) {
             commit(&running, |members| members.towards(&next)).await?;
         }
         Ok(false)
@@ -103,15 +103,11 @@ async fn commit(
         }
     }
     let result = |replica: &Replica| match replica.leadership() {
-        now if now == Some(leader) => replica.members().1.then_some(Ok(())),
+        now if now == Some(leader) => replica.is_membership_applied().then_some(Ok(())),
         _ => Some(Err(not_leader())),
     };
     let result = replica
         .wait_for(Instant::now() + STEP_TIMEOUT, result)
         .await;
     result.unwrap_or(Err(LogError::NoMajority(STEP_TIMEOUT)))
-}
-
-pub(crate) fn invalid_replicas() -> LogError {
-    LogError::InvalidReplicas("a shard needs a voter, and no disk has the number 0".to_owned())
 }

@@ -15,9 +15,10 @@ use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, Sleep, sleep, sleep_until, timeout};
 
 use super::ReplicaHandle;
+use crate::catch_up::Fetched;
 use crate::proto as pb;
 use crate::proto::response::Answer;
-use crate::replica::{Effect, Replica, Sent, Session};
+use crate::replica::{Effect, Installed, Replica, Sent, Session};
 use crate::throttle::budget::FollowerReads;
 use crate::transport::messages::{self, Appended, Voted};
 use crate::transport::{self, Link};
@@ -143,13 +144,13 @@ async fn ask_for_vote(replica: Weak<ReplicaHandle>, link: &Link, request: pb::Re
     }
 }
 
-/// Returns the end of the snapshot, and the follower's vote.
+/// Sends the snapshot at the start of the log. `None` if the follower has not answered.
 async fn send_snapshot(
     replica: &Weak<ReplicaHandle>,
     link: &Link,
     session: Session,
     vote: Vote,
-) -> Option<(u64, Vote)> {
+) -> Option<Installed> {
     let catch_up = replica.upgrade()?.catch_up.clone();
     let shard = catch_up.journal.shard();
     let snapshot = catch_up.snapshot().await?;
@@ -164,7 +165,10 @@ async fn send_snapshot(
         return None;
     };
     let vote = messages::vote_from_proto(Some(vote)).ok()?;
-    Some((end_of(snapshot.position), vote))
+    Some(Installed {
+        end: end_of(snapshot.position),
+        vote,
+    })
 }
 
 /// Keeps its share of the memory for catching up until the follower has answered.
@@ -177,7 +181,12 @@ async fn fetch(
     let Some(catch_up) = replica.upgrade().map(|it| it.catch_up.clone()) else {
         return;
     };
-    let Some((entries, reads, _memory)) = catch_up.read(index, reads).await else {
+    let Some(Fetched {
+        entries,
+        reads,
+        memory: _memory,
+    }) = catch_up.read(index, reads).await
+    else {
         report(&replica, |replica| {
             replica.on_unreachable(session);
             Ok(())

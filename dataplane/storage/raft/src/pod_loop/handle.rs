@@ -1,14 +1,15 @@
-//! The lock around a running replica, which also gives it its turn in the loop.
+//! The lock around a running replica. After each change, it queues the replica for the next round of its loop if necessary.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use anabranch_store::{LogError, Store};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::{Instant, timeout_at};
 
-use super::{Event, Round};
+use super::{Event, JoinedWrite, Round};
 use crate::GroupSettings;
 use crate::catch_up::CatchUp;
 use crate::replica::Replica;
@@ -40,10 +41,6 @@ impl ReplicaHandle {
         })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Locked> {
-        self.locked.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn store(&self) -> &Arc<dyn Store> {
         self.catch_up.journal.store()
     }
@@ -53,12 +50,12 @@ impl ReplicaHandle {
     }
 
     pub(crate) fn look<T>(&self, look: impl FnOnce(&Replica) -> T) -> T {
-        look(&self.lock().replica)
+        look(&self.locked.lock().replica)
     }
 
     /// Changes the replica. What it asks for happens in the next round.
     pub(crate) fn change<T>(self: &Arc<Self>, change: impl FnOnce(&mut Replica) -> T) -> T {
-        let mut locked = self.lock();
+        let mut locked = self.locked.lock();
         let result = change(&mut locked.replica);
         let needs_round = !locked.is_queued && locked.replica.needs_round();
         locked.is_queued |= needs_round;
@@ -80,8 +77,8 @@ impl ReplicaHandle {
     }
 
     /// The replica asks for the next round at once if this one has left work.
-    pub(super) fn take_part(self: &Arc<Self>, round: &mut Round) -> Option<(u64, bool)> {
-        self.lock().is_queued = false;
+    pub(super) fn take_part(self: &Arc<Self>, round: &mut Round) -> Option<JoinedWrite> {
+        self.locked.lock().is_queued = false;
         self.change(|replica| replica.take_part(round))
     }
 

@@ -69,7 +69,7 @@ impl Loops {
 #[derive(Default)]
 pub(crate) struct Round {
     synced: Write,
-    /// Of shards with asynchronous durability.
+    /// The entries of shards with asynchronous durability.
     unsynced: Write,
     pub effects: Vec<Effect>,
     pub outcomes: Vec<(ProposalResponder, Option<Outcome>)>,
@@ -81,17 +81,32 @@ struct Write {
     writers: Writers,
 }
 
+/// When a write counts as finished.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Durability {
+    /// Once it is on stable storage.
+    Synced,
+    /// Once the operating system has it. Only for shards with asynchronous durability.
+    Unsynced,
+}
+
+/// The write of a round to which a replica has added its changes.
+pub(crate) struct JoinedWrite {
+    /// The replica's own number for this write.
+    pub number: u64,
+    pub durability: Durability,
+}
+
 impl Round {
-    fn write(&mut self, is_synced: bool) -> &mut Write {
-        if is_synced {
-            &mut self.synced
-        } else {
-            &mut self.unsynced
+    fn write(&mut self, durability: Durability) -> &mut Write {
+        match durability {
+            Durability::Synced => &mut self.synced,
+            Durability::Unsynced => &mut self.unsynced,
         }
     }
 
-    pub(crate) fn set(&mut self, is_synced: bool) -> &mut WriteSet {
-        &mut self.write(is_synced).set
+    pub(crate) fn set(&mut self, durability: Durability) -> &mut WriteSet {
+        &mut self.write(durability).set
     }
 
     fn submit(&mut self) {
@@ -101,7 +116,7 @@ impl Round {
                 continue;
             };
             let store: Arc<dyn Store> = first.store().clone();
-            let inbox: _ = first.inbox();
+            let inbox = first.inbox();
             let Write { set, writers } = std::mem::take(write);
             let mut completion = Completion { writers, inbox };
             store.submit(set, Box::new(move |result| completion.report(result)));
@@ -187,8 +202,8 @@ impl PodLoop {
             for effect in self.round.effects.drain(..) {
                 self.effects.start(&replica, effect);
             }
-            if let Some((number, is_synced)) = write {
-                self.round.write(is_synced).writers.push((replica, number));
+            if let Some(JoinedWrite { number, durability }) = write {
+                self.round.write(durability).writers.push((replica, number));
             }
         }
         self.round.submit();

@@ -30,7 +30,8 @@ impl Replica {
         sender: LeaderId,
         mut request: Message,
     ) -> Result<Message, LogError> {
-        (request.from, request.term) = (sender.node, self.term_of(sender)?);
+        request.term = self.term_of(sender)?;
+        request.from = sender.node;
         self.step(kind, request)?;
         let missing = || LogError::Raft("the request got no answer".to_owned());
         self.raft.msgs.pop().ok_or_else(missing)
@@ -67,7 +68,8 @@ impl Replica {
         // The library ignores a whole message that starts among the committed entries.
         let (previous_end, previous_term) = if end_of(previous) < known {
             entries.retain(|entry| entry.position.index >= known);
-            (known, self.raft.raft_log.commit_info().1)
+            let (_, commit_term) = self.raft.raft_log.commit_info();
+            (known, commit_term)
         } else {
             (end_of(previous), self.term_at(previous)?)
         };

@@ -7,7 +7,7 @@ use anabranch_store::entry::EntryBuilder;
 use raft::StateRole;
 use raft::eraftpb::{self, Message, MessageType};
 
-use super::Replica;
+use super::{Proposal, Replica};
 use crate::divergence::Divergence;
 use crate::membership::Membership;
 use crate::membership::encoding::encode_membership;
@@ -17,6 +17,15 @@ use crate::types::{LeaderId, Vote};
 
 /// A caught-up follower may lack this many entries: they are being sent.
 const LAG_ENTRIES_MAX: u64 = 64;
+
+/// Why a replica starts an election.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Campaign {
+    /// The group has no leader that is alive.
+    Election,
+    /// The leader has asked this replica to take over.
+    Transfer,
+}
 
 /// Why a membership was not proposed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -48,8 +57,8 @@ impl Replica {
     }
 
     /// Starts an election in the next term. Does nothing on a leader, on a replica that is no voter, and while entries are
-    /// not on disk. `is_transfer`: the leader asked for it.
-    pub(crate) fn campaign(&mut self, is_transfer: bool) -> Result<(), LogError> {
+    /// not on disk.
+    pub(crate) fn campaign(&mut self, campaign: Campaign) -> Result<(), LogError> {
         let own = self.raft.id;
         let is_stored = self.raft.raft_log.persisted == self.log().end;
         if self.leadership().is_some() || !self.members.has_voter(own) || !is_stored {
@@ -65,10 +74,9 @@ impl Replica {
         let number = self.term_of(vote.leader)?;
         self.raft.become_follower(number - 1, raft::INVALID_ID);
         self.raise_vote(vote);
-        self.raft.campaign(if is_transfer {
-            raft::CAMPAIGN_TRANSFER
-        } else {
-            raft::CAMPAIGN_ELECTION
+        self.raft.campaign(match campaign {
+            Campaign::Transfer => raft::CAMPAIGN_TRANSFER,
+            Campaign::Election => raft::CAMPAIGN_ELECTION,
         });
         self.begin_leading()
     }
@@ -140,10 +148,10 @@ impl Replica {
         let end = (!self.has_refused
             && self.takes_proposals(leader)
             && next_ordinal == Some(builder.envelope().first_ordinal))
-        .then(|| self.try_change(|replica| replica.append_own(leader, builder)));
-        let end = end.and_then(Result::ok);
+        .then(|| self.try_change(|replica| replica.append_own(leader, builder)))
+        .and_then(Result::ok);
         self.has_refused |= end.is_none();
-        self.proposals.push_back((end, responder));
+        self.proposals.push_back(Proposal { end, responder });
     }
 
     /// Proposes the membership that `change` makes of the newest one. This replica must stay a voter.
@@ -196,7 +204,7 @@ impl Replica {
     /// Whether every replica has the whole log. True on a follower, which does not know.
     pub(crate) fn is_fully_replicated(&self) -> bool {
         let mut all = self.raft.prs().iter();
-        self.leadership().is_none() || all.all(|(_, it)| it.matched == self.log().end)
+        self.leadership().is_none() || all.all(|(_, progress)| progress.matched == self.log().end)
     }
 
     /// Whether all of `nodes` have shown that they have the leader's log, except for at most [`LAG_ENTRIES_MAX`] entries.

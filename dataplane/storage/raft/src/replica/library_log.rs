@@ -3,6 +3,7 @@
 //! The library counts entries from 1, and the [`Journal`] from 0. So the library's index of an entry is its *end*: the number
 //! of entries through it.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use anabranch_store::entry::{Entry, Position};
@@ -11,7 +12,7 @@ use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
 use super::terms::Terms;
 use crate::Journal;
-use crate::catch_up::MessageSize;
+use crate::message_size::MessageSize;
 use crate::types::LeaderId;
 
 /// Consecutive entries of one leader.
@@ -37,25 +38,26 @@ pub(super) struct LibraryLog {
 }
 
 impl LibraryLog {
-    /// `firsts`: the last trimmed entry or the first one, and then the first entry of each later leader.
+    /// A log with the entries `indexes`. `firsts` has the last trimmed entry or the first one, and then the first entry of each
+    /// later leader.
     pub(super) fn new(
         journal: Arc<Journal>,
         firsts: &[Position],
-        (start, end): (u64, u64),
+        indexes: Range<u64>,
     ) -> Option<Self> {
         let mut log = Self {
             journal,
             terms: Terms::default(),
             runs: Vec::new(),
-            start,
-            end,
+            start: indexes.start,
+            end: indexes.end,
             fetched: Vec::new(),
         };
         for first in firsts {
             let term = log.terms.number(LeaderId::of(*first))?;
             log.push(*first, term);
         }
-        log.end = end;
+        log.end = indexes.end;
         Some(log)
     }
 
@@ -183,8 +185,9 @@ impl Storage for LibraryLog {
     }
 
     fn snapshot(&self, _: u64, _: u64) -> raft::Result<Snapshot> {
-        let run = self.run(self.start);
-        let run = run.ok_or(StorageError::SnapshotTemporarilyUnavailable)?;
+        let run = self
+            .run(self.start)
+            .ok_or(StorageError::SnapshotTemporarilyUnavailable)?;
         Ok(library_snapshot(self.start, run.term))
     }
 }

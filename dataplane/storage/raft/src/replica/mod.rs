@@ -28,20 +28,20 @@ use bytes::Bytes;
 use raft::eraftpb::{Message, MessageType};
 use raft::{Config, Raft, StateRole};
 
-pub(crate) use self::leading::ChangeRefused;
+pub(crate) use self::leading::{Campaign, ChangeRefused};
 use self::library_log::LibraryLog;
-pub(crate) use self::replication::{Effect, Sent, Session};
+pub(crate) use self::replication::{Effect, Installed, Sent, Session};
 pub(crate) use self::writes::Durable;
 use self::writes::{Stored, Writes};
 use crate::divergence::Divergence;
 use crate::log_state::LogState;
 use crate::membership::Membership;
 use crate::membership::encoding::membership_in;
-use crate::pod_loop::Round;
+use crate::pod_loop::{Durability, JoinedWrite, Round};
 use crate::proposal_responder::ProposalResponder;
 use crate::stored_values::{encode_position, encode_vote};
-use crate::trimming::Trim;
-use crate::types::{LeaderId, Vote, end_of};
+
+use crate::types::{LeaderId, Trim, Vote, end_of};
 use crate::{GroupSettings, Journal, Outcome, Peers, state_machine};
 
 /// How many messages with entries may be in flight to one replica of one shard.
@@ -64,6 +64,20 @@ enum Status {
     Failed(LogError),
 }
 
+/// A proposal whose proposer waits for the outcome.
+struct Proposal {
+    /// The end of its entry. `None` if it was refused: it then ends after the proposals before it.
+    end: Option<u64>,
+    responder: ProposalResponder,
+}
+
+/// What was appended since the commit index was last written.
+#[derive(Clone, Copy, Default)]
+struct SinceCommitIndex {
+    entries: u32,
+    bytes: usize,
+}
+
 pub(crate) struct Replica {
     raft: Raft<LibraryLog>,
     journal: Arc<Journal>,
@@ -80,10 +94,9 @@ pub(crate) struct Replica {
     writes: Writes,
     /// The end of the entries whose write was submitted.
     submitted_end: u64,
-    /// Entries and their bytes since the commit index was written.
-    since_commit_index: (u32, usize),
-    /// In their order, with the end of each entry. A refused one has none, and ends after those before it.
-    proposals: VecDeque<(Option<u64>, ProposalResponder)>,
+    since_commit_index: SinceCommitIndex,
+    /// In the order in which they were made.
+    proposals: VecDeque<Proposal>,
     /// Later proposals build on a refused one, so they are refused too.
     has_refused: bool,
     followers: replication::Followers,
@@ -102,13 +115,15 @@ impl Replica {
         let known = journal.with(|state| {
             let unapplied = (state.visible_end()..).map_while(|index| state.in_tail(index));
             let members = unapplied.filter_map(|entry| Some((entry, membership_in(entry)?)));
-            let members = members.map(|(entry, members)| Ok((entry.key().index + 1, members?)));
-            let members: Result<_, LogError> = members.collect();
-            let ends = (state.first_index(), state.next_index());
-            (ends, state.visible_end(), state.vote, members)
+            let members: Result<_, LogError> = members
+                .map(|(entry, members)| Ok((entry.key().index + 1, members?)))
+                .collect();
+            let indexes = state.first_index()..state.next_index();
+            (indexes, state.visible_end(), state.vote, members)
         });
-        let (ends, applied, vote, unapplied_members) = known.ok_or(LogError::Reloading)?;
-        let log = LibraryLog::new(journal.clone(), firsts, ends).ok_or_else(no_term_left)?;
+        let (indexes, applied, vote, unapplied_members) = known.ok_or(LogError::Reloading)?;
+        let submitted_end = indexes.end;
+        let log = LibraryLog::new(journal.clone(), firsts, indexes).ok_or_else(no_term_left)?;
         let config = Config {
             id: settings.node,
             max_inflight_msgs: MESSAGES_IN_FLIGHT_MAX,
@@ -129,8 +144,8 @@ impl Replica {
             members: Membership::default(),
             unapplied_members: unapplied_members?,
             writes: Writes::default(),
-            submitted_end: ends.1,
-            since_commit_index: (0, 0),
+            submitted_end,
+            since_commit_index: SinceCommitIndex::default(),
             proposals: VecDeque::new(),
             has_refused: false,
             effects: Vec::new(),
@@ -173,8 +188,8 @@ impl Replica {
         change: impl FnOnce(&mut Self) -> Result<T, LogError>,
     ) -> Result<T, LogError> {
         self.check_running()?;
-        let changed = catch_unwind(AssertUnwindSafe(|| change(self)));
-        let changed = changed.unwrap_or_else(|_| Err(LogError::Raft("panicked".to_owned())));
+        let changed = catch_unwind(AssertUnwindSafe(|| change(self)))
+            .unwrap_or_else(|_| Err(LogError::Raft("panicked".to_owned())));
         changed.inspect_err(|error| self.fail(error.clone()))
     }
 
@@ -217,9 +232,14 @@ impl Replica {
         self.vote.filter(|_| leads).map(|vote| vote.leader)
     }
 
-    /// The newest membership in the log, and whether it is applied.
-    pub(crate) fn members(&self) -> (&Membership, bool) {
-        (&self.members, self.unapplied_members.is_empty())
+    /// The newest membership in the log, committed or not.
+    pub(crate) fn members(&self) -> &Membership {
+        &self.members
+    }
+
+    /// Whether the newest membership in the log is applied.
+    pub(crate) fn is_membership_applied(&self) -> bool {
+        self.unapplied_members.is_empty()
     }
 
     pub(crate) fn durable(&mut self) -> Durable {
@@ -263,8 +283,8 @@ impl Replica {
             self.unapplied_members.push_back((key.index + 1, members));
         }
         self.raft.mut_store().push(position, term);
-        self.since_commit_index.0 += 1;
-        self.since_commit_index.1 += bytes.len();
+        self.since_commit_index.entries += 1;
+        self.since_commit_index.bytes += bytes.len();
         // Asynchronous durability may lose only records. Other shards and replicas act on a close or a membership, and the first
         // entry of a leader makes all earlier ones durable.
         if entry.envelope().kind != EntryKind::Append {
@@ -284,10 +304,12 @@ impl Replica {
         else {
             return Ok(());
         };
-        let (first, last, term) = (first.index, last.index, last.term);
-        log.stable_entries(last, term);
+        let first_end = first.index;
+        let last_end = last.index;
+        let last_term = last.term;
+        log.stable_entries(last_end, last_term);
         match self.unapplied_members.back() {
-            Some((end, _)) if *end >= first => self.adopt_newest_members(),
+            Some((end, _)) if *end >= first_end => self.adopt_newest_members(),
             _ => Ok(()),
         }
     }
@@ -312,7 +334,7 @@ impl Replica {
         let value = encode_position(journal.shard(), committed);
         let set = self.writes.entries(journal);
         set.put_critical(Family::Raft, journal.key(RaftItem::Committed), value);
-        self.since_commit_index = (0, 0);
+        self.since_commit_index = SinceCommitIndex::default();
     }
 
     fn adopt_newest_members(&mut self) -> Result<(), LogError> {
@@ -381,14 +403,15 @@ impl Replica {
     /// Whether the oldest proposal will get no outcome. One that was refused for a leadership transfer waits for its end: the
     /// shard stops the group when a proposal fails.
     fn has_ended_proposal(&self) -> bool {
-        self.proposals.front().is_some_and(|(end, _)| {
-            self.leadership().is_none() || (end.is_none() && self.raft.lead_transferee.is_none())
+        self.proposals.front().is_some_and(|proposal| {
+            self.leadership().is_none()
+                || (proposal.end.is_none() && self.raft.lead_transferee.is_none())
         })
     }
 
-    /// Applies what is committed, and adds the outcomes, the next write and the effects to `round`. Returns the number of
-    /// the write, and whether it is synced.
-    pub(crate) fn take_part(&mut self, round: &mut Round) -> Option<(u64, bool)> {
+    /// Applies what is committed, and adds the outcomes, the next write and the effects to `round`. Returns `None` if there
+    /// is nothing to write.
+    pub(crate) fn take_part(&mut self, round: &mut Round) -> Option<JoinedWrite> {
         self.end_proposals(round);
         if self.can_apply() {
             // A failure shows in the status.
@@ -402,22 +425,27 @@ impl Replica {
         if !self.writes.has_next() {
             return None;
         }
-        let (entries, bytes) = self.since_commit_index;
+        let SinceCommitIndex { entries, bytes } = self.since_commit_index;
         if (entries >= COMMIT_INDEX_ENTRIES || bytes >= COMMIT_INDEX_BYTES)
             && let Some(committed) = self.journal.with(|state| state.committed)
         {
-            self.since_commit_index = (0, 0);
+            self.since_commit_index = SinceCommitIndex::default();
             if let Some(committed) = committed {
                 self.write_commit_index(committed);
             }
         }
-        let is_synced = self.writes.needs_sync() || !self.journal.has_async_durability();
+        let durability = if self.writes.needs_sync() || !self.journal.has_async_durability() {
+            Durability::Synced
+        } else {
+            Durability::Unsynced
+        };
         self.submitted_end = self.log().end;
         let stored = Stored {
             end: self.submitted_end,
             vote: self.vote,
         };
-        Some((self.writes.submit(round.set(is_synced), stored), is_synced))
+        let number = self.writes.submit(round.set(durability), stored);
+        Some(JoinedWrite { number, durability })
     }
 
     fn end_proposals(&mut self, round: &mut Round) {
@@ -425,14 +453,17 @@ impl Replica {
             let ended = self.proposals.pop_front();
             round
                 .outcomes
-                .extend(ended.map(|(_, responder)| (responder, None)));
+                .extend(ended.map(|proposal| (proposal.responder, None)));
         }
     }
 
     fn apply(&mut self, round: &mut Round) -> Result<(), LogError> {
         while self.can_apply() {
             let index = self.raft.raft_log.applied;
-            let (applied, needs_snapshot) = state_machine::apply(&self.journal, index)?;
+            let state_machine::AppliedEntry {
+                applied,
+                needs_snapshot,
+            } = state_machine::apply(&self.journal, index)?;
             let end = index + 1;
             self.raft.raft_log.applied = end;
             self.unapplied_members.pop_front_if(|(at, _)| *at == end);
@@ -440,7 +471,10 @@ impl Replica {
                 let journal = &self.journal;
                 journal.add_snapshot(self.writes.synced(journal));
             }
-            if let Some((_, responder)) = self.proposals.pop_front_if(|(at, _)| *at == Some(end)) {
+            if let Some(Proposal { responder, .. }) = self
+                .proposals
+                .pop_front_if(|proposal| proposal.end == Some(end))
+            {
                 round.outcomes.push((responder, Some(Outcome { applied })));
             }
         }

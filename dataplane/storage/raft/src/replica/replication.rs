@@ -35,6 +35,15 @@ pub(crate) struct Sent {
     end: u64,
 }
 
+/// A follower's answer to a snapshot.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Installed {
+    /// The end of the entries that the snapshot includes.
+    pub end: u64,
+    /// The follower's vote.
+    pub vote: Vote,
+}
+
 /// What the loop does for a replica.
 #[derive(Debug)]
 pub(crate) enum Effect {
@@ -59,7 +68,7 @@ struct Follower {
     has_answered: bool,
     /// The end of the committed entries, as far as it was told.
     told_committed: u64,
-    /// How far the next probe goes back after a conflict. Doubles, because a pod of 743f1a3 does not say where its log ends.
+    /// How far the next probe goes back after a conflict. Doubles, because a pod of release 0.2 does not say where its log ends.
     step_back: u64,
     is_fetching: bool,
     /// Set between two reads from disk.
@@ -92,7 +101,7 @@ impl Followers {
 
     pub(super) fn has_answered(&self, node: u64) -> bool {
         let mut all = self.all.iter();
-        all.any(|it| it.session.node == node && it.has_answered)
+        all.any(|follower| follower.session.node == node && follower.has_answered)
     }
 
     fn of(&mut self, node: u64) -> Option<&mut Follower> {
@@ -213,7 +222,7 @@ impl Replica {
         let log = self.raft.store();
         let mut committed = self.raft.raft_log.committed;
         if count == 0 && previous_end < committed {
-            // A joining replica of 743f1a3 that has more entries would wait to apply them, and fail the probe.
+            // A joining replica of release 0.2 that has more entries would wait to apply them, and fail the probe.
             committed = 0;
         }
         let previous = log.position(previous_end);
@@ -322,17 +331,17 @@ impl Replica {
         self.send_requests()
     }
 
-    /// Takes the answer to [`Effect::Snapshot`]: the end of the snapshot, and the follower's vote. `None`: there is none.
+    /// Takes the answer to [`Effect::Snapshot`]. `None`: there is none.
     pub(crate) fn on_installed(
         &mut self,
         session: Session,
-        answer: Option<(u64, Vote)>,
+        answer: Option<Installed>,
     ) -> Result<(), LogError> {
         match answer {
-            Some((end, vote)) if Some(vote.leader) == self.leadership() => {
+            Some(Installed { end, vote }) if Some(vote.leader) == self.leadership() => {
                 return self.on_matched(session, end);
             }
-            Some((_, vote)) => self.yield_to(vote)?,
+            Some(Installed { vote, .. }) => self.yield_to(vote)?,
             None => {}
         }
         self.on_unreachable(session);
@@ -366,7 +375,7 @@ impl Replica {
         });
         self.step(MessageType::MsgAppendResponse, answer)?;
         let progress = self.raft.prs().get(session.node);
-        if is_probed && progress.is_some_and(|it| it.next_idx <= self.log().end) {
+        if is_probed && progress.is_some_and(|progress| progress.next_idx <= self.log().end) {
             self.raft.send_append(session.node);
         }
         self.send_requests()?;

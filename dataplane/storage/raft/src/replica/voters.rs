@@ -22,8 +22,12 @@ pub(super) fn tracker(
         ..ConfChangeSingle::default()
     };
     let mut tracker = ProgressTracker::new(MESSAGES_IN_FLIGHT_MAX);
-    let voters = members.voter_sets().first().into_iter().flatten();
-    let voters = voters.map(|node| change(ConfChangeType::AddNode, *node));
+    let voters = members
+        .voter_sets()
+        .first()
+        .into_iter()
+        .flatten()
+        .map(|node| change(ConfChangeType::AddNode, *node));
     let learners = members.learners();
     for added in voters.chain(learners.map(|node| change(ConfChangeType::AddLearnerNode, node))) {
         let (configuration, changes) = Changer::new(&tracker).simple(&[added])?;
@@ -33,8 +37,9 @@ pub(super) fn tracker(
         let added = new
             .iter()
             .map(|node| change(ConfChangeType::AddNode, *node));
-        let removed = old.difference(new);
-        let removed = removed.map(|node| change(ConfChangeType::RemoveNode, *node));
+        let removed = old
+            .difference(new)
+            .map(|node| change(ConfChangeType::RemoveNode, *node));
         let joint: Vec<_> = added.chain(removed).collect();
         let (configuration, changes) = Changer::new(&tracker).enter_joint(false, &joint)?;
         tracker.apply_conf(configuration, changes, next);

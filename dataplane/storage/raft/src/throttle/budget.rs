@@ -12,12 +12,13 @@
 //! [`FollowerLag::is_exempt`].
 
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use anabranch_domain::Timestamp;
 use anabranch_domain::throttle::{Bucket, RetryAfter};
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep};
 
@@ -76,10 +77,7 @@ impl FollowerThrottle {
         let Some(bucket) = &self.bucket else { return };
         let _first_in_line = self.queue.lock().await;
         loop {
-            let checked = {
-                let mut bucket = bucket.lock().unwrap_or_else(PoisonError::into_inner);
-                bucket.check_debt(self.now())
-            };
+            let checked = bucket.lock().check_debt(self.now());
             match checked {
                 Ok(()) => return,
                 Err(RetryAfter(pause)) => sleep(pause).await,
@@ -89,8 +87,7 @@ impl FollowerThrottle {
 
     fn charge(&self, bytes: u64) {
         if let Some(bucket) = &self.bucket {
-            let mut bucket = bucket.lock().unwrap_or_else(PoisonError::into_inner);
-            bucket.charge(self.now(), bytes);
+            bucket.lock().charge(self.now(), bytes);
         }
     }
 }

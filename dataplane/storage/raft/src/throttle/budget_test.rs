@@ -6,7 +6,8 @@ use anabranch_store::keys::LogKey;
 use anabranch_store::{Family, MemoryStore, Store, WriteSet, commit};
 
 use crate::TailCache;
-use crate::catch_up::{CatchUp, MESSAGE_TARGET_BYTES};
+use crate::catch_up::{CatchUp, Fetched};
+use crate::message_size::MESSAGE_TARGET_BYTES;
 use crate::repair::LogRepair;
 use crate::throttle::budget::*;
 use crate::types::Vote;
@@ -59,7 +60,7 @@ impl Reader {
     /// The number of entries that one message takes from disk.
     async fn read(&mut self, index: u64) -> u64 {
         let read = self.0.read(index, self.1.take()).await;
-        let (entries, reads, _) = read.expect("the entries are intact");
+        let Fetched { entries, reads, .. } = read.expect("the entries are intact");
         self.1 = Some(reads);
         entries.len() as u64
     }

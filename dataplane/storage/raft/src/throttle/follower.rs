@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::catch_up::MESSAGE_TARGET_BYTES;
+use crate::message_size::MESSAGE_TARGET_BYTES;
 
 /// An entry that is uncommitted for this long may be waiting for a lagging follower.
 const COMMIT_STALL_TIMEOUT: Duration = Duration::from_millis(300);
@@ -33,8 +33,14 @@ pub(super) struct FollowerLag {
     appended_bytes: Option<u64>,
     /// The growth of the log that was not sent to this follower yet.
     free_bytes: u64,
-    /// The end of the applied entries, and since when the next entry has waited for a majority.
-    uncommitted: Option<(u64, Instant)>,
+    uncommitted: Option<Uncommitted>,
+}
+
+/// An entry that waits for a majority.
+#[derive(Clone, Copy, Debug)]
+struct Uncommitted {
+    index: u64,
+    since: Instant,
 }
 
 impl FollowerLag {
@@ -52,13 +58,16 @@ impl FollowerLag {
             self.uncommitted = None;
         } else if self
             .uncommitted
-            .is_none_or(|(end, _)| end != progress.applied_end)
+            .is_none_or(|entry| entry.index != progress.applied_end)
         {
-            self.uncommitted = Some((progress.applied_end, now));
+            self.uncommitted = Some(Uncommitted {
+                index: progress.applied_end,
+                since: now,
+            });
         }
-        let is_stalled = self
-            .uncommitted
-            .is_some_and(|(_, since)| now.saturating_duration_since(since) >= COMMIT_STALL_TIMEOUT);
+        let is_stalled = self.uncommitted.is_some_and(|entry| {
+            now.saturating_duration_since(entry.since) >= COMMIT_STALL_TIMEOUT
+        });
         is_stalled || self.free_bytes >= MESSAGE_TARGET_BYTES as u64
     }
 

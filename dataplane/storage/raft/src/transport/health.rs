@@ -82,9 +82,10 @@ impl Health {
     /// Whether the pod has reported that it cannot read its log of `shard`.
     pub(super) fn cannot_read(&self, shard: ShardUid) -> bool {
         let shard = shard.to_bytes();
-        let is_it = |unreadable: &[u8]| *unreadable == shard;
-        let status = self.status.as_ref();
-        status.is_some_and(|status| status.unreadable.iter().any(|it| is_it(it)))
+        self.status
+            .iter()
+            .flat_map(|status| &status.unreadable)
+            .any(|unreadable| unreadable[..] == shard)
     }
 }
 

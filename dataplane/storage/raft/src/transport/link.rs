@@ -61,8 +61,7 @@ impl Link {
             pod: self.pod.clone(),
             text,
         };
-        let response = self.calls.call(request).await;
-        let response = response.map_err(|status| {
+        let response = self.calls.call(request).await.map_err(|status| {
             let text = format!("{}: {}", status.code(), status.message());
             peer_error(text)
         })?;
@@ -91,10 +90,13 @@ impl Transport for ToPod {
         &self,
         frames: RequestBatches<pb::Request, pb::Response>,
     ) -> Result<BoxStream<'static, Result<Vec<pb::Response>, Status>>, Status> {
-        let peers = self.peers.upgrade();
-        let peers = peers.ok_or_else(|| Status::cancelled("this process is shutting down"))?;
-        let url = peers.url(&self.pod);
-        let url = url.ok_or_else(|| Status::unavailable("the pod has no address"))?;
+        let peers = self
+            .peers
+            .upgrade()
+            .ok_or_else(|| Status::cancelled("this process is shutting down"))?;
+        let url = peers
+            .url(&self.pod)
+            .ok_or_else(|| Status::unavailable("the pod has no address"))?;
         let endpoint = grpc::endpoint(url)?;
         let mut client = RaftServiceClient::new(peers.connector().connect_lazy(endpoint))
             .max_decoding_message_size(MESSAGE_BYTES_MAX)

@@ -139,9 +139,11 @@ impl AppendEntries {
         request: pb::AppendEntries,
     ) -> Result<Self, Malformed> {
         let previous = request.previous.map(position_from_proto);
-        let entries = request.entries.into_iter();
-        let entries = entries.map(|entry| entry_from_proto(shard, entry));
-        let entries: Vec<_> = entries.collect::<Result<_, _>>()?;
+        let entries: Vec<_> = request
+            .entries
+            .into_iter()
+            .map(|entry| entry_from_proto(shard, entry))
+            .collect::<Result<_, _>>()?;
         // The library does not check this, and a gap in the log would never be noticed.
         let mut expected = (end_of(previous)..).zip(&entries);
         if !expected.all(|(index, entry)| entry.position.index == index) {
@@ -184,7 +186,7 @@ fn entry_from_proto(shard: ShardUid, entry: pb::Entry) -> Result<SentEntry, Malf
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Appended {
     Done,
-    /// The log lacks the previous entry. At most this many of its entries are the leader's; 743f1a3 does not say.
+    /// The log lacks the previous entry. At most this many of its entries are the leader's. Release 0.2 sends no number.
     Conflict(Option<u64>),
     HigherVote(Vote),
 }
@@ -295,8 +297,9 @@ pub(super) fn snapshot_from_proto(
     request: &pb::InstallSnapshot,
 ) -> Result<(LeaderId, ShardSnapshot), Malformed> {
     let snapshot = ShardSnapshot::decode(shard, &request.snapshot).ok();
-    let snapshot = snapshot.filter(|snapshot| snapshot.position.is_some());
-    let snapshot = snapshot.ok_or(Malformed("snapshot"))?;
+    let snapshot = snapshot
+        .filter(|snapshot| snapshot.position.is_some())
+        .ok_or(Malformed("snapshot"))?;
     Ok((vote_from_proto(request.vote)?.leader, snapshot))
 }
 

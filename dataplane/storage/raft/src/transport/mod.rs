@@ -16,14 +16,15 @@ mod service;
 use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
-use anabranch_domain::{PodName, ShardUid, Timestamp};
+use anabranch_domain::{PodName, ReplicaId, ShardUid, Timestamp};
 use anabranch_net::{Connector, Tcp};
 use anabranch_process::abort_on_panic;
 pub(crate) use link::{Link, PeerError};
 pub(crate) use messages::request;
+use parking_lot::Mutex;
 pub use service::{Directory, RaftServer};
 use tokio::time::{Instant, sleep, timeout};
 
@@ -104,17 +105,13 @@ impl Peers {
         &self.pod
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<PodName, Arc<Peer>>> {
-        self.others.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Starts to monitor `pod`.
     pub fn watch(&self, pod: &PodName) {
         self.peer(pod);
     }
 
     fn peer(&self, pod: &PodName) -> Arc<Peer> {
-        let mut peers = self.lock();
+        let mut peers = self.others.lock();
         if let Some(peer) = peers.get(pod) {
             return peer.clone();
         }
@@ -141,11 +138,14 @@ impl Peers {
     }
 
     /// The node ids and pods of all processes that have reported their status.
-    pub fn known(&self) -> Vec<(u64, PodName)> {
-        let peers = self.lock();
+    pub fn known(&self) -> Vec<ReplicaId> {
+        let peers = self.others.lock();
         let known = peers.iter().filter_map(|(pod, peer)| {
-            let health = peer.health.lock().unwrap_or_else(PoisonError::into_inner);
-            Some((health.node()?, pod.clone()))
+            let health = peer.health.lock();
+            Some(ReplicaId {
+                node: health.node()?,
+                pod: pod.clone(),
+            })
         });
         known.collect()
     }
@@ -157,11 +157,11 @@ impl Peers {
 
     /// The system clocks of the other living pods. `None` for one that has not told its time.
     pub fn system_times(&self) -> Vec<Option<Timestamp>> {
-        let peers = self.lock();
+        let peers = self.others.lock();
         let now = Instant::now();
         let others = peers.iter().filter(|(pod, _)| **pod != self.pod);
         let times = others.filter_map(|(_, peer)| {
-            let health = peer.health.lock().unwrap_or_else(PoisonError::into_inner);
+            let health = peer.health.lock();
             health.is_reporting(now).then(|| health.system_time(now))
         });
         times.collect()
@@ -177,7 +177,7 @@ impl Peers {
             return node == self.node;
         }
         let peer = self.peer(pod);
-        let health = peer.health.lock().unwrap_or_else(PoisonError::into_inner);
+        let health = peer.health.lock();
         health.is_alive(node, Instant::now())
     }
 
@@ -187,7 +187,7 @@ impl Peers {
             return true;
         }
         let peer = self.peer(pod);
-        let health = peer.health.lock().unwrap_or_else(PoisonError::into_inner);
+        let health = peer.health.lock();
         health.is_answering(Instant::now())
     }
 
@@ -197,28 +197,22 @@ impl Peers {
             return false;
         }
         if pod == &self.pod {
-            return !self.unreadable().contains(&shard);
+            return !self.unreadable.lock().contains(&shard);
         }
         let peer = self.peer(pod);
-        let health = peer.health.lock().unwrap_or_else(PoisonError::into_inner);
+        let health = peer.health.lock();
         !health.cannot_read(shard)
     }
 
     fn knows_cold_ranges(&self, pod: &PodName) -> bool {
         let peer = self.peer(pod);
-        let health = peer.health.lock().unwrap_or_else(PoisonError::into_inner);
+        let health = peer.health.lock();
         health.knows_cold_ranges()
-    }
-
-    fn unreadable(&self) -> MutexGuard<'_, BTreeSet<ShardUid>> {
-        self.unreadable
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sets whether this process can read its log of `shard`. The next ping reports it.
     pub fn set_readable(&self, shard: ShardUid, is_readable: bool) {
-        let mut unreadable = self.unreadable();
+        let mut unreadable = self.unreadable.lock();
         if is_readable {
             unreadable.remove(&shard);
         } else if unreadable.len() < UNREADABLE_LOGS_MAX {
@@ -228,22 +222,23 @@ impl Peers {
 
     fn record_message(&self, pod: &PodName, status: Option<pb::PodStatus>) {
         let peer = self.peer(pod);
-        let mut health = peer.health.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut health = peer.health.lock();
         health.record_message(status, Instant::now());
     }
 
     fn record_answer(&self, pod: &PodName) {
         let peer = self.peer(pod);
-        let mut health = peer.health.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut health = peer.health.lock();
         health.record_answer(Instant::now());
     }
 
     /// The status of this process.
     fn status(&self) -> pb::PodStatus {
-        let unreadable = self.unreadable();
-        let unreadable = unreadable.iter();
+        let unreadable = self.unreadable.lock();
+
         pb::PodStatus {
             unreadable: unreadable
+                .iter()
                 .map(|shard| shard.to_bytes().to_vec().into())
                 .collect(),
             node: self.node,
@@ -267,7 +262,7 @@ impl Peers {
     /// Tells the other processes that this one shuts down. They take over its leaderships at once.
     pub async fn leave(&self) {
         self.is_leaving.store(true, Ordering::Release);
-        let peers: Vec<_> = self.lock().values().cloned().collect();
+        let peers: Vec<_> = self.others.lock().values().cloned().collect();
         let pings = peers.iter().map(|peer| peer.link.call(self.ping()));
         // A process that misses the message detects the silence later.
         let _ = timeout(LEAVE_TIMEOUT, futures_util::future::join_all(pings)).await;

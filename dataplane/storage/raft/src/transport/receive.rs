@@ -19,11 +19,18 @@ use crate::lifecycle::Lifecycle;
 use crate::log_state::LogState;
 use crate::membership::joining;
 use crate::pod_loop::ReplicaHandle;
-use crate::replica::Replica;
+use crate::replica::{Campaign, Replica};
 use crate::types::{LeaderId, Vote, end_of};
 
 /// How long the target of a leadership transfer waits for the rest of the leader's log.
 const TAKE_OVER_TIMEOUT: Duration = Duration::from_millis(400);
+
+/// How a replica would answer a vote request.
+pub(crate) struct PreVoted {
+    pub is_granted: bool,
+    /// The living leader that the replica follows, if that is why it would refuse.
+    pub leader: Option<PodName>,
+}
 
 /// Handles the messages for one group. See the [module](self).
 #[derive(Clone, Copy)]
@@ -32,7 +39,7 @@ pub(crate) struct Receiver<'a>(pub &'a GroupState);
 impl Receiver<'_> {
     /// Does not wait if the group runs, so that the requests of one stream keep their order.
     async fn replica(self) -> Result<Arc<ReplicaHandle>, LogError> {
-        self.0.suspicion().last_message_at = Some(Instant::now());
+        self.0.leader_watch.lock().last_message_at = Some(Instant::now());
         match self.0.replica() {
             Some(replica) => Ok(replica),
             // Boxed, because this future is made for every request.
@@ -83,10 +90,10 @@ impl Receiver<'_> {
         let journal = &self.0.journal;
         let leader = request.leader;
         let refusal = {
-            let mut suspicion = self.0.suspicion();
-            suspicion.leader_is_candidate = false;
-            suspicion.leaderless_since = None;
-            suspicion.refusal
+            let mut leader_watch = self.0.leader_watch.lock();
+            leader_watch.leader_is_candidate = false;
+            leader_watch.leaderless_since = None;
+            leader_watch.refusal
         };
         if refusal.is_some_and(|refusal| refusal == Refusal::now(journal, leader)) {
             return Err(Refusal::error());
@@ -101,8 +108,9 @@ impl Receiver<'_> {
         // The replica can apply only what this request shows to be in the leader's log.
         let end = end_of(request.previous) + request.entries.len() as u64;
         let committed = request.committed.filter(|at| at.index < end);
-        let answer = self.answer_or_repair(&replica, leader, |it| it.append_entries(request));
-        let answer = answer.await?;
+        let answer = self
+            .answer_or_repair(&replica, leader, |it| it.append_entries(request))
+            .await?;
         if answer == Appended::Done && self.0.is_joining() {
             Box::pin(joining::finish_if_caught_up(self.0, leader, committed)).await?;
         }
@@ -120,34 +128,40 @@ impl Receiver<'_> {
         self.answer(&replica, |it| it.vote(request, is_open)).await
     }
 
-    /// Returns whether this replica would grant a vote request, and the leader if that is why it would refuse.
-    pub(crate) async fn pre_vote(
-        self,
-        request: RequestVote,
-    ) -> Result<(bool, Option<PodName>), LogError> {
+    /// A pre-vote: tells a candidate whether an election would succeed, and changes no vote.
+    pub(crate) async fn pre_vote(self, request: RequestVote) -> Result<PreVoted, LogError> {
         let replica = self.replica().await?;
         let candidate = request.vote.leader.node;
         if let Some(leader) = self.leader_other_than(candidate, &replica) {
             // See `Election::wake_leader`.
-            replica.try_change(|it| {
-                it.repeat_commit_index(candidate);
+            replica.try_change(|replica| {
+                replica.repeat_commit_index(candidate);
                 Ok(())
             })?;
-            return Ok((false, Some(leader)));
+            return Ok(PreVoted {
+                is_granted: false,
+                leader: Some(leader),
+            });
         }
         if self.0.is_joining() {
-            return Ok((false, None));
+            return Ok(PreVoted {
+                is_granted: false,
+                leader: None,
+            });
         }
         if Leadership(self.0).is_here() {
-            self.0.suspicion().is_asked_to_lead = true;
+            self.0.leader_watch.lock().is_asked_to_lead = true;
         }
         let known = self.0.journal.with(|state| (state.vote, state.last));
         let (vote, last) = known.ok_or(LogError::Reloading)?;
         if vote.is_some_and(|vote| vote.elected(candidate)) {
             // The last known leader asks for votes, so it no longer leads.
-            self.0.suspicion().leader_is_candidate = true;
+            self.0.leader_watch.lock().leader_is_candidate = true;
         }
-        Ok((request.last >= last, None))
+        Ok(PreVoted {
+            is_granted: request.last >= last,
+            leader: None,
+        })
     }
 
     /// The living leader that this replica follows, unless that is `candidate`.
@@ -178,7 +192,7 @@ impl Receiver<'_> {
     /// A leader that transfers its leadership. Returns the reason for a refusal; empty if this replica campaigns.
     pub(crate) async fn transfer_leader(self, request: Transfer) -> Result<&'static str, LogError> {
         if request.to != self.0.settings.node {
-            // A leader of 743f1a3 tells all its followers.
+            // A leader of release 0.2 tells all its followers.
             return Ok("");
         }
         let replica = self.replica().await?;
@@ -190,7 +204,9 @@ impl Receiver<'_> {
             .wait_for(deadline, |it| it.can_take_over(&request))
             .await
         {
-            Some(true) => replica.try_change(|it| it.campaign(true)).map(|()| ""),
+            Some(true) => replica
+                .try_change(|it| it.campaign(Campaign::Transfer))
+                .map(|()| ""),
             Some(false) => Ok("the replica has voted since, or has diverged"),
             None => Ok("the replica lacks a part of the log"),
         }

@@ -12,6 +12,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::messages::{self, AppendEntries, RequestVote, Transfer};
+use super::receive::PreVoted;
 use crate::proto::raft_service_server::{RaftService, RaftServiceServer};
 use crate::proto::request::Call;
 use crate::proto::response::Answer;
@@ -60,8 +61,8 @@ impl RaftService for RaftServer {
     ) -> Result<Response<Self::ExchangeStream>, Status> {
         let peers = self.peers.clone();
         let directory = self.directory.clone();
-        let received = received(peers.clone(), requests.into_inner());
-        let received = received.take_until(self.shutdown.clone().cancelled_owned());
+        let received = received(peers.clone(), requests.into_inner())
+            .take_until(self.shutdown.clone().cancelled_owned());
         let answers = respond_to(Box::pin(received), move |request: pb::Request| {
             let peers = peers.clone();
             let directory = directory.clone();
@@ -125,8 +126,9 @@ async fn replica_answer(
     shard: ShardUid,
     call: Call,
 ) -> Result<Answer, String> {
-    let group = directory.group(shard);
-    let group = group.ok_or_else(|| format!("no replica of shard {shard} on this pod"))?;
+    let group = directory
+        .group(shard)
+        .ok_or_else(|| format!("no replica of shard {shard} on this pod"))?;
     match call {
         Call::AppendEntries(request) => {
             let created_at = request.created_ms.map(Timestamp::from_millis);
@@ -144,7 +146,7 @@ async fn rare_answer(group: &Group, shard: ShardUid, call: Call) -> Result<Answe
     match call {
         Call::RequestVote(request) if request.is_pre_vote => {
             let request = RequestVote::from_proto(request).map_err(text)?;
-            let (is_granted, leader) = receiver.pre_vote(request).await.map_err(text)?;
+            let PreVoted { is_granted, leader } = receiver.pre_vote(request).await.map_err(text)?;
             Ok(Answer::Voted(pb::Voted {
                 is_granted,
                 leader: leader.map(|pod| pod.to_string()).unwrap_or_default(),
@@ -167,8 +169,11 @@ async fn rare_answer(group: &Group, shard: ShardUid, call: Call) -> Result<Answe
         }
         Call::TransferLeader(request) => {
             let request = Transfer::from_proto(request).map_err(text)?;
-            let refused = receiver.transfer_leader(request).await.map_err(text)?;
-            let refused = refused.to_owned();
+            let refused = receiver
+                .transfer_leader(request)
+                .await
+                .map_err(text)?
+                .to_owned();
             Ok(Answer::Transferred(pb::Transferred { refused }))
         }
         Call::ConfirmLeader(request) => {

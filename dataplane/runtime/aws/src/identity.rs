@@ -13,17 +13,18 @@ use reqwest::header::HeaderValue;
 use reqwest::{Client, ClientBuilder, RequestBuilder};
 use serde::Deserialize;
 
-use super::{aws_endpoint, is_aws_region, shorten};
+use crate::error_response::shorten;
+use crate::{aws_endpoint, is_aws_region};
 
 /// The rest of a response is not read.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 const STS_TIMEOUT: Duration = Duration::from_secs(15);
-/// For services on the node.
+/// The timeout of the credential services that run on the same node.
 const LOCAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// The instance metadata service goes on returning expired keys while it cannot renew them, and AWS accepts them.
 const LIFETIME_MIN: Duration = Duration::from_secs(2);
 
-/// An access key with its secret. Its `Debug` output has neither.
+/// An access key with its secret. The `Debug` output shows neither.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AwsKeys {
     pub access_key_id: String,
@@ -32,13 +33,13 @@ pub struct AwsKeys {
 }
 
 impl AwsKeys {
-    /// The signer of `object_store` panics on a value that no header can hold.
+    /// Rejects a value that no HTTP header can hold, because the signer of `object_store` would panic on it.
     pub fn checked(self) -> Result<Self, IdentityError> {
         let fits = |text: &str| HeaderValue::from_str(text).is_ok();
         if fits(&self.access_key_id) && self.session_token.as_deref().is_none_or(fits) {
             return Ok(self);
         }
-        Err(wrong(
+        Err(misconfigured(
             "the AWS credentials have a control character: remove it".to_owned(),
         ))
     }
@@ -63,6 +64,7 @@ pub enum IdentityError {
     Unavailable(String),
 }
 
+/// Where the process gets temporary keys for its IAM role.
 #[derive(PartialEq, Eq)]
 pub enum IdentitySource {
     /// IAM roles for service accounts.
@@ -78,6 +80,7 @@ pub enum IdentitySource {
         token_file: Option<String>,
         token: Option<String>,
     },
+    /// The role of the EC2 instance.
     Instance {
         endpoint: String,
     },
@@ -108,6 +111,7 @@ struct StsResult {
 }
 
 impl IdentitySource {
+    /// Chooses the first source that the environment variables configure. Sends no request.
     pub fn discover(environment: impl Fn(&str) -> Option<String>) -> Self {
         let variable = |name: &str| environment(name).filter(|value| !value.is_empty());
         if let (Some(token_file), Some(role)) = (
@@ -122,20 +126,25 @@ impl IdentitySource {
                 endpoint: variable("AWS_ENDPOINT_URL_STS"),
             };
         }
-        let relative = variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
-        let url = relative.map(|path| format!("http://169.254.170.2{path}"));
-        if let Some(url) = url.or_else(|| variable("AWS_CONTAINER_CREDENTIALS_FULL_URI")) {
+
+        let container_url = variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")
+            .map(|path| format!("http://169.254.170.2{path}"))
+            .or_else(|| variable("AWS_CONTAINER_CREDENTIALS_FULL_URI"));
+        if let Some(url) = container_url {
             return Self::Container {
                 url,
                 token_file: variable("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"),
                 token: variable("AWS_CONTAINER_AUTHORIZATION_TOKEN"),
             };
         }
-        if variable("AWS_EC2_METADATA_DISABLED").is_some_and(|it| it.eq_ignore_ascii_case("true")) {
+
+        if variable("AWS_EC2_METADATA_DISABLED")
+            .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+        {
             return Self::Missing;
         }
-        let endpoint = variable("AWS_EC2_METADATA_SERVICE_ENDPOINT");
-        let endpoint = endpoint.as_deref().unwrap_or("http://169.254.169.254");
+        let endpoint = variable("AWS_EC2_METADATA_SERVICE_ENDPOINT")
+            .unwrap_or_else(|| "http://169.254.169.254".to_owned());
         Self::Instance {
             endpoint: endpoint.trim_end_matches('/').to_owned(),
         }
@@ -146,7 +155,7 @@ impl IdentitySource {
         matches!(self, Self::WebIdentity { .. } | Self::Container { .. })
     }
 
-    /// New keys and their lifetime. `region` selects the endpoint of STS.
+    /// Returns new keys and their lifetime. `region` selects the endpoint of STS.
     pub async fn fetch(
         &self,
         region: &str,
@@ -184,7 +193,7 @@ impl IdentitySource {
                 if let Some(token) = token {
                     request = request.header("authorization", token);
                 }
-                json_keys(&ask(request, LOCAL_TIMEOUT).await?)?
+                json_keys(&read_response(request, LOCAL_TIMEOUT).await?)?
             }
             Self::Instance { endpoint } => {
                 let keys = instance_keys(&build(client().no_proxy())?, endpoint).await;
@@ -192,7 +201,10 @@ impl IdentitySource {
             }
             Self::Missing => return Err(IdentityError::Missing(None)),
         };
-        let expiration = keys.expiration.and_then(|it| it.parse::<Timestamp>().ok());
+
+        let expiration = keys
+            .expiration
+            .and_then(|text| text.parse::<Timestamp>().ok());
         let lifetime = expiration.map_or(Duration::from_mins(15), |end| {
             Duration::try_from(end.duration_since(Timestamp::now())).unwrap_or_default()
         });
@@ -218,8 +230,9 @@ impl fmt::Debug for IdentitySource {
 
 /// The kubelet replaces the file, so it is read each time.
 async fn read_token(path: &str) -> Result<String, IdentityError> {
-    let token = tokio::fs::read_to_string(path).await;
-    let token = token.map_err(|error| wrong(format!("cannot read the token {path}: {error}")))?;
+    let token = tokio::fs::read_to_string(path)
+        .await
+        .map_err(|error| misconfigured(format!("cannot read the token {path}: {error}")))?;
     Ok(token.trim().to_owned())
 }
 
@@ -236,37 +249,47 @@ async fn assume_role(
         .append_pair("RoleSessionName", session)
         .append_pair("WebIdentityToken", token)
         .finish();
-    let request = request.header("content-type", "application/x-www-form-urlencoded");
-    let body = ask(request.body(form), STS_TIMEOUT).await?;
+    let request = request
+        .header("content-type", "application/x-www-form-urlencoded")
+        .body(form);
+    let body = read_response(request, STS_TIMEOUT).await?;
     let response: StsResponse = quick_xml::de::from_str(&body).map_err(|_| no_keys())?;
     Ok(response.result.keys)
 }
 
 /// Uses version 2 of the instance metadata service.
 async fn instance_keys(client: &Client, endpoint: &str) -> Result<TemporaryKeys, IdentityError> {
-    let request = client.put(format!("{endpoint}/latest/api/token"));
-    let request = request.header("x-aws-ec2-metadata-token-ttl-seconds", "60");
-    let token = ask(request, LOCAL_TIMEOUT).await?;
+    let request = client
+        .put(format!("{endpoint}/latest/api/token"))
+        .header("x-aws-ec2-metadata-token-ttl-seconds", "60");
+    let token = read_response(request, LOCAL_TIMEOUT).await?;
     let get = |role: &str| {
         let url = format!("{endpoint}/latest/meta-data/iam/security-credentials/{role}");
-        ask(
+        read_response(
             client.get(url).header("x-aws-ec2-metadata-token", &token),
             LOCAL_TIMEOUT,
         )
     };
+    // The path without a role lists the role of the instance.
     let role = get("").await?;
     json_keys(&get(role.trim()).await?)
 }
 
 fn build(builder: ClientBuilder) -> Result<Client, IdentityError> {
-    builder.build().map_err(|error| wrong(with_causes(&error)))
+    builder
+        .build()
+        .map_err(|error| misconfigured(with_causes(&error)))
 }
 
-fn wrong(message: String) -> IdentityError {
+fn misconfigured(message: String) -> IdentityError {
     IdentityError::Configuration(message)
 }
 
-async fn ask(request: RequestBuilder, timeout: Duration) -> Result<String, IdentityError> {
+/// Sends a request to a source of credentials, and returns the body of a successful response.
+async fn read_response(
+    request: RequestBuilder,
+    timeout: Duration,
+) -> Result<String, IdentityError> {
     let about = |reason: &str| format!("cannot get AWS credentials: {reason}");
     let exchange = async {
         let mut response = request.timeout(timeout).send().await?;
@@ -285,10 +308,11 @@ async fn ask(request: RequestBuilder, timeout: Duration) -> Result<String, Ident
         let reason = origin.unwrap_or_default() + &with_causes(&error.without_url());
         IdentityError::Unavailable(about(&reason))
     })?;
+
     let summary = || about(&format!("{status}: {}", shorten(&body)));
     match status.as_u16() {
         200 => String::from_utf8(body).map_err(|_| no_keys()),
-        400..=404 if !is_transient(&body) => Err(wrong(summary())),
+        400..=404 if !is_transient(&body) => Err(misconfigured(summary())),
         _ => Err(IdentityError::Unavailable(summary())),
     }
 }
@@ -309,7 +333,7 @@ fn json_keys(body: &str) -> Result<TemporaryKeys, IdentityError> {
     serde_json::from_str(body).map_err(|_| no_keys())
 }
 
-/// Without the response, which may hold a part of the keys.
+/// The message omits the response, which may hold a part of the keys.
 fn no_keys() -> IdentityError {
     IdentityError::Unavailable("cannot get AWS credentials: the response has none".to_owned())
 }

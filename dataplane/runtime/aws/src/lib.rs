@@ -1,16 +1,20 @@
-//! What the bucket and the targets of pipes share: the AWS identity of the process, and HTTP for `object_store`.
+//! What the bucket and the targets of pipes need to call AWS and compatible object stores.
+//!
+//! * [`IdentitySource`] finds the AWS credentials of the process, and [`Renewing`] replaces them before they expire.
+//! * [`transfer`] sends one HTTP request with deadlines. [`Transport`] makes `object_store` use it.
+//! * [`ErrorResponse`] is an error of an object store, with its status and its code.
+//!
+//! **Invariants:** every request ends when it stalls. No error and no `Debug` output shows a secret.
 
+mod error_response;
 mod identity;
 mod region;
 mod renewing;
+pub mod transfer;
 mod transport;
 
+pub use error_response::{ErrorResponse, cause};
 pub use identity::{AwsKeys, IdentityError, IdentitySource};
 pub use region::{aws_endpoint, is_aws_region};
 pub use renewing::Renewing;
-pub use transport::{Refusal, Refusals, Transport};
-
-/// The start of a response, for a message.
-fn shorten(body: &[u8]) -> String {
-    String::from_utf8_lossy(body).chars().take(500).collect()
-}
+pub use transport::{ConvertErrors, Transport};

@@ -6,7 +6,8 @@ pub fn is_aws_region(text: &str) -> bool {
     let [area, words @ .., number] = &parts[..] else {
         return false;
     };
-    let is_word = |word: &&str| !word.is_empty() && word.bytes().all(|it| it.is_ascii_lowercase());
+    let is_word =
+        |word: &&str| !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_lowercase());
     area.len() <= 4
         && is_word(area)
         && !words.is_empty()

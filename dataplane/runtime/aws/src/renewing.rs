@@ -1,9 +1,9 @@
-//! A token that expires, and is replaced in time.
+//! A cache for one token, such as temporary AWS keys, that renews the token before it expires.
 
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -12,7 +12,7 @@ const LIFETIME_MAX: Duration = Duration::from_hours(12);
 
 pub struct Renewing<T> {
     current: Mutex<Option<Current<T>>>,
-    /// Held by the one caller that fetches.
+    /// The one caller that fetches a new token holds this lock.
     fetching: tokio::sync::Mutex<()>,
 }
 
@@ -38,30 +38,34 @@ impl<T: Clone> Renewing<T> {
         &self,
         fetch: impl Future<Output = Result<(T, Duration), E>>,
     ) -> Result<T, E> {
-        let _fetching = match (self.fetching.try_lock(), self.before(|it| it.expires_at)) {
+        let _fetching = match (
+            self.fetching.try_lock(),
+            self.token_before(|current| current.expires_at),
+        ) {
             (Ok(guard), _) => guard,
             (Err(_), Some(token)) => return Ok(token),
             (Err(_), None) => self.fetching.lock().await,
         };
-        if let Some(token) = self.before(|it| it.renew_at) {
+        if let Some(token) = self.token_before(|current| current.renew_at) {
             return Ok(token);
         }
-        let asked = Instant::now();
+
+        let requested_at = Instant::now();
         let fetched = fetch.await;
-        let mut current = self.lock();
+        let mut current = self.current.lock();
         match fetched {
             Ok((token, lifetime)) => {
                 let lifetime = lifetime.min(LIFETIME_MAX);
                 *current = Some(Current {
                     token: token.clone(),
-                    renew_at: asked + lifetime / 2,
-                    expires_at: asked + lifetime,
+                    renew_at: requested_at + lifetime / 2,
+                    expires_at: requested_at + lifetime,
                 });
                 Ok(token)
             }
             Err(error) => {
                 let now = Instant::now();
-                let Some(old) = current.as_mut().filter(|it| now < it.expires_at) else {
+                let Some(old) = current.as_mut().filter(|old| now < old.expires_at) else {
                     return Err(error);
                 };
                 warn!(%error, "cannot renew a token, using the old one");
@@ -73,20 +77,18 @@ impl<T: Clone> Renewing<T> {
 
     /// Makes the next call fetch a token.
     pub fn renew_soon(&self) {
-        if let Some(current) = self.lock().as_mut() {
+        if let Some(current) = self.current.lock().as_mut() {
             current.renew_at = Instant::now();
         }
     }
 
-    /// The token, unless this time of it has come.
-    fn before(&self, time: impl Fn(&Current<T>) -> Instant) -> Option<T> {
-        let current = self.lock();
-        let current = current.as_ref().filter(|it| Instant::now() < time(it));
-        current.map(|it| it.token.clone())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Current<T>>> {
-        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+    /// The current token, if its `deadline` has not come yet.
+    fn token_before(&self, deadline: impl Fn(&Current<T>) -> Instant) -> Option<T> {
+        self.current
+            .lock()
+            .as_ref()
+            .filter(|current| Instant::now() < deadline(current))
+            .map(|current| current.token.clone())
     }
 }
 

@@ -1,6 +1,7 @@
-//! One request to an object store. It fails when it stalls, or when it is too slow on average. A slow link may take long.
+//! Sends one request to an object store. The request fails when it stalls, or when it is too slow on average. It has no fixed
+//! timeout, so that a large object also passes through a slow link.
 //!
-//! **Invariant:** a response has a bounded size, and both directions have a least rate, so each request ends.
+//! **Invariant:** a response has a bounded size, and both directions have a minimum rate, so each request ends.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -17,50 +18,51 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 /// How long a request may make no progress.
 const STALL_MAX: Duration = Duration::from_secs(20);
-/// An upload or a download may take so long in addition to the time that its [`Pace`] gives it.
+/// An upload or a download may take this long in addition to the time that its [`MinRate`] gives it.
 const GRACE: Duration = Duration::from_mins(10);
-/// A download shows progress each time so much has arrived. That lets 150 downloads share 1 Mbit/s.
+/// A download shows progress each time this much has arrived. That lets 150 downloads share 1 Mbit/s.
 const PROGRESS_BYTES: usize = 16 << 10;
-/// An upload shows progress each time the connection takes so much.
+/// An upload shows progress each time the connection takes this much.
 const PIECE_BYTES: usize = 64 << 10;
-/// Linux buffers up to so much of an upload, whose progress is then invisible.
+/// Linux buffers up to this much of an upload, whose progress is then invisible.
 const BUFFERED_BYTES_MAX: u64 = 4 << 20;
 /// That buffer may drain this slowly, in bytes a millisecond.
 const DRAIN_RATE_MIN: u64 = 100;
-/// For a response that announces its length, as each object does. It has room for the largest batch of a pipe, in base64.
+/// The limit of a response that announces its length, as each object does. It has room for the largest batch of a pipe, in base64.
 const OBJECT_BYTES_MAX: usize = 1 << 30;
-/// For errors, and for responses without a length. A listing of 1,000 keys of the greatest length has half of it.
+/// The limit of errors, and of responses without a length. A listing of 1,000 keys of the greatest length is half as large.
 const DOCUMENT_BYTES_MAX: usize = 16 << 20;
 
-/// The least average rate of a transfer.
+/// The minimum average rate of a transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Pace {
+pub struct MinRate {
     bytes_per_second: u64,
 }
 
-impl Pace {
+impl MinRate {
     /// 150 transfers of the bucket may share 1 Mbit/s.
-    pub(crate) const BUCKET: Self = Self {
+    pub const BUCKET: Self = Self {
         bytes_per_second: 800,
     };
     /// Twelve transfers of pipes may share 1 Mbit/s. Their objects are much larger than those of the bucket.
-    pub(crate) const PIPE: Self = Self {
+    pub const PIPE: Self = Self {
         bytes_per_second: 10_000,
     };
 
+    /// How long a transfer of `bytes` may take.
     fn time_for(self, bytes: usize) -> Duration {
         GRACE + Duration::from_secs(bytes as u64 / self.bytes_per_second)
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum TransferError {
+pub enum TransferError {
     #[error("no response in {} s", .0.as_secs())]
     Stalled(Duration),
     #[error("the response is too slow: {bytes} bytes have arrived in {} s", STALL_MAX.as_secs())]
     TooSlow { bytes: usize },
     #[error("the transfer is slower than {} bytes a second: check the network and the store", .0.bytes_per_second)]
-    BelowPace(Pace),
+    BelowMinRate(MinRate),
     #[error("the response is larger than {} MiB: check the endpoint, and any proxy", .bytes_max >> 20)]
     TooLarge { bytes_max: usize },
 }
@@ -68,14 +70,14 @@ pub(crate) enum TransferError {
 impl From<TransferError> for HttpError {
     fn from(error: TransferError) -> Self {
         match error {
-            TransferError::TooLarge { .. } => lasting(error),
+            TransferError::TooLarge { .. } => non_retryable(error),
             _ => Self::new(HttpErrorKind::Timeout, error),
         }
     }
 }
 
 /// A whole response.
-pub(crate) struct Received {
+pub struct Received {
     pub status: StatusCode,
     pub headers: HeaderMap,
     pub body: Bytes,
@@ -90,31 +92,37 @@ impl From<Received> for HttpResponse {
     }
 }
 
-pub(crate) async fn transfer(
+/// Sends `request`, and reads the whole response into memory.
+pub async fn send(
     client: &Client,
     request: HttpRequest,
-    pace: Pace,
+    min_rate: MinRate,
 ) -> Result<Received, HttpError> {
     let (head, body) = request.into_parts();
     let buffered = BUFFERED_BYTES_MAX.min(body.content_length() as u64);
-    let limit = STALL_MAX + Duration::from_millis(buffered / DRAIN_RATE_MIN);
-    let deadline = Instant::now() + pace.time_for(body.content_length());
+    let stall_limit = STALL_MAX + Duration::from_millis(buffered / DRAIN_RATE_MIN);
+    let deadline = Instant::now() + min_rate.time_for(body.content_length());
+
     let progress = Arc::new(Notify::new());
     let upload = Upload {
         body,
         rest: Bytes::new(),
         progress: Arc::clone(&progress),
     };
-    let request = client.request(head.method, head.uri.to_string());
-    let request = request.headers(head.headers);
-    let sending = request.body(reqwest::Body::wrap(upload)).send();
-    let response = timeout_at(deadline, while_progressing(sending, &progress, limit)).await;
-    let response = response.unwrap_or(Err(TransferError::BelowPace(pace)))?;
-    let mut response = response.map_err(broken)?;
+    let sending = client
+        .request(head.method, head.uri.to_string())
+        .headers(head.headers)
+        .body(reqwest::Body::wrap(upload))
+        .send();
+    let mut response = timeout_at(deadline, while_progressing(sending, &progress, stall_limit))
+        .await
+        .unwrap_or(Err(TransferError::BelowMinRate(min_rate)))?
+        .map_err(retryable)?;
+
     let status = response.status();
     let headers = std::mem::take(response.headers_mut());
     let length = response.content_length().filter(|_| status.is_success());
-    let body = read_body(reqwest::Body::from(response), length, pace).await?;
+    let body = read_body(reqwest::Body::from(response), length, min_rate).await?;
     Ok(Received {
         status,
         headers,
@@ -122,7 +130,7 @@ pub(crate) async fn transfer(
     })
 }
 
-/// Fails if `limit` passes without a notification.
+/// Awaits `work`. Fails if `limit` passes without a notification of `progress`.
 async fn while_progressing<T>(
     work: impl Future<Output = T>,
     progress: &Notify,
@@ -139,23 +147,27 @@ async fn while_progressing<T>(
     }
 }
 
-/// `length` is the one that a successful response has announced.
+/// Reads a whole body. `length` is the length that a successful response has announced.
 async fn read_body(
     mut body: impl Body<Data = Bytes, Error = reqwest::Error> + Unpin,
     length: Option<u64>,
-    pace: Pace,
+    min_rate: MinRate,
 ) -> Result<Bytes, HttpError> {
     let bytes_max = length.map_or(DOCUMENT_BYTES_MAX, |_| OBJECT_BYTES_MAX);
     let too_large = TransferError::TooLarge { bytes_max };
-    let capacity = usize::try_from(length.unwrap_or(0)).ok();
-    let mut bytes = Vec::with_capacity(capacity.filter(|it| *it <= bytes_max).ok_or(too_large)?);
+    let capacity = usize::try_from(length.unwrap_or(0))
+        .ok()
+        .filter(|announced| *announced <= bytes_max)
+        .ok_or(too_large)?;
+    let mut bytes = Vec::with_capacity(capacity);
+
     let began = Instant::now();
     let mut deadline = began + STALL_MAX;
     let mut since_progress = 0;
     loop {
         let next = std::future::poll_fn(|context| Pin::new(&mut body).poll_frame(context));
         let piece = match timeout_at(deadline, next).await {
-            Ok(Some(frame)) => frame.map_err(broken)?.into_data().unwrap_or_default(),
+            Ok(Some(frame)) => frame.map_err(retryable)?.into_data().unwrap_or_default(),
             Ok(None) => return Ok(bytes.into()),
             Err(_) => {
                 let bytes = since_progress;
@@ -166,8 +178,8 @@ async fn read_body(
             return Err(too_large.into());
         }
         bytes.extend_from_slice(&piece);
-        if began.elapsed() > pace.time_for(bytes.len()) {
-            return Err(TransferError::BelowPace(pace).into());
+        if began.elapsed() > min_rate.time_for(bytes.len()) {
+            return Err(TransferError::BelowMinRate(min_rate).into());
         }
         since_progress += piece.len();
         if since_progress >= PROGRESS_BYTES {
@@ -177,20 +189,20 @@ async fn read_body(
     }
 }
 
-/// The library repeats the request, as it does after a server error, which may have taken effect too.
-fn broken(error: reqwest::Error) -> HttpError {
+/// An error after which `object_store` retries. The request may have taken effect, but so may one that ends in a server error.
+fn retryable(error: reqwest::Error) -> HttpError {
     HttpError::new(HttpErrorKind::Request, error.without_url())
 }
 
-/// The library does not repeat the request.
-pub(crate) fn lasting(error: impl std::error::Error + Send + Sync + 'static) -> HttpError {
+/// An error after which `object_store` does not retry.
+pub fn non_retryable(error: impl std::error::Error + Send + Sync + 'static) -> HttpError {
     HttpError::new(HttpErrorKind::Unknown, error)
 }
 
-/// Hands a body to the connection in pieces, and notifies for each.
+/// Hands a body to the connection in pieces, and notifies `progress` of each piece.
 struct Upload {
     body: HttpRequestBody,
-    /// Of the last frame of `body`.
+    /// The unsent part of the last frame of `body`.
     rest: Bytes,
     progress: Arc<Notify>,
 }
@@ -264,7 +276,7 @@ mod tests {
     }
 
     async fn failure(link: Link, length: Option<u64>) -> TransferError {
-        let error = read_body(link, length, Pace::PIPE)
+        let error = read_body(link, length, MinRate::PIPE)
             .await
             .expect_err("it fails");
         *cause(&error).expect("a typed cause")
@@ -293,7 +305,7 @@ mod tests {
     async fn a_large_object_arrives_with_a_hundredth_of_one_megabit_a_second() {
         const LENGTH: usize = 15_000 * 1_250;
         let link = Link::new(1_250, Duration::from_secs(1), 15_000);
-        let body = read_body(link, Some(LENGTH as u64), Pace::BUCKET).await;
+        let body = read_body(link, Some(LENGTH as u64), MinRate::BUCKET).await;
         assert_eq!(body.expect("it arrives").len(), LENGTH);
     }
 
@@ -302,7 +314,7 @@ mod tests {
         let began = Instant::now();
         let link = Link::new(PROGRESS_BYTES, Duration::from_secs(19), 1_000);
         let error = failure(link, None).await;
-        assert_eq!(error, TransferError::BelowPace(Pace::PIPE));
+        assert_eq!(error, TransferError::BelowMinRate(MinRate::PIPE));
         assert!(began.elapsed() < Duration::from_mins(12));
     }
 
@@ -310,7 +322,7 @@ mod tests {
     async fn a_pipe_may_download_for_longer_than_the_grace_with_a_tenth_of_one_megabit_a_second() {
         const LENGTH: usize = 2_000 * 12_500;
         let link = Link::new(12_500, Duration::from_secs(1), 2_000);
-        let body = read_body(link, Some(LENGTH as u64), Pace::PIPE).await;
+        let body = read_body(link, Some(LENGTH as u64), MinRate::PIPE).await;
         assert_eq!(body.expect("it arrives").len(), LENGTH);
     }
 

@@ -1,4 +1,4 @@
-//! Typed error responses of object stores, and the HTTP client that pipes give to `object_store`.
+//! The HTTP client that the targets of pipes give to `object_store`. It adds deadlines and typed error responses.
 
 use async_trait::async_trait;
 use object_store::ClientOptions;
@@ -6,89 +6,16 @@ use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpRequest, HttpResponse, HttpService,
 };
 use reqwest::{Method, StatusCode};
-use serde::Deserialize;
 
-use super::shorten;
-use crate::transfer::{Pace, lasting, transfer};
+use crate::ErrorResponse;
+use crate::transfer::{MinRate, non_retryable, send};
 
-/// The code for a signature whose time is more than 15 minutes off.
-const CLOCK_SKEW: &str = "RequestTimeTooSkewed";
-
-/// An error response. The library keeps the status and the body of those that it has no variant for in a private type.
-/// Source: <https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html>
-#[derive(Debug, thiserror::Error)]
-#[error("{status}: {reason}")]
-pub struct Refusal {
-    pub status: StatusCode,
-    pub code: String,
-    reason: String,
-}
-
-impl Refusal {
-    pub(crate) fn of(status: StatusCode, body: &[u8]) -> Self {
-        let parsed = quick_xml::de::from_str::<ErrorBody>(&String::from_utf8_lossy(body));
-        let ErrorBody { code, message } = parsed.unwrap_or_default();
-        // The other members can repeat the request with its session token.
-        let reason = match code.as_str() {
-            "" => shorten(body),
-            _ => shorten(format!("{code}: {message}").as_bytes()),
-        };
-        Self {
-            status,
-            code,
-            reason,
-        }
-    }
-
-    pub(crate) fn is_archived(&self) -> bool {
-        self.code == "InvalidObjectState"
-    }
-
-    /// Whether the request was damaged or delayed on its way.
-    pub(crate) fn is_transient(&self) -> bool {
-        matches!(
-            &*self.code,
-            "RequestTimeout" | "IncompleteBody" | "BadDigest"
-        )
-    }
-
-    pub(crate) fn is_bad_token(&self) -> bool {
-        matches!(
-            &*self.code,
-            "ExpiredToken" | "InvalidToken" | "TokenRefreshRequired"
-        )
-    }
-
-    pub(crate) fn is_web_page(&self) -> bool {
-        self.code.is_empty() && self.reason.to_ascii_lowercase().contains("<html")
-    }
-
-    pub fn is_clock_skew(&self) -> bool {
-        self.code == CLOCK_SKEW
-    }
-
-    pub fn is_wrong_region(&self) -> bool {
-        self.status == 301 || self.code == "AuthorizationHeaderMalformed"
-    }
-
-    pub fn is_missing_bucket(&self) -> bool {
-        matches!(&*self.code, "NoSuchBucket" | "ContainerNotFound")
-    }
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
-struct ErrorBody {
-    code: String,
-    message: String,
-}
-
-/// Which responses become a [`Refusal`].
+/// Which error responses become an [`ErrorResponse`]. `object_store` handles the others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Refusals {
-    /// Those that the library has no variant for.
+pub enum ConvertErrors {
+    /// The errors that `object_store` has no variant for.
     Untyped,
-    /// Also those about credentials, missing objects and ranges.
+    /// Also the errors about credentials, missing objects and ranges.
     All,
 }
 
@@ -96,12 +23,12 @@ pub enum Refusals {
 #[derive(Clone, Debug)]
 pub struct Transport {
     client: reqwest::Client,
-    refusals: Refusals,
+    convert: ConvertErrors,
 }
 
 impl Transport {
-    pub fn new(client: reqwest::Client, refusals: Refusals) -> Self {
-        Self { client, refusals }
+    pub fn new(client: reqwest::Client, convert: ConvertErrors) -> Self {
+        Self { client, convert }
     }
 }
 
@@ -115,24 +42,26 @@ impl HttpConnector for Transport {
 impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let is_put = request.method() == Method::PUT;
-        let takes_all = self.refusals == Refusals::All;
-        let mut received = transfer(&self.client, request, Pace::PIPE).await?;
+        let mut received = send(&self.client, request, MinRate::PIPE).await?;
+
         let status = received.status;
-        let is_refusal = match status.as_u16() {
+        let converts_all = self.convert == ConvertErrors::All;
+        let is_converted = match status.as_u16() {
             301 | 400 | 403 | 501 => true,
-            404 => is_put || takes_all,
-            401 | 416 => takes_all,
+            404 => is_put || converts_all,
+            401 | 416 => converts_all,
             _ => false,
         };
-        if !is_refusal {
+        if !is_converted {
             return Ok(received.into());
         }
-        let refusal = Refusal::of(status, &received.body);
-        if status == StatusCode::FORBIDDEN && !refusal.is_clock_skew() && !takes_all {
-            // The library has a variant for it.
-            received.body = refusal.reason.into();
+
+        let error = ErrorResponse::parse(status, &received.body);
+        if status == StatusCode::FORBIDDEN && !error.is_clock_skew() && !converts_all {
+            // `object_store` has a variant for a denied request. It quotes the body, which must not show a session token.
+            received.body = error.reason.into();
             return Ok(received.into());
         }
-        Err(lasting(refusal))
+        Err(non_retryable(error))
     }
 }

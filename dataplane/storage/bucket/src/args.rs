@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::{Bucket, BucketConfig, BucketError};
 
-/// Outlasts the throttling of a bucket that scales.
+/// How long a command retries a request. This outlasts the throttling of a bucket while it scales up.
 const COMMAND_RETRY_TIME: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, clap::Args)]
@@ -51,9 +51,9 @@ pub struct ConnectionArgs {
 }
 
 impl BucketArgs {
-    /// `None` if no bucket is named. Sends no request.
+    /// Opens the bucket, or returns `None` if no bucket is named. Sends no request.
     pub fn open(&self) -> Result<Option<Bucket>, BucketError> {
-        let url = self.object_store.as_deref().filter(|it| !it.is_empty());
+        let url = self.object_store.as_deref().filter(|url| !url.is_empty());
         url.map(|url| self.connection.open(url)).transpose()
     }
 }
@@ -79,8 +79,11 @@ impl ConnectionArgs {
             endpoint: self
                 .object_store_endpoint
                 .clone()
-                .filter(|it| !it.is_empty()),
-            region: self.object_store_region.clone().filter(|it| !it.is_empty()),
+                .filter(|url| !url.is_empty()),
+            region: self
+                .object_store_region
+                .clone()
+                .filter(|region| !region.is_empty()),
             ca: ca.transpose()?,
             retry_time,
             ..BucketConfig::new(url)

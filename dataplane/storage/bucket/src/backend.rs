@@ -1,4 +1,4 @@
-//! What a [`Bucket`](crate::Bucket) needs from a store.
+//! What a [`Bucket`](crate::Bucket) needs from an object store.
 
 use std::ops::Range;
 use std::path::Path;
@@ -8,13 +8,14 @@ use bytes::Bytes;
 
 use crate::BucketError;
 
+/// An object in a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listed {
     pub name: String,
     pub bytes: u64,
 }
 
-/// Objects by name. Names are relative to the prefix of the URL, and `/` separates their folders.
+/// Stores objects by name. Names are relative to the prefix of the URL, and `/` separates their folders.
 #[async_trait]
 pub trait Backend: Send + Sync + 'static {
     /// Creates or replaces an object, atomically and durably.
@@ -35,8 +36,8 @@ pub trait Backend: Send + Sync + 'static {
     /// Succeeds if the object does not exist.
     async fn delete(&self, name: &str) -> Result<(), BucketError>;
 
-    /// Tells that the prefix has this claim. A directory without it then counts as unreachable, because it may be on another volume.
-    /// Only the first call counts.
+    /// Announces that the prefix has this ownership claim. A directory without the claim then counts as unreachable, because
+    /// another volume may be mounted at its path. Only the first call counts.
     fn expect_claim(&self, _claim: &str) {}
 
     /// Whether it is known that the objects share a file system with `path`.
@@ -44,7 +45,7 @@ pub trait Backend: Send + Sync + 'static {
         false
     }
 
-    /// Whether it ends a request that stalls. Otherwise the caller sets a deadline for the whole request.
+    /// Whether the backend ends a request that stalls. Otherwise the caller sets a deadline for the whole request.
     fn has_deadlines(&self) -> bool {
         false
     }

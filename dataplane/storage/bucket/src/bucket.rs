@@ -14,15 +14,15 @@ use tokio::time::timeout;
 
 use crate::{Backend, Block, BlockEntries, BucketConfig, BucketError, Footer, Listed};
 
-/// For a request without a large body.
+/// The timeout of a request without a large body.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// A transfer may be this slow, in bytes a millisecond.
 const RATE_MIN: u64 = 250;
-/// The most that S3 returns at once.
+/// The most names that S3 lists in one response.
 const PAGE_MAX: usize = 1_000;
-/// The most chunks that take one request, because their listing needs one name more.
+/// The most chunks that one request lists. The last name of a page only shows whether the chunk before it is set aside.
 pub const CHUNKS_PAGE: usize = PAGE_MAX - 1;
-/// Enough for the footer of a chunk.
+/// The first read of a footer takes this many bytes, which is enough for a chunk.
 const FOOTER_GUESS: u64 = 4_096;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,19 +54,33 @@ pub struct ListedChunk {
 }
 
 impl ListedChunk {
-    /// Whether it has the size in its name. Otherwise it must not count as a copy of its entries.
+    /// Whether the object has the size that its name states. Otherwise it must not count as a copy of its entries.
     pub fn is_whole(&self) -> bool {
         self.bytes == u64::from(self.name.bytes)
     }
 
-    /// For one that is not whole.
+    /// The error for a chunk that is not whole.
     pub fn damage(&self) -> BucketError {
         let reason = format!("it has {} bytes instead of {}", self.bytes, self.name.bytes);
         BucketError::damaged(&self.name.to_string(), reason)
     }
 }
 
-/// Clones share connections and counters.
+/// A chunk that may be set aside.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ChunkObject {
+    pub name: ChunkName,
+    /// Whether a [marker](ChunkName::lost_marker) excludes the chunk from its log. The marker may be all that is left.
+    pub is_set_aside: bool,
+}
+
+/// All that a listing shows about a chunk.
+struct ChunkRow {
+    chunk: ListedChunk,
+    is_set_aside: bool,
+}
+
+/// The client of a bucket. Clones share connections and counters.
 #[derive(Clone)]
 pub struct Bucket {
     url: Arc<str>,
@@ -82,10 +96,11 @@ impl Bucket {
         Ok(Self::over(&config.location(), config.backend()?))
     }
 
+    /// A client of `backend`. `url` only names the bucket in messages.
     pub fn over(url: &str, backend: Arc<dyn Backend>) -> Self {
         let counters = |name, help| {
-            let family = IntCounterVec::new(Opts::new(name, help), &["operation"]);
-            let family = family.expect("the names are valid");
+            let family = IntCounterVec::new(Opts::new(name, help), &["operation"])
+                .expect("the names are valid");
             for operation in Operation::ALL {
                 family.with_label_values(&operation.label());
             }
@@ -116,15 +131,17 @@ impl Bucket {
     }
 
     pub fn register(&self, registry: &Registry) -> prometheus::Result<()> {
-        let families = [&self.requests, &self.failures, &self.bytes];
-        let register = |it: &IntCounterVec| registry.register(Box::new(it.clone()));
-        families.into_iter().try_for_each(register)
+        for family in [&self.requests, &self.failures, &self.bytes] {
+            registry.register(Box::new(family.clone()))?;
+        }
+        Ok(())
     }
 
     pub fn requests(&self, operation: Operation) -> u64 {
         self.requests.with_label_values(&operation.label()).get()
     }
 
+    /// Counts a request that transfers `bytes`, and gives it a deadline unless the backend has its own.
     async fn call<T>(
         &self,
         operation: Operation,
@@ -178,7 +195,7 @@ impl Bucket {
         Ok(bytes)
     }
 
-    /// An object that ends before `range` does is damaged.
+    /// Reads a part of an object. An object that ends before the end of `range` counts as damaged.
     pub async fn get_range(&self, name: &str, range: Range<u64>) -> Result<Bytes, BucketError> {
         let len = range.end.saturating_sub(range.start);
         let request = self.backend.get(name, Some(range));
@@ -205,11 +222,13 @@ impl Bucket {
     ) -> Result<Vec<Listed>, BucketError> {
         let mut all: Vec<Listed> = Vec::new();
         while all.len() < max {
-            let after = all.last().map(|it| it.name.as_str()).or(after);
+            let after = all.last().map(|last| last.name.as_str()).or(after);
             let wanted = (max - all.len()).min(PAGE_MAX);
             let request = self.backend.list(folder, after, wanted);
             let page = self.call(Operation::List, 0, request).await?;
-            let names = after.into_iter().chain(page.iter().map(|it| &*it.name));
+            let names = after
+                .into_iter()
+                .chain(page.iter().map(|object| &*object.name));
             if !names.is_sorted_by(|one, next| one < next) {
                 return Err(BucketError::Configuration(
                     "the bucket does not list its objects in order: use another kind of bucket"
@@ -225,7 +244,7 @@ impl Bucket {
         Ok(all)
     }
 
-    /// For folders whose size the caller bounds.
+    /// Lists a whole folder. The caller must know that its size is bounded.
     pub async fn list_all(&self, folder: &str) -> Result<Vec<Listed>, BucketError> {
         self.list(folder, None, usize::MAX).await
     }
@@ -239,7 +258,7 @@ impl Bucket {
         max: usize,
     ) -> Result<Vec<ChunkName>, BucketError> {
         let listed = self.listed_chunks(shard, index, max).await?;
-        Ok(listed.into_iter().map(|it| it.name).collect())
+        Ok(listed.into_iter().map(|chunk| chunk.name).collect())
     }
 
     /// As [`Self::chunks`], with their sizes.
@@ -249,8 +268,10 @@ impl Bucket {
         index: u64,
         max: usize,
     ) -> Result<Vec<ListedChunk>, BucketError> {
-        let listed = self.list_chunks(shard, index, max, |it| !it.1).await?;
-        Ok(listed.map(|it| it.0).collect())
+        let rows = self
+            .list_chunks(shard, index, max, |row| !row.is_set_aside)
+            .await?;
+        Ok(rows.map(|row| row.chunk).collect())
     }
 
     /// As [`Self::chunks`], but only those that are [whole](ListedChunk::is_whole).
@@ -260,49 +281,60 @@ impl Bucket {
         index: u64,
         max: usize,
     ) -> Result<Vec<ChunkName>, BucketError> {
-        let listed = self.list_chunks(shard, index, max, |it| !it.1 && it.0.is_whole());
-        Ok(listed.await?.map(|it| it.0.name).collect())
+        let is_usable = |row: &ChunkRow| !row.is_set_aside && row.chunk.is_whole();
+        let rows = self.list_chunks(shard, index, max, is_usable).await?;
+        Ok(rows.map(|row| row.chunk.name).collect())
     }
 
-    /// As [`Self::chunks`], but with those that are [set aside](ChunkName::lost_marker), for which the flag is true. Of these,
-    /// only the marker may be left.
+    /// As [`Self::chunks`], but including those that are set aside.
     pub async fn chunk_objects(
         &self,
         shard: ShardUid,
         index: u64,
         max: usize,
-    ) -> Result<Vec<(ChunkName, bool)>, BucketError> {
-        let listed = self.list_chunks(shard, index, max, |_| true).await?;
-        Ok(listed.map(|(it, is_lost)| (it.name, is_lost)).collect())
+    ) -> Result<Vec<ChunkObject>, BucketError> {
+        let rows = self.list_chunks(shard, index, max, |_| true).await?;
+        let objects = rows.map(|row| ChunkObject {
+            name: row.chunk.name,
+            is_set_aside: row.is_set_aside,
+        });
+        Ok(objects.collect())
     }
 
-    /// The first `max` chunks that count. Lists one more, because a marker follows its chunk.
+    /// The first `max` chunks that `filter` accepts. Lists one name more, because a marker follows its chunk.
     async fn list_chunks(
         &self,
         shard: ShardUid,
         index: u64,
         max: usize,
-        counts: fn(&(ListedChunk, bool)) -> bool,
-    ) -> Result<impl Iterator<Item = (ListedChunk, bool)> + use<>, BucketError> {
+        filter: fn(&ChunkRow) -> bool,
+    ) -> Result<impl Iterator<Item = ChunkRow> + use<>, BucketError> {
         let folder = ChunkName::folder(shard);
         let mut after = ChunkName::after(shard, index);
-        let mut chunks = Vec::<(ListedChunk, bool)>::new();
+        let mut rows = Vec::<ChunkRow>::new();
         let mut wanted = max.saturating_add(1);
         loop {
             let mut page = self.list(&folder, Some(&after), wanted).await?;
             for &Listed { ref name, bytes } in &page {
                 if let Some(name) = ChunkName::of_lost_marker(name) {
-                    chunks.pop_if(|last| last.0.name == name);
-                    chunks.push((ListedChunk { name, bytes }, true));
+                    rows.pop_if(|last| last.chunk.name == name);
+                    rows.push(ChunkRow {
+                        chunk: ListedChunk { name, bytes },
+                        is_set_aside: true,
+                    });
                 } else if let Ok(name) = name.parse() {
-                    chunks.push((ListedChunk { name, bytes }, false));
+                    rows.push(ChunkRow {
+                        chunk: ListedChunk { name, bytes },
+                        is_set_aside: false,
+                    });
                 }
             }
+
             let is_full = page.len() == wanted;
-            let counted = chunks.iter().filter(|it| counts(it)).count();
+            let accepted = rows.iter().filter(|row| filter(row)).count();
             match page.pop() {
-                Some(last) if is_full && counted <= max => after = last.name,
-                _ => return Ok(chunks.into_iter().filter(counts).take(max)),
+                Some(last) if is_full && accepted <= max => after = last.name,
+                _ => return Ok(rows.into_iter().filter(filter).take(max)),
             }
             wanted = PAGE_MAX;
         }

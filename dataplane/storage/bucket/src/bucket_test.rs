@@ -143,7 +143,8 @@ async fn a_chunk_that_is_set_aside_is_on_no_page_of_a_listing() {
             let rest = all.iter().copied().filter(|it| it.0.end_index > from);
             let shard = all[0].0.shard;
             let objects = bucket.chunk_objects(shard, from, max).await;
-            assert_eq!(objects, Ok(rest.clone().take(max).collect()));
+            let object = |(name, is_set_aside)| ChunkObject { name, is_set_aside };
+            assert_eq!(objects, Ok(rest.clone().take(max).map(object).collect()));
             let kept = rest.filter(|it| !it.1).map(|it| it.0).take(max);
             assert_eq!(bucket.chunks(shard, from, max).await, Ok(kept.collect()));
         }

@@ -4,7 +4,9 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anabranch_domain::with_causes;
+use anabranch_aws::transfer::TransferError;
+use anabranch_aws::{ErrorResponse, IdentityError, cause};
+use anabranch_domain::{Backoff, with_causes};
 use async_trait::async_trait;
 use bytes::Bytes;
 use object_store::list::{PaginatedListOptions, PaginatedListStore};
@@ -14,23 +16,21 @@ use tokio::time::{Instant, sleep};
 
 use self::listing::Page;
 pub(crate) use self::transport::CloudTransport;
-use crate::aws::{IdentityError, Refusal};
-use crate::transfer::TransferError;
-use crate::{Backend, BucketError, Listed, cause};
+use crate::{Backend, BucketError, Listed};
 
 mod listing;
 mod transport;
 
 const PAUSE_MIN: Duration = Duration::from_millis(250);
 const PAUSE_MAX: Duration = Duration::from_secs(4);
-/// For one call. Delete markers can cause many pages without a key.
+/// The most pages that one call of `list` reads. Delete markers can cause many pages without a key.
 const PAGES_MAX: usize = 10_000;
 
 pub(crate) struct Cloud<S> {
     store: S,
-    /// Empty, or it ends with `/`.
+    /// The prefix of all keys. It is empty, or ends with `/`.
     prefix: String,
-    /// How long a request is repeated after errors that may pass.
+    /// How long a request is retried after transient errors.
     retry_time: Duration,
     has_responded: AtomicBool,
 }
@@ -50,14 +50,14 @@ impl<S> Cloud<S> {
         path.map_err(|error| BucketError::Configuration(error.to_string()))
     }
 
-    /// `name` is as for [`failure`].
+    /// Sends a request, and retries it for `retry_time`. `name` is the object that must exist for the request to succeed.
     async fn send<T, F: Future<Output = Result<T, Error>>>(
         &self,
         name: Option<&str>,
         request: impl Fn() -> F,
     ) -> Result<T, BucketError> {
         let deadline = Instant::now() + self.retry_time;
-        let mut pause = PAUSE_MIN;
+        let mut backoff = Backoff::new(PAUSE_MIN, PAUSE_MAX);
         loop {
             let error = match request().await {
                 Ok(response) => {
@@ -66,16 +66,17 @@ impl<S> Cloud<S> {
                 }
                 Err(error) => error,
             };
+
             // An endpoint that has never accepted a connection is more likely wrong than busy.
             let is_absent = !self.has_responded.load(Ordering::Relaxed)
                 && cause::<reqwest::Error>(&error).is_some_and(reqwest::Error::is_connect);
-            let failure = failure(&error, name);
+            let failure = classify(&error, name);
             let is_transient = matches!(failure, BucketError::Unreachable(_)) && !is_absent;
+            let pause = backoff.next_delay();
             if !is_transient || Instant::now() + pause > deadline {
                 return Err(failure);
             }
             sleep(pause.mul_f64(0.5 + fastrand::f64())).await;
-            pause = PAUSE_MAX.min(pause * 2);
         }
     }
 }
@@ -104,8 +105,8 @@ impl<S: ObjectStore + PaginatedListStore> Backend for Cloud<S> {
         after: Option<&str>,
         max: usize,
     ) -> Result<Vec<Listed>, BucketError> {
-        let prefix = format!("{}{folder}", self.prefix);
-        let prefix = Some(prefix.as_str()).filter(|it| !it.is_empty());
+        let whole_folder = format!("{}{folder}", self.prefix);
+        let prefix = Some(whole_folder.as_str()).filter(|prefix| !prefix.is_empty());
         let mut found = Vec::new();
         let mut page_token: Option<String> = None;
         for _ in 0..PAGES_MAX {
@@ -117,8 +118,14 @@ impl<S: ObjectStore + PaginatedListStore> Backend for Cloud<S> {
                 ..PaginatedListOptions::default()
             };
             let list = || self.store.list_paginated(prefix, options.clone());
-            let page = self.send(None, list).await?.result.extensions.remove();
-            let page: Page = page.expect("the transport reads each listing");
+            let page: Page = self
+                .send(None, list)
+                .await?
+                .result
+                .extensions
+                .remove()
+                .expect("the transport reads each listing");
+
             let listed = page.objects.iter().filter_map(|object| {
                 let name = object.name.strip_prefix(&self.prefix)?;
                 // The offset of Azure is inclusive, and its emulator ignores it.
@@ -155,8 +162,8 @@ impl<S: ObjectStore + PaginatedListStore> Backend for Cloud<S> {
     }
 }
 
-/// `name` is the object that the request needs to exist.
-fn failure(error: &Error, name: Option<&str>) -> BucketError {
+/// Turns an error of `object_store` into ours. `name` is the object that must exist for the request to succeed.
+fn classify(error: &Error, name: Option<&str>) -> BucketError {
     if let Some(own) = cause::<BucketError>(error) {
         return own.clone();
     }
@@ -173,35 +180,39 @@ fn failure(error: &Error, name: Option<&str>) -> BucketError {
         None => {}
     }
     let text = with_causes(error);
-    if let Some(refusal) = cause::<Refusal>(error) {
-        let own = refusal.to_string();
-        return match (refusal.status.as_u16(), name) {
-            _ if refusal.is_clock_skew() => {
-                BucketError::Configuration(format!("{own}: check the clock of this machine"))
-            }
-            _ if refusal.is_wrong_region() => {
-                BucketError::Configuration(format!("{own}: check the region of the bucket"))
-            }
-            _ if refusal.is_archived() => BucketError::Configuration(format!(
-                "{own}: restore the archived objects, and remove the lifecycle rule that archives them"
-            )),
-            _ if refusal.is_transient() => BucketError::Unreachable(own),
-            _ if refusal.is_bad_token() => BucketError::Denied(own),
-            (401 | 403, _) => BucketError::Denied(own),
-            // It says nothing about the object.
-            (404, Some(_)) if refusal.is_web_page() => BucketError::Unreachable(own),
-            (404, Some(name)) if !refusal.is_missing_bucket() => BucketError::Missing {
-                name: name.to_owned(),
-            },
-            (404, _) => BucketError::NoSuchBucket(own),
-            (416, Some(name)) => BucketError::damaged(name, "it is too short"),
-            _ => BucketError::Configuration(format!("the bucket rejects the request ({own})")),
-        };
+    if let Some(response) = cause::<ErrorResponse>(error) {
+        return classify_response(response, name);
     }
     match cause::<rustls::Error>(error) {
         Some(rustls::Error::InvalidCertificate(_)) => BucketError::Configuration(format!(
             "{text}: check the endpoint of the bucket, and --object-store-ca"
         )),
         _ => BucketError::Unreachable(text),
+    }
+}
+
+fn classify_response(response: &ErrorResponse, name: Option<&str>) -> BucketError {
+    let text = response.to_string();
+    match (response.status.as_u16(), name) {
+        _ if response.is_clock_skew() => {
+            BucketError::Configuration(format!("{text}: check the clock of this machine"))
+        }
+        _ if response.is_wrong_region() => {
+            BucketError::Configuration(format!("{text}: check the region of the bucket"))
+        }
+        _ if response.is_archived() => BucketError::Configuration(format!(
+            "{text}: restore the archived objects, and remove the lifecycle rule that archives them"
+        )),
+        _ if response.is_transient() => BucketError::Unreachable(text),
+        _ if response.is_bad_token() => BucketError::Denied(text),
+        (401 | 403, _) => BucketError::Denied(text),
+        // The error page of a proxy says nothing about the object.
+        (404, Some(_)) if response.is_web_page() => BucketError::Unreachable(text),
+        (404, Some(name)) if !response.is_missing_bucket() => BucketError::Missing {
+            name: name.to_owned(),
+        },
+        (404, _) => BucketError::NoSuchBucket(text),
+        (416, Some(name)) => BucketError::damaged(name, "it is too short"),
+        _ => BucketError::Configuration(format!("the bucket rejects the request ({text})")),
     }
 }

@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_aws::{AwsKeys, IdentityError, IdentitySource, Renewing};
 use anabranch_domain::with_causes;
+use anabranch_user_files::tls;
 use async_trait::async_trait;
 use object_store::aws::{AmazonS3Builder, AwsCredential, Checksum};
 use object_store::azure::MicrosoftAzureBuilder;
@@ -16,15 +18,14 @@ use rustls::pki_types::pem::PemObject as _;
 use rustls::{ClientConfig, RootCertStore};
 use tokio::time::timeout;
 
-use crate::aws::{AwsKeys, IdentityError, IdentitySource, Renewing};
 use crate::cloud::{Cloud, CloudTransport};
 use crate::directory::Directory;
 use crate::{Backend, BucketError};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Includes the wait for another request that fetches them.
+/// How long a request waits for credentials, including while another request fetches them.
 const CREDENTIALS_TIMEOUT: Duration = Duration::from_secs(20);
-/// Servers retry as well, and report the error meanwhile.
+/// `object_store` retries only this often, because our servers retry as well and report the error meanwhile.
 const RETRIES_MAX: usize = 2;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -34,18 +35,18 @@ pub struct BucketConfig {
     pub url: String,
     pub endpoint: Option<String>,
     pub region: Option<String>,
-    /// For S3. The other clouds take their credentials from the variables `GOOGLE_*` and `AZURE_*`.
+    /// Fixed keys for S3. The other clouds take their credentials from the variables `GOOGLE_*` and `AZURE_*`.
     pub keys: Option<AwsKeys>,
-    /// For S3 without `keys`.
+    /// The source of credentials for S3 if there are no `keys`.
     pub identity: Arc<IdentitySource>,
     /// Certificates in PEM that are trusted besides those of the system.
     pub ca: Option<Vec<u8>>,
-    /// How long a request is repeated after errors that may pass. For callers that do not retry.
+    /// How long a request is retried after transient errors. Callers that retry by themselves leave it at zero.
     pub retry_time: Duration,
 }
 
 impl BucketConfig {
-    /// Without credentials.
+    /// A configuration without credentials.
     pub fn new(url: &str) -> Self {
         Self {
             url: url.to_owned(),
@@ -62,8 +63,9 @@ impl BucketConfig {
     #[must_use]
     pub fn with_environment(self, environment: impl Fn(&str) -> Option<String>) -> Self {
         let variable = |name: &str| {
-            let value = environment(name).map(|it| it.trim().to_owned());
-            value.filter(|it| !it.is_empty())
+            environment(name)
+                .map(|value| value.trim().to_owned())
+                .filter(|value| !value.is_empty())
         };
         let keys = |prefix: &str| {
             Some(AwsKeys {
@@ -84,9 +86,14 @@ impl BucketConfig {
         }
     }
 
+    /// Names the bucket in messages: its URL, and the origin of the endpoint if one is set.
     pub(crate) fn location(&self) -> String {
         let url = self.url.trim_end_matches('/');
-        match self.endpoint.as_deref().and_then(|it| Url::parse(it).ok()) {
+        match self
+            .endpoint
+            .as_deref()
+            .and_then(|text| Url::parse(text).ok())
+        {
             Some(endpoint) => format!("{url} at {}", endpoint.origin().ascii_serialization()),
             None => url.to_owned(),
         }
@@ -95,11 +102,14 @@ impl BucketConfig {
     pub(crate) fn backend(&self) -> Result<Arc<dyn Backend>, BucketError> {
         let (scheme, rest) = self.url.split_once("://").ok_or_else(invalid_url)?;
         if scheme == "file" {
-            let path = Url::parse(&self.url).ok();
-            let path = path.filter(|it| it.query().is_none() && it.fragment().is_none());
-            let path = path.and_then(|it| it.to_file_path().ok());
-            return Ok(Arc::new(Directory::new(path.ok_or_else(invalid_url)?)));
+            let path = Url::parse(&self.url)
+                .ok()
+                .filter(|url| url.query().is_none() && url.fragment().is_none())
+                .and_then(|url| url.to_file_path().ok())
+                .ok_or_else(invalid_url)?;
+            return Ok(Arc::new(Directory::new(path)));
         }
+
         let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         let parts = || prefix.split('/').filter(|part| !part.is_empty());
         let region = self.region.as_deref().unwrap_or("us-east-1");
@@ -107,18 +117,22 @@ impl BucketConfig {
             return Err(invalid_url());
         }
         if !is_name(region) {
-            return Err(wrong("the region of the bucket is not valid: correct it"));
+            return Err(misconfigured(
+                "the region of the bucket is not valid: correct it",
+            ));
         }
         let prefix = parts().flat_map(|part| [part, "/"]).collect();
-        let endpoint = self.endpoint.as_deref().map(endpoint).transpose()?;
-        let tls = tls(self.ca.as_deref())?;
+
+        let endpoint = self.endpoint.as_deref().map(parse_endpoint).transpose()?;
+        let tls = tls_config(self.ca.as_deref())?;
         let client = client_builder(tls.clone()).build();
-        let transport = CloudTransport(client.map_err(|it| unusable(&it))?);
+        let transport = CloudTransport(client.map_err(|error| unusable(&error))?);
         let retry = RetryConfig {
             max_retries: RETRIES_MAX,
             retry_timeout: RETRY_TIMEOUT,
             ..RetryConfig::default()
         };
+
         match scheme {
             "s3" => {
                 let mut builder = AmazonS3Builder::new()
@@ -134,7 +148,7 @@ impl BucketConfig {
                 if let Some(endpoint) = endpoint {
                     builder = builder.with_endpoint(endpoint).with_allow_http(true);
                 }
-                let store = builder.build().map_err(|it| unusable(&it))?;
+                let store = builder.build().map_err(|error| unusable(&error))?;
                 Ok(Arc::new(Cloud::new(store, prefix, self.retry_time)))
             }
             "gs" => {
@@ -145,7 +159,7 @@ impl BucketConfig {
                 if let Some(endpoint) = endpoint {
                     builder = builder.with_base_url(&endpoint);
                 }
-                let store = builder.build().map_err(|it| unusable(&it))?;
+                let store = builder.build().map_err(|error| unusable(&error))?;
                 Ok(Arc::new(Cloud::new(store, prefix, self.retry_time)))
             }
             "az" => {
@@ -156,7 +170,7 @@ impl BucketConfig {
                 if let Some(endpoint) = endpoint {
                     builder = builder.with_endpoint(endpoint).with_allow_http(true);
                 }
-                let store = builder.build().map_err(|it| unusable(&it))?;
+                let store = builder.build().map_err(|error| unusable(&error))?;
                 Ok(Arc::new(Cloud::new(store, prefix, self.retry_time)))
             }
             _ => Err(invalid_url()),
@@ -165,7 +179,7 @@ impl BucketConfig {
 
     fn credentials(&self, region: &str, tls: ClientConfig) -> Result<Credentials, BucketError> {
         if self.keys.is_none() && *self.identity == IdentitySource::Missing {
-            return Err(wrong(&no_credentials(None).to_string()));
+            return Err(misconfigured(&no_credentials(None).to_string()));
         }
         Ok(Credentials {
             fixed: self.keys.clone(),
@@ -177,54 +191,50 @@ impl BucketConfig {
     }
 }
 
-/// `object_store` panics on names that no URL or header can hold.
+/// Whether `name` is safe as a bucket, a region or a part of a prefix. `object_store` panics on names
+/// that no URL or header can hold.
 fn is_name(name: &str) -> bool {
-    let is_allowed = |it: u8| it.is_ascii_alphanumeric() || b"._-=".contains(&it);
-    name.bytes().all(is_allowed) && name.bytes().any(|it| it != b'.')
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-=".contains(&byte);
+    name.bytes().all(is_allowed) && name.bytes().any(|byte| byte != b'.')
 }
 
-fn wrong(text: &str) -> BucketError {
+fn misconfigured(text: &str) -> BucketError {
     BucketError::Configuration(text.to_owned())
 }
 
-/// Without the URL, which may have a password.
+/// The message omits the URL, which may have a password.
 fn invalid_url() -> BucketError {
-    wrong(
+    misconfigured(
         "the URL of the bucket must be s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, az://CONTAINER/PREFIX or file:///DIRECTORY. \
          Bucket and prefix may have letters, digits and . _ - =",
     )
 }
 
 fn unusable(error: &(dyn std::error::Error + 'static)) -> BucketError {
-    wrong(&format!("cannot use the bucket: {}", with_causes(error)))
+    misconfigured(&format!("cannot use the bucket: {}", with_causes(error)))
 }
 
-fn endpoint(text: &str) -> Result<String, BucketError> {
-    let url = Url::parse(text).ok();
-    let url = url.filter(|it| matches!(it.scheme(), "http" | "https") && it.username().is_empty());
-    let url = url.ok_or_else(|| {
-        wrong("the endpoint of the bucket must be a URL without a user, such as https://s3.example.com")
+fn parse_endpoint(text: &str) -> Result<String, BucketError> {
+    let url = Url::parse(text).ok().filter(|url| matches!(url.scheme(), "http" | "https") && url.username().is_empty()).ok_or_else(|| {
+        misconfigured("the endpoint of the bucket must be a URL without a user, such as https://s3.example.com")
     })?;
     Ok(url.as_str().trim_end_matches('/').to_owned())
 }
 
-fn tls(ca: Option<&[u8]>) -> Result<ClientConfig, BucketError> {
+/// Trusts the authorities in `ca`, and those of the system.
+fn tls_config(ca: Option<&[u8]>) -> Result<ClientConfig, BucketError> {
     let mut roots = RootCertStore::empty();
     if let Some(pem) = ca {
         let (added, _) =
             roots.add_parsable_certificates(CertificateDer::pem_slice_iter(pem).flatten());
         if added == 0 {
-            return Err(wrong(
+            return Err(misconfigured(
                 "the CA of the bucket is not a certificate in PEM: correct it",
             ));
         }
     }
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let builder =
-        ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
-    let builder = builder.expect("ring has the default versions");
-    Ok(builder.with_root_certificates(roots).with_no_client_auth())
+    roots.add_parsable_certificates(tls::system_authorities());
+    Ok(tls::client_trusting(roots))
 }
 
 fn client_builder(tls: ClientConfig) -> ClientBuilder {
@@ -236,12 +246,15 @@ fn client_builder(tls: ClientConfig) -> ClientBuilder {
 }
 
 fn no_credentials(detail: Option<String>) -> IdentityError {
-    let detail = detail.map(|it| format!(" ({it})")).unwrap_or_default();
+    let detail = detail
+        .map(|reason| format!(" ({reason})"))
+        .unwrap_or_default();
     IdentityError::Configuration(format!(
         "no credentials for the bucket: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give the process an IAM role{detail}"
     ))
 }
 
+/// Gives `object_store` the fixed keys, or else the temporary keys of the process's role.
 #[derive(Debug)]
 struct Credentials {
     fixed: Option<AwsKeys>,
@@ -256,7 +269,7 @@ impl CredentialProvider for Credentials {
     type Credential = AwsCredential;
 
     async fn get_credential(&self) -> object_store::Result<Arc<AwsCredential>> {
-        let keys = if let Some(keys) = &self.fixed {
+        let fetched = if let Some(keys) = &self.fixed {
             Ok(keys.clone())
         } else {
             let client = || client_builder(self.tls.clone());
@@ -265,16 +278,16 @@ impl CredentialProvider for Credentials {
             let late = "cannot get AWS credentials: no response in time";
             keys.unwrap_or_else(|_| Err(IdentityError::Unavailable(late.to_owned())))
         };
-        let keys = keys
+        let keys = fetched
             .and_then(AwsKeys::checked)
             .map_err(|error| match error {
                 IdentityError::Missing(detail) => no_credentials(detail),
                 other => other,
-            });
-        let keys = keys.map_err(|error| object_store::Error::Generic {
-            store: "S3",
-            source: Box::new(error),
-        })?;
+            })
+            .map_err(|error| object_store::Error::Generic {
+                store: "S3",
+                source: Box::new(error),
+            })?;
         Ok(Arc::new(AwsCredential {
             key_id: keys.access_key_id,
             secret_key: keys.secret_access_key,

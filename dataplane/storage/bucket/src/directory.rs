@@ -1,4 +1,6 @@
-//! A directory as a bucket. The one of `object_store` lists in no order, and reads all names below a folder for each listing.
+//! A directory as a bucket, for `file://` URLs.
+//!
+//! The file backend of `object_store` is not used: it lists in no order, and reads all names below a folder for each listing.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read as _, Seek as _, SeekFrom, Write as _};
@@ -33,10 +35,10 @@ const INCOMPLETE_AGE_MAX: Duration = Duration::from_hours(1);
 
 pub(crate) struct Directory(Arc<Root>);
 
-/// It is never created: its absence may mean that a volume is not mounted.
+/// The directory of the bucket. It is never created here, because its absence may mean that a volume is not mounted.
 struct Root {
     path: PathBuf,
-    /// Identifies the directory, and its copies.
+    /// The ownership claim that the directory must have. It identifies the directory and its copies.
     claim: OnceLock<String>,
     has_written: AtomicBool,
 }
@@ -47,7 +49,7 @@ impl Root {
         let has = |name: &str| self.path.join(name).try_exists();
         let is_empty = |name: &str| {
             let files = unless_absent(fs::read_dir(self.path.join(name)))?;
-            io::Result::Ok(files.map(|mut it| it.next().is_none()))
+            io::Result::Ok(files.map(|mut files| files.next().is_none()))
         };
         let is_same = match self.claim.get() {
             // Points name the claim too. An empty `owners` says that the objects are lost.
@@ -62,6 +64,7 @@ impl Root {
         is_same.then_some(()).ok_or(Failure::OtherDirectory)
     }
 
+    /// Classifies the failure of a request for the object `name`.
     fn error(&self, failure: Failure, name: String) -> BucketError {
         let text = format!("{}: {failure}", self.path.display());
         match failure {
@@ -100,6 +103,7 @@ impl Directory {
         }))
     }
 
+    /// Checks the root, and then runs `work` for the object or folder `name` on a thread that may block.
     async fn run<T: Send + 'static>(
         &self,
         name: &str,
@@ -110,12 +114,12 @@ impl Directory {
         if name.starts_with('/') || name.split('/').any(|part| part.starts_with('.')) {
             return Err(BucketError::Missing { name });
         }
-        let done = tokio::task::spawn_blocking(move || {
+        let task = tokio::task::spawn_blocking(move || {
             let result = root.check().and_then(|()| work(&root, &name));
             result.map_err(|failure| root.error(failure, name))
         });
-        let done = done.await;
-        done.map_err(|error| BucketError::Unreachable(error.to_string()))?
+        task.await
+            .map_err(|error| BucketError::Unreachable(error.to_string()))?
     }
 }
 
@@ -154,7 +158,7 @@ impl Backend for Directory {
         self.run(folder, move |root, folder| {
             let mut found = Vec::new();
             list(&root.path, folder, &after, max, &mut found)?;
-            // The listing of another volume would show losses.
+            // If the volume has changed meanwhile, this listing would wrongly show objects as lost.
             root.check()?;
             Ok(found)
         })
@@ -165,12 +169,8 @@ impl Backend for Directory {
         self.run(name, |root, name| {
             unless_absent(fs::remove_file(root.path.join(name)))?;
             // Only empty folders can be removed. The top ones stay, because puts use them all the time.
-            let _ = folders(&root.path, name)
-                .skip(1)
-                .collect::<Vec<_>>()
-                .iter()
-                .rev()
-                .try_for_each(fs::remove_dir);
+            let below_top: Vec<_> = folders(&root.path, name).skip(1).collect();
+            let _ = below_top.iter().rev().try_for_each(fs::remove_dir);
             Ok(())
         })
         .await
@@ -218,10 +218,14 @@ fn protect(root: &Path) {
     }
 }
 
+/// Removes the incomplete objects that crashes have left.
 fn remove_abandoned(incomplete: &Path, now: SystemTime) -> io::Result<()> {
-    let is_old = |written| (now.duration_since(written)).is_ok_and(|age| age > INCOMPLETE_AGE_MAX);
+    let is_old = |written| {
+        now.duration_since(written)
+            .is_ok_and(|age| age > INCOMPLETE_AGE_MAX)
+    };
     for file in fs::read_dir(incomplete)?.flatten() {
-        let written = file.metadata().and_then(|it| it.modified());
+        let written = file.metadata().and_then(|metadata| metadata.modified());
         if written.is_ok_and(is_old) {
             let _ = fs::remove_file(file.path());
         }
@@ -229,6 +233,7 @@ fn remove_abandoned(incomplete: &Path, now: SystemTime) -> io::Result<()> {
     Ok(())
 }
 
+/// Writes a temporary file, and renames it to `name` when it is durable.
 fn put(checked: &Root, name: &str, bytes: &[u8]) -> Result<(), Failure> {
     let root = &checked.path;
     let incomplete = root.join(INCOMPLETE);
@@ -236,6 +241,7 @@ fn put(checked: &Root, name: &str, bytes: &[u8]) -> Result<(), Failure> {
     if !checked.has_written.swap(true, Ordering::Relaxed) {
         protect(root);
     }
+
     let temporary = incomplete.join(format!("{:032x}", fastrand::u128(..)));
     let mut file = File::create_new(&temporary)?;
     let mut write = || {
@@ -245,15 +251,17 @@ fn put(checked: &Root, name: &str, bytes: &[u8]) -> Result<(), Failure> {
         file.sync_all()?;
         // The write takes long, and must leave no folder on another volume.
         checked.check()?;
-        folders(root, name).try_for_each(|it| create_folder(&it))?;
+        folders(root, name).try_for_each(|folder| create_folder(&folder))?;
         Ok::<_, Failure>(fs::rename(&temporary, root.join(name))?)
     };
     write().inspect_err(|_| drop(fs::remove_file(&temporary)))?;
-    // All of them: another writer may have created a folder and not synced it yet.
+
+    // All folders of the object are synced: another writer may have created one and not synced it yet.
     let mut changed = folders(root, name).chain([root.clone()]);
-    Ok(changed.try_for_each(|it| File::open(it)?.sync_all())?)
+    Ok(changed.try_for_each(|folder| File::open(folder)?.sync_all())?)
 }
 
+/// Adds the objects below `folder` whose names sort after `after` to `found`, in order, until it has `max`.
 fn list(
     root: &Path,
     folder: &str,
@@ -267,8 +275,8 @@ fn list(
         .flatten()
     {
         let file = file?;
-        let own = file.file_name();
-        let Some(own) = own.to_str().filter(|it| !it.starts_with('.')) else {
+        let file_name = file.file_name();
+        let Some(own) = file_name.to_str().filter(|name| !name.starts_with('.')) else {
             continue;
         };
         let is_folder = file.file_type()?.is_dir();
@@ -278,6 +286,7 @@ fn list(
         }
     }
     names.sort_unstable();
+
     for name in names {
         if found.len() >= max {
             break;

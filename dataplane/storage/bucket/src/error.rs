@@ -1,7 +1,5 @@
 //! Why a request to the bucket failed.
 
-use std::error::Error;
-
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BucketError {
     /// The text says what to change.
@@ -11,7 +9,7 @@ pub enum BucketError {
     Denied(String),
     #[error("the bucket does not exist ({0}): create it, or correct the URL")]
     NoSuchBucket(String),
-    /// No response, or one that a retry may change. A put may have taken effect.
+    /// There was no response, or an error that a retry may fix. A put may have taken effect.
     #[error("the bucket is unreachable: {0}")]
     Unreachable(String),
     #[error("the object {name} is missing in the bucket")]
@@ -47,19 +45,4 @@ impl BucketError {
             Self::Missing { .. } | Self::Damaged { .. } | Self::UnknownVersion { .. }
         )
     }
-}
-
-/// The first error of this type among `error` and its causes.
-pub fn cause<'a, T: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a T> {
-    let mut causes = std::iter::successors(Some(error), |error| {
-        // The source of an I/O error is not the error that it wraps, but the source of that one.
-        match error
-            .downcast_ref::<std::io::Error>()
-            .and_then(std::io::Error::get_ref)
-        {
-            Some(wrapped) => Some(wrapped as &(dyn Error + 'static)),
-            None => (*error).source(),
-        }
-    });
-    causes.find_map(<dyn Error>::downcast_ref)
 }

@@ -2,21 +2,22 @@
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use crate::{Backend, BucketError, Listed};
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Faults {
-    /// Before each request takes effect.
+    /// The pause before each request takes effect.
     pub delay: Duration,
-    /// One in so many requests fails without an effect. 0: none.
+    /// One in this many requests fails without an effect. Zero turns this off.
     pub fail_every: u64,
-    /// One in so many requests takes effect and then fails. 0: none.
+    /// One in this many requests takes effect and then fails. Zero turns this off.
     pub lose_every: u64,
     pub is_down: bool,
 }
@@ -28,7 +29,7 @@ pub struct MemoryBackend(Mutex<State>);
 struct State {
     objects: BTreeMap<String, Bytes>,
     faults: Faults,
-    /// With a fixed seed, so that a simulation can be repeated.
+    /// The seed is fixed, so that a simulation can be repeated.
     random: fastrand::Rng,
 }
 
@@ -41,35 +42,31 @@ impl MemoryBackend {
         })))
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub fn set_faults(&self, faults: Faults) {
-        self.lock().faults = faults;
+        self.0.lock().faults = faults;
     }
 
     pub fn objects(&self) -> BTreeMap<String, Bytes> {
-        self.lock().objects.clone()
+        self.0.lock().objects.clone()
     }
 
     pub fn insert(&self, name: &str, bytes: Bytes) {
-        self.lock().objects.insert(name.to_owned(), bytes);
+        self.0.lock().objects.insert(name.to_owned(), bytes);
     }
 
     pub fn remove(&self, name: &str) -> Option<Bytes> {
-        self.lock().objects.remove(name)
+        self.0.lock().objects.remove(name)
     }
 
     async fn call<T>(
         &self,
         effect: impl FnOnce(&mut BTreeMap<String, Bytes>) -> T,
     ) -> Result<T, BucketError> {
-        let faults = self.lock().faults;
+        let faults = self.0.lock().faults;
         if !faults.delay.is_zero() {
             tokio::time::sleep(faults.delay).await;
         }
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let mut hits = |every| every > 0 && state.random.u64(..every) == 0;
         let fails = hits(faults.fail_every);
         let is_lost = hits(faults.lose_every);
@@ -87,12 +84,12 @@ impl MemoryBackend {
 #[async_trait]
 impl Backend for MemoryBackend {
     async fn put(&self, name: &str, bytes: Bytes) -> Result<(), BucketError> {
-        self.call(|all| drop(all.insert(name.to_owned(), bytes)))
+        self.call(|objects| drop(objects.insert(name.to_owned(), bytes)))
             .await
     }
 
     async fn get(&self, name: &str, range: Option<Range<u64>>) -> Result<Bytes, BucketError> {
-        let found = self.call(|all| all.get(name).cloned()).await?;
+        let found = self.call(|objects| objects.get(name).cloned()).await?;
         let name = name.to_owned();
         let bytes = found.ok_or(BucketError::Missing { name })?;
         let within = |at| usize::try_from(at).map_or(bytes.len(), |at: usize| at.min(bytes.len()));
@@ -107,8 +104,8 @@ impl Backend for MemoryBackend {
         max: usize,
     ) -> Result<Vec<Listed>, BucketError> {
         let start = Bound::Excluded(after.map_or(folder, |after| after.max(folder)));
-        self.call(|all| {
-            let rest = all.range::<str, _>((start, Bound::Unbounded));
+        self.call(|objects| {
+            let rest = objects.range::<str, _>((start, Bound::Unbounded));
             let inside = rest.take_while(|(name, _)| name.starts_with(folder));
             let listed = inside.take(max).map(|(name, bytes)| Listed {
                 name: name.clone(),
@@ -120,6 +117,6 @@ impl Backend for MemoryBackend {
     }
 
     async fn delete(&self, name: &str) -> Result<(), BucketError> {
-        self.call(|all| drop(all.remove(name))).await
+        self.call(|objects| drop(objects.remove(name))).await
     }
 }

@@ -1,4 +1,7 @@
-//! The format of chunks and tails, version 1. Numbers are big-endian, checksums are CRC-32C.
+//! The format of chunks and tails, version 1.
+//!
+//! A *chunk* has consecutive log entries of one shard. A *tail* has the newest entries of many shards, which no chunk has yet.
+//! Numbers are big-endian, checksums are CRC-32C.
 //!
 //! ```text
 //! object  = block … ‖ row … ‖ rows u32 ‖ checksum of all rows and their number u32 ‖ version u8 ‖ "ANB"
@@ -78,13 +81,14 @@ impl Block {
         let mut entries = Vec::new();
         for index in self.first_index..self.end_index {
             let key = LogKey::new(self.shard, index);
-            let envelope = Envelope::decode(key, &rest);
-            let envelope = envelope.map_err(|it| BucketError::damaged(name, it.to_string()))?;
+            let envelope = Envelope::decode(key, &rest)
+                .map_err(|error| BucketError::damaged(name, error.to_string()))?;
             let len = HEADER_LEN + envelope.payload_len as usize;
             if len > rest.len() {
                 return Err(damaged("ends inside an entry"));
             }
-            entries.push((envelope, rest.split_to(len)));
+            let bytes = rest.split_to(len);
+            entries.push(StoredEntry { envelope, bytes });
         }
         Ok(BlockEntries {
             name: name.to_owned(),
@@ -106,9 +110,10 @@ impl Block {
         offset: u64,
     ) -> Result<BlockEntries, BucketError> {
         let in_part = |at: u64| usize::try_from(at.checked_sub(offset)?).ok();
-        let range = in_part(self.range().start).zip(in_part(self.range().end));
-        let range = range.filter(|(_, end)| *end <= part.len());
-        let (start, end) = range.ok_or_else(|| BucketError::damaged(name, "it is too short"))?;
+        let (start, end) = in_part(self.range().start)
+            .zip(in_part(self.range().end))
+            .filter(|(_, end)| *end <= part.len())
+            .ok_or_else(|| BucketError::damaged(name, "it is too short"))?;
         self.decode(name, &part.slice(start..end))
     }
 
@@ -140,7 +145,7 @@ impl Block {
             first_ordinal: row.get_u64(),
             next_ordinal: row.get_u64(),
             last_time: Timestamp::from_millis(row.get_u64()),
-            previous_checksum: Some(row.get_u32()).filter(|it| *it != 0),
+            previous_checksum: Some(row.get_u32()).filter(|checksum| *checksum != 0),
             last_checksum: row.get_u32(),
             offset: row.get_u64(),
             stored_len: row.get_u32(),
@@ -155,26 +160,35 @@ impl Block {
 pub struct BlockEntries {
     name: String,
     shard: ShardUid,
-    entries: Vec<(Envelope, Bytes)>,
+    entries: Vec<StoredEntry>,
+}
+
+#[derive(Debug)]
+struct StoredEntry {
+    envelope: Envelope,
+    /// The header and the payload.
+    bytes: Bytes,
 }
 
 impl BlockEntries {
     pub fn envelopes(&self) -> impl Iterator<Item = &Envelope> {
-        self.entries.iter().map(|(envelope, _)| envelope)
+        self.entries.iter().map(|stored| &stored.envelope)
     }
 
     /// The entries, which share the memory of the block.
     pub fn all(&self) -> impl Iterator<Item = Result<Entry, BucketError>> {
-        self.entries.iter().map(|(it, bytes)| self.entry(it, bytes))
+        self.entries
+            .iter()
+            .map(|stored| self.entry(&stored.envelope, &stored.bytes))
     }
 
     /// Copies of the entries from `index` on, which do not keep the block in memory.
     pub fn copies_from(&self, index: u64) -> impl Iterator<Item = Result<Entry, BucketError>> {
         let skipped = self
             .entries
-            .partition_point(|it| it.0.position.index < index);
+            .partition_point(|stored| stored.envelope.position.index < index);
         let rest = self.entries[skipped..].iter();
-        rest.map(|(it, bytes)| self.entry(it, &Bytes::copy_from_slice(bytes)))
+        rest.map(|stored| self.entry(&stored.envelope, &Bytes::copy_from_slice(&stored.bytes)))
     }
 
     fn entry(&self, envelope: &Envelope, bytes: &Bytes) -> Result<Entry, BucketError> {
@@ -183,6 +197,7 @@ impl BlockEntries {
     }
 }
 
+/// The table of contents at the end of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Footer {
     pub blocks: Vec<Block>,
@@ -192,9 +207,10 @@ pub struct Footer {
 impl Footer {
     /// The size of the footer, from at least the last twelve bytes of an object.
     pub(crate) fn len_in(name: &str, end: &[u8]) -> Result<usize, BucketError> {
-        let trailer = end.last_chunk::<TRAILER_LEN>();
-        let trailer = trailer.filter(|it| it.ends_with(MAGIC));
-        let trailer = trailer.ok_or_else(|| BucketError::damaged(name, "it has no footer"))?;
+        let trailer = end
+            .last_chunk::<TRAILER_LEN>()
+            .filter(|trailer| trailer.ends_with(MAGIC))
+            .ok_or_else(|| BucketError::damaged(name, "it has no footer"))?;
         match trailer[8] {
             VERSION => Ok((&trailer[..]).get_u32() as usize * ROW_LEN + TRAILER_LEN),
             version => Err(BucketError::UnknownVersion {
@@ -220,8 +236,8 @@ impl Footer {
 
     /// Fails if the object has other content than its name says.
     pub fn check_is_of(&self, chunk: &ChunkName) -> Result<(), BucketError> {
-        let follow = |end, it: &Block| {
-            (it.shard == chunk.shard && it.first_index == end).then_some(it.end_index)
+        let follow = |end, block: &Block| {
+            (block.shard == chunk.shard && block.first_index == end).then_some(block.end_index)
         };
         let end = self.blocks.iter().try_fold(chunk.first_index, follow);
         if self.checksum == chunk.checksum && end == Some(chunk.end_index) {
@@ -259,8 +275,8 @@ impl ObjectBuilder {
         let LogKey { shard, index } = entry.key();
         let envelope = entry.envelope();
         let len = HEADER_LEN + entry.payload().len();
-        let continues = |it: &Block| {
-            it.shard == shard && it.end_index == index && it.len as usize + len <= BLOCK_BYTES
+        let continues = |open: &Block| {
+            open.shard == shard && open.end_index == index && open.len as usize + len <= BLOCK_BYTES
         };
         if !self.open.as_ref().is_some_and(continues) {
             self.finish_block();
@@ -316,7 +332,8 @@ impl ObjectBuilder {
     }
 
     pub fn finish(self) -> Bytes {
-        self.finish_with_checksum().0
+        let (bytes, _checksum) = self.finish_with_checksum();
+        bytes
     }
 
     fn finish_with_checksum(mut self) -> (Bytes, u32) {
@@ -335,10 +352,10 @@ impl ObjectBuilder {
     }
 }
 
-/// `None` unless it saves a tenth.
+/// Returns `None` unless compression saves a tenth.
 fn compressed(raw: &[u8]) -> Option<Vec<u8>> {
     let smaller = zstd::bulk::compress(raw, ZSTD_LEVEL).ok();
-    smaller.filter(|it| it.len() < raw.len() / 10 * 9)
+    smaller.filter(|bytes| bytes.len() < raw.len() / 10 * 9)
 }
 
 /// The chunk of `entries`. `previous_time` is that of the entry before them, if it is known.
@@ -351,7 +368,7 @@ pub fn build_chunk(entries: &[Entry], previous_time: Option<Timestamp>) -> (Chun
     let last = entries[entries.len() - 1].envelope();
     let LogKey { shard, index } = first.key();
     let mut builder = ObjectBuilder::default();
-    let len = |it: &Entry| HEADER_LEN + it.payload().len();
+    let len = |entry: &Entry| HEADER_LEN + entry.payload().len();
     let raw_bytes: usize = entries.iter().map(len).sum();
     builder.bytes.reserve(raw_bytes + 64 * ROW_LEN);
     for (entry, index) in entries.iter().zip(index..) {

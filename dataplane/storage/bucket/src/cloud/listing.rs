@@ -1,5 +1,5 @@
-//! Reads a page of a listing. The library takes any XML for a complete listing, fails for a key that is no valid path, and removes
-//! the slash from the end of a key.
+//! Parses a page of a listing. The parser of `object_store` is not used, because it takes any XML for a complete listing, fails for a
+//! key that is no valid path, and removes the slash from the end of a key.
 //!
 //! Sources: <https://docs.aws.amazon.com/AmazonS3/latest/API/API_ListObjectsV2.html>,
 //! <https://learn.microsoft.com/rest/api/storageservices/list-blobs>
@@ -17,14 +17,14 @@ const AZURE_ROOT: &str = "EnumerationResults";
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Format {
-    /// Google Cloud Storage has it too.
+    /// Google Cloud Storage uses this format too.
     S3,
     Azure,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Page {
-    /// With their whole keys.
+    /// The names are whole keys, including the prefix of the bucket's URL.
     pub objects: Vec<Listed>,
     pub next_token: Option<String>,
 }
@@ -76,7 +76,7 @@ struct BlobProperties {
 }
 
 impl Format {
-    /// `None` if the request is no listing.
+    /// The format of the response to a request with `query`. Returns `None` if the request is not a listing.
     pub(super) fn of_query(query: &str) -> Option<Self> {
         query.split('&').find_map(|parameter| match parameter {
             "list-type=2" => Some(Self::S3),
@@ -85,7 +85,7 @@ impl Format {
         })
     }
 
-    /// What the library gets in place of the response.
+    /// What `object_store` gets in place of the response.
     pub(super) fn empty_listing(self) -> String {
         match self {
             Self::S3 => format!("<{S3_ROOT}/>"),
@@ -98,13 +98,15 @@ impl Format {
             Self::S3 => s3_page(document(body, S3_ROOT)?)?,
             Self::Azure => azure_page(document(body, AZURE_ROOT)?),
         };
-        page.objects.retain(|it| may_be_own(&it.name));
+        page.objects.retain(|object| may_be_own(&object.name));
         Ok(page)
     }
 }
 
 fn s3_page(document: S3Document) -> Result<Page, BucketError> {
-    let next_token = document.next_continuation_token.filter(|it| !it.is_empty());
+    let next_token = document
+        .next_continuation_token
+        .filter(|token| !token.is_empty());
     if document.is_truncated && next_token.is_none() {
         return Err(BucketError::Configuration(
             "the bucket cuts its listings without a continuation token: use a store that supports ListObjectsV2".to_owned(),
@@ -122,18 +124,19 @@ fn s3_page(document: S3Document) -> Result<Page, BucketError> {
 
 fn azure_page(document: AzureDocument) -> Page {
     let blobs = document.blobs.all.into_iter();
-    let files = blobs.filter(|it| it.properties.kind.as_deref() != Some("directory"));
+    let files = blobs.filter(|blob| blob.properties.kind.as_deref() != Some("directory"));
     let objects = files.map(|blob| Listed {
         name: blob.name,
         bytes: blob.properties.bytes,
     });
     Page {
         objects: objects.collect(),
-        next_token: document.next_marker.filter(|it| !it.is_empty()),
+        next_token: document.next_marker.filter(|token| !token.is_empty()),
     }
 }
 
-/// False for folder markers and other keys that no request can name, and for characters that stores encode or sort in their own ways.
+/// Whether Anabranch may have written `key`. That excludes folder markers and other keys that no request can name, and characters
+/// that stores encode or sort in their own ways.
 fn may_be_own(key: &str) -> bool {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-=/".contains(&byte);
     key.bytes().all(is_plain) && Path::parse(key).is_ok_and(|path| path.as_ref() == key)

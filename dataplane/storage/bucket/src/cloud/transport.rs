@@ -1,5 +1,7 @@
-//! HTTP for the bucket: types the error responses, and reads the listings.
+//! The HTTP client that the bucket gives to `object_store`. It adds deadlines, types the error responses, and parses the listings.
 
+use anabranch_aws::ErrorResponse;
+use anabranch_aws::transfer::{MinRate, non_retryable, send};
 use async_trait::async_trait;
 use object_store::ClientOptions;
 use object_store::client::{
@@ -8,8 +10,6 @@ use object_store::client::{
 use reqwest::Client;
 
 use super::listing::Format;
-use crate::aws::Refusal;
-use crate::transfer::{Pace, lasting, transfer};
 
 #[derive(Clone, Debug)]
 pub(crate) struct CloudTransport(pub Client);
@@ -24,16 +24,18 @@ impl HttpConnector for CloudTransport {
 impl HttpService for CloudTransport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let listing = Format::of_query(request.uri().query().unwrap_or_default());
-        let mut received = transfer(&self.0, request, Pace::BUCKET).await?;
+        let mut received = send(&self.0, request, MinRate::BUCKET).await?;
         let status = received.status;
-        // The library repeats a request after the other errors.
+        // `object_store` retries after all other errors.
         if matches!(status.as_u16(), 301 | 400..=407 | 410..=428 | 501) {
-            return Err(lasting(Refusal::of(status, &received.body)));
+            return Err(non_retryable(ErrorResponse::parse(status, &received.body)));
         }
         let Some(format) = listing.filter(|_| status.is_success()) else {
             return Ok(received.into());
         };
-        let page = format.parse(&received.body).map_err(lasting)?;
+
+        // `object_store` gets an empty listing. The real page reaches `Cloud::list` as an extension of the response.
+        let page = format.parse(&received.body).map_err(non_retryable)?;
         received.body = format.empty_listing().into();
         let mut response = HttpResponse::from(received);
         response.extensions_mut().insert(page);

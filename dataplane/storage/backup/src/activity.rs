@@ -1,15 +1,15 @@
-//! Tells a caller in another process whether its long call still advances.
+//! Tracks whether a pod's long uploads and replays still advance. The operator asks for that while it waits for them.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// Between two requests to the bucket, a call reads or writes the volume for at most so long.
+/// Between two requests to the bucket, a call reads or writes the volume for at most this long.
 const PAUSE_MAX: Duration = Duration::from_mins(1);
 
-/// The requests to the bucket that a pod makes for the operator. One that runs counts as progress, because it fails when it stalls.
+/// The requests to the bucket that a pod makes for the operator. A running request counts as progress, because it fails when it stalls.
 #[derive(Debug, Default)]
 pub struct Activity(Mutex<BTreeMap<Call, Requests>>);
 
@@ -30,12 +30,12 @@ struct Requests {
 
 impl Requests {
     fn is_progressing(&self) -> bool {
-        self.running > 0 || self.last_end.is_some_and(|it| it.elapsed() < PAUSE_MAX)
+        self.running > 0 || self.last_end.is_some_and(|end| end.elapsed() < PAUSE_MAX)
     }
 }
 
 impl Activity {
-    /// For a request of a replay.
+    /// Awaits a request of a replay, and counts it as progress.
     pub async fn during<T>(&self, request: impl Future<Output = T>) -> T {
         let _running = self.begin(Call::Replay);
         request.await
@@ -48,30 +48,27 @@ impl Activity {
 
     /// Whether any call advances.
     pub fn is_progressing(&self) -> bool {
-        self.lock().values().any(Requests::is_progressing)
+        self.0.lock().values().any(Requests::is_progressing)
     }
 
     pub fn are_tails_progressing(&self, round: u64) -> bool {
-        let calls = self.lock();
+        let calls = self.0.lock();
         let requests = calls.get(&Call::Tails { round });
         requests.is_some_and(Requests::is_progressing)
     }
 
     fn begin(&self, call: Call) -> EndOnDrop<'_> {
-        let mut calls = self.lock();
-        calls.retain(|_, it| it.is_progressing());
+        let mut calls = self.0.lock();
+        calls.retain(|_, requests| requests.is_progressing());
         calls.entry(call).or_default().running += 1;
         EndOnDrop {
             activity: self,
             call,
         }
     }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Call, Requests>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
+/// Marks a request as running until it is dropped.
 struct EndOnDrop<'a> {
     activity: &'a Activity,
     call: Call,
@@ -79,7 +76,7 @@ struct EndOnDrop<'a> {
 
 impl Drop for EndOnDrop<'_> {
     fn drop(&mut self) {
-        if let Some(requests) = self.activity.lock().get_mut(&self.call) {
+        if let Some(requests) = self.activity.0.lock().get_mut(&self.call) {
             requests.running -= 1;
             requests.last_end = Some(Instant::now());
         }
@@ -118,6 +115,6 @@ mod tests {
         sleep(PAUSE_MAX).await;
         activity.during_tail(7, async {}).await;
         assert!(activity.is_progressing() && activity.are_tails_progressing(7));
-        assert_eq!(activity.lock().len(), 1);
+        assert_eq!(activity.0.lock().len(), 1);
     }
 }

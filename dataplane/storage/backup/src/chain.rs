@@ -1,8 +1,11 @@
-//! Keeps a restore from mixing two histories of a log that has lost entries and used their indexes again.
+//! Links the blocks of tails by their checksums, so that a restore does not mix two histories of a log.
 //!
-//! A point has the checksum of a shard's last entry, and each block of a tail that of the entry before it. So a [`Chain`] leads from
-//! the point back through its tails to the last chunk. Leaders keep all listed chunks of a shard in one history, so that one speaks
-//! for the others.
+//! A log has two histories if it has lost entries, for example in a forced recovery, and has then used their indexes again. That
+//! event is called a *rewind*. The bucket may hold objects of both histories.
+//!
+//! A point has the checksum of a shard's last entry, and each block of a tail has the checksum of the entry before it. So a
+//! [`Chain`] leads from the point back through its tails to the last chunk. Leaders keep all listed chunks of a shard in one
+//! history, so it is enough to compare the last chunk.
 
 use std::ops::Range;
 
@@ -10,31 +13,35 @@ use anabranch_bucket::{Block, Bucket, BucketError, Listed};
 use anabranch_domain::backup::Coverage;
 use anabranch_domain::tiering::{ChunkName, ShardEnd};
 
-use crate::tail_reads::is_needed;
+use crate::tail_blocks::is_needed;
 
-/// A block of the tail with a position in the survey's list.
+/// A block, and the tail that it is in.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Piece {
+pub(crate) struct TailBlock {
+    /// The position of the tail in the caller's list of tails.
     pub tail: usize,
+    /// The round that has written the tail.
     pub round: u64,
     pub block: Block,
 }
 
-/// Follows one shard of a point from its end to its start.
+/// Follows the log of one shard backwards, from its end in a point to its start.
 #[derive(Debug)]
 pub(crate) struct Chain<'a> {
     span: &'a ShardEnd,
+    /// The entries that chunks have.
     pub chunked: Coverage,
-    /// The chunks that have the point's last entry, or else those that end last before it.
+    /// The chunks that have the point's last entry. If none has it, those that end last before it.
     pub last_chunks: Vec<ChunkName>,
-    /// The entries from this index on are found.
+    /// The chain has all entries from this index to the end of the span.
     found_from: u64,
-    /// That of the entry before them. It is unknown before a chunk, which matters only if the chunk before it is missing.
-    checksum: Option<u32>,
-    /// The block that continues the last chunks.
-    junction: Option<Piece>,
-    /// Offered, but not in the chain.
-    spare: Vec<Piece>,
+    /// The checksum of the entry before `found_from`. It is unknown if the chain begins with a chunk, which matters only if the
+    /// chunk before that one is missing.
+    previous_checksum: Option<u32>,
+    /// The block of the chain that continues the last chunks.
+    after_chunks: Option<TailBlock>,
+    /// The blocks that have needed entries, but do not fit the chain so far.
+    unlinked: Vec<TailBlock>,
 }
 
 impl<'a> Chain<'a> {
@@ -44,11 +51,11 @@ impl<'a> Chain<'a> {
             chunked,
             last_chunks,
             found_from: span.end_index,
-            checksum: span.last_checksum,
-            junction: None,
-            spare: Vec::new(),
+            previous_checksum: span.last_checksum,
+            after_chunks: None,
+            unlinked: Vec::new(),
         };
-        chain.pass_chunks();
+        chain.extend_through_chunks();
         chain
     }
 
@@ -56,81 +63,102 @@ impl<'a> Chain<'a> {
         self.found_from <= self.span.start_index
     }
 
-    fn pass_chunks(&mut self) {
+    /// Moves the start of the chain back over the chunks that directly precede it.
+    fn extend_through_chunks(&mut self) {
         if let Some(start) = self.chunked.start_of_run_to(self.found_from) {
             self.found_from = start;
-            self.checksum = None;
+            self.previous_checksum = None;
         }
     }
 
-    /// Whether the tails of `round` may have entries that the point's log had lost.
-    fn is_abandoned(&self, round: u64) -> bool {
-        self.span.rewind.is_some_and(|it| round < it.round)
+    /// Whether the tails of `round` may have entries that the point's log has lost since.
+    fn is_before_rewind(&self, round: u64) -> bool {
+        self.span.rewind.is_some_and(|rewind| round < rewind.round)
     }
 
-    fn fits(&self, Piece { round, block, .. }: &Piece) -> bool {
-        let indexes = block.first_index + 1..=block.end_index;
-        let fits = match self.checksum {
-            Some(checksum) => (block.end_index, block.last_checksum) == (self.found_from, checksum),
-            None => indexes.contains(&self.found_from) && !self.is_abandoned(*round),
+    /// Whether `candidate` has the entry that directly precedes the chain.
+    fn fits(&self, candidate: &TailBlock) -> bool {
+        let block = &candidate.block;
+        let precedes_chain = if let Some(checksum) = self.previous_checksum {
+            block.end_index == self.found_from && block.last_checksum == checksum
+        } else {
+            let has_entry =
+                block.first_index < self.found_from && self.found_from <= block.end_index;
+            has_entry && !self.is_before_rewind(candidate.round)
         };
-        fits && !self.is_complete()
+        precedes_chain && !self.is_complete()
     }
 
+    /// Whether `block` has entries of the span that no chunk has.
     pub(crate) fn needs(&self, block: &Block) -> bool {
         is_needed(block, self.span, &self.chunked)
     }
 
-    /// Takes a block. Later rounds must come first. Returns the tails that have joined the chain.
-    pub(crate) fn offer(&mut self, piece: Piece) -> Vec<usize> {
+    /// Links `candidate` if it fits, and keeps it for later otherwise. Later rounds must come first.
+    ///
+    /// Returns the positions of the tails whose blocks have joined the chain.
+    pub(crate) fn add(&mut self, candidate: TailBlock) -> Vec<usize> {
         let mut joined = Vec::new();
-        if !self.needs(&piece.block) {
+        if !self.needs(&candidate.block) {
             return joined;
         }
-        let mut next = self.fits(&piece).then_some(self.spare.len());
-        self.spare.push(piece);
-        // The tails of one round have no order.
-        while let Some(at) = next {
-            let mut piece = self.spare.remove(at);
-            joined.push(piece.tail);
-            let block = piece.block;
-            let above = self.found_from;
-            let is_junction = |it: &ChunkName| (block.first_index..above).contains(&it.end_index);
-            if self.last_chunks.first().is_some_and(is_junction) {
-                self.junction = Some(piece);
-            }
-            if block.end_index > above {
-                piece.block.first_index = above;
-                self.spare.push(piece);
-            }
-            self.found_from = block.first_index;
-            self.checksum = block.previous_checksum;
-            self.pass_chunks();
-            next = self.spare.iter().position(|it| self.fits(it));
+        let mut next = self.fits(&candidate).then_some(self.unlinked.len());
+        self.unlinked.push(candidate);
+
+        // The tails of one round have no order, so a new link may make an earlier candidate fit.
+        while let Some(position) = next {
+            let link = self.unlinked.remove(position);
+            joined.push(link.tail);
+            self.link(link);
+            next = self.unlinked.iter().position(|other| self.fits(other));
         }
         joined
     }
 
-    /// The spare blocks, each with whether a restore uses it. Nothing is proven before a gap, but a restore that accepts the gap
-    /// wants those entries too.
-    pub(crate) fn spare(&self) -> impl Iterator<Item = (&Piece, bool)> {
-        self.spare.iter().map(|it| {
-            let is_before_gap = !self.is_complete() && it.block.end_index < self.found_from;
-            (it, is_before_gap && !self.is_abandoned(it.round))
-        })
+    /// Makes `link` the first block of the chain.
+    fn link(&mut self, link: TailBlock) {
+        let block = link.block;
+        let new_indexes = block.first_index..self.found_from;
+        let last_chunk = self.last_chunks.first();
+        if last_chunk.is_some_and(|chunk| new_indexes.contains(&chunk.end_index)) {
+            self.after_chunks = Some(link);
+        }
+
+        // The part of the block that overlaps the chain is not proven to be of the same history.
+        if block.end_index > self.found_from {
+            let mut overlap = link;
+            overlap.block.first_index = self.found_from;
+            self.unlinked.push(overlap);
+        }
+
+        self.found_from = block.first_index;
+        self.previous_checksum = block.previous_checksum;
+        self.extend_through_chunks();
     }
 
-    /// The first entries that are missing.
+    pub(crate) fn unlinked(&self) -> &[TailBlock] {
+        &self.unlinked
+    }
+
+    /// Whether a restore uses a block although it is unlinked. No checksum proves the entries before a gap, but a restore that
+    /// accepts the gap wants them too.
+    pub(crate) fn is_salvaged(&self, unlinked: &TailBlock) -> bool {
+        let is_before_gap = !self.is_complete() && unlinked.block.end_index < self.found_from;
+        is_before_gap && !self.is_before_rewind(unlinked.round)
+    }
+
+    /// The first entries of the span that are missing.
     pub(crate) fn gap(&self) -> Option<Range<u64>> {
         let mut coverage = self.chunked.clone();
-        let wanted = self.span.start_index..self.found_from;
-        for (Piece { block, .. }, _) in self.spare().filter(|it| it.1) {
-            coverage.add(block.first_index..block.end_index);
+        for unlinked in &self.unlinked {
+            if self.is_salvaged(unlinked) {
+                coverage.add(unlinked.block.first_index..unlinked.block.end_index);
+            }
         }
-        coverage.first_gap(wanted)
+        coverage.first_gap(self.span.start_index..self.found_from)
     }
 
-    /// One of the last chunks that is of another history. Fails if none can be compared.
+    /// One of the last chunks that is from another history than the point. Fails if damage prevents every comparison.
     pub(crate) async fn foreign_chunk(
         &self,
         bucket: &Bucket,
@@ -146,10 +174,15 @@ impl<'a> Chain<'a> {
                 Err(error) => return Err(error),
             }
         }
-        damage.filter(|_| !is_compared).map_or(Ok(None), Err)
+        match damage {
+            Some(error) if !is_compared => Err(error),
+            _ => Ok(None),
+        }
     }
 
-    /// Downloads one block, unless the chunk ends where a checksum is known.
+    /// Compares the checksum of one entry of `chunk` with the checksum that the chain expects for that index.
+    ///
+    /// Downloads one block, unless the chunk ends at an index whose checksum is known.
     async fn is_foreign(
         &self,
         bucket: &Bucket,
@@ -157,32 +190,40 @@ impl<'a> Chain<'a> {
         tails: &[Listed],
     ) -> Result<bool, BucketError> {
         let end = self.span.end_index;
-        let (wanted, found) = match (self.span.last_checksum, self.junction) {
-            (None, None) => return Ok(false),
-            (wanted, _) if chunk.end_index == end => (wanted, chunk.last_checksum),
-            (wanted, _) if chunk.end_index > end => {
-                let blocks = bucket.chunk_footer(chunk).await?.blocks;
-                let block = blocks.iter().find(|it| it.end_index >= end);
-                let name = chunk.to_string();
-                let block = block.ok_or_else(|| lacks_entry(&name))?;
-                let found = checksum_before(bucket, &name, block, end).await?;
-                (wanted, found)
-            }
-            // The gap fails the restore.
-            (_, None) => return Ok(false),
-            (_, Some(Piece { block, .. })) if block.first_index == chunk.end_index => {
-                (block.previous_checksum, chunk.last_checksum)
-            }
-            (_, Some(Piece { tail, block, .. })) => {
-                let wanted = checksum_before(bucket, &tails[tail].name, &block, chunk.end_index);
-                (Some(wanted.await?), chunk.last_checksum)
-            }
+        let differs = |expected: Option<u32>, actual: u32| {
+            expected.is_some_and(|checksum| checksum != actual)
         };
-        Ok(wanted.is_some_and(|it| it != found))
+        if self.span.last_checksum.is_none() && self.after_chunks.is_none() {
+            return Ok(false);
+        }
+        if chunk.end_index == end {
+            return Ok(differs(self.span.last_checksum, chunk.last_checksum));
+        }
+        if chunk.end_index > end {
+            let name = chunk.to_string();
+            let blocks = bucket.chunk_footer(chunk).await?.blocks;
+            let block = blocks
+                .iter()
+                .find(|block| block.end_index >= end)
+                .ok_or_else(|| lacks_entry(&name))?;
+            let actual = checksum_before(bucket, &name, block, end).await?;
+            return Ok(differs(self.span.last_checksum, actual));
+        }
+
+        // The chunk ends before the point does. If no block continues it, the gap fails the restore anyway.
+        let Some(TailBlock { tail, block, .. }) = self.after_chunks else {
+            return Ok(false);
+        };
+        let expected = if block.first_index == chunk.end_index {
+            block.previous_checksum
+        } else {
+            Some(checksum_before(bucket, &tails[tail].name, &block, chunk.end_index).await?)
+        };
+        Ok(differs(expected, chunk.last_checksum))
     }
 }
 
-/// `block` of the object `name` must have the entry before `index`.
+/// The checksum of the entry before `index`, which must be in `block` of the object `name`.
 async fn checksum_before(
     bucket: &Bucket,
     name: &str,
@@ -193,12 +234,11 @@ async fn checksum_before(
         return Ok(block.last_checksum);
     }
     let entries = bucket.get_block(name, block).await?;
-    let entry = entries
+    let envelope = entries
         .envelopes()
-        .find(|it| it.position.index + 1 == index);
-    Ok(entry
-        .ok_or_else(|| lacks_entry(name))?
-        .checksum(block.shard))
+        .find(|envelope| envelope.position.index + 1 == index)
+        .ok_or_else(|| lacks_entry(name))?;
+    Ok(envelope.checksum(block.shard))
 }
 
 fn lacks_entry(name: &str) -> BucketError {
@@ -206,5 +246,5 @@ fn lacks_entry(name: &str) -> BucketError {
 }
 
 #[cfg(test)]
-#[path = "rewinds_test.rs"]
+#[path = "chain_test.rs"]
 mod tests;

@@ -33,7 +33,7 @@ fn checksum_before(term: u64, index: u64) -> Option<u32> {
     )
 }
 
-/// Offers `tails`, the newest first, for the entries before 10 of term 1. Returns the tails that a restore uses, and the gap.
+/// Adds `tails`, the newest first, for the entries before 10 of term 1. Returns the tails that a restore uses, and the gap.
 fn follow(
     chunked: Range<u64>,
     rewind_round: u64,
@@ -57,9 +57,10 @@ fn follow(
         }
         let block = Footer::of_object("", &builder.finish()).unwrap().blocks[0];
         let round = (tails.len() - tail) as u64;
-        used.extend(chain.offer(Piece { tail, round, block }));
+        used.extend(chain.add(TailBlock { tail, round, block }));
     }
-    used.extend(chain.spare().filter(|it| it.1).map(|it| it.0.tail));
+    let salvaged = chain.unlinked().iter().filter(|it| chain.is_salvaged(it));
+    used.extend(salvaged.map(|it| it.tail));
     (used, chain.gap())
 }
 

@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use super::*;
 use crate::findings::Findings;
-use crate::key_check::{KeyCheck, Verdict};
+use crate::key_check::{KeyCheck, KeyCheckResult};
 use crate::key_removal::KeyRemoval;
 use crate::objects::{TAILS, encode, last_tail_round, point_name, round_name};
 
@@ -128,10 +128,9 @@ impl Chunked {
         (name.round, name.time) = (name.round + 1, name.time.plus(interval));
         let name = point_name(*name);
         self.backend.0.insert(&name, encode(&name, &0));
-        let newest = (&self.point, &self.catalog);
         if let Some(checked) = self
             .checker
-            .check(&self.bucket, newest, interval, &|| 0)
+            .check(&self.bucket, &self.point, &self.catalog, interval, &|| 0)
             .await
         {
             self.checker.report(checked, &mut self.findings);
@@ -172,7 +171,7 @@ async fn a_quick_check_names_a_chunk_or_a_tail_with_another_size() {
         let mut site = Chunked::new(&[3]);
         site.backend.0.insert(&name, "x".into());
         site.round().await;
-        site.checker.postpone_survey(1_000);
+        site.checker.postpone_full_check(1_000);
         for _ in 0..6 {
             site.within(1, |it| it.loss.is_none()).await;
         }
@@ -199,7 +198,7 @@ async fn each_change_of_the_point_or_its_catalog_is_named_and_a_later_point_rest
     {
         let mut site = Site::new();
         site.append(3);
-        site.backup.now().await.unwrap();
+        site.backup.run_round().await.unwrap();
         let name = site.names(folder).remove(0);
         let mut bytes = site.backend.objects()[&name].to_vec();
         change(&mut bytes);
@@ -222,7 +221,7 @@ async fn a_truncated_chunk_replaces_no_tail() {
     let tails = site.names("tails/");
     for _ in 0..12 {
         site.round().await;
-        site.backup.collector().collect(true).await.unwrap();
+        site.backup.collector().collect(Scope::All).await.unwrap();
     }
     assert_eq!(site.names("tails/"), tails);
     assert_eq!(site.restored(None).await.unwrap(), site.log());
@@ -238,8 +237,8 @@ async fn a_rehearsal_names_a_changed_chunk_of_the_lease_tables() {
     changed[12] ^= 1;
     site.backend.insert(&name.to_string(), changed.into());
     let found = restore::find(&site.bucket, None, None).await.unwrap();
-    let survey = Survey::of(&site.bucket, &found.point).await.unwrap();
-    let damage = restore::rehearse(&site.bucket, &found, &survey, &|_| ()).await;
+    let inventory = Inventory::of(&site.bucket, &found.point).await.unwrap();
+    let damage = restore::rehearse(&site.bucket, &found, &inventory, &|_| ()).await;
     assert!(damage.unwrap()[0].to_string().contains(&name.to_string()));
 }
 
@@ -296,7 +295,7 @@ async fn shared_listings_find_exactly_the_gaps_of_short_and_long_shards() {
             }
             expected.push((lost.shard, lost.first_index..lost.end_index));
         }
-        let gaps = Survey::of(&site.bucket, &site.point).await.unwrap().gaps;
+        let gaps = Inventory::of(&site.bucket, &site.point).await.unwrap().gaps;
         let gaps: Vec<_> = gaps.into_iter().map(|it| (it.shard, it.indexes)).collect();
         assert_eq!(gaps, expected);
     }
@@ -347,8 +346,8 @@ async fn a_jump_of_the_clock_starts_a_full_check() {
 async fn a_check_takes_few_listings_of_many_tails_and_misses_none() {
     let mut site = Chunked::new(&[1]);
     site.round().await;
-    // The next survey is far ahead, as in a large installation.
-    site.checker.postpone_survey(1_000);
+    // The next full check is far ahead, as in a large installation.
+    site.checker.postpone_full_check(1_000);
     let tails: Vec<_> = (0..20_000)
         .map(|at| round_name(TAILS, 1, 2 + at / 10, "pod"))
         .collect();
@@ -382,8 +381,8 @@ async fn a_survey_lists_only_the_tails_that_it_needs() {
     let point = restore::find(&site.bucket, None, None).await.unwrap().point;
     assert_eq!(point.name.round, 20_000);
     let before = site.bucket.requests(Operation::List);
-    let survey = Survey::of(&site.bucket, &point).await.unwrap();
-    assert_eq!((survey.tails.len(), survey.gaps.len()), (1, 0));
+    let inventory = Inventory::of(&site.bucket, &point).await.unwrap();
+    assert_eq!((inventory.tails.len(), inventory.gaps.len()), (1, 0));
     assert_eq!(site.bucket.requests(Operation::List) - before, 2);
 }
 
@@ -517,7 +516,7 @@ async fn a_closed_shard_is_asked_only_at_the_start_hourly_after_a_loss_and_while
     );
     let asked_in = async |rounds| {
         for _ in 0..rounds {
-            backup.now().await.unwrap();
+            backup.run_round().await.unwrap();
         }
         std::mem::take(&mut *closed.1.lock().unwrap()).len()
     };
@@ -557,11 +556,12 @@ fn encrypted_site() -> (Chunked, &'static str) {
 /// Whether the check has passed, and how many shards it has listed.
 async fn check_keys(site: &Chunked, check: &mut KeyCheck, key: &str) -> (bool, u64) {
     let before = site.listings();
-    let newest = (&site.point, &site.catalog);
     let known = vec![key.to_owned()];
-    let found = check.run(&site.bucket, newest, known, None).await;
+    let found = check
+        .run(&site.bucket, &site.point, &site.catalog, known, None)
+        .await;
     (
-        matches!(found, Ok(Verdict::Passed)),
+        matches!(found, Ok(KeyCheckResult::Passed)),
         site.listings() - before,
     )
 }
@@ -640,15 +640,17 @@ async fn a_full_key_check_finds_a_key_in_the_middle_of_a_shard_behind_a_damaged_
     site.backend.0.insert(&chunks[1].to_string(), zeros.into());
 
     let sampled = verdict(&site, &mut KeyCheck::default(), &[1, 3]).await;
-    assert!(matches!(sampled, Verdict::Passed));
+    assert!(matches!(sampled, KeyCheckResult::Passed));
     let found = verdict(&site, &mut KeyCheck::full(), &[1, 3]).await;
-    assert!(matches!(found, Verdict::Missing(it) if it.text.contains(&fingerprint_of(2))));
+    assert!(matches!(found, KeyCheckResult::Missing(it) if it.text.contains(&fingerprint_of(2))));
 }
 
-async fn verdict(site: &Chunked, check: &mut KeyCheck, secrets: &[u8]) -> Verdict {
+async fn verdict(site: &Chunked, check: &mut KeyCheck, secrets: &[u8]) -> KeyCheckResult {
     let known = secrets.iter().copied().map(fingerprint_of).collect();
-    let newest = (&site.point, &site.catalog);
-    check.run(&site.bucket, newest, known, None).await.unwrap()
+    check
+        .run(&site.bucket, &site.point, &site.catalog, known, None)
+        .await
+        .unwrap()
 }
 
 #[tokio::test]
@@ -679,7 +681,7 @@ async fn an_unreadable_chunk_blocks_a_full_key_check_until_it_is_repaired_or_has
             for _ in 0..2 {
                 let found = verdict(&site, &mut full, &[1]).await;
                 let folder = chunk.shard.to_string();
-                assert!(matches!(found, Verdict::Unreadable(it) if it.contains(&folder)));
+                assert!(matches!(found, KeyCheckResult::Unreadable(it) if it.contains(&folder)));
             }
             if expires {
                 site.point.shards.get_mut(&chunk.shard).unwrap().start_index = chunk.end_index;
@@ -688,9 +690,9 @@ async fn an_unreadable_chunk_blocks_a_full_key_check_until_it_is_repaired_or_has
             }
             let found = verdict(&site, &mut full, &[1]).await;
             if secret == 2 && !expires {
-                assert!(matches!(found, Verdict::Missing(_)));
+                assert!(matches!(found, KeyCheckResult::Missing(_)));
             } else {
-                assert!(matches!(found, Verdict::Passed));
+                assert!(matches!(found, KeyCheckResult::Passed));
             }
         }
     }
@@ -708,10 +710,10 @@ async fn a_full_key_check_counts_the_entries_of_a_tail_only_if_it_can_read_them(
     site.backend.0.insert(&tail, damaged.into());
     let mut full = KeyCheck::full();
     let found = verdict(&site, &mut full, &[1]).await;
-    assert!(matches!(found, Verdict::Unreadable(it) if it.contains(&tail)));
+    assert!(matches!(found, KeyCheckResult::Unreadable(it) if it.contains(&tail)));
     site.backend.0.insert(&tail, intact);
     let found = verdict(&site, &mut full, &[1]).await;
-    assert!(matches!(found, Verdict::Passed));
+    assert!(matches!(found, KeyCheckResult::Passed));
 }
 
 #[tokio::test]
@@ -731,7 +733,7 @@ async fn a_chunk_that_a_key_check_cannot_read_is_reported_until_a_check_passes()
     findings.note_key_check(verdict(&site, &mut KeyCheck::full(), &[1]).await);
     let text = findings.missing_key.clone().unwrap();
     assert!(text.contains(&name) && text.split(' ').any(|it| it == keys[1]));
-    findings.note_key_check(Verdict::Passed);
+    findings.note_key_check(KeyCheckResult::Passed);
     assert_eq!(findings.check_problem(), None);
     assert_eq!(findings.missing_key, None);
 }

@@ -45,7 +45,7 @@ pub enum BackupError {
     Held { name: String },
     #[error("the secrets of the backup were encrypted with another recovery key")]
     WrongRecoveryKey,
-    /// Its text names the shard.
+    /// A restore point lacks entries, or they cannot be read. The text names the shard.
     #[error("{0}")]
     Incomplete(String),
     /// An error of the [`Installation`](crate::Installation).

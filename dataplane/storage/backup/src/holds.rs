@@ -1,4 +1,4 @@
-//! Keeps the owner of a prefix from deleting what a restore reads.
+//! A *hold* is an object that keeps the owner of a prefix from deleting what a restore reads.
 //!
 //! The restore writes a hold, and then checks that its point exists. The collector deletes points, and then looks for holds before
 //! each batch of other objects. So the restore fails before it has changed anything, or its objects stay.
@@ -7,14 +7,15 @@ use anabranch_bucket::Bucket;
 use anabranch_domain::Timestamp;
 use anabranch_domain::backup::{Point, PointName};
 
-use crate::objects::{self, HOLDS, round_of};
+use crate::objects::{self, HOLDS, RoundId, round_of};
 use crate::{BackupError, Claim, owners};
 
 /// The name of a hold has its time in this unit, so that retries write few objects.
 const PERIOD_MILLIS: u64 = 600_000;
-/// A hold ends after so many periods.
+/// A hold ends after this many periods.
 const PERIODS: u64 = 6;
 
+/// The end of the name of each hold on `point`.
 fn suffix(point: PointName) -> String {
     point.to_string().replace('/', "-")
 }
@@ -35,20 +36,23 @@ pub async fn hold(bucket: &Bucket, point: &Point, now: Timestamp) -> Result<(), 
     }
 }
 
-/// Reads a point, or its copy: a deletion that began before the hold can still take the point itself.
+/// Reads a point, or the copy of it in a hold. A deletion that began before the hold can still remove the point itself.
 pub async fn held_point(bucket: &Bucket, name: PointName) -> Result<Point, BackupError> {
     match objects::read_point(bucket, name).await {
         Err(error) if error.is_loss() => {
             let holds = bucket.list_all(HOLDS).await?;
             let suffix = suffix(name);
-            let copy = holds.iter().rfind(|it| it.name.ends_with(&suffix));
-            objects::read(bucket, &copy.ok_or(BackupError::PointExpired)?.name).await
+            let copy = holds
+                .iter()
+                .rfind(|hold| hold.name.ends_with(&suffix))
+                .ok_or(BackupError::PointExpired)?;
+            objects::read(bucket, &copy.name).await
         }
         read => read,
     }
 }
 
-/// Fails if a hold applies to the owner `claim`. Returns the names of those that have ended.
+/// Fails if a hold applies to the owner `claim`. Returns the names of the holds that have ended.
 pub(crate) async fn require_none(
     bucket: &Bucket,
     claim: Claim,
@@ -56,7 +60,12 @@ pub(crate) async fn require_none(
 ) -> Result<Vec<String>, BackupError> {
     let mut ended = Vec::new();
     for object in bucket.list_all(HOLDS).await? {
-        let Some((generation, period)) = round_of(&object.name) else {
+        // The name of a hold has its period where other names have a round.
+        let Some(RoundId {
+            generation,
+            round: period,
+        }) = round_of(&object.name)
+        else {
             continue;
         };
         if generation >= claim.generation

@@ -1,10 +1,12 @@
-//! Finds credentials that are written into manifests. Pure. In doubt a value counts as one: with a recovery key, that costs nothing.
+//! Finds the manifests that have credentials written into them, so that the backup encrypts those. Pure.
+//!
+//! In doubt, a value counts as a credential. With a recovery key, that costs nothing.
 
 use serde_json::Value;
 
 /// `kubectl apply` stores a copy of the manifest there.
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
-/// In the names of properties, and in arguments.
+/// These words suggest a credential in the name of a property, or in an argument of a command.
 const WORDS: [&str; 6] = ["password", "secret", "token", "credential", "key", "auth"];
 /// A part of a URL's path with this length may be a token, as in the webhooks of chat services.
 const TOKEN_LEN_MIN: usize = 20;
@@ -15,25 +17,28 @@ pub(crate) struct SplitManifests {
     pub secret: Vec<Value>,
 }
 
-/// Only pipes have fields for credentials.
 pub(crate) fn split(manifests: &[Value]) -> SplitManifests {
-    let (secret, plain) = manifests.iter().cloned().partition(|it| {
-        let applied = it["metadata"]["annotations"][LAST_APPLIED].as_str();
-        let applied = applied.and_then(|it| serde_json::from_str::<Value>(it).ok());
-        let mut versions = applied.iter().chain([it]);
-        it["kind"] == "Pipe" && versions.any(|it| has_credentials("", &it["spec"]))
-    });
+    let (secret, plain) = manifests.iter().cloned().partition(is_secret);
     SplitManifests { plain, secret }
 }
 
-/// `field` is the name of the field that has `value`, or the list with it.
+/// Only pipes have fields for credentials.
+fn is_secret(manifest: &Value) -> bool {
+    let last_applied = manifest["metadata"]["annotations"][LAST_APPLIED]
+        .as_str()
+        .and_then(|json| serde_json::from_str::<Value>(json).ok());
+    let mut versions = last_applied.iter().chain([manifest]);
+    manifest["kind"] == "Pipe" && versions.any(|version| has_credentials("", &version["spec"]))
+}
+
+/// `field` is the name of the field that holds `value`, either directly or in a list.
 fn has_credentials(field: &str, value: &Value) -> bool {
     match (field, value) {
-        (_, Value::Array(items)) => items.iter().any(|it| has_credentials(field, it)),
+        (_, Value::Array(items)) => items.iter().any(|item| has_credentials(field, item)),
         ("headers" | "env", Value::Object(item)) => item.get("value").is_some_and(Value::is_string),
         (_, Value::Object(fields)) => fields.iter().any(|(name, value)| {
             let is_kms_key =
-                name == "s3.sse.key" && value.as_str().is_some_and(|it| it.starts_with("arn:"));
+                name == "s3.sse.key" && value.as_str().is_some_and(|key| key.starts_with("arn:"));
             (field == "properties" && has_word(name) && !is_kms_key) || has_credentials(name, value)
         }),
         ("command" | "args", Value::String(text)) if has_word(text) => true,
@@ -56,10 +61,10 @@ fn is_url_with_credentials(text: &str) -> bool {
     let user = rest.rsplit_once('@').map(|(user, _)| user);
     let query = rest.split_once('?').map(|(_, query)| query);
     if scheme.starts_with("postgres") {
-        return user.is_some_and(|it| it.contains(':')) || query.is_some_and(has_word);
+        return user.is_some_and(|user| user.contains(':')) || query.is_some_and(has_word);
     }
     let mut path = rest.split('/').skip(1);
-    user.is_some() || query.is_some() || path.any(|it| it.len() >= TOKEN_LEN_MIN)
+    user.is_some() || query.is_some() || path.any(|segment| segment.len() >= TOKEN_LEN_MIN)
 }
 
 #[cfg(test)]

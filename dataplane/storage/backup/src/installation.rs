@@ -14,23 +14,24 @@ use crate::Secrets;
 pub struct Resources {
     /// Kubernetes objects as JSON. Those with credentials are treated like `secrets`, and the others uploaded unencrypted.
     pub manifests: Vec<Value>,
-    /// Uploaded only with a recovery key.
+    /// These are uploaded only if there is a recovery key.
     pub secrets: Secrets,
-    /// Of the keys for encryption at rest, as far as they are known.
+    /// The fingerprints of the keys for encryption at rest, as far as they are known.
     pub key_fingerprints: Vec<String>,
 }
 
+/// The system that is backed up: a single server, or a cluster as its operator sees it.
 #[async_trait::async_trait]
 pub trait Installation: Send + Sync {
-    /// Must have every shard that a client has seen.
+    /// The current catalog. It must have every shard that a client has seen.
     fn snapshot(&self) -> Arc<Snapshot>;
 
     async fn resources(&self) -> Result<Resources, String>;
 
-    /// Follows the uploads of a round, whose records may have keys that [`Self::resources`] did not know yet.
+    /// Called after the uploads of a round, to add the keys of their records that [`Self::resources`] did not know yet.
     fn add_keys(&self, _resources: &mut Resources) {}
 
-    /// Lets the leaders confirm the ends of the shards, and upload through them. A shard without an answer makes the point partial.
+    /// Has each leader confirm the end of its log, and upload the entries up to that end. A shard without an answer makes the point partial.
     async fn upload_tails(&self, catalog: &Snapshot, request: TailRequest) -> TailReport;
 
     /// Whether the records of a stream that has left the catalog were deleted. If not, its chunks stay forever.
@@ -41,7 +42,7 @@ pub trait Installation: Send + Sync {
         None
     }
 
-    /// The time that has certainly come for the processes with the records, if it is known. `own` is that of this process.
+    /// A time that has certainly come on the clocks of all processes with records, if one is known. `own` is that time for this process.
     fn earliest(&self, own: Timestamp) -> Option<Timestamp> {
         Some(own)
     }
@@ -51,20 +52,20 @@ pub trait Installation: Send + Sync {
         false
     }
 
-    /// Whether [`Resources::key_fingerprints`] is complete. Otherwise no process with keys has told them yet.
+    /// Whether [`Resources::key_fingerprints`] is complete. It is not until a process with keys has reported them.
     fn are_keys_known(&self) -> bool {
         true
     }
 
-    /// Whether a person has given up the records that the backup has and the logs have lost.
+    /// Whether an administrator has accepted the loss of records that the backup has and the logs have lost.
     async fn is_loss_accepted(&self) -> bool {
         false
     }
 
-    /// A complete point has followed the acceptance. It must not cover a later loss.
+    /// Called after the first complete point since a loss was accepted. The acceptance must end, so that it covers no later loss.
     async fn end_acceptance(&self) {}
 
-    /// Tells whether the installation may upload chunks.
+    /// Tells the installation whether it owns the prefix. Only the owner may upload chunks.
     fn set_owner(&self, _is_owner: bool) {}
 
     /// The greatest round of [`Self::before_point`] on this disk. A later point in the bucket shows that the disk is an old copy.
@@ -72,12 +73,12 @@ pub trait Installation: Send + Sync {
         None
     }
 
-    /// Whether this disk has left `round` out. A point with it shows an old copy too.
+    /// Whether this disk has skipped `round`. A point of that round also shows that the disk is an old copy.
     fn has_skipped(&self, _round: u64) -> bool {
         false
     }
 
-    /// Stores `round` durably.
+    /// Stores `round` durably, before its point is uploaded.
     async fn before_point(&self, _round: u64) -> Result<(), String> {
         Ok(())
     }

@@ -1,7 +1,10 @@
-//! Looks for records in the bucket whose key the installation lacks.
+//! Looks for records in the bucket whose encryption key the installation lacks.
 //!
-//! It reads the entries that only tails have, and then the chunks. A sample reads one block at each end of a shard's chunks: a key that
-//! was removed too early mostly shows at the oldest records, and a new key file at the newest. A full check reads all blocks.
+//! A check first reads the entries that only tails have, and then the chunks. There are two kinds:
+//!
+//! * A *sample* reads one block at each end of a shard's chunks. A key that was removed too early mostly shows in the oldest records,
+//!   and a replaced key file in the newest.
+//! * A *full check* reads all blocks.
 //!
 //! **Invariant:** a full check passes only if it has read each unexpired entry of the point from some object.
 
@@ -14,69 +17,41 @@ use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_domain::retention::trim_horizon;
 use anabranch_domain::tiering::{ChunkName, ShardEnd};
 use anabranch_domain::{ShardUid, Timestamp, with_causes};
-use anabranch_store::entry::{BatchView, Entry, EntryFault, KeyRing};
+use anabranch_store::entry::Entry;
 use futures_util::StreamExt as _;
-use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use tracing::warn;
 
+use crate::inventory::Gap;
 use crate::key_removal::describe_unchecked;
-use crate::restore::Found;
-use crate::survey::Gap;
+use crate::key_use::{KeyUse, encrypted_streams};
+use crate::loaded_point::LoadedPoint;
 use crate::tail_reads::needed_entries;
-use crate::{BackupError, Survey};
+use crate::{BackupError, Inventory};
 
+/// The pause after a check that has passed.
 const PAUSE: Duration = Duration::from_hours(24);
-/// After a failure, and while a key is missing: its records may expire, or be deleted.
+/// The pause after a failure, and while a key is missing. The records that need the key may soon expire, or be deleted.
 const PAUSE_AFTER_PROBLEM: Duration = Duration::from_mins(10);
 /// How many entries at the end of a log are searched for records.
 const LAST_ENTRIES: u64 = 16;
 
-/// The streams whose retained records may need keys.
-pub(crate) fn encrypted_streams<'a>(
-    point: &Point,
-    catalog: &'a Snapshot,
-) -> impl Iterator<Item = &'a Stream> + use<'a> {
-    let streams = catalog.streams.values();
-    let now = point.stopped_at();
-    (streams.map(|it| &**it)).filter(move |it| it.may_have_encrypted_records(now))
-}
-
-/// An encrypted entry, with the fingerprint of its key.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct KeyUse {
-    key: String,
-    shard: ShardUid,
-    index: u64,
-    time: Timestamp,
-}
-
-impl KeyUse {
-    fn of(entry: &Entry) -> Option<Self> {
-        Some(Self {
-            key: fingerprint(entry)?,
-            shard: entry.key().shard,
-            index: entry.key().index,
-            time: entry.envelope().time,
-        })
-    }
-}
-
+/// A key that a record in the bucket needs, and that the installation lacks.
 pub(crate) struct MissingKey {
     pub text: String,
-    /// Later checks need it, because new records move the entry away from the end of its shard.
+    /// Later samples look at this entry first. They would not find it again once new records have moved it away from the end.
     pub needed_by: KeyUse,
 }
 
-pub(crate) enum Verdict {
+pub(crate) enum KeyCheckResult {
     Passed,
     Missing(MissingKey),
     /// The readable records need no other key. The text says why other records are unreadable.
     Unreadable(String),
 }
 
-impl Verdict {
-    /// Returns any other error.
+impl KeyCheckResult {
+    /// Turns the damage of an object into a result, and fails for any other error.
     fn of_damage(error: BucketError) -> Result<Self, BucketError> {
         if error.is_damage() {
             Ok(Self::Unreadable(error.to_string()))
@@ -86,11 +61,12 @@ impl Verdict {
     }
 }
 
-/// What a check need not read again while the keys stay the same. Requests cost money.
+/// What an unfinished check has read without finding a missing key. The next attempt skips it, because requests cost money.
 #[derive(Default)]
-struct Passed {
+struct AlreadyRead {
+    /// The shards that were read completely.
     shards: HashSet<ShardUid>,
-    /// Of the other shards.
+    /// The entries that were read of the other shards.
     entries: HashMap<ShardUid, Coverage>,
 }
 
@@ -102,14 +78,19 @@ enum Extent {
     All,
 }
 
-/// The default is a sample.
+/// A check that is repeated from time to time. The default is a sample.
 #[derive(Default)]
 pub(crate) struct KeyCheck {
     extent: Extent,
-    /// The fingerprints that the last check had, and when the next one is due.
-    last: Option<(Vec<String>, Instant)>,
-    /// Since the last check that has passed.
-    passed: Passed,
+    last: Option<LastRun>,
+    /// This is cleared when a check passes, and when the keys change.
+    already_read: AlreadyRead,
+}
+
+struct LastRun {
+    /// The fingerprints of the keys that the installation had.
+    known: Vec<String>,
+    next_due: Instant,
 }
 
 impl KeyCheck {
@@ -121,25 +102,28 @@ impl KeyCheck {
     }
 
     pub(crate) fn is_due(&self, known: &[String]) -> bool {
-        let last = self.last.as_ref();
-        last.is_none_or(|(keys, due)| keys != known || *due <= Instant::now())
+        self.last
+            .as_ref()
+            .is_none_or(|last| last.known != known || last.next_due <= Instant::now())
     }
 
     /// Finds the first key that is not among `known`, starting with the `earlier` finding. Logs a failure.
     pub(crate) async fn run(
         &mut self,
         bucket: &Bucket,
-        (point, catalog): (&Point, &Snapshot),
+        point: &Point,
+        catalog: &Snapshot,
         known: Vec<String>,
         earlier: Option<KeyUse>,
-    ) -> Result<Verdict, BackupError> {
-        if self.last.as_ref().is_some_and(|(keys, _)| *keys != known) {
-            self.passed = Passed::default();
+    ) -> Result<KeyCheckResult, BackupError> {
+        if self.last.as_ref().is_some_and(|last| last.known != known) {
+            self.already_read = AlreadyRead::default();
         }
+
         let search = Search::new(bucket, point, catalog, &known);
-        let found = match earlier.and_then(|it| search.keys.lack(it)) {
-            Some(missing) => Ok(Verdict::Missing(missing)),
-            None => Box::pin(search.run(self.extent, &mut self.passed)).await,
+        let found = match earlier.and_then(|key_use| search.keys.check(key_use)) {
+            Some(missing) => Ok(KeyCheckResult::Missing(missing)),
+            None => Box::pin(search.run(self.extent, &mut self.already_read)).await,
         };
         if let Err(error) = &found {
             let error = with_causes(error);
@@ -148,16 +132,20 @@ impl KeyCheck {
                 "failed to check the keys of the records in the bucket, retrying later"
             );
         }
+
         let pause = match found {
-            Ok(Verdict::Passed) => PAUSE,
+            Ok(KeyCheckResult::Passed) => PAUSE,
             _ => PAUSE_AFTER_PROBLEM,
         };
-        self.last = Some((known, Instant::now() + pause));
+        self.last = Some(LastRun {
+            known,
+            next_due: Instant::now() + pause,
+        });
         found
     }
 }
 
-/// [`still_missing_key`] needs the fingerprint as a word of its own.
+/// Catalog objects store this text. The fingerprint must stay a word of its own, because [`still_missing_key`] looks for it.
 fn describe(needed_by: KeyUse, stream: &Stream) -> MissingKey {
     let text = format!(
         "the key file lacks the key {} of records that the stream {} has in the bucket",
@@ -169,26 +157,30 @@ fn describe(needed_by: KeyUse, stream: &Stream) -> MissingKey {
 /// Describes a key that records of the point need and that is not among `known`, if the writer of the point lacked a key.
 pub async fn still_missing_key(
     bucket: &Bucket,
-    found: &Found,
+    loaded: &LoadedPoint,
     known: &[String],
 ) -> Result<Option<String>, BackupError> {
-    let Some(finding) = &found.missing_key else {
+    let Some(finding) = &loaded.missing_key else {
         return Ok(None);
     };
     let is_known = |word: &str| known.iter().any(|key| key == word);
     if !finding.split(' ').any(is_known) {
         return Ok(Some(finding.clone()));
     }
-    // The finding names only the first key that was missing.
-    let search = Search::new(bucket, &found.point, &found.snapshot, known);
-    let missing = match Box::pin(search.run(Extent::Ends, &mut Passed::default())).await? {
-        Verdict::Missing(missing) => Some(missing.text),
+
+    // The key of the finding is back. But a finding names only the first missing key, so others may be missing too.
+    let search = Search::new(bucket, &loaded.point, &loaded.snapshot, known);
+    let missing = match Box::pin(search.run(Extent::Ends, &mut AlreadyRead::default())).await? {
+        KeyCheckResult::Missing(missing) => Some(missing.text),
         // No key would make these records readable.
-        Verdict::Passed | Verdict::Unreadable(_) => None,
+        KeyCheckResult::Passed | KeyCheckResult::Unreadable(_) => None,
     };
-    // A restore does not wait for a full check.
-    let unchecked = found.removed_keys.iter().find(|it| !known.contains(it));
-    let unchecked = unchecked.map(|it| describe_unchecked(it));
+    // Only a full check could clear a removed key, and a restore does not wait for one.
+    let unchecked = loaded
+        .removed_keys
+        .iter()
+        .find(|key| !known.contains(key))
+        .map(|key| describe_unchecked(key));
     Ok(missing.or(unchecked))
 }
 
@@ -196,7 +188,7 @@ pub async fn still_missing_key(
 pub(crate) struct KeysOfPoint<'a> {
     point: &'a Point,
     known: &'a [String],
-    /// Of each shard that may have encrypted records.
+    /// The stream of each shard that may have encrypted records.
     streams: HashMap<ShardUid, &'a Stream>,
 }
 
@@ -213,15 +205,16 @@ impl<'a> KeysOfPoint<'a> {
         }
     }
 
-    /// The first other key that an unexpired entry of the point needs.
+    /// The first unknown key that one of `entries` needs. Only unexpired entries of the point count.
     pub(crate) fn first_missing(&self, entries: &[Entry]) -> Option<MissingKey> {
         entries
             .iter()
             .filter_map(KeyUse::of)
-            .find_map(|it| self.lack(it))
+            .find_map(|key_use| self.check(key_use))
     }
 
-    fn lack(&self, entry: KeyUse) -> Option<MissingKey> {
+    /// Returns the key of `entry` if it is unknown, and if the entry is an unexpired part of the point.
+    fn check(&self, entry: KeyUse) -> Option<MissingKey> {
         let stream = self.streams.get(&entry.shard)?;
         let span = self.point.shards.get(&entry.shard)?;
         let horizon = trim_horizon(self.point.stopped_at(), stream.retention_hours);
@@ -260,19 +253,25 @@ impl<'a> Search<'a> {
         }
     }
 
-    async fn run(&self, extent: Extent, passed: &mut Passed) -> Result<Verdict, BackupError> {
+    async fn run(
+        &self,
+        extent: Extent,
+        already_read: &mut AlreadyRead,
+    ) -> Result<KeyCheckResult, BackupError> {
         // Tails come first, because their entries may move into chunks meanwhile.
-        let tail_damage = match Box::pin(self.read_tails(passed)).await? {
-            Verdict::Passed => None,
-            Verdict::Unreadable(reason) => Some(reason),
-            missing @ Verdict::Missing(_) => return Ok(missing),
+        let tail_damage = match Box::pin(self.read_tails(already_read)).await? {
+            KeyCheckResult::Passed => None,
+            KeyCheckResult::Unreadable(reason) => Some(reason),
+            missing @ KeyCheckResult::Missing(_) => return Ok(missing),
         };
+
         let point = self.keys.point;
         let mut shards = Vec::new();
         for stream in encrypted_streams(point, self.catalog) {
-            shards.extend(stream.shards.values().map(|it| it.uid));
+            shards.extend(stream.shards.values().map(|shard| shard.uid));
         }
-        shards.retain(|it| !passed.shards.contains(it));
+        shards.retain(|shard| !already_read.shards.contains(shard));
+
         let mut unreadable = None;
         for shard in shards {
             let Some(span) = point.shards.get(&shard) else {
@@ -282,89 +281,96 @@ impl<'a> Search<'a> {
             let horizon = trim_horizon(point.stopped_at(), stream.retention_hours);
             let since = horizon.max(span.expired_before);
             let retained = Retained { shard, span, since };
-            let verdict = match extent {
+            let result = match extent {
                 Extent::Ends => self.read_ends(&retained).await?,
                 Extent::All => {
-                    let read = passed.entries.entry(shard).or_default();
+                    let read = already_read.entries.entry(shard).or_default();
                     Box::pin(self.read_chunks(&retained, read)).await?
                 }
             };
-            match verdict {
+            match result {
                 // Only a full check knows whether the shard needs the damaged tail.
-                Verdict::Passed if matches!(extent, Extent::Ends) && tail_damage.is_some() => {
+                KeyCheckResult::Passed
+                    if matches!(extent, Extent::Ends) && tail_damage.is_some() =>
+                {
                     unreadable.clone_from(&tail_damage);
                 }
-                Verdict::Passed => {
-                    passed.shards.insert(shard);
-                    passed.entries.remove(&shard);
+                KeyCheckResult::Passed => {
+                    already_read.shards.insert(shard);
+                    already_read.entries.remove(&shard);
                 }
-                Verdict::Unreadable(reason) => unreadable = unreadable.or(Some(reason)),
-                Verdict::Missing(_) => return Ok(verdict),
+                KeyCheckResult::Unreadable(reason) => unreadable = unreadable.or(Some(reason)),
+                KeyCheckResult::Missing(_) => return Ok(result),
             }
         }
         if let Some(reason) = unreadable {
-            return Ok(Verdict::Unreadable(tail_damage.unwrap_or(reason)));
+            return Ok(KeyCheckResult::Unreadable(tail_damage.unwrap_or(reason)));
         }
-        *passed = Passed::default();
-        Ok(Verdict::Passed)
+        *already_read = AlreadyRead::default();
+        Ok(KeyCheckResult::Passed)
     }
 
-    async fn read_tails(&self, passed: &mut Passed) -> Result<Verdict, BackupError> {
-        let mut open = self.keys.point.clone();
-        open.shards.retain(|shard, span| {
+    /// Reads the entries that only tails have.
+    async fn read_tails(
+        &self,
+        already_read: &mut AlreadyRead,
+    ) -> Result<KeyCheckResult, BackupError> {
+        let mut unread_part = self.keys.point.clone();
+        unread_part.shards.retain(|shard, span| {
             span.next_ordinal > 0
                 && self.keys.streams.contains_key(shard)
-                && !passed.shards.contains(shard)
+                && !already_read.shards.contains(shard)
         });
-        let mut verdict = Verdict::Passed;
-        if open.shards.is_empty() {
-            return Ok(verdict);
+        let mut result = KeyCheckResult::Passed;
+        if unread_part.shards.is_empty() {
+            return Ok(result);
         }
-        let survey = Survey::without_old_archives(self.bucket, &open, self.catalog).await?;
-        let mut tails = needed_entries(self.bucket, &open, &survey);
+        let inventory =
+            Inventory::without_old_archives(self.bucket, &unread_part, self.catalog).await?;
+        let mut tails = needed_entries(self.bucket, &unread_part, &inventory);
         while let Some((_, entries)) = tails.next().await {
             let entries = match entries {
-                // A chunk may have replaced the tail. Otherwise a full check misses its entries.
+                // A chunk may have replaced the tail. If none has, a full check finds the entries unread.
                 Err(BackupError::Bucket(BucketError::Missing { .. })) => continue,
                 Err(BackupError::Bucket(error)) if error.is_damage() => {
-                    verdict = Verdict::Unreadable(error.to_string());
+                    result = KeyCheckResult::Unreadable(error.to_string());
                     continue;
                 }
                 entries => entries?,
             };
             if let Some(missing) = self.keys.first_missing(&entries) {
-                return Ok(Verdict::Missing(missing));
+                return Ok(KeyCheckResult::Missing(missing));
             }
             for key in entries.iter().map(Entry::key) {
-                let read = passed.entries.entry(key.shard).or_default();
+                let read = already_read.entries.entry(key.shard).or_default();
                 read.add(key.index..key.index.saturating_add(1));
             }
         }
-        Ok(verdict)
+        Ok(result)
     }
 
     /// Reads the first and the last block with retained records.
-    async fn read_ends(&self, retained: &Retained<'_>) -> Result<Verdict, BucketError> {
+    async fn read_ends(&self, retained: &Retained<'_>) -> Result<KeyCheckResult, BucketError> {
         let Retained { shard, span, since } = *retained;
         let chunks = chunks_at_ends(self.bucket, shard, span, since).await?;
-        let mut verdict = Verdict::Passed;
+        let mut result = KeyCheckResult::Passed;
         for (chunk, part) in [(chunks.first(), Part::First), (chunks.last(), Part::Last)] {
             let Some(chunk) = chunk else { continue };
             match self.read_chunk(chunk, part, since).await? {
-                Verdict::Passed => {}
-                unreadable @ Verdict::Unreadable(_) => verdict = unreadable,
-                missing @ Verdict::Missing(_) => return Ok(missing),
+                KeyCheckResult::Passed => {}
+                unreadable @ KeyCheckResult::Unreadable(_) => result = unreadable,
+                missing @ KeyCheckResult::Missing(_) => return Ok(missing),
             }
         }
-        Ok(verdict)
+        Ok(result)
     }
 
-    /// Reads the chunks with retained records that `read` lacks, and adds them. Holds one listing and one block at a time.
+    /// Reads the chunks with retained records that `read` lacks, and adds their entries to `read`. Holds one listing and one block at a time.
     async fn read_chunks(
         &self,
         retained: &Retained<'_>,
         read: &mut Coverage,
-    ) -> Result<Verdict, BucketError> {
+    ) -> Result<KeyCheckResult, BucketError> {
         let Retained { shard, span, since } = *retained;
         let mut damage = None;
         let mut from = span.start_index;
@@ -381,12 +387,12 @@ impl<'a> Search<'a> {
                 }
                 if has_records(chunk, span, since) && read.first_gap(indexes.clone()).is_some() {
                     match self.read_chunk(chunk, Part::All, since).await? {
-                        Verdict::Passed => {}
-                        Verdict::Unreadable(reason) => {
+                        KeyCheckResult::Passed => {}
+                        KeyCheckResult::Unreadable(reason) => {
                             damage = damage.or(Some(reason));
                             continue;
                         }
-                        missing @ Verdict::Missing(_) => return Ok(missing),
+                        missing @ KeyCheckResult::Missing(_) => return Ok(missing),
                     }
                 }
                 if chunk.first_index < span.end_index {
@@ -398,14 +404,15 @@ impl<'a> Search<'a> {
                 _ => break,
             }
         }
+
         let has_retained = span.next_ordinal > span.start_ordinal && span.last_arrival >= since;
         let unread = read.first_gap(span.start_index..span.end_index);
         let Some(indexes) = unread.filter(|_| has_retained) else {
-            return Ok(Verdict::Passed);
+            return Ok(KeyCheckResult::Passed);
         };
         let gap = Gap { shard, indexes };
         let reason = damage.unwrap_or_else(|| gap.describe(self.catalog));
-        Ok(Verdict::Unreadable(reason))
+        Ok(KeyCheckResult::Unreadable(reason))
     }
 
     async fn read_chunk(
@@ -413,10 +420,10 @@ impl<'a> Search<'a> {
         chunk: &ChunkName,
         part: Part,
         since: Timestamp,
-    ) -> Result<Verdict, BucketError> {
+    ) -> Result<KeyCheckResult, BucketError> {
         let mut blocks = match blocks_with_records(self.bucket, chunk, since).await {
             Ok(blocks) => blocks,
-            Err(error) => return Verdict::of_damage(error),
+            Err(error) => return KeyCheckResult::of_damage(error),
         };
         match part {
             Part::First => blocks.truncate(1),
@@ -424,17 +431,18 @@ impl<'a> Search<'a> {
             Part::All => {}
         }
         let name = chunk.to_string();
-        let mut verdict = Verdict::Passed;
+        let mut result = KeyCheckResult::Passed;
         for block in blocks {
             let read = self.bucket.get_block(&name, &block).await;
-            let entries: Result<Vec<Entry>, BucketError> = read.and_then(|it| it.all().collect());
-            match entries.map(|it| self.keys.first_missing(&it)) {
+            let entries: Result<Vec<Entry>, BucketError> =
+                read.and_then(|stored| stored.all().collect());
+            match entries.map(|entries| self.keys.first_missing(&entries)) {
                 Ok(None) => {}
-                Ok(Some(missing)) => return Ok(Verdict::Missing(missing)),
-                Err(error) => verdict = Verdict::of_damage(error)?,
+                Ok(Some(missing)) => return Ok(KeyCheckResult::Missing(missing)),
+                Err(error) => result = KeyCheckResult::of_damage(error)?,
             }
         }
-        Ok(verdict)
+        Ok(result)
     }
 }
 
@@ -459,7 +467,7 @@ async fn blocks_with_records(
     since: Timestamp,
 ) -> Result<Vec<Block>, BucketError> {
     let mut blocks = bucket.chunk_footer(chunk).await?.blocks;
-    blocks.retain(|it| it.next_ordinal > it.first_ordinal && it.last_time >= since);
+    blocks.retain(|block| block.next_ordinal > block.first_ordinal && block.last_time >= since);
     Ok(blocks)
 }
 
@@ -475,22 +483,15 @@ async fn chunks_at_ends(
     while from < span.end_index {
         let page = bucket.whole_chunks(shard, from, CHUNKS_PAGE).await?;
         let full = page.get(CHUNKS_PAGE - 1);
-        from = full.map_or(span.end_index, |it| it.end_index);
-        chunks.extend(page.into_iter().filter(|it| has_records(it, span, since)));
+        from = full.map_or(span.end_index, |last| last.end_index);
+        chunks.extend(
+            page.into_iter()
+                .filter(|chunk| has_records(chunk, span, since)),
+        );
+        // The first chunk with records is found, so the middle of the log is skipped.
         if !chunks.is_empty() {
             from = from.max(span.end_index.saturating_sub(LAST_ENTRIES));
         }
     }
     Ok(chunks)
-}
-
-/// Of the key of an encrypted entry.
-fn fingerprint(entry: &Entry) -> Option<String> {
-    if !entry.envelope().encrypted {
-        return None;
-    }
-    match BatchView::open(entry, &KeyRing::new()).err()?.fault {
-        EntryFault::MissingKey(key) => Some(key.to_string()),
-        _ => None,
-    }
 }

@@ -1,4 +1,6 @@
-//! Keys that have left the key file. Any record may need them, so no point counts as good until all records were read.
+//! Tracks the encryption keys that were removed from the key file.
+//!
+//! Any record may need such a key. So points carry a warning until a full key check has read all records.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +11,7 @@ const UNKNOWN_KEY: &str = "unknown";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KeyRemoval {
-    /// Fingerprints. A key stays here until a full check has passed, or until the key is back.
+    /// The fingerprints of the removed keys. A key stays here until a full check has passed, or until the key is back.
     pub keys: BTreeSet<String>,
     /// The last round of this process that has seen a change of the keys, or zero.
     round: u64,
@@ -18,7 +20,7 @@ pub(crate) struct KeyRemoval {
 impl KeyRemoval {
     pub(crate) fn note_change(&mut self, before: &[String], after: &[String], round: u64) {
         self.keys.extend(before.iter().cloned());
-        self.keys.retain(|it| !after.contains(it));
+        self.keys.retain(|key| !after.contains(key));
         self.round = round;
     }
 
@@ -27,7 +29,7 @@ impl KeyRemoval {
         self.keys.insert(UNKNOWN_KEY.to_owned());
     }
 
-    /// `None` if no key was removed.
+    /// Describes that the full check cannot end for `reason`. Returns `None` if no key was removed.
     pub(crate) fn describe_blocked(&self, reason: &str) -> Option<String> {
         let need = describe_need(self.keys.first()?);
         Some(format!(
@@ -35,18 +37,21 @@ impl KeyRemoval {
         ))
     }
 
-    /// Whether there are removed keys, and `point` has all their records. A round looks at the keys after its uploads.
+    /// Whether there are removed keys, and `point` has all records that may need them.
+    ///
+    /// The point must be from a later round than the change, because a round looks at the keys only after its uploads.
     pub(crate) fn can_be_checked_with(&self, point: &Point) -> bool {
         !self.keys.is_empty() && point.name.round > self.round && point.behind.is_empty()
     }
 }
 
+/// Describes a removed key for which no full check has ended yet.
 pub(crate) fn describe_unchecked(key: &str) -> String {
     let need = describe_need(key);
     format!("{need} (the search for such records has not ended)")
 }
 
-/// [`still_missing_key`](crate::restore::still_missing_key) needs the fingerprint as a word of its own.
+/// The fingerprint must stay a word of its own, because [`still_missing_key`](crate::restore::still_missing_key) looks for it.
 fn describe_need(key: &str) -> String {
     if key == UNKNOWN_KEY {
         return "records may need a key of an unreadable restore point".to_owned();

@@ -131,7 +131,7 @@ impl Site {
     /// Returns the time of its point.
     async fn round(&mut self) -> Timestamp {
         self.clock.0.fetch_add(10, Ordering::Relaxed);
-        drop(self.backup.now().await);
+        drop(self.backup.run_round().await);
         self.backup.check(&mut self.checker).await;
         self.clock.now()
     }
@@ -160,9 +160,9 @@ impl Site {
         }
         let copy = Bucket::over("copy", copy);
         let found = restore::find(&copy, to, None).await?;
-        let survey = Survey::of(&copy, &found.point).await?;
-        survey.check(&found.snapshot)?;
-        restore::tails_to_chunks(&copy, &found.point, &survey, &|_| ()).await?;
+        let inventory = Inventory::of(&copy, &found.point).await?;
+        inventory.check(&found.snapshot)?;
+        restore::tails_to_chunks(&copy, &found.point, &inventory, &|_| ()).await?;
         chunk_entries(&copy, self.shard, &found.point.shards[&self.shard])
             .try_concat()
             .await
@@ -195,13 +195,13 @@ async fn a_restore_reads_only_those_blocks_of_tails_that_no_chunk_has() {
     assert_eq!(site.restored(None).await.unwrap(), log.entries);
 
     let found = restore::find(&site.bucket, None, None).await.unwrap();
-    let survey = Survey::of(&site.bucket, &found.point).await.unwrap();
+    let inventory = Inventory::of(&site.bucket, &found.point).await.unwrap();
     assert!(
-        matches!(survey.tail_memory[..], [1..1_000]),
+        matches!(inventory.tail_memory[..], [1..1_000]),
         "{:?}",
-        survey.tail_memory
+        inventory.tail_memory
     );
-    let damage = restore::rehearse(&site.bucket, &found, &survey, &|_| ()).await;
+    let damage = restore::rehearse(&site.bucket, &found, &inventory, &|_| ()).await;
     assert!(damage.unwrap().is_empty());
     let verified = restore::verify(&site.bucket, &found, &|_| ()).await;
     assert!(verified.is_err_and(|it| it.is_loss()));
@@ -291,7 +291,7 @@ async fn a_held_point_stays_for_an_hour_and_a_deleted_one_cannot_be_held() {
         site.round().await;
     }
     let before = site.names("");
-    let collected = site.backup.collector().collect(true).await;
+    let collected = site.backup.collector().collect(Scope::All).await;
     assert!(matches!(collected, Err(BackupError::Held { .. })));
     assert_eq!(site.names(""), before);
 
@@ -303,7 +303,7 @@ async fn a_held_point_stays_for_an_hour_and_a_deleted_one_cannot_be_held() {
     );
 
     site.clock.0.fetch_add(4_300, Ordering::Relaxed);
-    site.backup.collector().collect(true).await.unwrap();
+    site.backup.collector().collect(Scope::All).await.unwrap();
     assert_eq!(site.names("holds/"), [""; 0]);
     let held = restore::hold(&site.bucket, &point, site.clock.now()).await;
     assert!(matches!(held, Err(BackupError::PointExpired)));
@@ -329,7 +329,7 @@ async fn expired_chunks_go_a_window_later_with_their_overlaps_and_no_other() {
     for rounds in 1..=6 {
         site.round().await;
         site.backup = Site::start(&site.quiet, &site.clock);
-        site.backup.collector().collect(true).await.unwrap();
+        site.backup.collector().collect(Scope::All).await.unwrap();
         // The last point before the window stays too.
         let expected = if rounds <= 4 {
             all.clone()
@@ -354,7 +354,7 @@ async fn a_rewind_takes_the_start_back_also_for_the_collector() {
     site.round().await;
     for _ in 0..7 {
         site.round().await;
-        site.backup.collector().collect(true).await.unwrap();
+        site.backup.collector().collect(Scope::All).await.unwrap();
         assert_eq!(site.restored(None).await.unwrap(), site.log());
     }
 }

@@ -11,14 +11,14 @@ use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::tiering::ChunkName;
 use futures_util::future::try_join_all;
 
-use crate::objects::{self, DELETIONS, Deletions, PAGE_NAMES, round_name};
+use crate::objects::{self, DELETIONS, Deletions, PAGE_NAMES, SHARDS, round_name};
 use crate::{BackupError, Claim};
 
-/// The round of the record. No point has it.
+/// The round under which a restore records its lost shards. No point has this round.
 pub(crate) const RESTORE_ROUND: u64 = 0;
-const SHARDS: &str = "shards/";
 
-/// For the restore of `catalog`, after it has made `claim` and before it accepts records.
+/// Records the shards that have chunks and are not in the restored `catalog`. A restore calls this after it has made `claim`, and
+/// before it accepts records.
 pub async fn record_lost_shards(
     bucket: &Bucket,
     claim: Claim,
@@ -26,16 +26,21 @@ pub async fn record_lost_shards(
 ) -> Result<(), BackupError> {
     let folder = format!("{DELETIONS}{:010}/", claim.generation);
     if !bucket.list(&folder, None, 1).await?.is_empty() {
-        // An earlier attempt has written it.
+        // An earlier attempt has recorded them.
         return Ok(());
     }
+
     let listings = (0..16).map(|digit| shards_with_chunks(bucket, digit));
     let mut lost: BTreeSet<_> = try_join_all(listings)
         .await?
         .into_iter()
         .flatten()
         .collect();
-    for shard in catalog.streams.values().flat_map(|it| it.shards.values()) {
+    for shard in catalog
+        .streams
+        .values()
+        .flat_map(|stream| stream.shards.values())
+    {
         lost.remove(&shard.uid);
     }
     if lost.is_empty() {
@@ -46,7 +51,7 @@ pub async fn record_lost_shards(
     objects::write(bucket, &name, Deletions { shards }).await
 }
 
-/// Those whose UID begins with `digit`. A shard takes one listing at most.
+/// The shards with chunks whose UID begins with the hexadecimal `digit`. A shard takes one listing at most.
 async fn shards_with_chunks(bucket: &Bucket, digit: u8) -> Result<BTreeSet<ShardUid>, BackupError> {
     let start = format!("{SHARDS}{digit:x}");
     let shard_of = |name: &str| {
@@ -54,14 +59,14 @@ async fn shards_with_chunks(bucket: &Bucket, digit: u8) -> Result<BTreeSet<Shard
             .parse()
             .ok()
             .or_else(|| ChunkName::of_lost_marker(name));
-        chunk.map(|it: ChunkName| it.shard)
+        chunk.map(|chunk: ChunkName| chunk.shard)
     };
     let mut after = start.clone();
     let mut shards = BTreeSet::new();
     loop {
         let mut page = bucket.list(SHARDS, Some(&after), PAGE_NAMES).await?;
-        page.retain(|it| it.name.starts_with(&start));
-        shards.extend(page.iter().filter_map(|it| shard_of(&it.name)));
+        page.retain(|object| object.name.starts_with(&start));
+        shards.extend(page.iter().filter_map(|object| shard_of(&object.name)));
         let Some(last) = page.get(PAGE_NAMES - 1) else {
             return Ok(shards);
         };

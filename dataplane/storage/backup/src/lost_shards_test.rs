@@ -35,7 +35,7 @@ impl Site {
     async fn collect_after(&mut self, rounds: usize) {
         for _ in 0..rounds {
             self.round().await;
-            self.backup.collector().collect(true).await.unwrap();
+            self.backup.collector().collect(Scope::All).await.unwrap();
         }
     }
 

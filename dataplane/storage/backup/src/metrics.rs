@@ -54,13 +54,13 @@ impl BackupMetrics {
         Ok(metrics)
     }
 
-    /// Call it with the status after each round.
+    /// Shows the status after a round, and counts the round if it has failed.
     pub fn observe(&self, status: &BackupStatus) {
         self.show(status);
         self.failures.inc_by(status.last_error.is_some().into());
     }
 
-    /// Counts no round.
+    /// Shows a status without counting a round.
     pub fn show(&self, status: &BackupStatus) {
         let seconds = |time: Option<Timestamp>| {
             Duration::from_millis(time.unwrap_or_default().as_millis()).as_secs_f64()
@@ -68,7 +68,7 @@ impl BackupMetrics {
         self.last_complete_point
             .set(seconds(status.newest_complete_point));
         self.last_check
-            .set(seconds(status.full_check.map(|it| it.time)));
+            .set(seconds(status.full_check.map(|check| check.time)));
         self.damaged.set(status.loss.is_some().into());
         let is_unchecked = status.full_check.is_none() || status.check_problem().is_some();
         self.unchecked.set(is_unchecked.into());

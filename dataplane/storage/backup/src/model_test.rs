@@ -24,10 +24,11 @@ use anabranch_store::entry::{Entry, EntryBuilder, EntryPosition, Position};
 use fastrand::Rng;
 use futures_util::TryStreamExt as _;
 
+use crate::collector::Scope;
 use crate::owners::{self, Owner};
 use crate::restore::{self, chunk_entries};
 use crate::{
-    Backup, BackupError, BackupOptions, Claim, Installation, Resources, Survey, TailWriter,
+    Backup, BackupError, BackupOptions, Claim, Installation, Inventory, Resources, TailWriter,
     list_points, read_point,
 };
 
@@ -320,9 +321,9 @@ async fn restore_and_check(
     let found = restore::open(bucket, point, None).await.unwrap();
     let point = &found.point;
     let now = world.clock.now();
-    let survey = Survey::of(bucket, point).await.unwrap();
-    survey.check(&found.snapshot).unwrap();
-    let damage = restore::tails_to_chunks(bucket, point, &survey, &|_| ()).await;
+    let inventory = Inventory::of(bucket, point).await.unwrap();
+    inventory.check(&found.snapshot).unwrap();
+    let damage = restore::tails_to_chunks(bucket, point, &inventory, &|_| ()).await;
     assert_eq!(damage.unwrap(), [""; 0]);
     let plan = plan_restore(&found.snapshot, &point.shards, now, &mut || random.u128(..)).unwrap();
 
@@ -416,15 +417,15 @@ async fn run(seed: u64) -> usize {
         };
         let mut backup = start();
         // So that the prefix has a point.
-        drop(backup.now().await);
+        drop(backup.run_round().await);
         backend.set_faults(FAULTS);
         for _ in 0..random.usize(1..25) {
             clock.0.fetch_add(random.u64(..10), Ordering::Relaxed);
             match random.u8(..10) {
                 0 => backup = start(),
-                1..=2 => drop(backup.collector().collect(true).await),
+                1..=2 => drop(backup.collector().collect(Scope::All).await),
                 3..=5 => model.upload_chunk().await,
-                _ => drop(backup.now().await),
+                _ => drop(backup.run_round().await),
             }
         }
         backend.set_faults(Faults::default());
@@ -453,11 +454,11 @@ async fn run(seed: u64) -> usize {
         recording.await.unwrap();
         let objects = backend.objects();
         assert!(matches!(
-            backup.now().await,
+            backup.run_round().await,
             Err(BackupError::Superseded { .. })
         ));
         clock.0.fetch_add(random.u64(..60), Ordering::Relaxed);
-        drop(backup.collector().collect(true).await);
+        drop(backup.collector().collect(Scope::All).await);
         assert_eq!(
             backend.objects(),
             objects,
@@ -555,10 +556,14 @@ async fn a_log_that_has_lost_entries_stays_behind_until_it_is_closed() {
             ..ShardEnd::default()
         };
         // A new process knows it from the bucket.
-        assert_eq!(start().now().await.is_ok(), is_complete, "{end_index}");
+        assert_eq!(
+            start().run_round().await.is_ok(),
+            is_complete,
+            "{end_index}"
+        );
     }
     // A copy of the disk that has started at the same time stops at the first point of the other.
-    let stopped = twin.now().await;
+    let stopped = twin.run_round().await;
     assert!(matches!(stopped, Err(BackupError::Outdated { .. })));
 }
 

@@ -1,4 +1,4 @@
-//! The names and the format of owners, points, catalogs and deletions.
+//! The names of the backup's objects, their listings, and the format of owners, points, catalogs and deletions.
 //!
 //! ```text
 //! "ANBK" ‖ version u8 = 1 ‖ crc32c u32 (big-endian, of the object's name and the rest) ‖ JSON, compressed with zstd in one or more frames
@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::key_check::KeyUse;
+use crate::key_use::KeyUse;
 use crate::{BackupError, Claim};
 
 pub(crate) const OWNERS: &str = "owners/";
@@ -27,6 +27,8 @@ pub(crate) const CATALOGS: &str = "catalogs/";
 pub(crate) const TAILS: &str = "tails/";
 pub(crate) const DELETIONS: &str = "deletions/";
 pub(crate) const HOLDS: &str = "holds/";
+/// The folder of the chunks.
+pub(crate) const SHARDS: &str = "shards/";
 
 /// The most names that one request lists.
 pub(crate) const PAGE_NAMES: usize = 1_000;
@@ -34,24 +36,25 @@ pub(crate) const PAGE_NAMES: usize = 1_000;
 const MAGIC: &[u8] = b"ANBK";
 const VERSION: u8 = 1;
 const ZSTD_LEVEL: i32 = 3;
-/// Enough for a million shards.
+/// The limit of a decompressed object, which is enough for a million shards.
 const JSON_BYTES_MAX: u64 = 1 << 30;
 
+/// All that a restore needs besides log entries. Consecutive points share one such object while nothing in it changes.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct CatalogObject {
     pub catalog: StoredCatalog,
     pub manifests: Vec<Value>,
     pub key_fingerprints: Vec<String>,
-    /// Encrypted with the recovery key.
+    /// The [`Secrets`](crate::Secrets), encrypted with the recovery key.
     pub secrets: Option<String>,
-    /// Without `secrets`: the time of the last point that had some, while it is in the restore window.
+    /// If there are no `secrets`, the time of the last point that had some. It is dropped when that point leaves the restore window.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secrets_until: Option<anabranch_domain::Timestamp>,
     /// The names of the pipes that only `secrets` has.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub withheld_pipes: Vec<String>,
-    /// Which key of records in the bucket the writer lacked.
+    /// Describes a key that records in the bucket need, and that the writer lacked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_key: Option<String>,
     /// An entry that needs that key.
@@ -65,24 +68,38 @@ pub(crate) struct CatalogObject {
     pub window_millis: Option<u64>,
 }
 
+/// The shards that were deleted before one round. The collector deletes their chunks when no kept point has them any more.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Deletions {
     pub shards: Vec<ShardUid>,
 }
 
-/// A new name in `folder`.
+/// Identifies a round among those of all generations.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct RoundId {
+    pub generation: u32,
+    pub round: u64,
+}
+
+/// A new unique name in `folder`, which sorts by generation and round. `writer` is the name of a pod, or empty.
 pub(crate) fn round_name(folder: &str, generation: u32, round: u64, writer: &str) -> String {
     let random = SystemEntropy::new().random_u128() >> 64;
     let hyphen = if writer.is_empty() { "" } else { "-" };
     format!("{folder}{generation:010}/{round:012}-{writer}{hyphen}{random:016x}")
 }
 
-/// The generation and the round in a name of [`round_name`].
-pub(crate) fn round_of(name: &str) -> Option<(u32, u64)> {
-    let (generation, rest) = name.split_once('/')?.1.split_once('/')?;
-    let round = rest.split_once('-')?.0;
-    let has_widths = generation.len() == 10 && round.len() == 12;
-    has_widths.then_some((generation.parse().ok()?, round.parse().ok()?))
+/// Parses a name that [`round_name`] has made.
+pub(crate) fn round_of(name: &str) -> Option<RoundId> {
+    let (_folder, in_folder) = name.split_once('/')?;
+    let (generation, file) = in_folder.split_once('/')?;
+    let (round, _) = file.split_once('-')?;
+    if generation.len() != 10 || round.len() != 12 {
+        return None;
+    }
+    Some(RoundId {
+        generation: generation.parse().ok()?,
+        round: round.parse().ok()?,
+    })
 }
 
 pub(crate) fn tails_folder(generation: u32) -> String {
@@ -96,54 +113,77 @@ pub(crate) async fn list_tails(
     rounds: Range<u64>,
 ) -> Result<Vec<Listed>, BackupError> {
     let folder = tails_folder(generation);
-    let [start, end] = [rounds.start, rounds.end].map(|round| format!("{folder}{round:012}"));
+    let start = format!("{folder}{:012}", rounds.start);
+    let end = format!("{folder}{:012}", rounds.end);
     let mut tails: Vec<Listed> = Vec::new();
     loop {
-        let after = tails.last().map_or(&start, |it| &it.name);
+        let after = tails.last().map_or(&start, |last| &last.name);
         let mut page = bucket.list(&folder, Some(after), PAGE_NAMES).await?;
-        page.retain(|it| it.name < end);
+        page.retain(|tail| tail.name < end);
         let is_last = page.len() < PAGE_NAMES;
         tails.extend(page);
         if is_last {
-            tails.retain(|it| round_of(&it.name).is_some());
+            tails.retain(|tail| round_of(&tail.name).is_some());
             return Ok(tails);
         }
     }
 }
 
-/// The last object below `folder` that `parse` accepts. It returns a value, and the round with which the last part of the name begins.
+/// The last object that a search has seen so far.
+struct Candidate<T> {
+    value: T,
+    /// The name of the object, up to its last `/`.
+    folder: String,
+    round: u64,
+}
+
+/// Finds the last object below `folder` that `parse` accepts, without listing all of them.
 ///
-/// Buckets list only forwards. So this skips more and more rounds until it is past the end, and then bisects.
+/// Buckets list only forwards. So this skips more and more rounds until it is past the end, and then bisects. `round_in` gives the
+/// round with which the last part of an object's name begins.
 async fn find_last<T>(
     bucket: &Bucket,
     folder: &str,
-    parse: impl Fn(&str) -> Option<(T, u64)>,
+    parse: fn(&str) -> Option<T>,
+    round_in: fn(&T) -> u64,
 ) -> Result<Option<T>, BackupError> {
+    /// Fewer rounds are not worth skipping, because the next page covers them.
     const SKIP_MIN: u64 = PAGE_NAMES as u64;
-    // The last object so far, with its folder and its round.
-    let mut last: Option<(T, String, u64)> = None;
+
+    let mut last: Option<Candidate<T>> = None;
     let mut after = None;
     let mut skip = 0_u64;
     let mut is_bisecting = false;
     loop {
-        let ahead = last.as_ref().filter(|_| skip >= SKIP_MIN);
-        let ahead =
-            ahead.map(|(_, own, round)| format!("{own}/{:012}", round.saturating_add(skip)));
+        let ahead = last
+            .as_ref()
+            .filter(|_| skip >= SKIP_MIN)
+            .map(|last| format!("{}/{:012}", last.folder, last.round.saturating_add(skip)));
         let start = ahead.as_deref().or(after.as_deref());
         let mut page = bucket.list(folder, start, PAGE_NAMES).await?;
-        let found = page.iter().rev().find_map(|it| {
-            let (value, round) = parse(&it.name)?;
-            Some((value, it.name.rsplit_once('/')?.0.to_owned(), round))
+
+        let found = page.iter().rev().find_map(|object| {
+            let value = parse(&object.name)?;
+            let (folder, _) = object.name.rsplit_once('/')?;
+            Some(Candidate {
+                round: round_in(&value),
+                folder: folder.to_owned(),
+                value,
+            })
         });
         match found {
+            // The skip has led past the end.
             None if ahead.is_some() => {
-                skip = skip / 2;
+                skip /= 2;
                 is_bisecting = true;
                 continue;
             }
             None => {}
             Some(found) => {
-                is_bisecting &= last.as_ref().is_some_and(|it| it.1 == found.1);
+                // Another folder has rounds of its own, so the search for their end starts again.
+                is_bisecting &= last
+                    .as_ref()
+                    .is_some_and(|last| last.folder == found.folder);
                 skip = if is_bisecting {
                     skip / 2
                 } else {
@@ -152,10 +192,11 @@ async fn find_last<T>(
                 last = Some(found);
             }
         }
+
         if page.len() < PAGE_NAMES {
-            return Ok(last.map(|it| it.0));
+            return Ok(last.map(|last| last.value));
         }
-        after = page.pop().map(|it| it.name);
+        after = page.pop().map(|object| object.name);
     }
 }
 
@@ -164,8 +205,8 @@ pub(crate) async fn last_tail_round(
     bucket: &Bucket,
     generation: u32,
 ) -> Result<Option<u64>, BackupError> {
-    let parse = |name: &str| round_of(name).map(|(_, round)| (round, round));
-    find_last(bucket, &tails_folder(generation), parse).await
+    let last = find_last(bucket, &tails_folder(generation), round_of, |id| id.round).await?;
+    Ok(last.map(|id| id.round))
 }
 
 pub(crate) fn point_name(name: PointName) -> String {
@@ -188,13 +229,15 @@ pub(crate) fn checked_body<'a>(name: &str, bytes: &'a [u8]) -> Result<&'a [u8], 
     let header = bytes.strip_prefix(MAGIC).and_then(<[u8]>::split_first);
     let (&version, rest) = header.ok_or_else(|| damaged(name, &"it has no header"))?;
     if version != VERSION {
-        let name = name.to_owned();
-        let found = version;
-        return Err(BackupError::UnknownVersion { name, found });
+        return Err(BackupError::UnknownVersion {
+            name: name.to_owned(),
+            found: version,
+        });
     }
-    let checked = rest.split_first_chunk();
-    let checked = checked.filter(|(stored, body)| **stored == checksum(name, body));
-    let (_, body) = checked.ok_or_else(|| damaged(name, &"its checksum is wrong"))?;
+    let (_, body) = rest
+        .split_first_chunk()
+        .filter(|(stored, body)| **stored == checksum(name, body))
+        .ok_or_else(|| damaged(name, &"its checksum is wrong"))?;
     Ok(body)
 }
 
@@ -207,9 +250,10 @@ pub(crate) fn decode<T: DeserializeOwned>(name: &str, bytes: &[u8]) -> Result<T,
 }
 
 fn damaged(name: &str, reason: &dyn std::fmt::Display) -> BackupError {
-    let name = name.to_owned();
-    let reason = reason.to_string();
-    BackupError::Damaged { name, reason }
+    BackupError::Damaged {
+        name: name.to_owned(),
+        reason: reason.to_string(),
+    }
 }
 
 pub(crate) async fn write(
@@ -217,7 +261,7 @@ pub(crate) async fn write(
     name: &str,
     value: impl Serialize + Send + 'static,
 ) -> Result<(), BackupError> {
-    // A large catalog takes a tenth of a second, which no put may wait for.
+    // Encoding a large catalog takes a tenth of a second, which must not block the thread of a put.
     let owned = name.to_owned();
     let bytes = bucket.compute(move || encode(&owned, &value)).await;
     Ok(bucket.put(name, bytes).await?)
@@ -241,27 +285,32 @@ pub async fn list_points_after(
 ) -> Result<Vec<PointName>, BackupError> {
     let after = after.map(point_name);
     let listed = bucket.list(POINTS, after.as_deref(), usize::MAX).await?;
-    let names = listed.iter().filter_map(|it| it.name.strip_prefix(POINTS));
-    let mut points: Vec<_> = names.filter_map(PointName::parse).collect();
+    let mut points: Vec<_> = listed
+        .iter()
+        .filter_map(|object| parse_point(&object.name))
+        .collect();
     points.sort();
     Ok(points)
 }
 
-/// The last of [`list_points`], with a few listings.
+/// The last of [`list_points`]. This takes only a few listings, however many points there are.
 pub async fn newest_point(bucket: &Bucket) -> Result<Option<PointName>, BackupError> {
-    find_last(bucket, POINTS, parse_point).await
+    find_last(bucket, POINTS, parse_point, |name| name.round).await
 }
 
 pub(crate) async fn newest_point_of(
     bucket: &Bucket,
     claim: Claim,
 ) -> Result<Option<PointName>, BackupError> {
-    find_last(bucket, &format!("{POINTS}{claim}/"), parse_point).await
+    find_last(bucket, &format!("{POINTS}{claim}/"), parse_point, |name| {
+        name.round
+    })
+    .await
 }
 
-fn parse_point(name: &str) -> Option<(PointName, u64)> {
-    let point = PointName::parse(name.strip_prefix(POINTS)?)?;
-    Some((point, point.round))
+/// Parses the name of a point's object.
+pub(crate) fn parse_point(name: &str) -> Option<PointName> {
+    PointName::parse(name.strip_prefix(POINTS)?)
 }
 
 pub async fn read_point(bucket: &Bucket, name: PointName) -> Result<Point, BackupError> {

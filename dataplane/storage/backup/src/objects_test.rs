@@ -151,5 +151,11 @@ fn another_version_another_name_and_any_changed_byte_are_errors() {
         let is_version = matches!(error, BackupError::UnknownVersion { found: 2, .. });
         assert_eq!((is_version, error.is_loss()), (at == 4, at != 4), "{at}");
     }
-    assert_eq!(round_of(&round_name(TAILS, 2, 30, "pool-1")), Some((2, 30)));
+    assert_eq!(
+        round_of(&round_name(TAILS, 2, 30, "pool-1")),
+        Some(RoundId {
+            generation: 2,
+            round: 30
+        })
+    );
 }

@@ -1,15 +1,17 @@
-//! Claims on a prefix. A claim is written, and valid if a listing then shows no rival. That needs no conditional write.
+//! Decides which installation owns a prefix of the bucket.
+//!
+//! An installation writes its claim as an *owner object*. The claim is valid if a listing then shows no rival. This needs no
+//! conditional write.
 
 use anabranch_bucket::Bucket;
 use anabranch_domain::Timestamp;
-use anabranch_domain::backup::PointName;
-pub use anabranch_domain::backup::Standing;
+pub use anabranch_domain::backup::Ownership;
 use serde::{Deserialize, Serialize};
 
-use crate::objects::{self, OWNERS, POINTS};
+use crate::objects::{self, OWNERS, POINTS, parse_point};
 use crate::{BackupError, Claim};
 
-/// For people. Decisions use only the name of the object.
+/// The content of an owner object. It only informs people: decisions use the name of the object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Owner {
@@ -22,24 +24,27 @@ fn name_of(claim: Claim) -> String {
     format!("{OWNERS}{claim}")
 }
 
-/// All claims, the oldest first. Points prove a claim whose object is lost.
+/// All claims, the oldest first. A claim whose owner object is lost still counts if it has points.
 pub async fn list(bucket: &Bucket) -> Result<Vec<Claim>, BackupError> {
     let mut claims = list_objects(bucket).await?;
     let mut after = None::<String>;
     while let Some(object) = bucket.list(POINTS, after.as_deref(), 1).await?.pop() {
-        let point = object.name.strip_prefix(POINTS).and_then(PointName::parse);
-        claims.extend(point.map(|it| it.claim));
-        // The names of points begin with a digit, so this skips the others of the claim.
-        after = Some(point.map_or(object.name, |it| format!("{POINTS}{}/z", it.claim)));
+        let point = parse_point(&object.name);
+        claims.extend(point.map(|point| point.claim));
+        // The names of points begin with a digit, so `z` skips the other points of the claim.
+        after = Some(point.map_or(object.name, |point| format!("{POINTS}{}/z", point.claim)));
     }
     claims.sort();
     claims.dedup();
     Ok(claims)
 }
 
+/// The claims that have an owner object.
 async fn list_objects(bucket: &Bucket) -> Result<Vec<Claim>, BackupError> {
     let listed = bucket.list_all(OWNERS).await?;
-    let names = listed.iter().filter_map(|it| it.name.strip_prefix(OWNERS));
+    let names = listed
+        .iter()
+        .filter_map(|object| object.name.strip_prefix(OWNERS));
     Ok(names.filter_map(|name| name.parse().ok()).collect())
 }
 
@@ -47,93 +52,93 @@ pub async fn read(bucket: &Bucket, claim: Claim) -> Result<Owner, BackupError> {
     objects::read(bucket, &name_of(claim)).await
 }
 
-/// With one listing, for an installation that has started as the owner.
-pub async fn standing(bucket: &Bucket, claim: &Claim) -> Result<Standing, BackupError> {
-    standing_among(bucket, *claim, &list_objects(bucket).await?).await
+/// Whether `claim` still owns the prefix. It takes one listing, which is enough for an installation that has started as the owner.
+pub async fn ownership(bucket: &Bucket, claim: &Claim) -> Result<Ownership, BackupError> {
+    ownership_among(bucket, *claim, &list_objects(bucket).await?).await
 }
 
-/// With one more listing, which finds a successor whose object is lost.
-pub(crate) async fn standing_with_points(
+/// Like [`ownership`], with one more listing that finds a successor whose owner object is lost.
+pub(crate) async fn ownership_with_points(
     bucket: &Bucket,
     claim: Claim,
-) -> Result<Standing, BackupError> {
+) -> Result<Ownership, BackupError> {
     let later = format!("{POINTS}{:010}-z", claim.generation);
     let listed = bucket.list(POINTS, Some(&later), 1).await?.pop();
-    match listed.and_then(|it| PointName::parse(it.name.strip_prefix(POINTS)?)) {
-        Some(point) => Ok(Standing::Superseded(point.claim)),
-        None => standing(bucket, &claim).await,
+    match listed.and_then(|object| parse_point(&object.name)) {
+        Some(point) => Ok(Ownership::Superseded(point.claim)),
+        None => ownership(bucket, &claim).await,
     }
 }
 
-/// The standing at a start. Writes the claim if the prefix is free, or if only its object is lost.
+/// Determines the ownership when a process starts. Writes the claim if the prefix is free, or if only the owner object is lost.
 pub(crate) async fn begin(
     bucket: &Bucket,
     own: Claim,
     owner: Owner,
-) -> Result<Standing, BackupError> {
-    let standing = standing_among(bucket, own, &list(bucket).await?).await?;
-    let is_new = match standing {
-        Standing::Unclaimed => true,
-        Standing::Contested(_) => own.generation == 1,
-        Standing::Owner => !list_objects(bucket).await?.contains(&own),
-        Standing::Foreign(_) | Standing::Superseded(_) => false,
+) -> Result<Ownership, BackupError> {
+    let ownership = ownership_among(bucket, own, &list(bucket).await?).await?;
+    let must_write = match ownership {
+        Ownership::Unclaimed => true,
+        Ownership::Contested(_) => own.generation == 1,
+        Ownership::Owner => !list_objects(bucket).await?.contains(&own),
+        Ownership::Foreign(_) | Ownership::Superseded(_) => false,
     };
-    if !is_new {
-        return Ok(standing);
+    if !must_write {
+        return Ok(ownership);
     }
     claim(bucket, own, owner).await?;
-    Ok(Standing::Owner)
+    Ok(Ownership::Owner)
 }
 
-async fn standing_among(
+async fn ownership_among(
     bucket: &Bucket,
     claim: Claim,
     all: &[Claim],
-) -> Result<Standing, BackupError> {
-    let standing = claim.standing(all);
-    // Only a valid claim has points. Its rival has crashed before it withdrew.
-    if matches!(standing, Standing::Contested(_)) {
+) -> Result<Ownership, BackupError> {
+    let ownership = claim.ownership(all);
+    // Only a valid claim has points. If this claim has some, the rival has crashed before it could withdraw.
+    if matches!(ownership, Ownership::Contested(_)) {
         let points = bucket.list(&format!("{POINTS}{claim}/"), None, 1).await?;
         if !points.is_empty() {
-            return Ok(Standing::Owner);
+            return Ok(Ownership::Owner);
         }
     }
-    Ok(standing)
+    Ok(ownership)
 }
 
-/// Fails unless `standing` is that of the owner.
+/// Turns any `ownership` other than [`Ownership::Owner`] into an error.
 pub(crate) fn require(
     bucket: &Bucket,
     claim: Claim,
-    standing: Standing,
+    ownership: Ownership,
 ) -> Result<(), BackupError> {
     let url = bucket.url().to_string();
-    match standing {
-        Standing::Owner => Ok(()),
-        Standing::Unclaimed => Err(BackupError::ClaimVanished { url, claim }),
-        Standing::Foreign(owner) => Err(BackupError::Foreign { url, owner }),
-        Standing::Contested(rival) => Err(BackupError::Contested { url, rival }),
-        Standing::Superseded(owner) => Err(BackupError::Superseded { url, owner }),
+    match ownership {
+        Ownership::Owner => Ok(()),
+        Ownership::Unclaimed => Err(BackupError::ClaimVanished { url, claim }),
+        Ownership::Foreign(owner) => Err(BackupError::Foreign { url, owner }),
+        Ownership::Contested(rival) => Err(BackupError::Contested { url, rival }),
+        Ownership::Superseded(owner) => Err(BackupError::Superseded { url, owner }),
     }
 }
 
-/// Writes `claim`, and withdraws it if another has its generation or a later one.
+/// Writes `claim`, and withdraws it if another claim has the same generation or a later one.
 pub async fn claim(bucket: &Bucket, claim: Claim, owner: Owner) -> Result<(), BackupError> {
     objects::write(bucket, &name_of(claim), owner).await?;
-    let standing = match standing_among(bucket, claim, &list(bucket).await?).await? {
-        Standing::Contested(rival) | Standing::Superseded(rival) => {
+    let ownership = match ownership_among(bucket, claim, &list(bucket).await?).await? {
+        Ownership::Contested(rival) | Ownership::Superseded(rival) => {
             bucket.delete(&name_of(claim)).await?;
-            Standing::Foreign(rival)
+            Ownership::Foreign(rival)
         }
-        standing => standing,
+        ownership => ownership,
     };
-    require(bucket, claim, standing)
+    require(bucket, claim, ownership)
 }
 
 /// Claims the next generation, which stops the present owner. `id` is random. A repetition with the same `id` gives the same claim.
 pub async fn take_over(bucket: &Bucket, id: u64, owner: Owner) -> Result<Claim, BackupError> {
     let claims = list(bucket).await?;
-    let earlier = claims.iter().copied().find(|it| it.id == id);
+    let earlier = claims.iter().copied().find(|claim| claim.id == id);
     let next = earlier.unwrap_or_else(|| Claim::after(&claims, id));
     claim(bucket, next, owner).await?;
     Ok(next)

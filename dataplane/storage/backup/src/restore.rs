@@ -1,151 +1,54 @@
 //! The steps of a restore that use the bucket. Each can be repeated.
 //!
-//! A restore finds a point, turns its tails into chunks, and only then takes the prefix over. So one that fails leaves the owner
-//! running. The chunks are harmless to it: they have committed entries.
+//! A restore finds a point, turns its tails into chunks, and only then takes the prefix over. So a restore that fails leaves the
+//! present owner running. The new chunks do not harm that owner, because they have only committed entries.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anabranch_bucket::{Bucket, build_chunk};
 use anabranch_domain::backup::{Coverage, Point};
-use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::tiering::ShardEnd;
-use anabranch_domain::{ShardUid, StreamName, Timestamp};
+use anabranch_domain::{ShardUid, Timestamp};
 use anabranch_store::entry::{Entry, HEADER_LEN};
 use futures_util::stream::{self, Stream, StreamExt as _, TryStreamExt as _};
-use serde_json::Value;
 
 pub use crate::holds::{held_point, hold};
-use crate::key_check::encrypted_streams;
 pub use crate::key_check::still_missing_key;
 use crate::key_removal::describe_unchecked;
+use crate::key_use::encrypted_streams;
+pub use crate::loaded_point::LoadedPoint;
 pub use crate::lost_shards::record_lost_shards;
 use crate::objects::{self, CatalogObject};
-use crate::secrets::unsaved_secrets;
 use crate::tail_reads::needed_entries;
-pub use crate::verify::{rehearse, verify};
-use crate::{BackupError, CONCURRENT_REQUESTS, RecoveryKey, Secrets, Survey};
+pub use crate::verify::{Progress, rehearse, verify};
+use crate::{BackupError, CONCURRENT_REQUESTS, Inventory, RecoveryKey};
 
 /// A new chunk takes no more entries at this size.
 const CHUNK_BYTES: usize = 8 << 20;
-/// At this size of all unfinished chunks, the largest are uploaded. Uploading all would make more and smaller chunks.
+/// When all unfinished chunks together reach this size, the largest are uploaded. Uploading all would make more and smaller chunks.
 const PENDING_BYTES_MAX: usize = 128 << 20;
 const PENDING_BYTES_KEPT: usize = PENDING_BYTES_MAX / 8 * 7;
-/// The shards that the description of a partial point names.
-const NAMED_MAX: usize = 5;
 
-/// Gets the bytes of each object that was downloaded.
-pub type Progress<'a> = &'a (dyn Fn(u64) + Sync);
-
-/// A point with its catalog.
-#[derive(Debug)]
-pub struct Found {
-    pub point: Point,
-    pub snapshot: Snapshot,
-    pub manifests: Vec<Value>,
-    pub key_fingerprints: Vec<String>,
-    /// Whether the backup has secrets, with or without a key for them.
-    pub has_secrets: bool,
-    /// Whether it has none, and an earlier point in the restore window had.
-    pub had_secrets: bool,
-    pub secrets: Option<Secrets>,
-    /// The pipes that `manifests` lacks, because they have credentials.
-    pub withheld_pipes: Vec<String>,
-    /// Which key of records in the bucket the writer of the point lacked, or may have lacked.
-    pub missing_key: Option<String>,
-    /// The fingerprints of removed keys that records may still need.
-    pub removed_keys: BTreeSet<String>,
-    /// The restore window of that writer, if it has stored it.
-    pub window: Option<Duration>,
-}
-
-impl Found {
-    /// A stream that is encrypted, or was so within its retention period.
-    pub fn encrypted_stream(&self) -> Option<&StreamName> {
-        let stream = encrypted_streams(&self.point, &self.snapshot).next();
-        stream.map(|it| &it.name)
-    }
-
-    /// What the point lacks because it was written without a recovery key.
-    pub fn unsaved_secrets(&self) -> Option<String> {
-        unsaved_secrets(self.had_secrets, self.encrypted_stream()).filter(|_| !self.has_secrets)
-    }
-
-    /// Empties the internal shards whose chunks are of another history. Returns whether there are any.
-    pub fn leave_out_foreign_state(&mut self, survey: &Survey) -> bool {
-        let internal = self
-            .snapshot
-            .streams
-            .values()
-            .filter(|it| it.name.is_internal());
-        let mut has_any = false;
-        for shard in internal.flat_map(|it| it.shards.values()) {
-            if survey.foreign.iter().any(|it| it.shard == shard.uid) {
-                self.point.shards.insert(shard.uid, ShardEnd::default());
-                has_any = true;
-            }
-        }
-        has_any
-    }
-
-    /// What a restore of the point does not bring back, besides Secrets.
-    pub fn missing(&self, time_text: fn(Timestamp) -> String) -> Vec<String> {
-        let mut behind = Vec::new();
-        for stream in self.snapshot.streams.values() {
-            for shard in stream
-                .shards
-                .values()
-                .filter(|it| self.point.behind.contains(&it.uid))
-            {
-                let span = self
-                    .point
-                    .shards
-                    .get(&shard.uid)
-                    .filter(|it| it.next_ordinal > 0);
-                let kept = span.map_or_else(
-                    || "no records".to_owned(),
-                    |it| format!("records up to {}", time_text(it.last_arrival)),
-                );
-                behind.push(format!(
-                    "{} of the stream {} has {kept}",
-                    shard.id, stream.name
-                ));
-            }
-        }
-        let mut missing = Vec::new();
-        if !behind.is_empty() {
-            let count = behind.len();
-            behind.truncate(NAMED_MAX);
-            let complete = self.point.complete_at.map_or("none".to_owned(), time_text);
-            missing.push(format!(
-                "the newest records of {count} shards, because the point is partial (last complete point: {complete}): {}",
-                behind.join(", ")
-            ));
-        }
-        if !self.withheld_pipes.is_empty() {
-            missing.push(format!(
-                "the manifests with credentials, which need a recovery key: apply the pipes {} again",
-                self.withheld_pipes.join(", ")
-            ));
-        }
-        missing
-    }
-}
-
-/// The newest point, or the last one up to `to`. A later generation wins: its predecessor may have continued for a while.
+/// Loads the newest point, or the last one up to the time `to`. A later generation wins, because its predecessor may have
+/// continued to write points for a while.
 pub async fn find(
     bucket: &Bucket,
     to: Option<Timestamp>,
     recovery_key: Option<&RecoveryKey>,
-) -> Result<Found, BackupError> {
+) -> Result<LoadedPoint, BackupError> {
     let points = objects::list_points(bucket).await?;
     if points.is_empty() {
         let url = bucket.url().to_string();
         return Err(BackupError::NoPoint { url });
     }
     let to = to.unwrap_or(Timestamp::MAX);
-    let name = points.iter().copied().rfind(|point| point.time <= to);
-    let point = objects::read_point(bucket, name.ok_or(BackupError::NoPointSoEarly)?).await?;
+    let name = points
+        .iter()
+        .copied()
+        .rfind(|point| point.time <= to)
+        .ok_or(BackupError::NoPointSoEarly)?;
+    let point = objects::read_point(bucket, name).await?;
     open(bucket, point, recovery_key).await
 }
 
@@ -154,20 +57,26 @@ pub async fn open(
     bucket: &Bucket,
     point: Point,
     recovery_key: Option<&RecoveryKey>,
-) -> Result<Found, BackupError> {
+) -> Result<LoadedPoint, BackupError> {
     let mut object: CatalogObject = objects::read(bucket, &point.catalog).await?;
-    let secrets = recovery_key.zip(object.secrets.as_ref());
-    let secrets = secrets.map(|(key, text)| key.decrypt(text)).transpose()?;
+    let secrets = recovery_key
+        .zip(object.secrets.as_ref())
+        .map(|(key, text)| key.decrypt(text))
+        .transpose()?;
     if let Some(secrets) = &secrets {
         object.manifests.extend_from_slice(&secrets.manifests);
         object.withheld_pipes.clear();
     }
+
     let snapshot = object.snapshot(&point.catalog)?;
     if encrypted_streams(&point, &snapshot).next().is_none() {
         object.removed_keys.clear();
     }
-    let unchecked = object.removed_keys.first().map(|it| describe_unchecked(it));
-    Ok(Found {
+    let unchecked = object
+        .removed_keys
+        .first()
+        .map(|key| describe_unchecked(key));
+    Ok(LoadedPoint {
         snapshot,
         point,
         manifests: object.manifests,
@@ -182,49 +91,53 @@ pub async fn open(
     })
 }
 
-/// The restore window of the newest point's writer. If that is unknown, one that keeps the present points and is `default` at least.
+/// The restore window that the writer of the newest point had. If that is unknown, returns a window that keeps the present points,
+/// and is at least `default`.
 pub async fn window(
     bucket: &Bucket,
-    found: &Found,
+    loaded: &LoadedPoint,
     default: Duration,
 ) -> Result<Duration, BackupError> {
     let points = objects::list_points(bucket).await?;
-    let newest = points.last().copied().unwrap_or(found.point.name);
-    let stored = if newest == found.point.name {
-        found.window
+    let newest = points.last().copied().unwrap_or(loaded.point.name);
+    let stored = if newest == loaded.point.name {
+        loaded.window
     } else {
         let reading = async {
             let point = objects::read_point(bucket, newest).await?;
             open(bucket, point, None).await
         };
         match reading.await {
-            Err(error) if error.is_loss() => found.window,
+            Err(error) if error.is_loss() => loaded.window,
             read => read?.window,
         }
     };
-    // The first point is the last one before the window.
-    let oldest = points.iter().skip(1).map(|it| it.time).min();
+
+    // The first point is skipped, because the collector keeps one point from before the window.
+    let oldest = points.iter().skip(1).map(|name| name.time).min();
     let span = newest.time.saturating_since(oldest.unwrap_or(newest.time));
     let hours = Duration::from_hours(span.as_secs().div_ceil(3_600));
     Ok(stored.unwrap_or(hours.max(default)))
 }
 
-/// Uploads the entries of `point` that only tails have as chunks. Returns why tails were unusable: their entries are missing then.
+/// Builds and uploads chunks from the entries of `point` that only tails have.
+///
+/// Returns the reason for each tail that was unusable. The entries of those tails stay missing.
 /// Fails if a chunk is of another history, because readers would get its records.
 pub async fn tails_to_chunks(
     bucket: &Bucket,
     point: &Point,
-    survey: &Survey,
+    inventory: &Inventory,
     progress: Progress<'_>,
 ) -> Result<Vec<String>, BackupError> {
-    survey.check_history()?;
-    let mut covered = survey.chunked.clone();
+    inventory.check_history()?;
+    let mut covered = inventory.chunked.clone();
     let mut damage = Vec::new();
     let mut chunks = NewChunks::default();
-    let mut downloads = needed_entries(bucket, point, survey);
+    let mut downloads = needed_entries(bucket, point, inventory);
     while let Some((tail, entries)) = downloads.next().await {
         progress(tail.bytes);
-        let unused = survey.unused.get(&tail.name);
+        let unused = inventory.unused.get(&tail.name);
         let entries = match entries {
             Err(error) if error.is_loss() => {
                 damage.push(error.to_string());
@@ -232,6 +145,7 @@ pub async fn tails_to_chunks(
             }
             entries => entries?,
         };
+
         for entry in entries {
             let shard = entry.key().shard;
             let index = entry.key().index;
@@ -239,14 +153,17 @@ pub async fn tails_to_chunks(
             else {
                 continue;
             };
-            let lacks = |it: &Coverage| it.first_gap(index..index + 1).is_some();
-            let is_wanted = (end.start_index..end.end_index).contains(&index)
-                && unused.and_then(|it| it.get(&shard)).is_none_or(lacks);
-            if is_wanted && lacks(covered) {
+            let lacks_entry = |coverage: &Coverage| coverage.first_gap(index..index + 1).is_some();
+            let is_in_point = (end.start_index..end.end_index).contains(&index);
+            let is_usable = unused
+                .and_then(|by_shard| by_shard.get(&shard))
+                .is_none_or(lacks_entry);
+            if is_in_point && is_usable && lacks_entry(covered) {
                 covered.add(index..index + 1);
                 chunks.push(entry);
             }
         }
+
         if chunks.bytes >= PENDING_BYTES_MAX {
             let largest = chunks.take_largest(PENDING_BYTES_KEPT);
             largest.upload(bucket).await?;
@@ -256,10 +173,17 @@ pub async fn tails_to_chunks(
     Ok(damage)
 }
 
-/// Runs of consecutive entries, each with its size.
+/// The entries that wait to be uploaded as chunks.
 #[derive(Default)]
 struct NewChunks {
-    runs: BTreeMap<ShardUid, Vec<(Vec<Entry>, usize)>>,
+    runs: BTreeMap<ShardUid, Vec<Run>>,
+    /// The size of all runs.
+    bytes: usize,
+}
+
+/// Consecutive entries of one shard, which become one chunk.
+struct Run {
+    entries: Vec<Entry>,
     bytes: usize,
 }
 
@@ -268,43 +192,65 @@ impl NewChunks {
         let key = entry.key();
         let bytes = HEADER_LEN + entry.payload().len();
         self.bytes += bytes;
+
+        let continues = |run: &Run| {
+            let is_next = run
+                .entries
+                .last()
+                .is_some_and(|last| last.key().index + 1 == key.index);
+            is_next && run.bytes + bytes <= CHUNK_BYTES
+        };
         let runs = self.runs.entry(key.shard).or_default();
         match runs.last_mut() {
-            Some((run, size))
-                if *size + bytes <= CHUNK_BYTES
-                    && run.last().is_some_and(|it| it.key().index + 1 == key.index) =>
-            {
-                *size += bytes;
-                run.push(entry);
+            Some(run) if continues(run) => {
+                run.bytes += bytes;
+                run.entries.push(entry);
             }
-            _ => runs.push((vec![entry], bytes)),
+            _ => runs.push(Run {
+                entries: vec![entry],
+                bytes,
+            }),
         }
     }
 
-    /// Takes whole shards, until at most `kept` bytes are left.
+    /// Takes all runs of the largest shards, until at most `kept` bytes are left.
     fn take_largest(&mut self, kept: usize) -> Self {
-        let size = |runs: &[(Vec<Entry>, usize)]| runs.iter().map(|it| it.1).sum::<usize>();
-        let mut sizes: Vec<_> = self.runs.iter().map(|it| (size(it.1), *it.0)).collect();
-        sizes.sort_unstable();
+        let mut shards_by_size = Vec::new();
+        for (shard, runs) in &self.runs {
+            let bytes: usize = runs.iter().map(|run| run.bytes).sum();
+            shards_by_size.push((bytes, *shard));
+        }
+        shards_by_size.sort_unstable();
+
         let mut taken = Self::default();
         while self.bytes > kept
-            && let Some((bytes, shard)) = sizes.pop()
+            && let Some((bytes, shard)) = shards_by_size.pop()
         {
             taken.runs.extend(self.runs.remove_entry(&shard));
-            (self.bytes, taken.bytes) = (self.bytes - bytes, taken.bytes + bytes);
+            taken.bytes += bytes;
+            self.bytes -= bytes;
         }
         taken
     }
 
+    #[tracing::instrument(name = "upload_restored_chunks", skip_all, fields(shards = self.runs.len(), bytes = self.bytes))]
     async fn upload(self, bucket: &Bucket) -> Result<(), BackupError> {
-        let uploads: Vec<_> = (self.runs.into_values().flatten())
-            .map(|(run, _)| async move {
-                let (name, bytes) = bucket.compute(move || build_chunk(&run, None)).await;
+        let uploads: Vec<_> = self
+            .runs
+            .into_values()
+            .flatten()
+            .map(|run| async move {
+                let (name, bytes) = bucket
+                    .compute(move || build_chunk(&run.entries, None))
+                    .await;
                 bucket.put(&name.to_string(), bytes).await
             })
             .collect();
-        let uploads = stream::iter(uploads).buffer_unordered(CONCURRENT_REQUESTS);
-        Ok(uploads.try_collect::<()>().await?)
+        stream::iter(uploads)
+            .buffer_unordered(CONCURRENT_REQUESTS)
+            .try_collect::<()>()
+            .await?;
+        Ok(())
     }
 }
 
@@ -341,7 +287,10 @@ mod tests {
         let shard = ShardUid::from_bits;
         let mut chunks = NewChunks::default();
         for (uid, sizes) in [(1, &[5][..]), (2, &[4, 4]), (3, &[2]), (4, &[6])] {
-            let runs = sizes.iter().map(|it| (Vec::new(), *it));
+            let runs = sizes.iter().map(|&bytes| Run {
+                entries: Vec::new(),
+                bytes,
+            });
             chunks.runs.insert(shard(uid), runs.collect());
             chunks.bytes += sizes.iter().sum::<usize>();
         }

@@ -15,7 +15,7 @@ use crate::BackupError;
 
 const PURPOSE: &[u8] = b"anabranch backup secrets v1";
 
-/// Its `Debug` output omits the content.
+/// What a backup stores only in encrypted form. The `Debug` output omits the content.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Secrets {
@@ -38,7 +38,7 @@ impl fmt::Debug for Secrets {
     }
 }
 
-/// The warning for a point without secrets. `None` if nothing shows that they are wanted.
+/// The warning for a point without secrets. Returns `None` if nothing shows that secrets are wanted.
 pub(crate) fn unsaved_secrets(had_secrets: bool, encrypted: Option<&StreamName>) -> Option<String> {
     if had_secrets {
         let text = "there is no recovery key any more, so new restore points lack the encryption keys, access keys and Secrets";
@@ -49,7 +49,7 @@ pub(crate) fn unsaved_secrets(had_secrets: bool, encrypted: Option<&StreamName>)
     })
 }
 
-/// Its `Debug` output omits the key.
+/// The key that encrypts the [`Secrets`] in the bucket. The `Debug` output omits it.
 #[derive(Clone, PartialEq, Eq)]
 pub struct RecoveryKey([u8; 32]);
 
@@ -78,14 +78,15 @@ impl RecoveryKey {
         LessSafeKey::new(UnboundKey::new(&AES_256_GCM, &self.0).expect("32 bytes"))
     }
 
-    /// `nonce ‖ encrypted JSON ‖ tag`, in base64.
+    /// Returns `nonce ‖ encrypted JSON ‖ tag`, in base64.
     pub(crate) fn encrypt(&self, secrets: &Secrets) -> String {
         let mut nonce = [0; NONCE_LEN];
-        let filled = SystemRandom::new().fill(&mut nonce);
-        filled.expect("the system has random numbers");
+        SystemRandom::new()
+            .fill(&mut nonce)
+            .expect("the system has random numbers");
         let mut bytes = serde_json::to_vec(secrets).expect("only text keys");
         let unique = Nonce::assume_unique_for_key(nonce);
-        (self.cipher())
+        self.cipher()
             .seal_in_place_append_tag(unique, Aad::from(PURPOSE), &mut bytes)
             .expect("far below the 64 GiB of AES-GCM");
         STANDARD.encode_to_string([&nonce[..], &bytes].concat())

@@ -1,49 +1,45 @@
-//! Downloads the blocks of tails that a point needs. A slow shard needs hours of tails, whose other blocks are mostly in chunks.
-
-use std::ops::Range;
+//! Downloads the entries that a restore point needs from tails.
+//!
+//! Only the needed blocks are read. A slow shard needs hours of tails, and most of their other blocks are in chunks by then.
 
 use anabranch_bucket::{Block, Bucket, BucketError, Footer, Listed};
-use anabranch_domain::backup::{Coverage, Point};
-use anabranch_domain::tiering::ShardEnd;
+use anabranch_domain::backup::Point;
 use anabranch_store::entry::Entry;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use futures_util::stream::{self, Stream, StreamExt as _};
 
-use crate::{BackupError, CONCURRENT_REQUESTS, CONCURRENT_TRANSFERS, Survey};
+use crate::tail_blocks::{RangeRead, is_needed, is_read_whole, range_reads};
+use crate::{BackupError, CONCURRENT_REQUESTS, CONCURRENT_TRANSFERS, Inventory};
 
-/// It is faster to download a smaller gap than to skip it with another request.
-const SKIPPED_BYTES_MIN: u64 = 256 << 10;
-/// Tails are downloaded together, up to this much memory.
+/// Tails are downloaded in batches. A batch ends when it takes this much memory, or has this many tails.
 const BATCH_BYTES: u64 = 8 << 20;
+const BATCH_TAILS: usize = CONCURRENT_REQUESTS / 2;
 
-/// Whether `block` has entries of `span` that no chunk has.
-pub(crate) fn is_needed(block: &Block, span: &ShardEnd, chunked: &Coverage) -> bool {
-    let part = block.first_index.max(span.start_index)..block.end_index.min(span.end_index);
-    chunked.first_gap(part).is_some()
+/// A downloaded part of a tail.
+struct Part {
+    /// Where `bytes` begin in the tail.
+    offset: u64,
+    bytes: Bytes,
+    /// The needed blocks in `bytes`.
+    blocks: Vec<Block>,
 }
 
-/// The bytes of memory that the download of `needed` takes.
-pub(crate) fn memory_bytes(tail: &Listed, needed: &[Block]) -> u64 {
-    let stored = match tail.bytes {
-        bytes @ ..=SKIPPED_BYTES_MIN => bytes,
-        _ => runs(needed).iter().map(|it| it.0.end - it.0.start).sum(),
-    };
-    stored.max(needed.iter().map(|it| u64::from(it.raw_bytes())).sum())
-}
-
-/// The tails of `survey` in their order, each with the entries of its needed blocks.
+/// The tails of `inventory` in their order, each with the entries of its needed blocks.
 pub(crate) fn needed_entries<'a>(
     bucket: &'a Bucket,
     point: &'a Point,
-    survey: &'a Survey,
+    inventory: &'a Inventory,
 ) -> impl Stream<Item = (&'a Listed, Result<Vec<Entry>, BackupError>)> + Send + use<'a> {
     let wants = move |block: &Block| {
-        let known = (point.shards.get(&block.shard)).zip(survey.chunked.get(&block.shard));
-        known.is_some_and(|(span, chunked)| is_needed(block, span, chunked))
+        let span = point.shards.get(&block.shard);
+        let chunked = inventory.chunked.get(&block.shard);
+        span.zip(chunked)
+            .is_some_and(|(span, chunked)| is_needed(block, span, chunked))
     };
+
     let mut downloads = Vec::new();
-    for batch in batches(&survey.tails, survey.tail_memory.iter().copied()) {
+    for batch in batches(&inventory.tails, inventory.tail_memory.iter().copied()) {
         downloads.push(async move {
             let entries = join_all(batch.iter().map(|tail| download(bucket, tail, wants))).await;
             stream::iter(batch.iter().zip(entries))
@@ -54,26 +50,24 @@ pub(crate) fn needed_entries<'a>(
         .flatten()
 }
 
-/// `sizes` has the bytes of memory that each tail takes.
+/// Splits `tails` into batches. `sizes` has the bytes of memory that each tail takes.
 pub(crate) fn batches(tails: &[Listed], sizes: impl Iterator<Item = u64>) -> Vec<&[Listed]> {
     let mut batches = Vec::new();
     let mut start = 0;
     let mut bytes = 0;
-    for (at, size) in sizes.enumerate() {
+    for (position, size) in sizes.enumerate() {
+        let end = position + 1;
         bytes += size;
-        if bytes >= BATCH_BYTES
-            || at - start + 1 == CONCURRENT_REQUESTS / 2
-            || at + 1 == tails.len()
-        {
-            batches.push(&tails[start..=at]);
-            start = at + 1;
+        if bytes >= BATCH_BYTES || end - start == BATCH_TAILS || end == tails.len() {
+            batches.push(&tails[start..end]);
+            start = end;
             bytes = 0;
         }
     }
     batches
 }
 
-/// The entries are copies: one that waits for its chunk must not keep a tail in memory.
+/// The entries of the blocks of `tail` that the caller `wants`.
 async fn download(
     bucket: &Bucket,
     tail: &Listed,
@@ -81,47 +75,43 @@ async fn download(
 ) -> Result<Vec<Entry>, BackupError> {
     let needed = |footer: Footer| footer.blocks.into_iter().filter(&wants).collect::<Vec<_>>();
     let mut parts = Vec::new();
-    if tail.bytes <= SKIPPED_BYTES_MIN {
+    if is_read_whole(tail) {
         let bytes = bucket.get(&tail.name).await?;
-        parts.push((0, needed(Footer::of_object(&tail.name, &bytes)?), bytes));
+        let blocks = needed(Footer::of_object(&tail.name, &bytes)?);
+        parts.push(Part {
+            offset: 0,
+            bytes,
+            blocks,
+        });
     } else {
-        for (range, blocks) in runs(&needed(bucket.footer(&tail.name, tail.bytes).await?)) {
+        let footer = bucket.footer(&tail.name, tail.bytes).await?;
+        for RangeRead { range, blocks } in range_reads(&needed(footer)) {
             let offset = range.start;
-            parts.push((offset, blocks, bucket.get_range(&tail.name, range).await?));
+            let bytes = bucket.get_range(&tail.name, range).await?;
+            parts.push(Part {
+                offset,
+                bytes,
+                blocks,
+            });
         }
     }
+
     let name = tail.name.clone();
     Ok(bucket.compute(move || decode(&name, parts)).await?)
 }
 
-/// Each part has its offset in the object.
-fn decode(name: &str, parts: Vec<(u64, Vec<Block>, Bytes)>) -> Result<Vec<Entry>, BucketError> {
+/// Returns copies of the entries, so that an entry which waits for its chunk does not keep a whole tail in memory.
+fn decode(name: &str, parts: Vec<Part>) -> Result<Vec<Entry>, BucketError> {
     let mut entries = Vec::new();
-    for (offset, blocks, bytes) in parts {
-        for block in blocks {
-            for entry in block.decode_in_part(name, &bytes, offset)?.copies_from(0) {
+    for part in parts {
+        for block in &part.blocks {
+            for entry in block
+                .decode_in_part(name, &part.bytes, part.offset)?
+                .copies_from(0)
+            {
                 entries.push(entry?);
             }
         }
     }
     Ok(entries)
-}
-
-/// The blocks of each request, and its range.
-fn runs(blocks: &[Block]) -> Vec<(Range<u64>, Vec<Block>)> {
-    let mut runs: Vec<(Range<u64>, Vec<Block>)> = Vec::new();
-    for block in blocks {
-        let next = block.range();
-        let is_near = |it: &Range<u64>| {
-            (next.start.checked_sub(it.end)).is_some_and(|it| it < SKIPPED_BYTES_MIN)
-        };
-        match runs.last_mut() {
-            Some((range, run)) if is_near(range) => {
-                range.end = next.end;
-                run.push(*block);
-            }
-            _ => runs.push((next, vec![*block])),
-        }
-    }
-    runs
 }

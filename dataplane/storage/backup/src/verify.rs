@@ -1,4 +1,5 @@
-//! Downloads objects only to check them. Nothing else notices changed bytes in records before they are needed.
+//! Downloads the objects of a restore point only to verify their checksums. No other check notices corrupted records before a read
+//! needs them.
 
 use anabranch_bucket::{Bucket, CHUNKS_PAGE, Listed, decode_object};
 use anabranch_domain::ShardUid;
@@ -7,59 +8,68 @@ use anabranch_store::entry::Entry;
 use futures_util::StreamExt as _;
 use futures_util::future::try_join_all;
 
+use crate::chunk_listing::Depth;
 use crate::key_check::KeysOfPoint;
-use crate::restore::{Found, Progress};
-use crate::survey::Depth;
+use crate::loaded_point::LoadedPoint;
 use crate::tail_reads::{batches, needed_entries};
-use crate::{BackupError, CONCURRENT_TRANSFERS, Survey};
+use crate::{BackupError, CONCURRENT_TRANSFERS, Inventory};
 
-/// Gets the entries of each object that was downloaded.
+/// A callback that gets the number of bytes after each download.
+pub type Progress<'a> = &'a (dyn Fn(u64) + Sync);
+
+/// A callback that gets the entries of each downloaded object, and may reject them.
 type Inspect<'a> = &'a (dyn Fn(&[Entry]) -> Result<(), BackupError> + Sync);
 
-/// Checks all objects that have entries of `found`, and that its writer had their keys. Returns their number.
+/// Verifies all objects that have entries of the point, and that its writer had their keys. Returns the number of objects.
 pub async fn verify(
     bucket: &Bucket,
-    found: &Found,
+    loaded: &LoadedPoint,
     progress: Progress<'_>,
 ) -> Result<usize, BackupError> {
-    let survey = Survey::with_depth(bucket, &found.point, Depth::All).await?;
-    survey.check(&found.snapshot)?;
-    let keys = KeysOfPoint::new(&found.point, &found.snapshot, &found.key_fingerprints);
+    let inventory = Inventory::with_depth(bucket, &loaded.point, Depth::All).await?;
+    inventory.check(&loaded.snapshot)?;
+
+    let keys = KeysOfPoint::new(&loaded.point, &loaded.snapshot, &loaded.key_fingerprints);
     let inspect: Inspect<'_> = &|entries| match keys.first_missing(entries) {
-        // An operator knows no keys until a pod has answered.
-        Some(missing) if !found.key_fingerprints.is_empty() => {
+        // An empty list proves nothing: an operator knows no keys until a pod has answered.
+        Some(missing) if !loaded.key_fingerprints.is_empty() => {
             Err(BackupError::Incomplete(missing.text))
         }
         _ => Ok(()),
     };
-    for tails in batches(&survey.tails, survey.tails.iter().map(|it| it.bytes)) {
+
+    for tails in batches(
+        &inventory.tails,
+        inventory.tails.iter().map(|tail| tail.bytes),
+    ) {
         try_join_all(tails.iter().map(|tail| verify_tail(bucket, tail, inspect))).await?;
         progress(tails.iter().map(|tail| tail.bytes).sum());
     }
-    let mut count = survey.tails.len();
-    for (shard, span) in &found.point.shards {
+    let mut count = inventory.tails.len();
+    for (shard, span) in &loaded.point.shards {
         count += verify_chunks(bucket, *shard, span, progress, inspect).await?;
     }
     Ok(count)
 }
 
-/// Checks what a restore downloads: blocks of tails, and the chunks of internal shards. Returns why objects are unusable.
+/// Verifies what a restore would download: blocks of tails, and the chunks of internal shards. Returns the errors of unusable objects.
 pub async fn rehearse(
     bucket: &Bucket,
-    found: &Found,
-    survey: &Survey,
+    loaded: &LoadedPoint,
+    inventory: &Inventory,
     progress: Progress<'_>,
 ) -> Result<Vec<BackupError>, BackupError> {
     let mut damage = Vec::new();
-    let mut tails = needed_entries(bucket, &found.point, survey);
+    let mut tails = needed_entries(bucket, &loaded.point, inventory);
     while let Some((tail, entries)) = tails.next().await {
         damage.extend(loss_in(entries)?);
         progress(tail.bytes);
     }
-    let streams = found.snapshot.streams.values();
-    let internal = streams.filter(|it| it.name.is_internal());
-    for shard in internal.flat_map(|it| it.shards.values()) {
-        if let Some(span) = found.point.shards.get(&shard.uid) {
+
+    let streams = loaded.snapshot.streams.values();
+    let internal = streams.filter(|stream| stream.name.is_internal());
+    for shard in internal.flat_map(|stream| stream.shards.values()) {
+        if let Some(span) = loaded.point.shards.get(&shard.uid) {
             let verified = verify_chunks(bucket, shard.uid, span, &|_| (), &|_| Ok(())).await;
             damage.extend(loss_in(verified)?);
         }
@@ -67,6 +77,7 @@ pub async fn rehearse(
     Ok(damage)
 }
 
+/// Returns the loss of an object as a value, and fails for any other error.
 fn loss_in<T>(result: Result<T, BackupError>) -> Result<Option<BackupError>, BackupError> {
     match result {
         Err(error) if error.is_loss() => Ok(Some(error)),
@@ -85,7 +96,8 @@ async fn verify_tail(
     inspect(&decoding.await?)
 }
 
-/// Returns their number. Holds the names of one listing, because a year of a full shard has millions.
+/// Verifies the chunks of one shard, and returns their number. It holds the names of only one listing at a time, because a year of a
+/// busy shard has millions.
 pub(crate) async fn verify_chunks(
     bucket: &Bucket,
     shard: ShardUid,
@@ -97,8 +109,10 @@ pub(crate) async fn verify_chunks(
     let mut count = 0;
     while from < span.end_index {
         let mut page = bucket.whole_chunks(shard, from, CHUNKS_PAGE).await?;
-        from = (page.get(CHUNKS_PAGE - 1)).map_or(u64::MAX, |last| last.end_index);
-        page.retain(|it| it.first_index < span.end_index);
+        from = page
+            .get(CHUNKS_PAGE - 1)
+            .map_or(u64::MAX, |last| last.end_index);
+        page.retain(|chunk| chunk.first_index < span.end_index);
         for chunks in page.chunks(CONCURRENT_TRANSFERS) {
             let read = try_join_all(chunks.iter().map(|chunk| bucket.get_chunk(chunk))).await?;
             read.iter().try_for_each(|entries| inspect(entries))?;

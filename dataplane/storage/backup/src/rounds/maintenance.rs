@@ -1,4 +1,4 @@
-//! The work between rounds: checks for lost objects and keys, and the deletion of old objects.
+//! The tasks that run beside the rounds: checks for lost objects and keys, and the deletion of old objects.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -9,13 +9,13 @@ use anabranch_domain::with_causes;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
-use super::{Backup, Progress, lock};
+use super::{Backup, RoundState, WrittenPoint};
 use crate::checker::Checker;
-use crate::collector::Collector;
-use crate::key_check::{KeyCheck, Verdict};
+use crate::collector::{Collector, Scope};
+use crate::key_check::{KeyCheck, KeyCheckResult};
 use crate::key_removal::KeyRemoval;
 
-/// Collections in one restore window.
+/// The collector runs this often in one restore window, within the following limits.
 const COLLECTIONS_PER_WINDOW: u32 = 24;
 const COLLECTION_PAUSE_MIN: Duration = Duration::from_millis(500);
 const COLLECTION_PAUSE_MAX: Duration = Duration::from_hours(1);
@@ -37,113 +37,121 @@ impl Backup {
 
     /// Checks the newest point if that is due.
     pub(crate) async fn check(&self, checker: &mut Checker) {
-        let Some((point, catalog)) = lock(&self.newest).clone() else {
+        let Some(WrittenPoint { point, catalog }) = self.newest.lock().clone() else {
             return;
         };
         let collected = || self.collected.load(Ordering::Relaxed);
         let interval = self.options.interval;
-        let checking = checker.check(&self.bucket, (&point, &catalog), interval, &collected);
-        if let Some(checked) = checking.await {
-            checker.report(checked, &mut self.findings());
+        let checking = checker.check(&self.bucket, &point, &catalog, interval, &collected);
+        if let Some(result) = checking.await {
+            checker.report(result, &mut self.findings.lock());
         }
     }
 
     pub(super) async fn check_after_rounds(&self) {
         let mut status = self.status();
         let mut checker = Checker::default();
-        // The sender is a field of `self`, so this never ends.
+        // The sender is a field of `self`, so this loop never ends.
         while status.changed().await.is_ok() {
             self.check(&mut checker).await;
         }
     }
 
+    /// Samples the records for missing keys. After the removal of a key, it reads all records instead.
     pub(super) async fn check_keys_after_rounds(&self) {
         let mut status = self.status();
         let mut sample = KeyCheck::default();
         let mut full = KeyCheck::full();
         let mut removal = KeyRemoval::default();
-        // The sender is a field of `self`, so this never ends.
+        // The sender is a field of `self`, so this loop never ends.
         while status.changed().await.is_ok() {
-            let known = lock(&self.key_fingerprints).clone();
-            let newest = lock(&self.newest).clone();
-            let Some((known, (point, catalog))) = known.zip(newest) else {
+            let known = self.key_fingerprints.lock().clone();
+            let newest = self.newest.lock().clone();
+            let (Some(known), Some(WrittenPoint { point, catalog })) = (known, newest) else {
                 continue;
             };
-            let checked = (&*point, &*catalog);
-            let current = self.findings().key_removal.clone();
+
+            // Each change of the keys starts the full check again.
+            let current = self.findings.lock().key_removal.clone();
             if current != removal {
                 removal = current;
                 full = KeyCheck::full();
             }
+
             if removal.can_be_checked_with(&point) {
                 if full.is_due(&known) {
                     // If the key comes back, a sample must end the finding of the full check.
                     sample = KeyCheck::default();
-                    Box::pin(self.check_removal(&mut full, checked, known, &removal)).await;
+                    Box::pin(self.check_removal(&mut full, &point, &catalog, known, &removal))
+                        .await;
                 }
             } else if sample.is_due(&known) {
-                self.check_keys(&mut sample, checked, known).await;
+                self.check_keys(&mut sample, &point, &catalog, known).await;
             }
         }
     }
 
-    /// Forgets the removed keys if no record needs them. Stops when the keys change again, because it may take hours.
+    /// Forgets the removed keys if no record needs them. This may take hours, so it stops when the keys change again.
     async fn check_removal(
         &self,
         full: &mut KeyCheck,
-        checked: (&Point, &Snapshot),
+        point: &Point,
+        catalog: &Snapshot,
         known: Vec<String>,
         removal: &KeyRemoval,
     ) {
         let outdated = async {
             let mut status = self.status();
             while status.changed().await.is_ok() {
-                if self.findings().key_removal != *removal {
+                if self.findings.lock().key_removal != *removal {
                     break;
                 }
             }
         };
         let has_passed = tokio::select! {
             () = outdated => false,
-            has_passed = self.check_keys(full, checked, known) => has_passed,
+            has_passed = self.check_keys(full, point, catalog, known) => has_passed,
         };
-        let mut findings = self.findings();
+        let mut findings = self.findings.lock();
         if has_passed && findings.key_removal == *removal {
             findings.key_removal.keys.clear();
         }
     }
 
-    /// Samples the previous point, so that already the first point without a key says that records need it.
-    pub(super) async fn check_changed_keys(&self, progress: &mut Progress, known: &[String]) {
-        if progress.key_fingerprints == known {
+    /// Samples the previous point if the keys have changed. So the very first point without a key can say that records need the key.
+    pub(super) async fn check_changed_keys(&self, state: &mut RoundState, known: &[String]) {
+        if state.key_fingerprints == known {
             return;
         }
-        let before = std::mem::replace(&mut progress.key_fingerprints, known.to_vec());
-        self.findings()
+        let before = std::mem::replace(&mut state.key_fingerprints, known.to_vec());
+        self.findings
+            .lock()
             .key_removal
-            .note_change(&before, known, progress.round);
-        if let (Some(point), Some(catalog)) = (&progress.point, &progress.catalog) {
+            .note_change(&before, known, state.round);
+        if let (Some(point), Some(catalog)) = (&state.point, &state.catalog) {
             let mut check = KeyCheck::default();
-            let checking = self.check_keys(&mut check, (point, catalog), known.to_vec());
+            let checking = self.check_keys(&mut check, point, catalog, known.to_vec());
             timeout(KEY_CHECK_WAIT, checking).await.unwrap_or_default();
         }
     }
 
-    /// Returns whether the check has passed.
+    /// Runs `check`, and records its result unless the keys have changed meanwhile. Returns whether the check has passed.
     async fn check_keys(
         &self,
         check: &mut KeyCheck,
-        checked: (&Point, &Snapshot),
+        point: &Point,
+        catalog: &Snapshot,
         known: Vec<String>,
     ) -> bool {
-        let earlier = self.findings().missing_key_use.clone();
+        let earlier = self.findings.lock().missing_key_use.clone();
         let found = check
-            .run(&self.bucket, checked, known.clone(), earlier)
+            .run(&self.bucket, point, catalog, known.clone(), earlier)
             .await;
-        let has_passed = matches!(found, Ok(Verdict::Passed));
-        let is_current = lock(&self.key_fingerprints).as_ref() == Some(&known);
-        if is_current && let Ok(verdict) = found {
-            self.findings().note_key_check(verdict);
+        let has_passed = matches!(found, Ok(KeyCheckResult::Passed));
+
+        let is_current = self.key_fingerprints.lock().as_ref() == Some(&known);
+        if is_current && let Ok(result) = found {
+            self.findings.lock().note_key_check(result);
         }
         has_passed
     }
@@ -155,15 +163,24 @@ impl Backup {
         let mut status = self.status();
         let mut expiry_due = Instant::now();
         loop {
-            let is_healthy =
-                |it: &BackupStatus| it.generation.is_some() && it.newest_point.is_some();
+            let is_healthy = |status: &BackupStatus| {
+                status.generation.is_some() && status.newest_point.is_some()
+            };
             // The sender is a field of `self`, so this never fails.
             drop(status.wait_for(is_healthy).await);
-            let with_expiry = Instant::now() >= expiry_due;
-            let collected = self.collector().collect(with_expiry).await;
-            self.findings().collection_error = collected.as_ref().err().map(|it| with_causes(it));
+
+            let scope = if Instant::now() >= expiry_due {
+                Scope::All
+            } else {
+                Scope::Cheap
+            };
+            let collected = self.collector().collect(scope).await;
+            self.findings.lock().collection_error =
+                collected.as_ref().err().map(|error| with_causes(error));
             match collected {
-                Ok(()) if with_expiry => expiry_due = Instant::now() + window.min(EXPIRY_PAUSE_MAX),
+                Ok(()) if scope == Scope::All => {
+                    expiry_due = Instant::now() + window.min(EXPIRY_PAUSE_MAX);
+                }
                 Ok(()) => {}
                 Err(error) => {
                     let error = with_causes(&error);

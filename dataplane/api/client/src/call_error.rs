@@ -100,9 +100,7 @@ impl CallError {
     /// What the user can do about the error, if known.
     pub fn hint(&self) -> Option<String> {
         match self {
-            Self::Connect { endpoint, reason } => {
-                Some(hint::for_no_connection(endpoint, &reason.to_string()))
-            }
+            Self::Connect { endpoint, reason } => Some(hint::for_no_connection(endpoint, reason)),
             Self::Refused { status: 413, .. } => Some(
                 "the request is too large for the server, or for a proxy in front of it".to_owned(),
             ),

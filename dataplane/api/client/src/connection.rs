@@ -1,6 +1,6 @@
 //! Connection pool for one endpoint. HTTP/1.1 uses one connection per concurrent call, HTTP/2 one for all calls.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use http::{Request, Response};
@@ -8,6 +8,7 @@ use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use parking_lot::Mutex;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpSocket, TcpStream, lookup_host};
@@ -22,8 +23,9 @@ const IDLE_MAX: usize = 64;
 /// never waits for a window update.
 const HTTP2_WINDOW_BYTES: u32 = 16 << 20;
 
-/// With [`Buffers::Small`]: what the HTTP library and the kernel receive before the caller asks for it. Linux doubles the latter.
+/// With [`Buffers::Small`], the HTTP library reads at most this much before the caller asks for it.
 const SMALL_BUFFER_BYTES: usize = 32 << 10;
+/// With [`Buffers::Small`], the receive buffer of the socket has this size. Linux doubles it.
 const SMALL_SOCKET_BYTES: u32 = 128 << 10;
 
 /// How much of a response a connection takes while the caller does not read it.
@@ -31,7 +33,7 @@ const SMALL_SOCKET_BYTES: u32 = 128 << 10;
 pub enum Buffers {
     /// Several MiB.
     Large,
-    /// For hundreds of subscriptions at a time. Only HTTP/1.1 limits each.
+    /// Small enough for hundreds of subscriptions at a time. This has no effect with HTTP/2, where they share one connection.
     Small,
 }
 
@@ -63,6 +65,13 @@ pub enum Sender {
 pub enum SendError {
     Connect(std::io::Error),
     Broken(hyper::Error),
+}
+
+/// A request that has failed on one connection.
+struct FailedSend {
+    error: hyper::Error,
+    /// The request, if none of it was sent.
+    unsent: Option<Request<Full<Bytes>>>,
 }
 
 impl Connections {
@@ -99,21 +108,24 @@ impl Connections {
             match sender.send(request).await {
                 Ok(response) => return Ok((response, sender)),
                 // The server closed the idle connection. The request was not sent, so another connection can send it.
-                Err((_, Some(unsent))) => request = unsent,
-                Err((error, None)) => return Err(SendError::Broken(error)),
+                Err(FailedSend {
+                    unsent: Some(unsent),
+                    ..
+                }) => request = unsent,
+                Err(failed) => return Err(SendError::Broken(failed.error)),
             }
         }
         let buffers = if is_pooled { Buffers::Large } else { buffers };
         let mut sender = self.connect(buffers).await?;
         match sender.send(request).await {
             Ok(response) => Ok((response, sender)),
-            Err((error, _)) => Err(SendError::Broken(error)),
+            Err(failed) => Err(SendError::Broken(failed.error)),
         }
     }
 
     /// Returns a connection to the pool. Its response must have been read to the end.
     pub fn release(&self, sender: Sender) {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = self.idle.lock();
         // An HTTP/2 connection stays in the pool while it is in use, because all calls share it.
         if matches!(sender, Sender::Http1(_)) && idle.len() < IDLE_MAX {
             idle.push(sender);
@@ -121,7 +133,7 @@ impl Connections {
     }
 
     fn take_idle(&self) -> Option<Sender> {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = self.idle.lock();
         loop {
             match idle.last()? {
                 Sender::Http1(sender) if sender.is_closed() => drop(idle.pop()),
@@ -133,14 +145,14 @@ impl Connections {
     }
 
     async fn connect(&self, buffers: Buffers) -> Result<Sender, SendError> {
-        let connect_error = SendError::Connect;
-        let address = (self.endpoint.host(), self.endpoint.port());
-        let stream = match buffers {
-            Buffers::Large => TcpStream::connect(address).await,
-            Buffers::Small => connect_small(address).await,
+        let host = self.endpoint.host();
+        let port = self.endpoint.port();
+        let connected = match buffers {
+            Buffers::Large => TcpStream::connect((host, port)).await,
+            Buffers::Small => connect_small(host, port).await,
         };
-        let stream = stream.map_err(connect_error)?;
-        stream.set_nodelay(true).map_err(connect_error)?;
+        let stream = connected.map_err(SendError::Connect)?;
+        stream.set_nodelay(true).map_err(SendError::Connect)?;
         match (&self.tls, self.endpoint.scheme()) {
             (Some(config), Scheme::Https) => {
                 let name = ServerName::try_from(self.endpoint.host().to_owned())
@@ -148,7 +160,7 @@ impl Connections {
                 let stream = TlsConnector::from(self.alpn(config))
                     .connect(name, stream)
                     .await
-                    .map_err(connect_error)?;
+                    .map_err(SendError::Connect)?;
                 self.handshake(stream, buffers).await
             }
             _ => self.handshake(stream, buffers).await,
@@ -188,7 +200,7 @@ impl Connections {
                 let (sender, connection) =
                     builder.handshake(stream).await.map_err(SendError::Broken)?;
                 tokio::spawn(connection);
-                let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut idle = self.idle.lock();
                 idle.push(Sender::Http2(sender.clone()));
                 Ok(Sender::Http2(sender))
             }
@@ -196,10 +208,10 @@ impl Connections {
     }
 }
 
-/// Tries each address of the host, as [`TcpStream::connect`] does.
-async fn connect_small(host: (&str, u16)) -> std::io::Result<TcpStream> {
+/// Connects with a small receive buffer. Tries each address of the host, as [`TcpStream::connect`] does.
+async fn connect_small(host: &str, port: u16) -> std::io::Result<TcpStream> {
     let mut result = Err(std::io::Error::other("the host has no address"));
-    for address in lookup_host(host).await? {
+    for address in lookup_host((host, port)).await? {
         let connecting = async {
             let socket = if address.is_ipv4() {
                 TcpSocket::new_v4()?
@@ -218,24 +230,36 @@ async fn connect_small(host: (&str, u16)) -> std::io::Result<TcpStream> {
 }
 
 impl Sender {
-    /// Sends a request. An error returns the request if none of it was sent.
     async fn send(
         &mut self,
         request: Request<Full<Bytes>>,
-    ) -> Result<Response<Incoming>, (hyper::Error, Option<Request<Full<Bytes>>>)> {
+    ) -> Result<Response<Incoming>, FailedSend> {
         let response = match self {
             Self::Http1(sender) => match sender.ready().await {
                 Ok(()) => sender.try_send_request(request).await,
-                Err(error) => return Err((error, Some(request))),
+                Err(error) => {
+                    return Err(FailedSend {
+                        error,
+                        unsent: Some(request),
+                    });
+                }
             },
             Self::Http2(sender) => match sender.ready().await {
                 Ok(()) => sender.try_send_request(request).await,
-                Err(error) => return Err((error, Some(request))),
+                Err(error) => {
+                    return Err(FailedSend {
+                        error,
+                        unsent: Some(request),
+                    });
+                }
             },
         };
         response.map_err(|mut error| {
             let unsent = error.take_message();
-            (error.into_error(), unsent)
+            FailedSend {
+                error: error.into_error(),
+                unsent,
+            }
         })
     }
 }

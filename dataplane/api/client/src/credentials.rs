@@ -77,7 +77,7 @@ impl Credentials {
 
     /// Reads one section of the shared credentials file.
     fn from_profile(text: &str, profile: &str) -> Option<Self> {
-        let mut inside = false;
+        let mut is_in_profile = false;
         let mut id = None;
         let mut secret = None;
         let mut session_token = None;
@@ -86,8 +86,8 @@ impl Credentials {
                 .strip_prefix('[')
                 .and_then(|rest| rest.strip_suffix(']'))
             {
-                inside = section.trim() == profile;
-            } else if let (true, Some((name, value))) = (inside, line.split_once('=')) {
+                is_in_profile = section.trim() == profile;
+            } else if is_in_profile && let Some((name, value)) = line.split_once('=') {
                 let value = Some(value.trim().to_owned());
                 match name.trim() {
                     "aws_access_key_id" => id = value,

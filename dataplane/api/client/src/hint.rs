@@ -1,13 +1,27 @@
 //! Hints that follow an error message: what the user can do, by error type.
 
+use std::io;
+
+use rustls::CertificateError;
+
 /// Hint for an endpoint that accepts no connection.
-pub(crate) fn for_no_connection(endpoint: &str, reason: &str) -> String {
-    if reason.contains("certificate not valid for name") {
+pub(crate) fn for_no_connection(endpoint: &str, reason: &io::Error) -> String {
+    let certificate_error = match reason
+        .get_ref()
+        .and_then(|inner| inner.downcast_ref::<rustls::Error>())
+    {
+        Some(rustls::Error::InvalidCertificate(error)) => Some(error),
+        _ => None,
+    };
+    if matches!(
+        certificate_error,
+        Some(CertificateError::NotValidForNameContext { .. })
+    ) {
         return "use a host name from the certificate's subjectAltName. Its common name does not count: `openssl req` needs \
                 `-addext subjectAltName=DNS:HOST`"
             .to_owned();
     }
-    if reason.contains("invalid peer certificate") {
+    if certificate_error.is_some() {
         return "the server's certificate must be within its validity period, and it or its authority must be in the file \
                 that --ca-cert names"
             .to_owned();
@@ -18,7 +32,7 @@ pub(crate) fn for_no_connection(endpoint: &str, reason: &str) -> String {
     )
 }
 
-/// Hint for an AWS error type.
+/// Hint for an AWS error type. The API has one type for several causes, which only the server's `message` tells apart.
 pub(crate) fn for_error(kind: &str, message: &str) -> Option<&'static str> {
     Some(match kind {
         "ResourceNotFoundException" if message.starts_with("Consumer ") => {

@@ -1,9 +1,9 @@
 //! The client: encodes, signs and sends a request, decodes the response, and retries where that is safe.
 
 use std::sync::Arc;
-use std::sync::{PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 
+use anabranch_domain::Backoff;
 use anabranch_wire::service::OWN_TARGET_PREFIX;
 use anabranch_wire::shapes::{PutRecordsInput, PutRecordsOutput};
 use anabranch_wire::sigv4::{AmzDate, Scope, Signer};
@@ -12,6 +12,7 @@ use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri, header};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
+use parking_lot::RwLock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -21,7 +22,7 @@ use crate::connection::{Buffers, Connections, Protocol, SendError, Sender};
 /// The longest accepted response: 10 MiB of records as base64, with room for the JSON around them.
 const RESPONSE_BYTES_MAX: usize = 32 << 20;
 
-/// How long a call of a client without arguments may take.
+/// The timeout of a client that is created without command-line arguments.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Retries of one call before its error is returned.
@@ -94,7 +95,7 @@ impl From<Action> for Operation {
 pub enum KeyOrder {
     /// They are written in their order. If one fails, the later ones fail too.
     Kept,
-    /// Nothing, as at AWS.
+    /// The server promises no order, like AWS.
     Unknown,
 }
 
@@ -103,7 +104,7 @@ pub enum KeyOrder {
 pub struct Kinesis {
     connections: Connections,
     signer: RwLock<Signer>,
-    /// Empty unless the credentials rotate.
+    /// The pauses before a call with rejected credentials is repeated. It is empty unless the credentials rotate.
     rotation_backoff: &'static [Duration],
     codec: Codec,
     timeout: Duration,
@@ -160,7 +161,7 @@ impl Kinesis {
 
     /// Signs all further requests with these credentials.
     pub fn replace_credentials(&self, credentials: Credentials) {
-        let mut signer = self.signer.write().unwrap_or_else(PoisonError::into_inner);
+        let mut signer = self.signer.write();
         *signer = signer.with_credentials(credentials.into());
     }
 
@@ -242,8 +243,8 @@ impl Kinesis {
                 // The subscription owns the connection, which does not return to the pool.
                 return Ok(Subscription::new(response.into_body(), sender, self.codec));
             }
-            let (head, body) = self.read(operation, response, sender).await?;
-            Err(self.service_error(operation, &head, &body))
+            let response = self.read(operation, response, sender).await?;
+            Err(self.service_error(operation, &response))
         };
         self.with_deadline(operation, Box::pin(opening)).await
     }
@@ -254,23 +255,18 @@ impl Kinesis {
         input: &I,
     ) -> Result<Bytes, CallError> {
         let body = self.encode(operation, input);
-        let mut retries = 0;
+        let mut backoff = Backoff::new(RETRY_BACKOFF_MIN, RETRY_BACKOFF_MAX);
         loop {
             match self.send(operation, body.clone()).await {
-                Err(error) if retries < RETRIES_MAX && may_retry(operation, &error) => {
-                    tokio::time::sleep(
-                        RETRY_BACKOFF_MIN
-                            .saturating_mul(1 << retries)
-                            .min(RETRY_BACKOFF_MAX),
-                    )
-                    .await;
-                    retries += 1;
+                Err(error) if backoff.failures() < RETRIES_MAX && may_retry(operation, &error) => {
+                    tokio::time::sleep(backoff.next_delay()).await;
                 }
                 result => return result.map(Response::into_body),
             }
         }
     }
 
+    /// Sends a request, and repeats it only while rotating credentials are rejected.
     async fn send(&self, operation: Operation, body: Bytes) -> Result<Response<Bytes>, CallError> {
         for pause in self.rotation_backoff {
             match self.exchange(operation, body.clone()).await {
@@ -281,6 +277,7 @@ impl Kinesis {
         self.exchange(operation, body).await
     }
 
+    /// Sends one request, and reads its response within the timeout.
     async fn exchange(
         &self,
         operation: Operation,
@@ -288,11 +285,11 @@ impl Kinesis {
     ) -> Result<Response<Bytes>, CallError> {
         let exchange = async {
             let (response, sender) = self.open(operation, body, Buffers::Large).await?;
-            let (head, body) = self.read(operation, response, sender).await?;
-            if head.status.is_success() {
-                Ok(Response::from_parts(head, body))
+            let response = self.read(operation, response, sender).await?;
+            if response.status().is_success() {
+                Ok(response)
             } else {
-                Err(self.service_error(operation, &head, &body))
+                Err(self.service_error(operation, &response))
             }
         };
         self.with_deadline(operation, Box::pin(exchange)).await
@@ -341,27 +338,29 @@ impl Kinesis {
         operation: Operation,
         response: Response<Incoming>,
         sender: Sender,
-    ) -> Result<(http::response::Parts, Bytes), CallError> {
+    ) -> Result<Response<Bytes>, CallError> {
         let (head, body) = response.into_parts();
-        let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await;
-        let body = body.map_err(|error| CallError::Unreadable {
-            action: operation.name,
-            reason: error.to_string(),
-        })?;
+        let body = Limited::new(body, RESPONSE_BYTES_MAX)
+            .collect()
+            .await
+            .map_err(|error| CallError::Unreadable {
+                action: operation.name,
+                reason: error.to_string(),
+            })?;
         self.connections.release(sender);
-        Ok((head, body.to_bytes()))
+        Ok(Response::from_parts(head, body.to_bytes()))
     }
 
     fn encode<I: Serialize>(&self, operation: Operation, input: &I) -> Bytes {
         if operation.is_own {
-            // Unlike those of AWS, they have members of any form.
+            // The codec for AWS's operations does not support all the types that our own inputs have.
             let body = serde_json::to_vec(input).expect("text keys");
             return body.into();
         }
         anabranch_wire::encode_request(self.codec, input)
     }
 
-    /// Own operations have JSON only.
+    /// Anabranch's own operations support only JSON.
     fn codec(&self, operation: Operation) -> Codec {
         if operation.is_own {
             Codec::Json
@@ -413,7 +412,6 @@ impl Kinesis {
         };
         self.signer
             .read()
-            .unwrap_or_else(PoisonError::into_inner)
             .sign(
                 &Method::POST,
                 &uri,
@@ -429,28 +427,25 @@ impl Kinesis {
         Ok(request)
     }
 
-    fn service_error(
-        &self,
-        operation: Operation,
-        head: &http::response::Parts,
-        body: &[u8],
-    ) -> CallError {
-        let error: Option<ErrorResponse> =
-            anabranch_wire::decode_response(self.codec(operation), body).ok();
-        let from_header = || {
-            head.headers
-                .get("x-amzn-errortype")?
-                .to_str()
-                .ok()
-                .map(str::to_owned)
+    fn service_error(&self, operation: Operation, response: &Response<Bytes>) -> CallError {
+        let status = response.status();
+        let decoded = anabranch_wire::decode_response::<ErrorResponse>(
+            self.codec(operation),
+            response.body(),
+        );
+        let (kind, message) = if let Ok(error) = decoded {
+            (error.kind, error.message)
+        } else {
+            let from_header = response
+                .headers()
+                .get("x-amzn-errortype")
+                .and_then(|value| value.to_str().ok());
+            let kind = from_header.map_or_else(|| format!("HTTP {status}"), str::to_owned);
+            (kind, None)
         };
-        let (kind, message) = error.map_or((None, None), |error| (Some(error.kind), error.message));
-        let kind = kind
-            .or_else(from_header)
-            .unwrap_or_else(|| format!("HTTP {}", head.status));
         CallError::Refused {
             action: operation.name,
-            status: head.status.as_u16(),
+            status: status.as_u16(),
             kind: error_name(&kind).to_owned(),
             message: message.unwrap_or_default(),
         }

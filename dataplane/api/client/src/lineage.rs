@@ -72,14 +72,17 @@ impl ReadOrder {
             return;
         }
         self.waiting.insert(shard.to_owned(), parents);
-        let ends = (keys.starting_hash_key.parse(), keys.ending_hash_key.parse());
-        if let (Ok(first), Ok(last)) = ends {
+        if let Ok(first) = keys.starting_hash_key.parse()
+            && let Ok(last) = keys.ending_hash_key.parse()
+        {
             self.unfinished.insert(shard.to_owned(), first..=last);
         }
     }
 
-    /// An unknown parent has expired, is not read by this reader, or is the child of a shard that is not finished. Only in
-    /// the last case, an older shard with some of the same hash keys is left.
+    /// Whether no parent of `shard` is still to be read.
+    ///
+    /// A parent may be unknown because it has expired, because this reader does not read it, or because it is the child of an
+    /// unfinished shard. Only the last case must wait. It shows as an older unfinished shard with some of the same hash keys.
     fn is_ready(&self, shard: &str, parents: &BTreeSet<String>) -> bool {
         let mut left = parents.difference(&self.finished).peekable();
         if left.peek().is_none() {

@@ -15,13 +15,13 @@ use crate::connection::Sender;
 /// The longest accepted frame. An event holds at most as much data as a `GetRecords` response.
 const FRAME_BYTES_MAX: u32 = 32 << 20;
 
-/// The length of a frame, that of its headers, and their checksum.
+/// The size of a frame's prelude, which has the length of the frame, the length of its headers, and a checksum.
 const PRELUDE_BYTES: usize = 12;
 
 /// A server sends an event at least every five seconds. After this time without a byte, the connection counts as lost.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
 
-/// Room for what arrives together with the end of a frame.
+/// Extra room in the buffer for the bytes that arrive together with the end of a frame.
 const SURPLUS_BYTES: usize = 64 << 10;
 
 /// An open `SubscribeToShard` response.
@@ -80,25 +80,28 @@ impl Subscription {
         }
     }
 
-    /// An event that arrives in one piece is not announced.
+    /// Waits for the next event, or for its announcement. An event that arrives in one piece is not announced.
     pub(crate) async fn step(&mut self) -> Result<Arrival, SubscriptionEnd> {
         if let Some(bytes) = self.announced {
             let missing = bytes.saturating_sub(self.received.len());
             self.received.reserve(missing + SURPLUS_BYTES);
         }
         loop {
-            let message = self.decoder.decode(&mut self.received);
-            let message =
-                message.map_err(|error| SubscriptionEnd::Unreadable(error.to_string()))?;
+            let message = self
+                .decoder
+                .decode(&mut self.received)
+                .map_err(|error| SubscriptionEnd::Unreadable(error.to_string()))?;
             if let Some(message) = message {
                 if self.announced.take().is_some() {
-                    // The rest would keep the memory of the whole frame.
+                    // Without a copy, the remaining bytes would keep the memory of the whole frame.
                     self.received = BytesMut::from(&self.received[..]);
                 }
                 if let Some(event) = self.decode_event(&message)? {
                     return Ok(Arrival::Event(event));
                 }
-            } else if let (None, Some(bytes)) = (self.announced, self.frame_bytes()) {
+            } else if self.announced.is_none()
+                && let Some(bytes) = self.frame_bytes()
+            {
                 self.announced = Some(bytes);
                 return Ok(Arrival::Announced(bytes));
             } else {

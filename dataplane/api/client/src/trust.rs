@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anabranch_user_files::read_pem;
+use anabranch_user_files::{read_pem, tls};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::pem::PemObject as _;
@@ -31,14 +31,12 @@ pub fn tls_config(bundle: Option<&Path>) -> Result<Arc<ClientConfig>, String> {
     };
     let in_file = |reason: &dyn std::fmt::Display| format!("{}: {reason}", path.display());
     let pem = read_pem(&path).map_err(|error| in_file(&error))?;
-    let trusted: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
-    let trusted = trusted.map_err(|error| in_file(&error))?;
-    let verifier = server_verifier(trusted);
-    let verifier = verifier.ok_or_else(|| in_file(&"no certificate in this file"))?;
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let config = ClientConfig::builder_with_provider(provider)
-        .with_safe_default_protocol_versions()
-        .map_err(|error| in_file(&error))?
+    let trusted = CertificateDer::pem_slice_iter(pem.as_bytes())
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(|error| in_file(&error))?;
+    let verifier =
+        server_verifier(trusted).ok_or_else(|| in_file(&"no certificate in this file"))?;
+    let config = tls::client_builder()
         .dangerous()
         .with_custom_certificate_verifier(verifier)
         .with_no_client_auth();
@@ -52,9 +50,9 @@ pub fn server_verifier(
     let mut roots = RootCertStore::empty();
     // A system bundle may contain outdated certificates that rustls refuses. The others are enough.
     roots.add_parsable_certificates(trusted.iter().cloned());
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
-    let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider);
-    let chains = chains.build().ok()?;
+    let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), tls::provider())
+        .build()
+        .ok()?;
     Some(Arc::new(Verifier { chains, trusted }))
 }
 
@@ -81,7 +79,11 @@ impl ServerCertVerifier for Verifier {
         {
             // webpki has checked the validity period before it returns this error, but not the name.
             Err(error) if is_marked_as_authority(&error) => {
-                if !self.trusted.iter().any(|it| it.as_ref() == own.as_ref()) {
+                if !self
+                    .trusted
+                    .iter()
+                    .any(|trusted| trusted.as_ref() == own.as_ref())
+                {
                     return Err(CertificateError::UnknownIssuer.into());
                 }
                 verify_server_name(&ParsedCertificate::try_from(own)?, name)?;

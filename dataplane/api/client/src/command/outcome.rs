@@ -5,7 +5,7 @@ use std::io;
 use std::path::Path;
 use std::process::ExitCode;
 
-use super::print_message;
+use super::output::print_message;
 use crate::CallError;
 
 /// Result of a command that has nothing more to report.

@@ -71,7 +71,8 @@ impl Destination {
     }
 }
 
-/// Also the separators of lines, and the characters that reverse the direction of the text after them.
+/// Whether a terminal would act on `character`. That includes Unicode's line separators, and the characters
+/// that reverse the direction of the text after them.
 fn is_control(character: char) -> bool {
     character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }

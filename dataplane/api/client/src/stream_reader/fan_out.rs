@@ -29,12 +29,19 @@ pub struct ShardSubscriber {
     position: Position,
     /// How long calls are repeated while the server is unavailable.
     patience: Duration,
-    /// The open subscription, and whether it has had an event.
-    open: Option<(Subscription, bool)>,
+    open: Option<OpenSubscription>,
+    /// The number of subscriptions in a row that another subscription of the same consumer has ended.
     conflicts: u32,
+    /// Whether the last event has reached the newest record.
     is_at_end: bool,
     /// Set by the last event of a closed shard.
     children: Option<Vec<ChildShard>>,
+}
+
+#[derive(Debug)]
+struct OpenSubscription {
+    subscription: Subscription,
+    has_events: bool,
 }
 
 /// Reads `shard` from `position` to its end. An open shard has no end.
@@ -92,8 +99,15 @@ impl ShardSubscriber {
             return Ok(ShardEvent::Ended { children });
         }
         loop {
-            let Some((subscription, has_events)) = &mut self.open else {
-                self.open = Some((self.subscribe().await?, false));
+            let Some(OpenSubscription {
+                subscription,
+                has_events,
+            }) = &mut self.open
+            else {
+                self.open = Some(OpenSubscription {
+                    subscription: self.subscribe().await?,
+                    has_events: false,
+                });
                 continue;
             };
             match subscription.step().await {
@@ -115,7 +129,7 @@ impl ShardSubscriber {
                         && kind == "ResourceInUseException" =>
                 {
                     self.open = None;
-                    self.conflicts = self.conflicts + 1;
+                    self.conflicts += 1;
                     tokio::time::sleep(SUBSCRIBE_BACKOFF).await;
                 }
                 Err(SubscriptionEnd::Refused { kind, message }) => {

@@ -186,7 +186,7 @@ impl StreamReader {
     }
 }
 
-/// Waits until a task ends. One that panics sends no last event, so its panic continues in the caller.
+/// Waits until a task ends. A task that panics sends no last event, so its panic is resumed in the caller.
 async fn pass_on_panic(tasks: &mut JoinSet<()>) {
     if let Some(Err(ended)) = tasks.join_next().await
         && ended.is_panic()

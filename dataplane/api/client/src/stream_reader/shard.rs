@@ -25,7 +25,7 @@ pub struct ShardReader {
 /// What a [`ShardReader`] or a [`ShardSubscriber`](super::ShardSubscriber) returns.
 #[derive(Debug)]
 pub enum ShardEvent {
-    /// Only from a subscriber: the next call receives a response of this many bytes.
+    /// The next call will receive a response of this many bytes. Only a subscriber returns this.
     Announced { bytes: usize },
     /// Records in order, possibly none.
     Records(Vec<Record>),

@@ -13,6 +13,7 @@ use crate::{CallError, Kinesis, Position};
 pub struct StreamStart {
     stream: String,
     from: Position,
+    /// When the record with the sequence number in `from` has arrived.
     arrival: OnceCell<Option<Timestamp>>,
 }
 
@@ -29,26 +30,30 @@ impl StreamStart {
         &self.from
     }
 
-    /// The start in `shard`. Reads the record of a sequence number once: just after a reshard, the time in the number is later
-    /// than its arrival.
+    /// The start in `shard`. For a sequence number, the first call reads its record: just after a reshard, the time in the number is
+    /// later than the arrival of the record.
     pub async fn in_shard(&self, kinesis: &Kinesis, shard: &str) -> Result<Position, CallError> {
         let position = self.from.in_shard(shard);
         let Position::Time(time) = position else {
             return Ok(position);
         };
-        let arrival = self.arrival.get_or_try_init(|| self.read_arrival(kinesis));
-        Ok(Position::Time(
-            arrival.await?.map_or(time, |it| it.min(time)),
-        ))
+        let arrival = self
+            .arrival
+            .get_or_try_init(|| self.read_arrival(kinesis))
+            .await?;
+        let start = arrival.map_or(time, |arrival| arrival.min(time));
+        Ok(Position::Time(start))
     }
 
     /// The arrival time of the first record at the start, if that is a sequence number.
     async fn read_arrival(&self, kinesis: &Kinesis) -> Result<Option<Timestamp>, CallError> {
-        let (Position::At(number) | Position::After(number), Some(shard)) =
-            (&self.from, self.from.shard())
-        else {
+        let (Position::At(number) | Position::After(number)) = &self.from else {
             return Ok(None);
         };
+        let Some(shard) = self.from.shard() else {
+            return Ok(None);
+        };
+
         let at = Position::At(number.clone());
         let shard_iterator = match polling::iterator_at(kinesis, &self.stream, &shard, &at).await {
             // The shard has expired, and so have the records of that time in the others.
@@ -61,6 +66,9 @@ impl StreamStart {
             ..GetRecordsInput::default()
         };
         let output: GetRecordsOutput = kinesis.call(Action::GetRecords, &input).await?;
-        Ok((output.records.first()).and_then(|it| it.approximate_arrival_timestamp))
+        Ok(output
+            .records
+            .first()
+            .and_then(|record| record.approximate_arrival_timestamp))
     }
 }

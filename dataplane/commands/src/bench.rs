@@ -15,14 +15,14 @@ const GENERATOR: &str = "anabranch-bench";
 /// Measure throughput, latencies and errors of a Kinesis endpoint under load
 #[derive(Debug, Args)]
 #[command(disable_help_flag = true)]
-pub(super) struct BenchArgs {
+pub struct BenchArgs {
     /// Workload and flags of anabranch-bench
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     arguments: Vec<OsString>,
 }
 
 /// Rewrites `help bench …` to `bench help …`, because only the generator knows its workloads.
-pub(super) fn forward_help(arguments: &mut [OsString]) {
+pub fn forward_help(arguments: &mut [OsString]) {
     if let [_, first, second, ..] = arguments
         && *first == "help"
         && *second == "bench"
@@ -32,7 +32,7 @@ pub(super) fn forward_help(arguments: &mut [OsString]) {
 }
 
 /// Replaces this process, so that the generator gets its signals and sets its exit code. Returns only if that fails.
-pub(super) fn run(args: &BenchArgs) -> Failure {
+pub fn run(args: &BenchArgs) -> Failure {
     let generator = beside_this_binary().unwrap_or_else(|| GENERATOR.into());
     let error = Command::new(&generator)
         // The name in usage messages.

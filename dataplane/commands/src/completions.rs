@@ -28,7 +28,7 @@ const QUEUES_MAX: i32 = 10_000;
 /// fish:  anabranch completions fish > ~/.config/fish/completions/anabranch.fish
 #[derive(Debug, Args)]
 #[command(verbatim_doc_comment)]
-pub(super) struct CompletionsArgs {
+pub struct CompletionsArgs {
     /// Shell to generate the script for
     shell: Shell,
 }
@@ -42,7 +42,7 @@ enum Shell {
     Zsh,
 }
 
-pub(super) fn run(args: &CompletionsArgs) -> Result<Outcome, Failure> {
+pub fn run(args: &CompletionsArgs) -> Result<Outcome, Failure> {
     let shell: &dyn EnvCompleter = match args.shell {
         Shell::Bash => &Bash,
         Shell::Elvish => &Elvish,
@@ -58,13 +58,14 @@ pub(super) fn run(args: &CompletionsArgs) -> Result<Outcome, Failure> {
 }
 
 /// Answers the script of a shell, and ends the process. Returns if no shell asks.
-pub(super) fn answer_shell(command: fn() -> Command) {
+pub fn answer_shell(command: fn() -> Command) {
     let with_names = move || command().mut_subcommands(complete_names);
     CompleteEnv::with_factory(with_names)
         .var(VARIABLE)
         .complete();
 }
 
+/// Adds completers to the arguments `stream` and `queue` of a command and its subcommands.
 fn complete_names(command: Command) -> Command {
     let command = command.mut_args(|arg| {
         if arg.get_id() == "stream" {
@@ -85,7 +86,7 @@ struct Connection {
     client: ClientArgs,
 }
 
-/// The streams whose names begin with `typed`. None if the server does not respond at once.
+/// The streams whose names begin with `typed`. The list is empty if the server does not respond at once.
 fn stream_names(typed: &OsStr) -> Vec<CompletionCandidate> {
     let typed = typed.to_string_lossy().into_owned();
     let mut names = Vec::new();
@@ -105,11 +106,14 @@ fn stream_names(typed: &OsStr) -> Vec<CompletionCandidate> {
     if listed.is_err() {
         return Vec::new();
     }
-    let names = names.into_iter().filter(|name| name.starts_with(&typed));
-    names.map(CompletionCandidate::new).collect()
+    names
+        .into_iter()
+        .filter(|name| name.starts_with(&typed))
+        .map(CompletionCandidate::new)
+        .collect()
 }
 
-/// The queues whose names begin with `typed`. None if the server does not respond at once.
+/// The queues whose names begin with `typed`. The list is empty if the server does not respond at once.
 fn queue_names(typed: &OsStr) -> Vec<CompletionCandidate> {
     let typed = typed.to_string_lossy().into_owned();
     let mut queues = Vec::new();
@@ -127,9 +131,12 @@ fn queue_names(typed: &OsStr) -> Vec<CompletionCandidate> {
     if listed.is_err() {
         return Vec::new();
     }
-    let names = queues.into_iter().map(|queue| queue.queue_name);
-    let names = names.filter(|name| name.starts_with(&typed));
-    names.map(CompletionCandidate::new).collect()
+    queues
+        .into_iter()
+        .map(|queue| queue.queue_name)
+        .filter(|name| name.starts_with(&typed))
+        .map(CompletionCandidate::new)
+        .collect()
 }
 
 /// A name directly before all that begin with `typed`.

@@ -4,20 +4,21 @@ use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use anabranch_client::command::{
-    ClientArgs, Failure, Outcome, Output, OutputArgs, align_columns, group_digits, parse_duration,
-    print_json, print_line,
+    ClientArgs, Failure, Outcome, Output, OutputArgs, parse_duration, print_json, print_line,
 };
 use anabranch_client::{Kinesis, Operation, POSITION_FORMATS, Position};
-use anabranch_status::shapes::{Consumer, ConsumerKind, ConsumerList, Lag};
+use anabranch_status::shapes::{Consumer, ConsumerKind, ConsumerList};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
+
+use crate::table::{LagCells, table};
 
 /// Show the lag of the consumers of the streams
 ///
 /// Shows each application of the Kinesis Client Library that keeps its leases on this server, by its last checkpoint.
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES, args_conflicts_with_subcommands = true)]
-pub(super) struct ConsumersArgs {
+pub struct ConsumersArgs {
     #[command(subcommand)]
     command: Option<ConsumersCommand>,
 
@@ -62,7 +63,7 @@ struct ResetArgs {
     output: OutputArgs,
 }
 
-pub(super) async fn run(args: ConsumersArgs) -> Result<Outcome, Failure> {
+pub async fn run(args: ConsumersArgs) -> Result<Outcome, Failure> {
     if let Some(ConsumersCommand::Reset(reset)) = args.command {
         return run_reset(reset).await;
     }
@@ -71,14 +72,8 @@ pub(super) async fn run(args: ConsumersArgs) -> Result<Outcome, Failure> {
     match args.output.output {
         Output::Json => print_json(&json!(consumers))?,
         Output::Text if consumers.is_empty() => args.output.print_status("no consumers"),
-        Output::Text => {
-            let rows = if args.stream.is_some() {
-                rows_by_shard(&consumers)
-            } else {
-                rows(&consumers)
-            };
-            print_line(align_columns(&rows).trim_end())?;
-        }
+        Output::Text if args.stream.is_some() => print_line(&table_of_shards(&consumers))?,
+        Output::Text => print_line(&table_of_consumers(&consumers))?,
     }
     Ok(Outcome::Done)
 }
@@ -92,7 +87,7 @@ async fn list(kinesis: &Kinesis, stream: Option<&str>) -> Result<Vec<Consumer>, 
     Ok(listed.consumers)
 }
 
-fn rows(consumers: &[Consumer]) -> Vec<Vec<String>> {
+fn table_of_consumers(consumers: &[Consumer]) -> String {
     let header = [
         "CONSUMER", "STREAM", "BEHIND", "RECORDS", "SHARDS", "WORKERS",
     ];
@@ -100,9 +95,9 @@ fn rows(consumers: &[Consumer]) -> Vec<Vec<String>> {
         let workers: BTreeSet<_> = consumer
             .shards
             .iter()
-            .filter_map(|it| it.owner.as_ref())
+            .filter_map(|shard| shard.owner.as_ref())
             .collect();
-        let (behind, records) = total_columns(consumer);
+        let LagCells { behind, records } = LagCells::of_consumer(consumer);
         vec![
             consumer.consumer_name.clone(),
             consumer
@@ -115,17 +110,16 @@ fn rows(consumers: &[Consumer]) -> Vec<Vec<String>> {
             workers.len().to_string(),
         ]
     });
-    let header = header.map(str::to_owned).to_vec();
-    std::iter::once(header).chain(rows).collect()
+    table(&header, rows)
 }
 
-fn rows_by_shard(consumers: &[Consumer]) -> Vec<Vec<String>> {
+fn table_of_shards(consumers: &[Consumer]) -> String {
     let header = ["CONSUMER", "SHARD", "BEHIND", "RECORDS", "WORKER"];
     let shards = consumers
         .iter()
         .flat_map(|consumer| consumer.shards.iter().map(move |shard| (consumer, shard)));
     let rows = shards.map(|(consumer, shard)| {
-        let (behind, records) = lag_columns(shard.lag);
+        let LagCells { behind, records } = LagCells::of(shard.lag);
         vec![
             consumer.consumer_name.clone(),
             shard.shard_id.clone(),
@@ -134,33 +128,13 @@ fn rows_by_shard(consumers: &[Consumer]) -> Vec<Vec<String>> {
             shard.owner.clone().unwrap_or_else(|| "none".to_owned()),
         ]
     });
-    let header = header.map(str::to_owned).to_vec();
-    std::iter::once(header).chain(rows).collect()
-}
-
-/// The lag in seconds and in records. If it is unknown in some shards, that of the others is a lower bound.
-pub(super) fn total_columns(consumer: &Consumer) -> (String, String) {
-    let known = consumer.lower_bound();
-    if consumer.lag.is_some() || known.records == 0 {
-        return lag_columns(consumer.lag);
-    }
-    let (behind, records) = lag_columns(Some(known));
-    (format!(">= {behind}"), format!(">= {records}"))
-}
-
-fn lag_columns(lag: Option<Lag>) -> (String, String) {
-    match lag {
-        Some(lag) => (
-            format!("{} s", group_digits(lag.seconds)),
-            group_digits(lag.records),
-        ),
-        None => ("unknown".to_owned(), "unknown".to_owned()),
-    }
+    table(&header, rows)
 }
 
 async fn run_reset(args: ResetArgs) -> Result<Outcome, Failure> {
     let position = position(args.to)?;
     let kinesis = args.client.connect()?;
+
     let before = renewals(&kinesis, &args.consumer).await?;
     args.output
         .print_status("watching whether a worker is running");
@@ -171,6 +145,7 @@ async fn run_reset(args: ResetArgs) -> Result<Outcome, Failure> {
             args.consumer
         )));
     }
+
     let mut input = json!({ "ConsumerName": args.consumer, "Position": position });
     if let Some(stream) = args.stream {
         input["StreamName"] = stream.into();
@@ -188,12 +163,12 @@ async fn run_reset(args: ResetArgs) -> Result<Outcome, Failure> {
     Ok(Outcome::Done)
 }
 
-/// Changes while a worker of the consumer is running.
+/// The renewal marks of the consumer's leases. They change while one of its workers is running.
 async fn renewals(kinesis: &Kinesis, consumer: &str) -> Result<Vec<Option<String>>, Failure> {
     let consumers = list(kinesis, None).await?.into_iter();
     let shards = consumers
-        .filter(|it| it.consumer_name == consumer && it.kind != ConsumerKind::Pipe)
-        .flat_map(|it| it.shards);
+        .filter(|listed| listed.consumer_name == consumer && listed.kind != ConsumerKind::Pipe)
+        .flat_map(|listed| listed.shards);
     Ok(shards.map(|shard| shard.renewal).collect())
 }
 

@@ -9,7 +9,7 @@ use anabranch_wire::Action;
 use anabranch_wire::shapes::{GetRecordsInput, GetRecordsOutput, GetShardIteratorOutput};
 use clap::Args;
 
-use crate::cli::record::RecordStyle;
+use crate::record::RecordStyle;
 
 /// Maximum `GetRecords` calls. Several calls may return no records before the position of the next record.
 const CALLS_MAX: u32 = 100;
@@ -20,7 +20,7 @@ const CALLS_MAX: u32 = 100;
 /// stream, use `anabranch tail`.
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES)]
-pub(super) struct GetArgs {
+pub struct GetArgs {
     /// Name of the stream
     stream: String,
 
@@ -50,7 +50,7 @@ Examples:
   anabranch get orders 0                         the ten oldest records of the first shard
   anabranch get orders 0 --from 5m -n 100 -v     100 records from five minutes ago, with their partition keys";
 
-pub(super) async fn run(args: GetArgs) -> Result<Outcome, Failure> {
+pub async fn run(args: GetArgs) -> Result<Outcome, Failure> {
     let kinesis = args.client.connect()?;
     let shard = full_shard_id(&args.shard);
     let input = args
@@ -65,19 +65,24 @@ pub(super) async fn run(args: GetArgs) -> Result<Outcome, Failure> {
         verbose: args.verbose,
         destination: Destination::stdout(),
     };
+
     let mut left = args.limit;
     let mut calls = 0;
     let mut stdout = std::io::BufWriter::new(std::io::stdout().lock());
-    let ended = loop {
+    // The note tells the user why fewer records than `--limit` were printed.
+    let note = loop {
         if left == 0 {
-            break "";
+            break None;
         }
         let Some(shard_iterator) = iterator else {
-            break "end of the closed shard";
+            break Some("end of the closed shard");
         };
         if calls == CALLS_MAX {
-            break "there may be more records: continue with --from and the last sequence number of --verbose";
+            break Some(
+                "there may be more records: continue with --from and the last sequence number of --verbose",
+            );
         }
+
         calls += 1;
         let limit = i32::try_from(left.min(10_000)).expect("at most 10,000");
         let input = GetRecordsInput {
@@ -91,23 +96,19 @@ pub(super) async fn run(args: GetArgs) -> Result<Outcome, Failure> {
             left = left.saturating_sub(1);
         }
         if output.next_shard_iterator.is_some() && output.millis_behind_latest == Some(0) {
-            break if left == 0 {
-                ""
-            } else {
-                "no more records at the moment"
-            };
+            break (left > 0).then_some("no more records at the moment");
         }
         iterator = output.next_shard_iterator;
     };
     stdout.flush()?;
-    if !ended.is_empty() {
-        args.output.print_status(ended);
+    if let Some(note) = note {
+        args.output.print_status(note);
     }
     Ok(Outcome::Done)
 }
 
 /// Expands a shard number: `3` to `shardId-000000000003`.
-pub(super) fn full_shard_id(text: &str) -> String {
+pub(crate) fn full_shard_id(text: &str) -> String {
     match text.parse::<u32>() {
         Ok(index) => format!("shardId-{index:012}"),
         Err(_) => text.to_owned(),

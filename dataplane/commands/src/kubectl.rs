@@ -2,7 +2,7 @@
 //!
 //! kubectl starts a plugin by its name, so this program behaves as one if it is called `kubectl-anabranch`. It forwards a port
 //! to a gateway, reads an access key from its Secret, and starts itself again with both in the environment. Everything that
-//! needs the cluster is done by kubectl, with the rights of the user.
+//! needs the cluster is done by kubectl, with the permissions of the user.
 
 use std::ffi::{OsStr, OsString};
 use std::io::{BufRead as _, BufReader};
@@ -16,30 +16,33 @@ use serde_json::Value;
 const PLUGIN: &str = "kubectl-anabranch";
 /// Options that kubectl needs too. Each has a value.
 const KUBECTL_OPTIONS: [&str; 4] = ["--namespace", "-n", "--context", "--kubeconfig"];
+/// The label selector of the gateways.
 const GATEWAYS: &str = "app.kubernetes.io/name=anabranch,app.kubernetes.io/component=gateway";
 /// The only port of the Service of an installation with `tls.only`.
 const TLS_PORT: &str = "kinesis-tls";
 /// With `tls.only`, a gateway serves plain text at this port of its loopback address.
 const LOOPBACK_PORT: u16 = 4567;
+/// The label selector of the Secrets with access keys.
 const CREDENTIALS: &str = "anabranch.dev/credentials=true";
 
 /// Whether this program was started as a plugin.
-pub(super) fn is_plugin(program: &OsStr) -> bool {
+pub fn is_plugin(program: &OsStr) -> bool {
     Path::new(program).file_name() == Some(OsStr::new(PLUGIN))
 }
 
 /// Runs a client command against the namespace that the options name.
-pub(super) fn run(arguments: &[OsString]) -> Result<Outcome, Failure> {
-    let (options, command) = split(arguments);
-    let asks_for_help = command.is_empty() || command.iter().any(|it| it == "--help" || it == "-h");
+pub fn run(arguments: &[OsString]) -> Result<Outcome, Failure> {
+    let SplitArguments { options, command } = split(arguments);
+    let asks_for_help =
+        command.is_empty() || command.iter().any(|word| word == "--help" || word == "-h");
     let mut program = Command::new(std::env::current_exe()?);
     program.args(&command);
     if asks_for_help {
         return finish(program.status()?);
     }
+
     let kubectl = Kubectl(options);
-    let service = kubectl.first("service", GATEWAYS)?;
-    let service = service.ok_or_else(|| {
+    let service = kubectl.first("service", GATEWAYS)?.ok_or_else(|| {
         Failure::Other(anyhow::anyhow!(
             "no gateway in this namespace: choose another one with -n, or install the chart"
         ))
@@ -52,6 +55,7 @@ pub(super) fn run(arguments: &[OsString]) -> Result<Outcome, Failure> {
     } else {
         kubectl.forward("service", &service, &port["port"])?
     };
+
     let endpoint = forward.endpoint()?;
     program.env("ANABRANCH_ENDPOINT", endpoint);
     if std::env::var_os("AWS_ACCESS_KEY_ID").is_none()
@@ -63,6 +67,7 @@ pub(super) fn run(arguments: &[OsString]) -> Result<Outcome, Failure> {
     finish(program.status()?)
 }
 
+/// Passes on the exit code of the command.
 fn finish(status: std::process::ExitStatus) -> Result<Outcome, Failure> {
     match status.code() {
         Some(0) => Ok(Outcome::Done),
@@ -73,8 +78,15 @@ fn finish(status: std::process::ExitStatus) -> Result<Outcome, Failure> {
     }
 }
 
+struct SplitArguments {
+    /// The options for kubectl.
+    options: Vec<OsString>,
+    /// The arguments for `anabranch`.
+    command: Vec<OsString>,
+}
+
 /// Splits the options of kubectl from the command. `pause PIPE` is short for `pipe pause PIPE`.
-fn split(arguments: &[OsString]) -> (Vec<OsString>, Vec<OsString>) {
+fn split(arguments: &[OsString]) -> SplitArguments {
     let mut options = Vec::new();
     let mut command = Vec::new();
     let mut arguments = arguments.iter();
@@ -93,11 +105,12 @@ fn split(arguments: &[OsString]) -> (Vec<OsString>, Vec<OsString>) {
             options.extend(arguments.next().cloned());
         }
     }
-    let is_of_pipe = |it: &OsString| ["pause", "resume", "skip"].iter().any(|name| it == name);
+
+    let is_of_pipe = |word: &OsString| ["pause", "resume", "skip"].iter().any(|name| word == name);
     if command.first().is_some_and(is_of_pipe) {
         command.insert(0, "pipe".into());
     }
-    (options, command)
+    SplitArguments { options, command }
 }
 
 /// kubectl with the options of the user.
@@ -146,8 +159,10 @@ impl Forward {
     /// Waits until the port is open. kubectl prints `Forwarding from 127.0.0.1:40213 -> 4567`.
     fn endpoint(&mut self) -> Result<String, Failure> {
         let output = self.0.stdout.take();
-        let lines = output.into_iter().flat_map(|it| BufReader::new(it).lines());
-        let mut lines = lines.map_while(Result::ok);
+        let mut lines = output
+            .into_iter()
+            .flat_map(|stdout| BufReader::new(stdout).lines())
+            .map_while(Result::ok);
         let address = lines.find_map(|line| {
             let (address, _) = line.strip_prefix("Forwarding from ")?.split_once(" -> ")?;
             Some(address.to_owned())
@@ -164,16 +179,18 @@ impl Forward {
 
 impl Drop for Forward {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // kubectl may have ended by itself.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
+/// The decoded value of `key` in a Secret.
 fn entry(secret: &Value, key: &str) -> Result<String, Failure> {
     let encoded = secret["data"][key].as_str().unwrap_or_default();
-    let decoded = base64_simd::STANDARD.decode_to_vec(encoded);
-    let decoded = decoded.map_err(anyhow::Error::new)?;
+    let decoded = base64_simd::STANDARD
+        .decode_to_vec(encoded)
+        .map_err(anyhow::Error::new)?;
     Ok(String::from_utf8(decoded).map_err(anyhow::Error::new)?)
 }
 
@@ -192,7 +209,7 @@ mod tests {
             "-o",
             "json",
         ];
-        let (options, command) = split(&arguments.map(OsString::from));
+        let SplitArguments { options, command } = split(&arguments.map(OsString::from));
         assert_eq!(options, ["-n", "prod", "--context=east"]);
         assert_eq!(command, ["pipe", "pause", "orders", "-o", "json"]);
     }

@@ -1,1 +1,24 @@
-//! Empty.
+//! The client commands of the `anabranch` binary. Each has a module with its arguments and a function `run`.
+//!
+//! Most commands use only the Kinesis API, so they work with AWS and every compatible server. `status`, `consumers`, `records` and
+//! `pipe` are the exceptions: AWS has no such operations.
+
+// clap prints the doc comments of arguments as `--help`, and a terminal does not render backticks.
+#![allow(clippy::doc_markdown)]
+
+pub mod bench;
+pub mod completions;
+pub mod consumers;
+pub mod get;
+pub mod kubectl;
+pub mod pipe;
+pub mod put;
+pub mod queue;
+mod record;
+pub mod records;
+pub mod reshard;
+pub mod shards;
+pub mod status;
+pub mod streams;
+mod table;
+pub mod tail;

@@ -1,5 +1,6 @@
 //! `anabranch put`: writes one record, or one record per line of input.
 
+mod batch;
 mod entries;
 mod lines;
 mod summary;
@@ -25,11 +26,11 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use self::entries::{Entries, INPUT_BYTES_MAX};
-use self::lines::Lines;
+use self::batch::Pending;
+use self::entries::Entries;
+use self::lines::{INPUT_BYTES_MAX, Line, Lines};
 use self::summary::Summary;
 use self::writer::Writer;
-use crate::cli::batch::Pending;
 
 /// How long the first record of a batch waits for more records from a slow input.
 const LINGER: Duration = Duration::from_millis(50);
@@ -44,7 +45,7 @@ const LINGER: Duration = Duration::from_millis(50);
 /// lines that are not written.
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES)]
-pub(super) struct PutArgs {
+pub struct PutArgs {
     /// Name of the stream
     stream: String,
 
@@ -136,7 +137,7 @@ impl Stop {
     }
 }
 
-pub(super) async fn run(args: PutArgs) -> Result<Outcome, Failure> {
+pub async fn run(args: PutArgs) -> Result<Outcome, Failure> {
     let kinesis = args.client.connect()?;
     match &args.data {
         Some(data) if data != "-" => put_one(&kinesis, &args, data.clone().into_bytes()).await,
@@ -211,6 +212,7 @@ async fn put_lines(kinesis: &Kinesis, args: &PutArgs) -> Result<Outcome, Failure
         progress: &progress,
         next_line: Some(1),
     };
+
     // The first ^C or SIGTERM ends the reading, and the batch is still written. The second one ends that too.
     let stop_reading = CancellationToken::new();
     let mut interrupts = signal(SignalKind::interrupt())?;
@@ -229,6 +231,7 @@ async fn put_lines(kinesis: &Kinesis, args: &PutArgs) -> Result<Outcome, Failure
         () = interrupted_twice => Err(Stop::Interrupted),
         result = transfer.run(&stop_reading) => result,
     };
+
     transfer.writer.abandon_call();
     progress.finish_and_clear();
     let summary = Summary {
@@ -270,7 +273,7 @@ impl<R: AsyncBufRead + Unpin> Transfer<'_, R> {
                 read = self.lines.next() => read,
             };
             let record = match read {
-                Ok(Some((text, length))) => self.record(line, text, length),
+                Ok(Some(input)) => self.record(line, input),
                 Ok(None) => {
                     self.next_line = None;
                     break Ok(());
@@ -298,16 +301,24 @@ impl<R: AsyncBufRead + Unpin> Transfer<'_, R> {
         result
     }
 
-    /// `length` is that of the line in the input.
-    fn record(&mut self, line: u64, text: Vec<u8>, length: usize) -> Result<Option<Pending>, Stop> {
-        let entry = self.entries.of_line(line, text);
-        let entry = entry.map_err(|error| Stop::at_line(line, error))?;
+    /// Turns the `input` with the line number `line` into a record. Returns `None` if the line is left out.
+    fn record(&mut self, line: u64, input: Line) -> Result<Option<Pending>, Stop> {
+        let entry = self
+            .entries
+            .of_line(line, input.text)
+            .map_err(|error| Stop::at_line(line, error))?;
         for warning in self.entries.new_warnings.drain(..) {
             let message = format!("warning: line {line}: {}", warning.text());
             self.progress.suspend(|| print_message(&message));
         }
-        self.progress
-            .inc(self.progress.length().map_or(1, |_| length as u64));
+
+        // The progress bar of a file counts bytes, and that of a pipe counts records.
+        let counts_bytes = self.progress.length().is_some();
+        self.progress.inc(if counts_bytes {
+            input.input_bytes as u64
+        } else {
+            1
+        });
         Ok(entry.map(|entry| Pending {
             line,
             entry,

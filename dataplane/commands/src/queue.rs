@@ -2,9 +2,11 @@
 
 mod api;
 mod dead_letters;
+mod handle_syntax;
 mod handles;
 mod receive;
 mod record;
+mod tally;
 
 use anabranch_client::command::{
     ClientArgs, Failure, Outcome, Output, OutputArgs, print_json, print_line,
@@ -15,14 +17,14 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
 use self::api::{Queue, Settlement, list_queues};
-use super::status::table;
+use crate::table::table;
 
 /// Receive and acknowledge the records of a queue, and restore its dead letters
 ///
 /// `anabranch status` shows how many records each queue has.
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES, args_conflicts_with_subcommands = true, alias = "queues")]
-pub(super) struct QueueArgs {
+pub struct QueueArgs {
     #[command(subcommand)]
     command: Option<QueueCommand>,
     #[command(flatten)]
@@ -93,7 +95,7 @@ impl Target {
     }
 }
 
-pub(super) async fn run(args: QueueArgs) -> Result<Outcome, Failure> {
+pub async fn run(args: QueueArgs) -> Result<Outcome, Failure> {
     match args.command {
         None => list(None, &args.client, &args.output).await,
         Some(QueueCommand::List {
@@ -137,9 +139,9 @@ async fn list(
     let kinesis = client.connect()?;
     let mut queues = list_queues(&kinesis).await?;
     if let Some(stream) = stream {
-        queues.retain(|it| stream_name(it) == stream);
+        queues.retain(|queue| stream_name(queue) == stream);
         if queues.is_empty() {
-            // A misspelled name is an error.
+            // This fails if the stream does not exist, so that a misspelled name does not look like a stream without queues.
             anabranch_client::stream_summary(&kinesis, stream).await?;
         }
     }
@@ -148,10 +150,10 @@ async fn list(
         Output::Json => print_json(&queues.iter().map(as_json).collect())?,
         Output::Text if queues.is_empty() => output.print_status("no queues"),
         Output::Text => {
-            let rows = queues.iter().map(|it| {
-                let name = it.queue_name.as_str();
-                let status = it.queue_status.as_str();
-                let cells = [name, stream_name(it), status, it.queue_arn.as_str()];
+            let rows = queues.iter().map(|queue| {
+                let name = queue.queue_name.as_str();
+                let status = queue.queue_status.as_str();
+                let cells = [name, stream_name(queue), status, queue.queue_arn.as_str()];
                 cells.map(str::to_owned).to_vec()
             });
             print_line(&table(&["QUEUE", "STREAM", "STATUS", "ARN"], rows))?;
@@ -161,7 +163,10 @@ async fn list(
 }
 
 fn stream_name(queue: &QueueSummary) -> &str {
-    let arn = queue.streams.first().map_or("", |it| &it.stream_arn);
+    let arn = queue
+        .streams
+        .first()
+        .map_or("", |stream| &stream.stream_arn);
     arn.rsplit_once('/').map_or(arn, |(_, name)| name)
 }
 

@@ -8,16 +8,16 @@ use anabranch_wire::shapes::Record;
 use serde_json::{Map, Value, json};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct RecordStyle {
-    pub(super) output: Output,
-    /// Text output only: print time, shard, sequence number and partition key before the data.
-    pub(super) verbose: bool,
-    pub(super) destination: Destination,
+pub(crate) struct RecordStyle {
+    pub(crate) output: Output,
+    /// Whether text output has time, shard, sequence number and partition key before the data.
+    pub(crate) verbose: bool,
+    pub(crate) destination: Destination,
 }
 
 impl RecordStyle {
     /// Writes one record and a line feed.
-    pub(super) fn write(self, to: &mut impl Write, shard: &str, record: &Record) -> io::Result<()> {
+    pub(crate) fn write(self, to: &mut impl Write, shard: &str, record: &Record) -> io::Result<()> {
         match self.output {
             Output::Json => {
                 let line = as_json(shard, record).to_string();
@@ -61,7 +61,7 @@ fn as_json(shard: &str, record: &Record) -> Value {
 }
 
 /// UTF-8 data is written as `data`, other data in base64 as `dataBase64`, so that a reader can tell them apart.
-pub(super) fn data_member(data: &[u8]) -> (&'static str, Value) {
+pub(crate) fn data_member(data: &[u8]) -> (&'static str, Value) {
     match std::str::from_utf8(data) {
         Ok(text) => ("data", json!(text)),
         Err(_) => ("dataBase64", json!(base64(data))),

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 /// Consumers do not notice the search: it counts against no limit of a shard.
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES)]
-pub(super) struct RecordsArgs {
+pub struct RecordsArgs {
     /// Name of the stream
     stream: String,
 
@@ -55,7 +55,7 @@ Examples:
   anabranch records orders --from 1h --contains order-4711     what happened to an order in the last hour
   anabranch records orders --key customer-88 -n 100            the records of one customer";
 
-pub(super) async fn run(args: RecordsArgs) -> Result<Outcome, Failure> {
+pub async fn run(args: RecordsArgs) -> Result<Outcome, Failure> {
     let kinesis = args.client.connect()?;
     let from = args.from.clone().resolve(SystemTime::now());
     let mut input = SearchInput {
@@ -80,6 +80,7 @@ pub(super) async fn run(args: RecordsArgs) -> Result<Outcome, Failure> {
         searched += page.searched_records;
         incomplete += page.incomplete_records;
         misrouted += page.misrouted_records;
+
         let is_done = page.is_at_end || found >= args.limit || searched >= args.search;
         if is_done {
             let searched = group_digits(searched);
@@ -105,6 +106,7 @@ pub(super) async fn run(args: RecordsArgs) -> Result<Outcome, Failure> {
     }
 }
 
+/// The position as `SearchRecords` takes it.
 fn start(from: &Position) -> Value {
     match from {
         Position::Latest => json!("Latest"),
@@ -119,18 +121,19 @@ fn print(record: &FoundRecord, output: Output) -> Result<(), Failure> {
         return Ok(print_line(&json!(record).to_string())?);
     }
     let time = i64::try_from(record.arrived_at).unwrap_or(i64::MAX);
-    let data = base64_simd::STANDARD.decode_to_vec(&record.data);
-    let data = data.map_err(anyhow::Error::new)?;
-    let to = Destination::stdout();
+    let data = base64_simd::STANDARD
+        .decode_to_vec(&record.data)
+        .map_err(anyhow::Error::new)?;
+    let stdout = Destination::stdout();
     let mut line = format!(
         "{}  {}  {}  {}\t",
         rfc3339(Timestamp(time)),
         record.shard_id,
         record.sequence_number,
-        to.field(record.partition_key.as_deref().unwrap_or("-"))
+        stdout.field(record.partition_key.as_deref().unwrap_or("-"))
     )
     .into_bytes();
-    line.extend_from_slice(&to.data(&data));
+    line.extend_from_slice(&stdout.data(&data));
     line.push(b'\n');
     std::io::stdout().lock().write_all(&line)?;
     if record.is_truncated {

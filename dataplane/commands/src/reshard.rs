@@ -14,7 +14,7 @@ use clap::{ArgGroup, Args};
 use indicatif::ProgressBar;
 use serde_json::json;
 
-use crate::cli::get::full_shard_id;
+use crate::get::full_shard_id;
 
 /// How often to poll the number of open shards during a change.
 const SHARD_COUNT_POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -22,7 +22,7 @@ const SHARD_COUNT_POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Split, merge or scale the shards of a stream and wait for completion
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES, group = ArgGroup::new("what").required(true).args(["to", "split", "merge"]))]
-pub(super) struct ReshardArgs {
+pub struct ReshardArgs {
     /// Name of the stream
     stream: String,
 
@@ -64,7 +64,7 @@ Examples:
 
 ^C stops waiting but does not cancel the change. `anabranch shards STREAM` shows its progress.";
 
-pub(super) async fn run(args: ReshardArgs) -> Result<Outcome, Failure> {
+pub async fn run(args: ReshardArgs) -> Result<Outcome, Failure> {
     let kinesis = args.client.connect()?;
     let started = Instant::now();
     let change = async {

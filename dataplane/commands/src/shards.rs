@@ -1,20 +1,21 @@
 //! `anabranch shards`: shows the shards of a stream with their parents and children.
 
 use anabranch_client::command::{
-    ClientArgs, Failure, Outcome, Output, OutputArgs, align_columns, group_digits, print_json,
-    print_line,
+    ClientArgs, Failure, Outcome, Output, OutputArgs, group_digits, print_json, print_line,
 };
 use anabranch_client::{is_open, lineage_tree, list_shards};
 use anabranch_wire::shapes::Shard;
 use clap::Args;
 use serde_json::{Value, json};
 
+use crate::table::table;
+
 /// Show the shards of a stream as a tree
 ///
 /// Shows each shard with its state and hash key range, and below it the child shards of its split or merge. A merged
 /// shard appears under both parents, with details only under the first.
 #[derive(Debug, Args)]
-pub(super) struct ShardsArgs {
+pub struct ShardsArgs {
     /// Name of the stream
     stream: String,
 
@@ -28,7 +29,7 @@ pub(super) struct ShardsArgs {
     output: OutputArgs,
 }
 
-pub(super) async fn run(args: ShardsArgs) -> Result<Outcome, Failure> {
+pub async fn run(args: ShardsArgs) -> Result<Outcome, Failure> {
     let kinesis = args.client.connect()?;
     let mut shards = list_shards(&kinesis, &args.stream).await?;
     if args.open {
@@ -37,7 +38,7 @@ pub(super) async fn run(args: ShardsArgs) -> Result<Outcome, Failure> {
     match args.output.output {
         Output::Json => print_json(&Value::Array(shards.iter().map(as_json).collect()))?,
         Output::Text => {
-            print_line(align_columns(&rows(&shards)).trim_end())?;
+            print_line(&lineage_table(&shards))?;
             let open = shards.iter().filter(|shard| is_open(shard)).count() as u64;
             let closed = shards.len() as u64 - open;
             args.output.print_status(&format!(
@@ -50,10 +51,8 @@ pub(super) async fn run(args: ShardsArgs) -> Result<Outcome, Failure> {
     Ok(Outcome::Done)
 }
 
-fn rows(shards: &[Shard]) -> Vec<Vec<String>> {
-    let header = ["SHARD", "STATE", "SHARE", "FIRST HASH KEY", "LAST HASH KEY"]
-        .map(str::to_owned)
-        .to_vec();
+fn lineage_table(shards: &[Shard]) -> String {
+    let header = ["SHARD", "STATE", "SHARE", "FIRST HASH KEY", "LAST HASH KEY"];
     let rows = lineage_tree(shards).into_iter().map(|line| {
         let name = format!("{}{}", line.branch, line.shard.shard_id);
         if line.repeated {
@@ -69,7 +68,7 @@ fn rows(shards: &[Shard]) -> Vec<Vec<String>> {
         let last = range.ending_hash_key.clone();
         vec![name, state.to_owned(), share(line.shard), first, last]
     });
-    std::iter::once(header).chain(rows).collect()
+    table(&header, rows)
 }
 
 /// The percentage of all hash keys in the range of a shard.

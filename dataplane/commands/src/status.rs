@@ -1,11 +1,13 @@
 //! `anabranch status`: what the streams do and what is wrong, on one screen.
 
+mod pods;
+mod queues;
+
 use std::io::{IsTerminal as _, Write as _};
 use std::time::Duration;
 
 use anabranch_client::command::{
-    ClientArgs, Destination, Failure, Outcome, Output, OutputArgs, align_columns, group_digits,
-    print_line,
+    ClientArgs, Destination, Failure, Outcome, Output, OutputArgs, group_digits, print_line,
 };
 use anabranch_client::{Kinesis, Operation, rfc3339};
 use anabranch_status::shapes::{
@@ -16,15 +18,14 @@ use anabranch_wire::Timestamp;
 use clap::Args;
 use serde_json::json;
 
-use super::consumers::total_columns;
-use super::queue_status;
+use crate::table::{LagCells, level_prefix, table};
 
 /// Show what the streams do, and what is wrong
 ///
 /// The worst comes first, with the advice that helps. The console shows the same.
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES)]
-pub(super) struct StatusArgs {
+pub struct StatusArgs {
     /// Show this stream, with its shards, consumers, queues and pipes
     stream: Option<String>,
 
@@ -55,7 +56,7 @@ const STREAMS_MAX: usize = 40;
 /// Clears the screen of a terminal.
 const CLEAR: &str = "\x1b[2J\x1b[H";
 
-pub(super) async fn run(args: StatusArgs) -> Result<Outcome, Failure> {
+pub async fn run(args: StatusArgs) -> Result<Outcome, Failure> {
     let kinesis = args.client.connect()?;
     if !args.watch {
         print_line(&status(&kinesis, &args).await?)?;
@@ -77,6 +78,7 @@ pub(super) async fn run(args: StatusArgs) -> Result<Outcome, Failure> {
     }
 }
 
+/// Fetches the status that `args` ask for, and formats it.
 async fn status(kinesis: &Kinesis, args: &StatusArgs) -> Result<String, Failure> {
     let as_json = args.output.output == Output::Json;
     if args.pods {
@@ -84,7 +86,7 @@ async fn status(kinesis: &Kinesis, args: &StatusArgs) -> Result<String, Failure>
         return Ok(if as_json {
             format!("{:#}", json!(list))
         } else {
-            super::pods::describe(&list)
+            pods::describe(&list)
         });
     }
     let Some(stream) = &args.stream else {
@@ -94,7 +96,7 @@ async fn status(kinesis: &Kinesis, args: &StatusArgs) -> Result<String, Failure>
         return Ok(if as_json {
             format!("{:#}", json!(list))
         } else {
-            let queues = queue_status::overview(&list.streams);
+            let queues = queues::overview(&list.streams);
             let parts = [
                 Some(overview(list.streams)),
                 queues,
@@ -121,8 +123,10 @@ fn overview(mut streams: Vec<StreamStatus>) -> String {
             .to_owned();
     }
     streams.sort_by(|one, other| {
-        let traffic = |it: &StreamStatus| it.rates.incoming_bytes + it.rates.outgoing_bytes;
-        let rank = |it: &StreamStatus| (it.health.level, !it.health.is_shared);
+        let traffic =
+            |stream: &StreamStatus| stream.rates.incoming_bytes + stream.rates.outgoing_bytes;
+        // At the same level, a stream's own problem comes before a problem that all streams share.
+        let rank = |stream: &StreamStatus| (stream.health.level, !stream.health.is_shared);
         let by_level = rank(other).cmp(&rank(one));
         by_level.then_with(|| traffic(other).total_cmp(&traffic(one)))
     });
@@ -140,7 +144,11 @@ fn overview(mut streams: Vec<StreamStatus>) -> String {
                 None if stream.has_unknown_lag => "unknown".to_owned(),
                 None => "-".to_owned(),
             },
-            format!("{}{}", mark(stream.health.level), stream.health.text),
+            format!(
+                "{}{}",
+                level_prefix(stream.health.level),
+                stream.health.text
+            ),
         ]
     });
     let text = table(&header, rows);
@@ -153,13 +161,13 @@ fn overview(mut streams: Vec<StreamStatus>) -> String {
 
 fn backup(backup: Backup) -> String {
     let ago = |seconds: Option<u64>| {
-        seconds.map_or("unknown".to_owned(), |it| {
-            format!("{} s ago", group_digits(it))
+        seconds.map_or("unknown".to_owned(), |seconds| {
+            format!("{} s ago", group_digits(seconds))
         })
     };
-    let age = ago(backup.age_seconds);
+    let point_age = ago(backup.age_seconds);
     let check_age = ago(backup.check_age_seconds);
-    let age = format!("{age}. Last check of object names and sizes: {check_age}");
+    let age = format!("{point_age}. Last check of object names and sizes: {check_age}");
     match backup.error {
         Some(error) => format!(
             "warning: Newest restore point: {age}. {}",
@@ -169,9 +177,10 @@ fn backup(backup: Backup) -> String {
     }
 }
 
+/// The status of one stream.
 fn describe(details: &StreamDetails) -> String {
     let stream = &details.stream;
-    let to = Destination::stdout();
+    let stdout = Destination::stdout();
     let Rates {
         incoming_bytes,
         incoming_records,
@@ -181,32 +190,35 @@ fn describe(details: &StreamDetails) -> String {
     let mut parts = vec![format!(
         "{}: {}{}\n{} shards, {} in ({incoming_records:.0} records/s), {} out",
         stream.stream_name,
-        mark(stream.health.level),
-        to.field(&stream.health.text),
+        level_prefix(stream.health.level),
+        stdout.field(&stream.health.text),
         stream.open_shards,
         bytes_per_second(incoming_bytes),
         bytes_per_second(outgoing_bytes),
     )];
-    let problems = details.problems.iter();
-    let problems = problems.map(|it| {
-        format!(
-            "{}{}\n  {}",
-            mark(it.level),
-            to.field(&it.text),
-            to.field(&it.advice)
-        )
-    });
-    let problems: Vec<String> = problems.collect();
+
+    let problems: Vec<String> = details
+        .problems
+        .iter()
+        .map(|problem| {
+            format!(
+                "{}{}\n  {}",
+                level_prefix(problem.level),
+                stdout.field(&problem.text),
+                stdout.field(&problem.advice)
+            )
+        })
+        .collect();
     if !problems.is_empty() {
         parts.push(problems.join("\n"));
     }
     if let Some(autoscaling) = &details.autoscaling {
-        parts.push(autoscaler(autoscaling, to));
+        parts.push(autoscaler(autoscaling, stdout));
     }
     if let Some(hottest) = &details.hottest_keys
         && let Some(key) = hottest.keys.first()
     {
-        let name = to.field(key.partition_key.as_ref().unwrap_or(&key.hash_key));
+        let name = stdout.field(key.partition_key.as_ref().unwrap_or(&key.hash_key));
         let percent = key.share * 100.0;
         parts.push(format!(
             "Hottest key: {name}, {percent:.0} % of the load of {}",
@@ -217,37 +229,40 @@ fn describe(details: &StreamDetails) -> String {
     if !details.consumers.is_empty() {
         parts.push(consumers(&details.consumers));
     }
-    parts.extend(queue_status::describe(stream));
+    parts.extend(queues::describe(stream));
     if !details.pipes.is_empty() {
         parts.push(pipes(&details.pipes));
     }
     parts.join("\n\n")
 }
 
-fn autoscaler(it: &Autoscaling, to: Destination) -> String {
+fn autoscaler(autoscaling: &Autoscaling, stdout: Destination) -> String {
     let time = |millis: u64| rfc3339(Timestamp(i64::try_from(millis).unwrap_or(i64::MAX)));
-    let window = |it: &ScheduledWindow| {
-        let start = time(it.start);
-        let end = time(it.end);
+    let window = |window: &ScheduledWindow| {
+        let start = time(window.start);
+        let end = time(window.end);
         format!(
             "{}, at least {} shards from {start} to {end}",
-            it.name, it.min_shards
+            window.name, window.min_shards
         )
     };
     let facts = [
-        ("Waits", it.waiting.clone()),
-        ("Active window", it.active_window.as_ref().map(window)),
-        ("Next window", it.next_window.as_ref().map(window)),
-        ("Schedule", it.invalid_windows.clone()),
-        ("Last decision", it.last_decision.clone()),
-        ("Next merge", it.next_merge_at.map(time)),
+        ("Waits", autoscaling.waiting.clone()),
+        (
+            "Active window",
+            autoscaling.active_window.as_ref().map(window),
+        ),
+        ("Next window", autoscaling.next_window.as_ref().map(window)),
+        ("Schedule", autoscaling.invalid_windows.clone()),
+        ("Last decision", autoscaling.last_decision.clone()),
+        ("Next merge", autoscaling.next_merge_at.map(time)),
     ];
     let mut lines = vec![format!(
         "Autoscaler: {} to {} shards, {} recommended.",
-        it.min_shards, it.max_shards, it.recommended_shards
+        autoscaling.min_shards, autoscaling.max_shards, autoscaling.recommended_shards
     )];
     for (title, text) in facts {
-        lines.extend(text.map(|text| format!("  {title}: {}", to.field(&text))));
+        lines.extend(text.map(|text| format!("  {title}: {}", stdout.field(&text))));
     }
     lines.join("\n")
 }
@@ -269,9 +284,9 @@ fn shards(shards: &[ShardStatus]) -> String {
 
 fn consumers(consumers: &[Consumer]) -> String {
     let rows = consumers.iter().map(|consumer| {
-        let (behind, records) = total_columns(consumer);
+        let LagCells { behind, records } = LagCells::of_consumer(consumer);
         let unfinished = consumer.shards.len();
-        let owned = consumer.shards.iter().filter(|it| it.owner.is_some());
+        let owned = consumer.shards.iter().filter(|shard| shard.owner.is_some());
         vec![
             consumer.consumer_name.clone(),
             behind,
@@ -291,37 +306,26 @@ fn pipes(pipes: &[Pipe]) -> String {
             pipe.pipe_name.clone(),
             pipe.target.clone(),
             pipe.rate.clone().unwrap_or_else(|| "-".to_owned()),
-            format!("{}{}", mark(pipe.level), pipe.state),
+            format!("{}{}", level_prefix(pipe.level), pipe.state),
         ]
     });
     let notes = pipes.iter().flat_map(|pipe| {
-        // The state of a pipe that is held up has the error.
+        // The state of a blocked pipe already shows the error, so no note repeats it.
         let is_new = |error: &&String| {
             let text = error.split_once(": ").map_or("", |(_time, text)| text);
             pipe.level == Level::Ok || !pipe.state.contains(text)
         };
-        let error = pipe.last_error.as_ref().filter(is_new);
-        let error = error.map(|it| format!("last error at {it}"));
+        let error = pipe
+            .last_error
+            .as_ref()
+            .filter(is_new)
+            .map(|error| format!("last error at {error}"));
         let notes = error.into_iter().chain(pipe.unmapped.clone());
         notes.map(|note| format!("{}: {note}", pipe.pipe_name))
     });
-    let lines = [table(&["PIPE", "TO", "RATE", "STATE"], rows)];
-    let lines: Vec<String> = lines.into_iter().chain(notes).collect();
+    let mut lines = vec![table(&["PIPE", "TO", "RATE", "STATE"], rows)];
+    lines.extend(notes);
     lines.join("\n")
-}
-
-pub(super) fn table(header: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
-    let header = header.iter().map(ToString::to_string).collect();
-    let rows: Vec<Vec<String>> = std::iter::once(header).chain(rows).collect();
-    align_columns(&rows).trim_end().to_owned()
-}
-
-pub(super) fn mark(level: Level) -> &'static str {
-    match level {
-        Level::Ok => "",
-        Level::Warning => "warning: ",
-        Level::Error => "ERROR: ",
-    }
 }
 
 fn seconds(lag: Lag) -> String {

@@ -15,10 +15,12 @@ use anabranch_wire::shapes::{
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
+use crate::table::table;
+
 /// List, create, describe and delete streams
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES, args_conflicts_with_subcommands = true)]
-pub(super) struct StreamsArgs {
+pub struct StreamsArgs {
     #[command(subcommand)]
     command: Option<StreamsCommand>,
     #[command(flatten)]
@@ -100,7 +102,7 @@ enum StreamsCommand {
     },
 }
 
-pub(super) async fn run(args: StreamsArgs) -> Result<Outcome, Failure> {
+pub async fn run(args: StreamsArgs) -> Result<Outcome, Failure> {
     match args.command {
         None => list(&args.common).await?,
         Some(StreamsCommand::List { common }) => list(&common).await?,
@@ -114,17 +116,12 @@ pub(super) async fn run(args: StreamsArgs) -> Result<Outcome, Failure> {
             wait,
             common,
         }) => {
-            let mode = if on_demand {
-                "ON_DEMAND"
-            } else {
-                "PROVISIONED"
-            };
             let input = CreateStreamInput {
                 stream_name: name,
                 shard_count: (!on_demand).then_some(shards),
                 // Omitted for provisioned streams, the default, because older servers refuse this member.
                 stream_mode_details: on_demand.then(|| StreamModeDetails {
-                    stream_mode: mode.to_owned(),
+                    stream_mode: "ON_DEMAND".to_owned(),
                 }),
                 max_record_size_in_kib: max_record_kib,
                 ..CreateStreamInput::default()
@@ -177,18 +174,14 @@ async fn list(common: &CommonArgs) -> Result<(), Failure> {
                 .print_status("no streams; `anabranch streams create NAME` creates one");
         }
         Output::Text => {
-            let header = ["NAME", "STATUS", "MODE", "CREATED"]
-                .map(str::to_owned)
-                .to_vec();
-            let rows: Vec<Vec<String>> = std::iter::once(header)
-                .chain(streams.iter().map(row))
-                .collect();
-            print_line(align_columns(&rows).trim_end())?;
+            let header = ["NAME", "STATUS", "MODE", "CREATED"];
+            print_line(&table(&header, streams.iter().map(row)))?;
         }
     }
     Ok(())
 }
 
+/// The summary of a stream of which only the name is known.
 fn named(name: &str) -> StreamSummary {
     StreamSummary {
         stream_name: name.to_owned(),
@@ -287,7 +280,7 @@ async fn delete(
 
 fn show(stream: &StreamDescriptionSummary, common: &CommonArgs) -> Result<(), Failure> {
     match common.output.output {
-        Output::Json => print_json(&described(stream))?,
+        Output::Json => print_json(&details_as_json(stream))?,
         Output::Text => print_line(align_columns(&details(stream)).trim_end())?,
     }
     Ok(())
@@ -333,7 +326,7 @@ fn details(stream: &StreamDescriptionSummary) -> Vec<Vec<String>> {
         .collect()
 }
 
-fn described(stream: &StreamDescriptionSummary) -> Value {
+fn details_as_json(stream: &StreamDescriptionSummary) -> Value {
     json!({
         "name": stream.stream_name,
         "arn": stream.stream_arn,

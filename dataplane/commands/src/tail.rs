@@ -13,7 +13,7 @@ use anabranch_client::{
 use anabranch_wire::shapes::{Record, Shard};
 use clap::Args;
 
-use crate::cli::record::RecordStyle;
+use crate::record::RecordStyle;
 
 /// Print the records of a stream as they arrive, like `tail -f`
 ///
@@ -22,7 +22,7 @@ use crate::cli::record::RecordStyle;
 /// record. Without --no-follow, it waits up to four minutes for a server that restarts.
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES)]
-pub(super) struct TailArgs {
+pub struct TailArgs {
     /// Name of the stream
     stream: String,
 
@@ -67,7 +67,7 @@ Examples:
   anabranch tail orders --from 10m -v                   the last ten minutes, then new records
   anabranch tail orders --fan-out audit --output json | jq .partitionKey";
 
-pub(super) async fn run(args: TailArgs) -> Result<Outcome, Failure> {
+pub async fn run(args: TailArgs) -> Result<Outcome, Failure> {
     let kinesis = Arc::new(args.client.connect()?);
     let shards = list_shards(&kinesis, &args.stream).await?;
     let selected = select_shards(&args, &shards)?;
@@ -78,6 +78,7 @@ pub(super) async fn run(args: TailArgs) -> Result<Outcome, Failure> {
         }
         None => None,
     };
+
     let options = ReadOptions {
         stream: args.stream.clone(),
         from: args.from.clone(),
@@ -93,10 +94,13 @@ pub(super) async fn run(args: TailArgs) -> Result<Outcome, Failure> {
         args.stream
     ));
     let outcome = print_all(&args, reader).await;
+
     if let Some(consumer) = consumer.filter(|consumer| consumer.is_new) {
         let deregistered = kinesis.deregister_consumer(&consumer.arn).await;
         // If both fail, the error of the read has the cause.
-        return outcome.and_then(|outcome| Ok(deregistered.map(|()| outcome)?));
+        let outcome = outcome?;
+        deregistered?;
+        return Ok(outcome);
     }
     outcome
 }
@@ -105,13 +109,15 @@ fn select_shards<'a>(args: &TailArgs, shards: &'a [Shard]) -> Result<&'a [Shard]
     let Some(id) = &args.shard else {
         return Ok(shards);
     };
-    let shard = shards.iter().find(|shard| &shard.shard_id == id);
-    let shard = shard.ok_or_else(|| {
-        Failure::usage(format!(
-            "stream {} has no shard {id}: `anabranch shards {}` lists all shards",
-            args.stream, args.stream
-        ))
-    })?;
+    let shard = shards
+        .iter()
+        .find(|shard| &shard.shard_id == id)
+        .ok_or_else(|| {
+            Failure::usage(format!(
+                "stream {} has no shard {id}: `anabranch shards {}` lists all shards",
+                args.stream, args.stream
+            ))
+        })?;
     Ok(std::slice::from_ref(shard))
 }
 

@@ -14,15 +14,14 @@ use anabranch_client::command::{
 };
 use anabranch_client::{CallError, Credentials, Kinesis, Operation, timestamp};
 use anabranch_crds::{Manifests, pipe_loops};
-use anabranch_gateway::AdminKey;
+use anabranch_gateway::{AdminKey, admin_key_file};
 use anabranch_pipes::{ConfiguredPipe, PipeState};
 use anabranch_status::shapes::{Pipe, PipeList};
 use anyhow::{Context as _, anyhow};
 use clap::Args;
 use serde_json::{Value, json};
 
-use crate::cli::status::{mark, table};
-use crate::standalone::admin_key;
+use crate::table::{level_prefix, table};
 
 /// How long `delete` waits until the pipe has stopped and its position is removed.
 const DELETE_TIMEOUT: Duration = Duration::from_mins(1);
@@ -90,13 +89,13 @@ pub(super) struct DeleteArgs {
 
 impl ServerArgs {
     fn key_path(&self) -> PathBuf {
-        let in_directory = || self.data_dir.join(admin_key::FILE);
+        let in_directory = || self.data_dir.join(admin_key_file::FILE);
         self.admin_key.clone().unwrap_or_else(in_directory)
     }
 
     fn connect_as_admin(&self) -> Result<Kinesis, Failure> {
         let path = self.key_path();
-        let secret = admin_key::read(&path).with_context(|| {
+        let secret = admin_key_file::read(&path).with_context(|| {
             let advice = "name the data directory of the server with --data-dir, or use --namespace for a cluster";
             format!("read {} ({advice})", path.display())
         })?;
@@ -108,6 +107,7 @@ impl ServerArgs {
         self.client.connect_as(credentials, AdminKey::REGION)
     }
 
+    /// Adds the path of the admin key to an error that rejects the key.
     fn explain(&self, error: CallError) -> Failure {
         if !is_wrong_key(&error) {
             return error.into();
@@ -141,12 +141,15 @@ async fn status_of_pipes(kinesis: &Kinesis) -> Result<Vec<Pipe>, CallError> {
     Ok(listed.pipes)
 }
 
-async fn objects(namespace: &str) -> Result<Pipes, Failure> {
-    let client = anabranch_catalog_kube::connect().await;
-    let client = client.map_err(|error| anyhow!("connect to Kubernetes: {error}"))?;
+/// The catalog of the Pipe objects in a Kubernetes namespace.
+async fn pipe_objects_in(namespace: &str) -> Result<Pipes, Failure> {
+    let client = anabranch_catalog_kube::connect()
+        .await
+        .map_err(|error| anyhow!("connect to Kubernetes: {error}"))?;
     Ok(Pipes::new(&client, namespace))
 }
 
+/// Reads the manifests, and rejects invalid pipes before anything is sent.
 fn read(files: &[PathBuf]) -> anyhow::Result<Manifests> {
     let files = files.iter().map(|file| match file.to_str() {
         Some("-") => Path::new("/dev/stdin").to_owned(),
@@ -181,18 +184,24 @@ pub(super) async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
         let location = &skipped.location;
         print_message(&format!("{location} skipped: not a Pipe or a Secret"));
     }
+
     let pipes = manifests.pipe_objects;
     let secrets = manifests.secrets;
     let applied = if let Some(namespace) = &args.catalog.namespace {
-        let applied = objects(namespace).await?.apply(pipes, secrets).await;
-        applied.map_err(anyhow::Error::msg)?
+        pipe_objects_in(namespace)
+            .await?
+            .apply(pipes, secrets)
+            .await
+            .map_err(anyhow::Error::msg)?
     } else {
         let server = &args.catalog.server;
         let pipes = pipes.iter().map(|pipe| json!(pipe)).collect();
         let admin = server.connect_as_admin()?;
         let input = ApplyPipesInput { pipes, secrets };
-        let output = admin.call(Operation::APPLY_PIPES, &input).await;
-        let output: ApplyPipesOutput = output.map_err(|error| server.explain(error))?;
+        let output: ApplyPipesOutput = admin
+            .call(Operation::APPLY_PIPES, &input)
+            .await
+            .map_err(|error| server.explain(error))?;
         output.applied
     };
     for applied in &applied {
@@ -208,8 +217,9 @@ fn describe(applied: &Applied) -> String {
         ApplyOutcome::Unchanged => "unchanged",
         ApplyOutcome::Unused => "not stored: no pipe uses it",
     };
-    let port = applied.runtime_api_port;
-    let port = port.map(|port| format!("; its Runtime API has the port {port}"));
+    let port = applied
+        .runtime_api_port
+        .map(|port| format!("; its Runtime API has the port {port}"));
     let kind = &applied.kind;
     let name = &applied.name;
     format!("{kind}/{name} {outcome}{}", port.unwrap_or_default())
@@ -217,14 +227,19 @@ fn describe(applied: &Applied) -> String {
 
 pub(super) async fn get(args: GetArgs) -> Result<Outcome, Failure> {
     let mut pipes: Vec<PipeManifest> = if let Some(namespace) = &args.catalog.namespace {
-        let listed = objects(namespace).await?.list().await;
-        let listed = listed.map_err(anyhow::Error::msg)?;
+        let listed = pipe_objects_in(namespace)
+            .await?
+            .list()
+            .await
+            .map_err(anyhow::Error::msg)?;
         listed.iter().map(Into::into).collect()
     } else {
         let server = &args.catalog.server;
         let admin = server.connect_as_admin()?;
-        let output = admin.call(Operation::GET_PIPES, &json!({})).await;
-        let output: GetPipesOutput = output.map_err(|error| server.explain(error))?;
+        let output: GetPipesOutput = admin
+            .call(Operation::GET_PIPES, &json!({}))
+            .await
+            .map_err(|error| server.explain(error))?;
         output.pipes
     };
     if let Some(name) = &args.pipe {
@@ -233,6 +248,7 @@ pub(super) async fn get(args: GetArgs) -> Result<Outcome, Failure> {
             return Err(anyhow!("no pipe {name}: `anabranch pipe list` lists the pipes").into());
         }
     }
+
     let mut outcome = Outcome::Done;
     for pipe in pipes {
         if let Some(error) = pipe.error {
@@ -257,7 +273,7 @@ pub(super) async fn list(args: ListArgs) -> Result<Outcome, Failure> {
         return Ok(Outcome::Done);
     }
     let rows = pipes.into_iter().map(|pipe| {
-        let state = format!("{}{}", mark(pipe.level), one_line(&pipe.state));
+        let state = format!("{}{}", level_prefix(pipe.level), one_line(&pipe.state));
         let rate = pipe.rate.unwrap_or_else(|| "-".to_owned());
         vec![pipe.pipe_name, pipe.stream_name, pipe.target, rate, state]
     });
@@ -265,7 +281,7 @@ pub(super) async fn list(args: ListArgs) -> Result<Outcome, Failure> {
     Ok(Outcome::Done)
 }
 
-/// The error of a target can be a whole document. What to do is at its end.
+/// Shortens a state, which may quote a whole document from a target. The end is kept too, because it says what to do.
 fn one_line(state: &str) -> String {
     const KEPT_CHARS: usize = 150;
     let words: Vec<_> = state.split_whitespace().collect();
@@ -279,11 +295,15 @@ fn one_line(state: &str) -> String {
 pub(super) async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {
     let pipe = &args.pipe;
     if let Some(namespace) = &args.catalog.namespace {
-        let deleted = objects(namespace).await?.delete(pipe.clone()).await;
-        deleted.map_err(anyhow::Error::msg)?;
+        pipe_objects_in(namespace)
+            .await?
+            .delete(pipe.clone())
+            .await
+            .map_err(anyhow::Error::msg)?;
         print_line(&format!("{pipe} is deleted, and stops within seconds"))?;
         return Ok(Outcome::Done);
     }
+
     let kinesis = args.catalog.server.connect().await?;
     let input = DeletePipeInput {
         pipe_name: pipe.clone(),
@@ -292,11 +312,18 @@ pub(super) async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {
     let deleted: Result<Value, _> = kinesis.call(Operation::DELETE_PIPE, &input).await;
     match deleted {
         Ok(_) => wait_until_removed(&kinesis, pipe).await?,
-        Err(error) if error.kind().is_some_and(|it| not_in_catalog.contains(&it)) => {
+        // The pipe was not applied to the server, so the server has only its position.
+        Err(error)
+            if error
+                .kind()
+                .is_some_and(|kind| not_in_catalog.contains(&kind)) =>
+        {
             let state = PipeState::new(Arc::new(kinesis));
             let now = SystemTime::now();
-            let deleted = state.delete_pipe(pipe, timestamp(now).as_millis()).await;
-            deleted.map_err(anyhow::Error::new)?;
+            state
+                .delete_pipe(pipe, timestamp(now).as_millis())
+                .await
+                .map_err(anyhow::Error::new)?;
         }
         Err(error) => return Err(error.into()),
     }
@@ -306,7 +333,11 @@ pub(super) async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {
 
 async fn wait_until_removed(kinesis: &Kinesis, pipe: &str) -> Result<(), Failure> {
     let deadline = Instant::now() + DELETE_TIMEOUT;
-    while (status_of_pipes(kinesis).await?.iter()).any(|it| it.pipe_name == pipe) {
+    while status_of_pipes(kinesis)
+        .await?
+        .iter()
+        .any(|listed| listed.pipe_name == pipe)
+    {
         if Instant::now() > deadline {
             let text =
                 "is deleted from the server, but is still listed: another process may run it";

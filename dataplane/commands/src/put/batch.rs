@@ -18,7 +18,7 @@ pub(super) struct Pending {
     /// Its line in the input, from 1.
     pub(super) line: u64,
     pub(super) entry: PutRecordsRequestEntry,
-    /// A call with this record has an unknown outcome.
+    /// Whether a call with this record has had an unknown outcome.
     pub(super) may_be_written: bool,
 }
 
@@ -79,8 +79,8 @@ impl Batch {
             .collect()
     }
 
-    /// Notes that the outcome of a call is unknown.
-    pub(super) fn doubt(&mut self, call: &[usize]) {
+    /// Marks the records at the positions in `call` as possibly written.
+    pub(super) fn note_unknown_outcome(&mut self, call: &[usize]) {
         for at in call {
             self.records[*at].may_be_written = true;
         }

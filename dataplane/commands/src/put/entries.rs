@@ -3,17 +3,11 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
-use anabranch_domain::quota::RECORD_SIZE_KIB_MAX;
 use anabranch_wire::Blob;
 use anabranch_wire::shapes::PutRecordsRequestEntry;
 
 use super::PutArgs;
-use super::lines::{BYTE_ORDER_MARK, has_utf16_mark};
-
-/// The largest record that any stream accepts.
-const DATA_BYTES_MAX: usize = RECORD_SIZE_KIB_MAX as usize * 1024;
-/// The largest record, with room for its key and the separator.
-pub(super) const INPUT_BYTES_MAX: usize = DATA_BYTES_MAX + 4096;
+use super::lines::{BYTE_ORDER_MARK, DATA_BYTES_MAX, INPUT_BYTES_MAX, has_utf16_mark};
 
 /// Why a line cannot be a record.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -60,6 +54,7 @@ impl Warning {
     }
 }
 
+/// Builds the entries of `PutRecords` from the input, and collects warnings about it.
 #[derive(Debug)]
 pub(super) struct Entries<'a> {
     args: &'a PutArgs,

@@ -2,14 +2,26 @@
 
 use std::io;
 
+use anabranch_domain::quota::RECORD_SIZE_KIB_MAX;
 use tokio::io::{AsyncBufRead, AsyncBufReadExt as _, AsyncReadExt as _};
 
-use super::entries::INPUT_BYTES_MAX;
+/// The largest record that any stream accepts.
+pub(super) const DATA_BYTES_MAX: usize = RECORD_SIZE_KIB_MAX as usize * 1024;
+/// The largest record, with room for its key and the separator.
+pub(super) const INPUT_BYTES_MAX: usize = DATA_BYTES_MAX + 4096;
 
 pub(super) const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 pub(super) fn has_utf16_mark(line: &[u8]) -> bool {
     matches!(line, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Line {
+    /// The line without its ending.
+    pub(super) text: Vec<u8>,
+    /// How much of the input the line has taken.
+    pub(super) input_bytes: usize,
 }
 
 pub(super) struct Lines<R> {
@@ -28,11 +40,10 @@ impl<R: AsyncBufRead + Unpin> Lines<R> {
         }
     }
 
-    /// The next line without its ending, and its length in the input. A line longer than [`INPUT_BYTES_MAX`] is cut off above that
-    /// length, so the caller must reject it and stop.
+    /// Reads the next line. A line longer than [`INPUT_BYTES_MAX`] is cut off above that length, so the caller must reject it and stop.
     ///
     /// Cancellation-safe: the next call continues the line.
-    pub(super) async fn next(&mut self) -> io::Result<Option<(Vec<u8>, usize)>> {
+    pub(super) async fn next(&mut self) -> io::Result<Option<Line>> {
         if !self.partial.ends_with(b"\n") {
             let room = (INPUT_BYTES_MAX + 1).saturating_sub(self.partial.len());
             let mut limited = (&mut self.input).take(room as u64);
@@ -44,8 +55,9 @@ impl<R: AsyncBufRead + Unpin> Lines<R> {
                 "the input is UTF-16: convert it with `iconv -f UTF-16 -t UTF-8`, or write it as one record with --whole",
             ));
         }
+
         let mut line = std::mem::take(&mut self.partial);
-        let length = line.len();
+        let input_bytes = line.len();
         if std::mem::take(&mut self.is_at_start) && line.starts_with(BYTE_ORDER_MARK) {
             line.drain(..BYTE_ORDER_MARK.len());
         }
@@ -55,10 +67,13 @@ impl<R: AsyncBufRead + Unpin> Lines<R> {
         if line.pop_if(|last| *last == b'\n').is_some() {
             line.pop_if(|last| *last == b'\r');
         }
-        Ok(Some((line, length)))
+        Ok(Some(Line {
+            text: line,
+            input_bytes,
+        }))
     }
 
-    /// Whether the first line ends within a character of UTF-16. Binary data can start with the same mark, so this also takes a
+    /// Whether the first line ends within a character of UTF-16. Binary data can start with the same mark, so this also requires a
     /// zero byte, such as the other half of the line feed.
     async fn splits_utf16(&mut self) -> io::Result<bool> {
         let line = &self.partial;
@@ -78,8 +93,8 @@ mod tests {
     async fn all(input: &[u8]) -> io::Result<Vec<Vec<u8>>> {
         let mut lines = Lines::new(input);
         let mut found = Vec::new();
-        while let Some((line, _)) = lines.next().await? {
-            found.push(line);
+        while let Some(line) = lines.next().await? {
+            found.push(line.text);
         }
         Ok(found)
     }
@@ -100,7 +115,10 @@ mod tests {
         drop(producer);
         assert_eq!(
             lines.next().await.expect("read"),
-            Some((b"last".to_vec(), 4))
+            Some(Line {
+                text: b"last".to_vec(),
+                input_bytes: 4
+            })
         );
         assert_eq!(lines.next().await.expect("read"), None);
     }
@@ -108,7 +126,7 @@ mod tests {
     #[tokio::test]
     async fn an_endless_line_is_read_only_to_the_limit() {
         let mut lines = Lines::new(BufReader::new(tokio::io::repeat(b'x')));
-        let (line, _) = lines.next().await.expect("read").expect("a line");
+        let line = lines.next().await.expect("read").expect("a line").text;
         assert_eq!(line.len(), INPUT_BYTES_MAX + 1);
     }
 

@@ -8,9 +8,9 @@ use anabranch_client::command::{
 use serde_json::json;
 
 use super::Stop;
+use super::batch::Pending;
 use super::entries::Warning;
 use super::writer::Tally;
-use crate::cli::batch::Pending;
 
 pub(super) struct Summary<'a> {
     pub(super) tally: &'a Tally,
@@ -25,7 +25,7 @@ pub(super) struct Summary<'a> {
 impl Summary<'_> {
     pub(super) fn outcome(&self) -> Outcome {
         let is_any_written =
-            self.tally.written > 0 || self.pending.iter().any(|it| it.may_be_written);
+            self.tally.written > 0 || self.pending.iter().any(|record| record.may_be_written);
         match self.stop {
             None => Outcome::Done,
             Some(Stop::Interrupted) => Outcome::Interrupted,
@@ -36,19 +36,15 @@ impl Summary<'_> {
 
     pub(super) fn print(&self, output: &OutputArgs) {
         let tally = self.tally;
-        let lines = |may_be_written| {
-            let records = self
-                .pending
-                .iter()
-                .filter(move |it| it.may_be_written == may_be_written);
-            records.map(|it| it.line)
-        };
-        let unwritten = ranges(lines(false), self.next_line);
-        let unknown = ranges(lines(true), None);
+        let unwritten_records = self.pending.iter().filter(|record| !record.may_be_written);
+        let unwritten = ranges(unwritten_records.map(|record| record.line), self.next_line);
+        let unknown_records = self.pending.iter().filter(|record| record.may_be_written);
+        let unknown = ranges(unknown_records.map(|record| record.line), None);
         let (reason, hint) = match &self.stop {
             Some(Stop::Failed { reason, hint }) => (Some(reason), hint.as_ref()),
             _ => (None, None),
         };
+
         if output.output == Output::Json {
             // A closed output must not change the exit code.
             let _ = print_json(&json!({
@@ -57,6 +53,7 @@ impl Summary<'_> {
                 "unwrittenLines": unwritten, "unknownLines": unknown,
             }));
         }
+
         let written = group_digits(tally.written);
         let bytes = group_digits(tally.bytes);
         output.print_status(&format!("{written} records written ({bytes} bytes)"));
@@ -84,7 +81,7 @@ impl Summary<'_> {
     }
 }
 
-/// Ascending line numbers, and all from `rest` on, as `3,5-7,9-end`. `None` if there are none.
+/// Formats ascending line numbers, and all lines from `rest` on, as `3,5-7,9-end`. Returns `None` if there are none.
 fn ranges(lines: impl Iterator<Item = u64>, rest: Option<u64>) -> Option<String> {
     let mut ranges: Vec<(u64, u64)> = Vec::new();
     for line in lines.chain(rest) {

@@ -6,11 +6,12 @@
 use std::time::Duration;
 
 use anabranch_client::{CallError, KeyOrder, Kinesis};
+use anabranch_domain::Backoff;
 use anabranch_wire::shapes::PutRecordsInput;
 use indicatif::ProgressBar;
 
+use super::batch::{Batch, RECORDS_MAX};
 use super::{PutArgs, Stop};
-use crate::cli::batch::{Batch, RECORDS_MAX};
 
 /// The pause before failed records are sent again. It doubles with each retry, up to `RETRY_BACKOFF_MAX`.
 const RETRY_BACKOFF_MIN: Duration = Duration::from_millis(100);
@@ -22,7 +23,7 @@ pub(super) struct Tally {
     pub(super) written: u64,
     pub(super) bytes: u64,
     pub(super) retried: u64,
-    /// Written by a retry, after a call whose outcome is unknown.
+    /// The records that a retry has written, after a call whose outcome is unknown.
     pub(super) maybe_twice: u64,
     /// Why the last retry was necessary.
     pub(super) reason: Option<String>,
@@ -36,7 +37,7 @@ pub(super) struct Writer<'a> {
     pub(super) tally: Tally,
     /// What the last response promised.
     order: KeyOrder,
-    /// Falls when the server rejects a call.
+    /// The most records in one call. It is halved when the server rejects a call because of its content.
     call_records_max: usize,
     /// The positions in the batch of the records whose response is outstanding.
     in_flight: Vec<usize>,
@@ -58,24 +59,31 @@ impl<'a> Writer<'a> {
 
     /// Call this after a [`Self::flush`] was cancelled.
     pub(super) fn abandon_call(&mut self) {
-        self.batch.doubt(&std::mem::take(&mut self.in_flight));
+        self.batch
+            .note_unknown_outcome(&std::mem::take(&mut self.in_flight));
     }
 
     /// Writes the whole batch. After an error, the batch has the records that are left.
     pub(super) async fn flush(&mut self) -> Result<(), Stop> {
-        // Attempts since a record was last written.
-        let mut attempts = 0;
+        // The backoff starts again whenever a record is written.
+        let mut backoff = Backoff::new(RETRY_BACKOFF_MIN, RETRY_BACKOFF_MAX);
         let mut written = self.tally.written;
         while let Some(first) = self.batch.records().first() {
             let line = first.line;
-            let (failed, reason, hint) = match self.call().await {
+            let Retry {
+                failed,
+                reason,
+                hint,
+            } = match self.call().await {
                 Ok(None) => continue,
-                Ok(Some((failed, reason))) => (failed, reason, None),
+                Ok(Some(retry)) => retry,
                 Err(Failed::Order { line }) => return Err(Stop::out_of_order(line)),
-                Err(Failed::Call { error, records }) if error.is_transient() => {
-                    (records as u64, error.to_string(), error.hint())
-                }
-                // One record makes the server reject all. Bisecting writes those before it, and finds its line.
+                Err(Failed::Call { error, records }) if error.is_transient() => Retry {
+                    failed: records as u64,
+                    reason: error.to_string(),
+                    hint: error.hint(),
+                },
+                // One invalid record makes the server reject the whole call. Bisecting writes the records before it, and finds its line.
                 Err(Failed::Call { error, records }) if records > 1 && is_about_content(&error) => {
                     self.call_records_max = records / 2;
                     continue;
@@ -85,28 +93,29 @@ impl<'a> Writer<'a> {
                     return Err(Stop::of_call(&error, line));
                 }
             };
+
             if self.tally.written > written {
-                attempts = 0;
+                backoff.reset();
                 written = self.tally.written;
             }
+            let attempts = backoff.failures();
             if attempts == self.args.retries {
                 let reason = format!("{reason} (after {attempts} retries)");
                 return Err(Stop::Failed { reason, hint });
             }
+
             self.tally.retried += failed;
             self.tally.reason = Some(reason);
             self.progress
                 .set_message(format!("({failed} failed, retrying)"));
-            let backoff = RETRY_BACKOFF_MIN.saturating_mul(1 << attempts.min(10));
-            tokio::time::sleep(backoff.min(RETRY_BACKOFF_MAX)).await;
-            attempts += 1;
+            tokio::time::sleep(backoff.next_delay()).await;
         }
         self.progress.set_message("");
         Ok(())
     }
 
-    /// Makes one call. Returns the number of failed records with a reason, if there are any.
-    async fn call(&mut self) -> Result<Option<(u64, String)>, Failed> {
+    /// Makes one call. Returns `None` if all its records were written.
+    async fn call(&mut self) -> Result<Option<Retry>, Failed> {
         let order = if self.args.unordered {
             KeyOrder::Kept
         } else {
@@ -122,15 +131,17 @@ impl<'a> Writer<'a> {
             records: entries.collect(),
             ..PutRecordsInput::default()
         };
+
         let response = self.kinesis.put_records(&input).await;
         let call = std::mem::take(&mut self.in_flight);
         let (output, order) = response.map_err(|error| {
             if error.is_outcome_unknown() {
-                self.batch.doubt(&call);
+                self.batch.note_unknown_outcome(&call);
             }
             let records = call.len();
             Failed::Call { error, records }
         })?;
+
         self.order = order;
         let settled = self.batch.settle(&call, &output.records);
         self.tally.written += settled.written;
@@ -139,13 +150,27 @@ impl<'a> Writer<'a> {
         match settled.overtaking_line {
             // During an upgrade, a call can reach an older gateway after a newer one has made the promise.
             Some(line) if !self.args.unordered => Err(Failed::Order { line }),
-            _ => Ok(settled.reason.map(|reason| (settled.failed, reason))),
+            _ => Ok(settled.reason.map(|reason| Retry {
+                failed: settled.failed,
+                reason,
+                hint: None,
+            })),
         }
     }
 }
 
+/// Why records must be sent again.
+struct Retry {
+    /// The number of records.
+    failed: u64,
+    reason: String,
+    hint: Option<String>,
+}
+
 enum Failed {
+    /// The whole call has failed. It had this many records.
     Call { error: CallError, records: usize },
+    /// The record of this line has overtaken an earlier record of its key.
     Order { line: u64 },
 }
 

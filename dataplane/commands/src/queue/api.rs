@@ -19,7 +19,7 @@ pub(super) const BATCH_MAX: usize = 10;
 pub(super) const WAIT_MIN: Duration = Duration::from_secs(1);
 const WAIT_MAX: Duration = Duration::from_secs(20);
 
-/// An entry that failed. All calls with receipt handles have these members.
+/// An entry that has failed. All calls with receipt handles report failures with the same members.
 pub(super) type FailedEntry = AcknowledgeQueueRecordsErrorEntry;
 
 /// What a call does with receipt handles.
@@ -49,14 +49,19 @@ impl Queue {
                 Failure::Call(error)
             }
         })?;
-        let queue = queues.into_iter().find(|it| it.queue_name == name);
-        let arn = queue.map(|it| it.queue_arn).ok_or_else(|| {
-            anyhow::anyhow!("queue {name} does not exist: `anabranch queue list` lists all queues")
-        })?;
+        let arn = queues
+            .into_iter()
+            .find(|queue| queue.queue_name == name)
+            .map(|queue| queue.queue_arn)
+            .ok_or_else(|| {
+                anyhow::anyhow!(
+                    "queue {name} does not exist: `anabranch queue list` lists all queues"
+                )
+            })?;
         Ok(Self { kinesis, arn })
     }
 
-    /// One call of `action`, which is one of the two receives. It may wait for a shorter time than `wait`.
+    /// Makes one call of `action`, which is one of the two receives. It may wait for a shorter time than `wait`.
     pub(super) async fn receive(
         &self,
         action: Action,
@@ -75,7 +80,7 @@ impl Queue {
         Ok(output.queue_records)
     }
 
-    /// One call, for 1 to [`BATCH_MAX`] handles.
+    /// Makes one call, for 1 to [`BATCH_MAX`] handles.
     pub(super) async fn settle(
         &self,
         settlement: Settlement,
@@ -86,9 +91,10 @@ impl Queue {
             Settlement::AcknowledgeDeadLetter => Action::AcknowledgeDeadLetterQueueRecords,
             Settlement::Restore => Action::RestoreDeadLetterQueueRecords,
         };
-        let entries = handles.iter().cloned();
-        let entries =
-            entries.map(|receipt_handle| AcknowledgeQueueRecordsRequestEntry { receipt_handle });
+        let entries = handles
+            .iter()
+            .cloned()
+            .map(|receipt_handle| AcknowledgeQueueRecordsRequestEntry { receipt_handle });
         let input = AcknowledgeQueueRecordsInput {
             queue_arn: self.arn.clone(),
             entries: entries.collect(),
@@ -116,7 +122,7 @@ impl Queue {
     }
 }
 
-/// Rounded up, so that a short time does not become 0.
+/// Rounds up, so that a short time does not become 0.
 fn seconds(time: Duration) -> i32 {
     i32::try_from(time.as_millis().div_ceil(1_000)).unwrap_or(i32::MAX)
 }

@@ -15,14 +15,14 @@ use clap::Args;
 
 use super::Target;
 use super::api::{BATCH_MAX, Queue, Settlement, WAIT_MIN};
-use super::handles::Tally;
 use super::record::Style;
+use super::tally::Tally;
 
 /// How long dead letters stay in flight if the command is killed.
 const VISIBILITY: Duration = Duration::from_mins(5);
-/// Below the 120,000 records in flight at which a receive returns nothing, as if no dead letter were left.
+/// The most dead letters that a command keeps in flight. At 120,000, a receive would return nothing, as if none were left.
 const IN_FLIGHT_MAX: usize = 100_000;
-/// `restore --all` ends after this time with only dead letters that it leaves.
+/// `restore --all` ends when it has received nothing to restore for this long.
 const IDLE_MAX: Duration = Duration::from_secs(5);
 
 /// Print dead letters, each after its receipt handle and a tab
@@ -44,9 +44,10 @@ pub(super) struct DeadArgs {
 }
 
 fn parse_limit(text: &str) -> Result<usize, String> {
-    let limit = text.parse().ok();
-    let limit = limit.filter(|it| (1..=IN_FLIGHT_MAX).contains(it));
-    limit.ok_or_else(|| format!("expected 1 to {IN_FLIGHT_MAX}"))
+    text.parse()
+        .ok()
+        .filter(|limit| (1..=IN_FLIGHT_MAX).contains(limit))
+        .ok_or_else(|| format!("expected 1 to {IN_FLIGHT_MAX}"))
 }
 
 /// The dead letters that this command keeps in flight.
@@ -86,8 +87,8 @@ impl<'a> InFlight<'a> {
                     Err(error) => return Some(error.to_string()),
                 };
                 // An invalid handle is not in flight: the next command of a pipeline may have restored its record.
-                let mut codes = failed.into_iter().map(|it| it.error_code);
-                failure = failure.or_else(|| codes.find(|it| it != "InvalidArgumentException"));
+                let mut codes = failed.into_iter().map(|entry| entry.error_code);
+                failure = failure.or_else(|| codes.find(|code| code != "InvalidArgumentException"));
             }
             failure
         };
@@ -144,9 +145,9 @@ async fn print_each(args: &DeadArgs, in_flight: &mut InFlight<'_>) -> Result<Out
             }
             return Ok(Outcome::Done);
         }
-        records.retain(|it| seen.insert(it.record_id.clone()));
+        records.retain(|record| seen.insert(record.record_id.clone()));
         style.print(&records)?;
-        // They come again if the reader of the output takes longer than their visibility timeout.
+        // Dead letters come again if the reader of the output takes longer than their visibility timeout.
         repeated += received - records.len();
         if repeated > args.limit {
             print_message("error: stopped, because dead letters come again before all are printed");
@@ -164,7 +165,7 @@ pub(super) async fn restore_all(target: &Target) -> Result<Outcome, Failure> {
     let result = until_interrupted(restore_each(&mut in_flight, &mut tally)).await;
     let left = in_flight.handles.len() as u64;
     let result = in_flight.release(result).await;
-    let of_entries = tally.report(&target.output);
+    let reported = tally.report(&target.output);
     let outcome = result?;
     if outcome == Outcome::Done && left > 0 && !tally.has_failures() {
         target.output.print_status(&format!(
@@ -172,43 +173,46 @@ pub(super) async fn restore_all(target: &Target) -> Result<Outcome, Failure> {
             group_digits(left)
         ));
     }
-    of_entries.map(|it| {
-        if outcome == Outcome::Done {
-            it
-        } else {
-            outcome
-        }
+    let outcome_of_entries = reported?;
+    Ok(if outcome == Outcome::Done {
+        outcome_of_entries
+    } else {
+        outcome
     })
 }
 
-/// Ends, because it restores only records that have arrived before its start, and each once.
+/// Restores the dead letters batch by batch. It always ends, because it restores only records that have arrived before its start, and
+/// each of them only once.
 async fn restore_each(in_flight: &mut InFlight<'_>, tally: &mut Tally) -> Result<Outcome, Failure> {
     let started = timestamp(SystemTime::now());
-    // Hashes, because there may be millions of IDs. A collision leaves a dead letter, which is reported.
+    // Only hashes of the IDs are kept, because there may be millions. A collision leaves a dead letter, which is reported.
     let hasher = RandomState::new();
     let mut seen = HashSet::new();
     let mut last_progress = Instant::now();
     while !tally.is_stopped {
         let mut records = in_flight.receive(BATCH_MAX).await?;
         let received = records.len();
-        records.retain(|it| {
-            it.approximate_arrival_timestamp.0 <= started.0
-                && seen.insert(hasher.hash_one(&it.record_id))
+        records.retain(|record| {
+            record.approximate_arrival_timestamp.0 <= started.0
+                && seen.insert(hasher.hash_one(&record.record_id))
         });
         if !records.is_empty() {
-            let handles = records.iter().map(|it| it.receipt_handle.clone());
-            let handles: Vec<_> = handles.collect();
+            let handles: Vec<_> = records
+                .iter()
+                .map(|record| record.receipt_handle.clone())
+                .collect();
             let failed = tally.settle(in_flight.queue, &handles).await;
             for record in &records {
                 if failed
                     .iter()
-                    .all(|it| it.receipt_handle != record.receipt_handle)
+                    .all(|entry| entry.receipt_handle != record.receipt_handle)
                 {
                     in_flight.handles.remove(&record.record_id);
                 }
             }
             last_progress = Instant::now();
         }
+
         let is_idle = last_progress.elapsed() >= IDLE_MAX;
         if received == 0 || (is_idle && received < BATCH_MAX) {
             break;

@@ -1,24 +1,17 @@
-//! `anabranch queue ack` and `restore`: sends receipt handles in batches, and reports those that fail.
+//! `anabranch queue ack` and `restore`: takes receipt handles from the arguments or from standard input, and sends them in batches.
 
 use std::io::{self, IsTerminal as _};
 use std::os::fd::AsFd as _;
 
-use anabranch_client::command::{
-    Destination, Failure, Outcome, Output, OutputArgs, group_digits, print_json, print_message,
-};
-use serde_json::{Value, json};
+use anabranch_client::command::{Failure, Outcome, print_message};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader};
 
 use super::Target;
-use super::api::{BATCH_MAX, FailedEntry, Queue, Settlement};
-use super::record::HANDLE_MEMBER;
+use super::api::{BATCH_MAX, Queue, Settlement};
+use super::handle_syntax::{handle_of, is_handle};
+use super::tally::Tally;
 
-/// The API rejects a whole call that has a longer handle.
-const HANDLE_BYTES_MAX: usize = 1_024;
-/// A token with a receipt in base64, and the zeros with which every token begins.
-const HANDLE_CHARS: usize = 120;
-const HANDLE_START: &str = "AAAAAAAAAA";
-/// A record of 10 MiB as JSON, with each byte escaped.
+/// The longest line of input. It has room for a record of 10 MiB as JSON, with each byte escaped.
 const LINE_BYTES_MAX: u64 = 64 << 20;
 
 /// Sends `handles`, or those of standard input if there are none.
@@ -80,135 +73,12 @@ impl HandleReader {
     fn handle(&mut self, line: &[u8]) -> Option<String> {
         let handle = handle_of(line)?;
         if !is_handle(&handle) {
-            // Among bare handles, it is a mistake that the user should learn about.
+            // After a record, this line continues its data. Among bare handles it is a mistake, which the server then reports.
             return (!self.has_records).then_some(handle);
         }
         let rest = line.strip_prefix(handle.as_bytes());
-        self.has_records |= rest.is_some_and(|it| it.starts_with(b"\t"));
+        self.has_records |= rest.is_some_and(|rest| rest.starts_with(b"\t"));
         Some(handle)
-    }
-}
-
-/// Whether `ack` and `restore` would take this line of a record for the start of another one.
-pub(super) fn has_handle(line: &[u8]) -> bool {
-    handle_of(line).is_some_and(|it| is_handle(&it))
-}
-
-/// Whether the text has the form of Anabranch's handles.
-fn is_handle(text: &str) -> bool {
-    text.len() == HANDLE_CHARS && text.starts_with(HANDLE_START)
-}
-
-/// The handle of a line of JSON, or the first word. `None` for an empty line.
-fn handle_of(line: &[u8]) -> Option<String> {
-    let line = line.trim_ascii();
-    if line.starts_with(b"{")
-        && let Ok(record) = serde_json::from_slice::<Value>(line)
-        && let Some(handle) = record[HANDLE_MEMBER].as_str()
-    {
-        return Some(handle.to_owned());
-    }
-    let word = line.split(u8::is_ascii_whitespace).next()?;
-    let word = &word[..word.len().min(HANDLE_BYTES_MAX + 1)];
-    (!word.is_empty()).then(|| String::from_utf8_lossy(word).into_owned())
-}
-
-/// The results of all entries of a command.
-pub(super) struct Tally {
-    settlement: Settlement,
-    succeeded: u64,
-    failed: Vec<FailedEntry>,
-    /// After a call has failed as a whole, no further one is made.
-    pub(super) is_stopped: bool,
-}
-
-impl Tally {
-    pub(super) const fn new(settlement: Settlement) -> Self {
-        Self {
-            settlement,
-            succeeded: 0,
-            failed: Vec::new(),
-            is_stopped: false,
-        }
-    }
-
-    pub(super) const fn has_failures(&self) -> bool {
-        !self.failed.is_empty()
-    }
-
-    /// Sends up to [`BATCH_MAX`] handles. Names those that fail on standard error, and returns them.
-    pub(super) async fn settle(&mut self, queue: &Queue, handles: &[String]) -> &[FailedEntry] {
-        let before = self.failed.len();
-        let is_valid = |handle: &String| (1..=HANDLE_BYTES_MAX).contains(&handle.len());
-        let (valid, invalid): (Vec<_>, Vec<_>) = handles.iter().cloned().partition(is_valid);
-        self.fail(invalid, "ValidationException", "This is no receipt handle.");
-        if self.is_stopped {
-            self.fail(valid, "NotSent", "An earlier call has failed.");
-        } else if !valid.is_empty() {
-            match queue.settle(self.settlement, &valid).await {
-                Ok(failed) => {
-                    self.succeeded += valid.len().saturating_sub(failed.len()) as u64;
-                    self.failed.extend(failed);
-                }
-                Err(error) => {
-                    let effect = if error.is_outcome_unknown() {
-                        "The call has failed, but may have taken effect."
-                    } else {
-                        "The call has failed."
-                    };
-                    self.fail(valid, error.kind().unwrap_or("NoResponse"), effect);
-                    self.is_stopped = true;
-                    Failure::Call(error).report();
-                }
-            }
-        }
-        let failed = &self.failed[before..];
-        for entry in failed {
-            let message = entry.error_message.as_deref().unwrap_or_default();
-            let text = format!("{}: {}: {message}", entry.receipt_handle, entry.error_code);
-            print_message(&format!("error: {}", Destination::stderr().field(&text)));
-        }
-        failed
-    }
-
-    fn fail(&mut self, handles: Vec<String>, code: &str, message: &str) {
-        let entries = handles.into_iter().map(|receipt_handle| FailedEntry {
-            receipt_handle,
-            error_code: code.to_owned(),
-            error_message: Some(message.to_owned()),
-        });
-        self.failed.extend(entries);
-    }
-
-    /// Prints the totals.
-    pub(super) fn report(&self, output: &OutputArgs) -> Result<Outcome, Failure> {
-        let verb = match self.settlement {
-            Settlement::Acknowledge | Settlement::AcknowledgeDeadLetter => "acknowledged",
-            Settlement::Restore => "restored",
-        };
-        if output.output == Output::Json {
-            let failed = self.failed.iter().map(|it| {
-                json!({ HANDLE_MEMBER: it.receipt_handle, "errorCode": it.error_code, "errorMessage": it.error_message })
-            });
-            let printed =
-                print_json(&json!({ verb: self.succeeded, "failed": failed.collect::<Value>() }));
-            // A closed pipe counts as success, and must not hide failed entries.
-            if !self.has_failures() {
-                printed?;
-            }
-        }
-        let succeeded = self.succeeded;
-        let failed = self.failed.len() as u64;
-        let done = format!("{} {verb}", group_digits(succeeded));
-        output.print_status(&match failed {
-            0 => done,
-            _ => format!("{done}, {} failed", group_digits(failed)),
-        });
-        Ok(match (succeeded, failed) {
-            (_, 0) => Outcome::Done,
-            (0, _) => Outcome::Failed,
-            _ => Outcome::Partly,
-        })
     }
 }
 

@@ -10,8 +10,8 @@ use clap::Args;
 
 use super::Target;
 use super::api::{Settlement, WAIT_MIN};
-use super::handles::Tally;
 use super::record::Style;
+use super::tally::Tally;
 
 const VISIBILITY_MAX: Duration = Duration::from_hours(12);
 
@@ -46,8 +46,11 @@ pub(super) struct ReceiveArgs {
 }
 
 fn parse_visibility(text: &str) -> Result<Duration, String> {
-    let time = Some(parse_duration(text)?).filter(|it| *it <= VISIBILITY_MAX);
-    time.ok_or_else(|| "at most 12h".to_owned())
+    let time = parse_duration(text)?;
+    if time > VISIBILITY_MAX {
+        return Err("at most 12h".to_owned());
+    }
+    Ok(time)
 }
 
 pub(super) async fn run(args: &ReceiveArgs) -> Result<Outcome, Failure> {
@@ -68,22 +71,27 @@ pub(super) async fn run(args: &ReceiveArgs) -> Result<Outcome, Failure> {
             _ => WAIT_MIN,
         };
         let left = args.limit.get() - printed;
-        // ^C waits for an acknowledgement, so that a printed record does not come again.
+        // ^C interrupts only a receive and never an acknowledgement, so that a printed record does not come again.
         let records = tokio::select! {
             biased;
             _ = &mut interrupted => return Ok(Outcome::Interrupted),
             records = queue.receive(Action::ReceiveQueueRecords, left, wait, args.visibility) => records?,
         };
         if records.is_empty() {
+            // One call may wait for less than `--wait`, so the first receive is repeated.
             if printed == 0 && started.elapsed() < args.wait && wait > WAIT_MIN {
                 continue;
             }
             break;
         }
+
         style.print(&records)?;
         printed += records.len();
         if args.ack {
-            let handles: Vec<_> = records.into_iter().map(|it| it.receipt_handle).collect();
+            let handles: Vec<_> = records
+                .into_iter()
+                .map(|record| record.receipt_handle)
+                .collect();
             tally.settle(&queue, &handles).await;
             if tally.has_failures() {
                 return Ok(Outcome::Partly);
@@ -91,7 +99,9 @@ pub(super) async fn run(args: &ReceiveArgs) -> Result<Outcome, Failure> {
             continue;
         }
         // Further receives would turn records with a short visibility timeout into dead letters.
-        let is_repeating = !records.into_iter().all(|it| seen.insert(it.record_id));
+        let is_repeating = !records
+            .into_iter()
+            .all(|record| seen.insert(record.record_id));
         if is_repeating || args.visibility == Some(Duration::ZERO) {
             break;
         }

@@ -7,16 +7,13 @@ use anabranch_client::rfc3339;
 use anabranch_wire::shapes::QueueRecord;
 use serde_json::{Value, json};
 
-use super::handles::has_handle;
-use crate::cli::record::data_member;
-
-/// The member that `ack` and `restore` read from a line of JSON.
-pub(super) const HANDLE_MEMBER: &str = "receiptHandle";
+use super::handle_syntax::{HANDLE_MEMBER, has_handle};
+use crate::record::data_member;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Style {
     pub(super) output: Output,
-    /// Text output only.
+    /// Whether text output has a heading before the data of each record.
     pub(super) verbose: bool,
     pub(super) with_handle: bool,
 }
@@ -24,21 +21,21 @@ pub(super) struct Style {
 impl Style {
     /// Writes the records to standard output, and flushes it.
     pub(super) fn print(self, records: &[QueueRecord]) -> io::Result<()> {
-        let to = Destination::stdout();
+        let stdout = Destination::stdout();
         let mut output = io::BufWriter::new(io::stdout().lock());
         for record in records {
             if self.output == Output::Json {
-                writeln!(output, "{}", to.text(&as_json(record).to_string()))?;
+                writeln!(output, "{}", stdout.text(&as_json(record).to_string()))?;
                 continue;
             }
             let mut text = Vec::new();
             if self.verbose {
-                write!(text, "{}\t", to.field(&heading(record)))?;
+                write!(text, "{}\t", stdout.field(&heading(record)))?;
             }
-            text.extend_from_slice(&to.data(&record.data.0));
+            text.extend_from_slice(&stdout.data(&record.data.0));
             text.push(b'\n');
             if self.with_handle {
-                write!(output, "{}\t", to.field(&record.receipt_handle))?;
+                write!(output, "{}\t", stdout.field(&record.receipt_handle))?;
                 write_after_handle(&mut output, &text)?;
             } else {
                 output.write_all(&text)?;
@@ -50,7 +47,7 @@ impl Style {
 
 /// Puts a backslash before each further line that has a handle, so that the data of a record cannot settle another record.
 pub(super) fn write_after_handle(output: &mut impl io::Write, text: &[u8]) -> io::Result<()> {
-    for (index, line) in text.split_inclusive(|it| *it == b'\n').enumerate() {
+    for (index, line) in text.split_inclusive(|byte| *byte == b'\n').enumerate() {
         if index > 0 && has_handle(line) {
             output.write_all(b"\\")?;
         }

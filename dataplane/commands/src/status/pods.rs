@@ -3,13 +3,13 @@
 use anabranch_client::command::{Destination, group_digits};
 use anabranch_status::shapes::PodList;
 
-use super::status::{mark, table};
+use crate::table::{level_prefix, table};
 
 pub(super) fn describe(list: &PodList) -> String {
     if list.pods.is_empty() {
         return "no shard pods that this key may see; a single server has none".to_owned();
     }
-    let to = Destination::stdout();
+    let stdout = Destination::stdout();
     let pods = list.pods.iter().map(|pod| {
         vec![
             pod.pod_name.clone(),
@@ -17,16 +17,16 @@ pub(super) fn describe(list: &PodList) -> String {
             size(pod.free_bytes),
             format!("{} of {}", pod.caught_up, pod.replicas),
             pod.leaders.to_string(),
-            format!("{}{}", mark(pod.level), to.field(&pod.state)),
+            format!("{}{}", level_prefix(pod.level), stdout.field(&pod.state)),
         ]
     });
     let mut parts = vec![table(
         &["POD", "USED", "FREE", "CAUGHT UP", "LEADS", "STATE"],
         pods,
     )];
-    let faults = list.faults.iter().map(|it| {
-        let problem = format!("{}{}", mark(it.level), to.field(&it.text));
-        vec![it.stream_name.clone(), it.shard_id.clone(), problem]
+    let faults = list.faults.iter().map(|fault| {
+        let problem = format!("{}{}", level_prefix(fault.level), stdout.field(&fault.text));
+        vec![fault.stream_name.clone(), fault.shard_id.clone(), problem]
     });
     if !list.faults.is_empty() {
         parts.push(table(&["STREAM", "SHARD", "PROBLEM"], faults));

@@ -3,16 +3,23 @@
 use anabranch_client::command::group_digits;
 use anabranch_status::shapes::{Backlog, QueueStatus, StreamStatus};
 
-use super::status::table;
+use crate::table::table;
 
 /// The most queues in the status of all streams.
 const QUEUES_MAX: usize = 40;
 
+/// One row of the table.
+struct QueueOfStream<'a> {
+    queue: &'a QueueStatus,
+    stream: &'a str,
+}
+
 /// The queues of all `streams`, the worst first, then those with the oldest record. `None` if there is none.
 pub(super) fn overview(streams: &[StreamStatus]) -> Option<String> {
     let mut queues: Vec<_> = streams.iter().flat_map(with_stream).collect();
-    queues.sort_by_key(|(queue, _)| {
-        std::cmp::Reverse((queue.level, queue.backlog.map(|it| it.oldest_seconds)))
+    queues.sort_by_key(|QueueOfStream { queue, .. }| {
+        let oldest_seconds = queue.backlog.map(|backlog| backlog.oldest_seconds);
+        std::cmp::Reverse((queue.level, oldest_seconds))
     });
     let left_out = queues.len().saturating_sub(QUEUES_MAX) as u64;
     queues.truncate(QUEUES_MAX);
@@ -31,12 +38,15 @@ pub(super) fn describe(stream: &StreamStatus) -> Option<String> {
     rows(&with_stream(stream).collect::<Vec<_>>())
 }
 
-fn with_stream(stream: &StreamStatus) -> impl Iterator<Item = (&QueueStatus, &str)> {
+fn with_stream(stream: &StreamStatus) -> impl Iterator<Item = QueueOfStream<'_>> {
     let name = stream.stream_name.as_str();
-    stream.queues.iter().map(move |queue| (queue, name))
+    stream.queues.iter().map(move |queue| QueueOfStream {
+        queue,
+        stream: name,
+    })
 }
 
-fn rows(queues: &[(&QueueStatus, &str)]) -> Option<String> {
+fn rows(queues: &[QueueOfStream<'_>]) -> Option<String> {
     let header = [
         "QUEUE",
         "STREAM",
@@ -46,7 +56,7 @@ fn rows(queues: &[(&QueueStatus, &str)]) -> Option<String> {
         "OLDEST",
         "STATUS",
     ];
-    let rows = queues.iter().map(|(queue, stream)| {
+    let rows = queues.iter().map(|QueueOfStream { queue, stream }| {
         let unknown = || "unknown".to_owned();
         let figures = queue
             .backlog
@@ -87,7 +97,11 @@ mod tests {
             backlog: None,
             allowed: Vec::new(),
         };
-        let text = rows(&[(&queue, "orders")]).expect("one queue");
+        let text = rows(&[QueueOfStream {
+            queue: &queue,
+            stream: "orders",
+        }])
+        .expect("one queue");
         assert_eq!(text.matches("unknown").count(), 5, "{text}");
         assert_eq!(rows(&[]), None);
     }

@@ -1,0 +1,122 @@
+//! `anabranch pipe pause`, `resume`, `skip` and `move`: the commands that control a pipe, wherever it runs.
+
+use std::time::{Duration, SystemTime};
+
+use anabranch_client::command::{Failure, Outcome, print_line, print_message};
+use anabranch_client::{Operation, Position, rfc3339, timestamp};
+use anabranch_status::shapes::{Pipe, PipeList};
+use anabranch_wire::pipe_state::{PAUSED_STATE, UpdatePipeInput, UpdatePipeOutput};
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::{ControlArgs, MoveArgs, manifest_position};
+
+/// How long `pipe move --to latest` waits for the workers to stop the pipe.
+const PAUSE_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+pub(super) async fn pause(args: &ControlArgs) -> Result<Outcome, Failure> {
+    let update = UpdatePipeInput {
+        is_paused: Some(true),
+        ..update_of(args)
+    };
+    send(args, &update, "pauses").await
+}
+
+pub(super) async fn resume(args: &ControlArgs) -> Result<Outcome, Failure> {
+    let update = UpdatePipeInput {
+        is_paused: Some(false),
+        ..update_of(args)
+    };
+    send(args, &update, "resumes").await
+}
+
+/// The status of the pipe, if the server lists it.
+async fn status_of(args: &ControlArgs) -> Result<Option<Pipe>, Failure> {
+    let kinesis = args.client.connect()?;
+    let list: PipeList = kinesis.call(Operation::LIST_PIPES, &json!({})).await?;
+    Ok(list
+        .pipes
+        .into_iter()
+        .find(|pipe| pipe.pipe_name == args.pipe))
+}
+
+pub(super) async fn skip_record(args: &ControlArgs) -> Result<Outcome, Failure> {
+    let Some(pipe) = status_of(args).await? else {
+        let name = &args.pipe;
+        let text =
+            format!("no pipe {name}, or the key lacks kinesis:ListStreamConsumers for its stream");
+        return Err(Failure::Other(anyhow::anyhow!(text)));
+    };
+    let Some(record) = pipe.blocked else {
+        let text = format!("{} is not blocked by a record", args.pipe);
+        return Err(Failure::Other(anyhow::anyhow!(text)));
+    };
+    let effect = format!("skips record {}", record.sequence_number);
+    let update = UpdatePipeInput {
+        skip_record: Some(record),
+        ..update_of(args)
+    };
+    send(args, &update, &effect).await
+}
+
+pub(super) async fn move_pipe(args: MoveArgs) -> Result<Outcome, Failure> {
+    let has_paused = args.to == Position::Latest && pause_for_move(&args.control).await?;
+    let start = match args.to {
+        Position::Latest => rfc3339(timestamp(SystemTime::now())),
+        position => manifest_position(position),
+    };
+    let effect = format!("resumes at {start}");
+    let update = UpdatePipeInput {
+        start: Some(start),
+        is_paused: has_paused.then_some(false),
+        ..update_of(&args.control)
+    };
+    send(&args.control, &update, &effect).await
+}
+
+/// Pauses a running pipe, and waits until it has stopped. Returns whether it has paused the pipe.
+///
+/// Until a running pipe notices a move, it would deliver records from after the new position, and then deliver them again.
+async fn pause_for_move(args: &ControlArgs) -> Result<bool, Failure> {
+    // The user may lack the permission to list pipes.
+    let pipe = status_of(args).await.ok().flatten();
+    if pipe.is_none_or(|pipe| pipe.is_paused || pipe.has_lost_worker) {
+        return Ok(false);
+    }
+    let update = UpdatePipeInput {
+        is_paused: Some(true),
+        ..update_of(args)
+    };
+    let kinesis = args.client.connect()?;
+    let UpdatePipeOutput {} = kinesis.call(Operation::UPDATE_PIPE, &update).await?;
+    print_message(&format!("{} is paused until it has moved", args.pipe));
+
+    let deadline = Instant::now() + PAUSE_TIMEOUT;
+    // `is_paused` says only that a pause was requested. The state says whether the pipe has stopped.
+    let runs = |pipe: Pipe| pipe.state != PAUSED_STATE && !pipe.has_lost_worker;
+    while Instant::now() < deadline && status_of(args).await.ok().flatten().is_none_or(runs) {
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(true)
+}
+
+/// An update of the pipe that changes nothing yet.
+fn update_of(args: &ControlArgs) -> UpdatePipeInput {
+    UpdatePipeInput {
+        pipe_name: args.pipe.clone(),
+        ..UpdatePipeInput::default()
+    }
+}
+
+/// Sends `update`, and tells the user its `effect`.
+async fn send(
+    args: &ControlArgs,
+    update: &UpdatePipeInput,
+    effect: &str,
+) -> Result<Outcome, Failure> {
+    let kinesis = args.client.connect()?;
+    let UpdatePipeOutput {} = kinesis.call(Operation::UPDATE_PIPE, update).await?;
+    print_line(&format!("{} {effect} within seconds", args.pipe))?;
+    Ok(Outcome::Done)
+}

@@ -1,0 +1,92 @@
+//! `anabranch pipe replay`: sends dead letters again, either to the target of their pipe or into their source streams.
+
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use anabranch_client::command::{Failure, Outcome, group_digits, print_line};
+use anabranch_client::{Position, rfc3339, timestamp};
+use anabranch_pipes::{FinishedReplay, PipeState, replay, replay_to_pipe, start_of_replay};
+use anabranch_wire::Timestamp;
+
+use super::{ReplayArgs, manifest_position};
+
+pub(super) async fn run(args: ReplayArgs) -> Result<Outcome, Failure> {
+    match &args.pipe {
+        Some(pipe) => replay_in_pipe(pipe, &args).await,
+        None => replay_into_streams(args).await,
+    }
+}
+
+/// Asks the running pipe to deliver its own dead letters again.
+async fn replay_in_pipe(pipe: &str, args: &ReplayArgs) -> Result<Outcome, Failure> {
+    let from = match args.from.clone().resolve(SystemTime::now()) {
+        Position::TrimHorizon => 0,
+        Position::Time(time) => time.as_millis(),
+        _ => return Err(Failure::usage("with --pipe, --from takes a time")),
+    };
+    let state = PipeState::new(Arc::new(args.client.connect()?));
+    let failed = |error: String| Failure::Other(anyhow::Error::msg(error));
+    let FinishedReplay { result, until } = replay_to_pipe(&state, pipe, from, args.overwrite)
+        .await
+        .map_err(failed)?;
+
+    let delivered = group_digits(result.delivered);
+    let rejected = group_digits(result.rejected);
+    let mut counts = format!("{delivered} records delivered, {rejected} dead-lettered again");
+    if result.was_interrupted {
+        counts.push_str(", or more just before an interruption");
+    }
+    match result.error {
+        Some(error) if result.can_continue => {
+            let from = start_of_replay(from);
+            let advice = format!("to continue without duplicates, use --from {from}");
+            return Err(failed(format!("{error} ({counts}; {advice})")));
+        }
+        Some(error) => return Err(failed(error)),
+        None => {}
+    }
+
+    let until = rfc3339(Timestamp(until));
+    // A closed output must not turn a partial replay into a success.
+    let _ = print_line(&format!("{counts}; next time, use --from {until}"));
+    if result.incomplete > 0 {
+        print_incomplete(result.incomplete);
+    }
+    Ok(match result.rejected + result.incomplete {
+        0 => Outcome::Done,
+        _ => Outcome::Partly,
+    })
+}
+
+fn print_incomplete(count: u64) {
+    let _ = print_line(&format!(
+        "{count} failure records name only the sequence numbers of their records, which are too large: read them with `anabranch get`"
+    ));
+}
+
+/// Puts the records of a dead-letter stream back into their source streams.
+async fn replay_into_streams(args: ReplayArgs) -> Result<Outcome, Failure> {
+    let kinesis = Arc::new(args.client.connect()?);
+    let from = match args.from {
+        Position::Latest => Position::Time(timestamp(SystemTime::now())),
+        from => from.resolve(SystemTime::now()),
+    };
+    let replayed = replay(&kinesis, &args.stream.unwrap_or_default(), &from)
+        .await
+        .map_err(|error| Failure::Other(anyhow::Error::msg(error)))?;
+
+    let records = group_digits(replayed.records as u64);
+    let next = match replayed.until.map_or(from, Position::Time) {
+        Position::TrimHorizon => start_of_replay(0),
+        position => manifest_position(position),
+    };
+    // A closed output must not turn a partial replay into a success.
+    let _ = print_line(&format!(
+        "{records} records are in their streams again; next time, use --from {next}"
+    ));
+    if replayed.incomplete > 0 {
+        print_incomplete(replayed.incomplete as u64);
+        return Ok(Outcome::Partly);
+    }
+    Ok(Outcome::Done)
+}

@@ -1,0 +1,54 @@
+//! Formats the tables that the commands print, and the cells that several tables share.
+
+use anabranch_client::command::{align_columns, group_digits};
+use anabranch_status::shapes::{Consumer, Lag, Level};
+
+/// Aligns `rows` below `header`. The text has no line feed at its end.
+pub(crate) fn table(header: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
+    let header = header.iter().map(ToString::to_string).collect();
+    let rows: Vec<Vec<String>> = std::iter::once(header).chain(rows).collect();
+    align_columns(&rows).trim_end().to_owned()
+}
+
+/// The prefix of a text that describes a state of this `level`.
+pub(crate) fn level_prefix(level: Level) -> &'static str {
+    match level {
+        Level::Ok => "",
+        Level::Warning => "warning: ",
+        Level::Error => "ERROR: ",
+    }
+}
+
+/// The cells of the columns BEHIND and RECORDS.
+pub(crate) struct LagCells {
+    pub behind: String,
+    pub records: String,
+}
+
+impl LagCells {
+    pub(crate) fn of(lag: Option<Lag>) -> Self {
+        match lag {
+            Some(lag) => Self {
+                behind: format!("{} s", group_digits(lag.seconds)),
+                records: group_digits(lag.records),
+            },
+            None => Self {
+                behind: "unknown".to_owned(),
+                records: "unknown".to_owned(),
+            },
+        }
+    }
+
+    /// The lag over all shards. If it is unknown in some shards, the lag of the others is shown as a lower bound.
+    pub(crate) fn of_consumer(consumer: &Consumer) -> Self {
+        let known = consumer.lower_bound();
+        if consumer.lag.is_some() || known.records == 0 {
+            return Self::of(consumer.lag);
+        }
+        let Self { behind, records } = Self::of(Some(known));
+        Self {
+            behind: format!(">= {behind}"),
+            records: format!(">= {records}"),
+        }
+    }
+}

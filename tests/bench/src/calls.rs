@@ -3,9 +3,9 @@
 use std::hash::{BuildHasher as _, RandomState};
 use std::io::Write as _;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 
 use crate::request::{Prepared, Target};
 
@@ -44,11 +44,10 @@ impl Calls {
     /// Replaces `head` with the headers of the next request, and returns its body.
     pub(crate) fn next(&self, target: &Target, head: &mut Vec<u8>) -> Bytes {
         let turn = self.turn.fetch_add(1, Ordering::Relaxed) % self.bodies.len();
-        let mut prepared = self.bodies[turn]
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut prepared = self.bodies[turn].lock();
+        let (signed_head, _) = prepared.bytes(target);
         head.clear();
-        head.extend_from_slice(prepared.bytes(target).0);
+        head.extend_from_slice(signed_head);
         prepared.body()
     }
 }

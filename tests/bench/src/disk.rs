@@ -44,6 +44,28 @@ pub(crate) struct DiskArgs {
     output: OutputArgs,
 }
 
+/// Where synced writes go.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Blocks {
+    /// Each write extends the file, so the file system must also sync its metadata.
+    New,
+    Existing,
+}
+
+/// The result of one measurement of synced writes.
+struct SyncedWrites {
+    name: String,
+    latencies: Histogram,
+    /// In MB/s.
+    rate: f64,
+}
+
+/// Sequential throughput in MB/s.
+struct Throughput {
+    write: f64,
+    read: f64,
+}
+
 /// A temporary file, deleted on drop.
 struct Scratch {
     path: PathBuf,
@@ -54,27 +76,39 @@ pub(crate) fn run(args: &DiskArgs) -> Result<Outcome, Failure> {
     let mut results = Vec::new();
     let mut report = json!({ "workload": "disk" });
     for bytes in SYNCED_BYTES {
-        for (blocks, is_new) in [("new", true), ("existing", false)] {
-            let latencies = synced_writes(&args.dir, bytes, args.duration, is_new)?;
-            if is_new {
+        for (label, blocks) in [("new", Blocks::New), ("existing", Blocks::Existing)] {
+            let latencies = synced_writes(&args.dir, bytes, args.duration, blocks)?;
+            if blocks == Blocks::New {
                 report[format!("fdatasync{}KibMs", bytes >> 10)] = quantiles(&latencies);
             }
             let rate = rate(latencies.count() * bytes, args.duration);
-            let name = format!("{} KiB over {blocks} blocks", bytes >> 10);
-            results.push((name, latencies, rate));
+            let name = format!("{} KiB over {label} blocks", bytes >> 10);
+            results.push(SyncedWrites {
+                name,
+                latencies,
+                rate,
+            });
         }
     }
-    let (write, read) = sequential(&args.dir, args.size)?;
+    let Throughput { write, read } = sequential(&args.dir, args.size)?;
     match args.output.output {
         Output::Json => {
-            report["synced"] = Value::Object(results.iter().map(as_json).collect());
+            let synced = results
+                .iter()
+                .map(|writes| (writes.name.clone(), as_json(writes)));
+            report["synced"] = Value::Object(synced.collect());
             report["writeMegabytesPerSecond"] = write.into();
             report["readMegabytesPerSecond"] = read.into();
             print_json(&report)?;
         }
         Output::Text => {
             let mut rows: Vec<Vec<String>> = Vec::new();
-            for (name, latencies, rate) in &results {
+            for SyncedWrites {
+                name,
+                latencies,
+                rate,
+            } in &results
+            {
                 let at = |quantile| milliseconds(latencies.quantile(quantile));
                 let text = format!("p50 {} ms, p99 {} ms, {rate:.0} MB/s", at(0.5), at(0.99));
                 rows.push(vec![name.clone(), text]);
@@ -99,10 +133,9 @@ fn quantiles(latencies: &Histogram) -> Value {
     json!({ "p50": at(0.5), "p90": at(0.9), "p99": at(0.99), "max": milliseconds(latencies.max()) })
 }
 
-fn as_json((name, latencies, rate): &(String, Histogram, f64)) -> (String, Value) {
-    let at = |quantile| milliseconds(latencies.quantile(quantile));
-    let figures = json!({ "megabytesPerSecond": rate, "p50Ms": at(0.5), "p99Ms": at(0.99) });
-    (name.clone(), figures)
+fn as_json(writes: &SyncedWrites) -> Value {
+    let at = |quantile| milliseconds(writes.latencies.quantile(quantile));
+    json!({ "megabytesPerSecond": writes.rate, "p50Ms": at(0.5), "p99Ms": at(0.99) })
 }
 
 /// Repeatedly writes `bytes` and syncs them to the disk, like a log.
@@ -110,11 +143,11 @@ fn synced_writes(
     dir: &Path,
     bytes: u64,
     duration: Duration,
-    is_new: bool,
+    blocks: Blocks,
 ) -> io::Result<Histogram> {
     let mut scratch = Scratch::new(dir)?;
     let data = Payload::new(0, bytes).data();
-    if !is_new {
+    if blocks == Blocks::Existing {
         for _ in 0..FILE_BYTES / bytes {
             scratch.file.write_all(&data)?;
         }
@@ -126,7 +159,7 @@ fn synced_writes(
     while Instant::now() < ends {
         if scratch.file.stream_position()? >= FILE_BYTES {
             scratch.file.seek(SeekFrom::Start(0))?;
-            if is_new {
+            if blocks == Blocks::New {
                 scratch.file.set_len(0)?;
                 scratch.file.sync_data()?;
             }
@@ -139,8 +172,8 @@ fn synced_writes(
     Ok(latencies)
 }
 
-/// Writes a file and reads it back. Returns the write and read throughput in MB/s.
-fn sequential(dir: &Path, size: u64) -> io::Result<(f64, f64)> {
+/// Writes a file and reads it back.
+fn sequential(dir: &Path, size: u64) -> io::Result<Throughput> {
     let mut scratch = Scratch::new(dir)?;
     let data = Payload::new(0, CHUNK_BYTES).data();
     let chunks = size.div_ceil(CHUNK_BYTES).max(1);
@@ -159,7 +192,8 @@ fn sequential(dir: &Path, size: u64) -> io::Result<(f64, f64)> {
     for _ in 0..chunks {
         scratch.file.read_exact(&mut buffer)?;
     }
-    Ok((write, rate(chunks * CHUNK_BYTES, started.elapsed())))
+    let read = rate(chunks * CHUNK_BYTES, started.elapsed());
+    Ok(Throughput { write, read })
 }
 
 #[allow(

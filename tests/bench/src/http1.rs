@@ -15,7 +15,7 @@ const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// A connection to a server. Reconnects after the server has closed it.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    address: (String, u16),
+    endpoint: Endpoint,
     stream: TcpStream,
     /// Whether the server closes `stream` after the last response.
     is_closing: bool,
@@ -49,10 +49,9 @@ struct Head {
 
 impl Connection {
     pub(crate) async fn open(endpoint: &Endpoint) -> io::Result<Self> {
-        let address = (endpoint.host().to_owned(), endpoint.port());
         Ok(Self {
-            stream: connect(&address).await?,
-            address,
+            stream: connect(endpoint).await?,
+            endpoint: endpoint.clone(),
             is_closing: false,
             received: Vec::new(),
             joined: Vec::new(),
@@ -63,7 +62,7 @@ impl Connection {
     pub(crate) async fn exchange(&mut self, head: &[u8], body: &[u8]) -> io::Result<Response<'_>> {
         self.received.clear();
         if self.is_closing {
-            self.stream = connect(&self.address).await?;
+            self.stream = connect(&self.endpoint).await?;
             self.is_closing = false;
         }
         self.stream
@@ -109,8 +108,8 @@ impl Connection {
     }
 }
 
-async fn connect((host, port): &(String, u16)) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect((host.as_str(), *port)).await?;
+async fn connect(endpoint: &Endpoint) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect((endpoint.host(), endpoint.port())).await?;
     stream.set_nodelay(true)?;
     Ok(stream)
 }
@@ -161,9 +160,9 @@ fn join_chunks(mut bytes: &[u8], joined: &mut Vec<u8>) -> io::Result<bool> {
         };
         let length = std::str::from_utf8(&bytes[..end])
             .ok()
-            .and_then(|line| line.split(';').next());
-        let length = length.and_then(|digits| usize::from_str_radix(digits.trim(), 16).ok());
-        let length = length.ok_or_else(|| io::Error::other("chunk without a length"))?;
+            .and_then(|line| line.split(';').next())
+            .and_then(|digits| usize::from_str_radix(digits.trim(), 16).ok())
+            .ok_or_else(|| io::Error::other("chunk without a length"))?;
         // Requires the line end after the data too, so that no bytes of this response remain in the socket.
         if bytes.len() < end + 2 + length + 2 {
             return Ok(false);

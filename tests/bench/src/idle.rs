@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::RunArgs;
 use crate::fixture::ACTIVE_TIMEOUT;
-use crate::process::UsageMeter;
+use crate::process::{UsageMeter, Usages};
 use crate::report::Report;
 use crate::window::{Measured, Tally};
 
@@ -83,7 +83,7 @@ pub(crate) fn run(args: &IdleArgs) -> Result<Outcome, Failure> {
     })?;
     progress.finish_and_clear();
     let seconds = started.elapsed().as_secs_f64();
-    let (client, server) = usage.read();
+    let Usages { client, server } = usage.read();
     let settings = vec![
         ("workload", json!("idle")),
         ("streams", json!(args.streams)),

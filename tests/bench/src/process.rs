@@ -44,40 +44,53 @@ impl Usage {
     }
 }
 
+/// The usage of the load generator, and of the server if it can be measured.
+#[derive(Debug)]
+pub(crate) struct Usages {
+    pub client: Usage,
+    pub server: Option<Usage>,
+}
+
+impl Usages {
+    fn now(server_pid: Option<u32>) -> Self {
+        Self {
+            client: Usage::of(std::process::id()).unwrap_or_default(),
+            server: server_pid.and_then(Usage::of),
+        }
+    }
+}
+
 /// Measures the usage of this process and, if its ID is known, of the server.
 #[derive(Debug)]
 pub(crate) struct UsageMeter {
     server_pid: Option<u32>,
-    at_start: (Usage, Option<Usage>),
+    at_start: Usages,
 }
 
 impl UsageMeter {
     pub(crate) fn start(server_pid: Option<u32>) -> Self {
         Self {
             server_pid,
-            at_start: Self::now(server_pid),
+            at_start: Usages::now(server_pid),
         }
     }
 
     /// The usage of this process and of the server since the start.
-    pub(crate) fn read(&self) -> (Usage, Option<Usage>) {
-        let (client, server) = Self::now(self.server_pid);
-        let server = server.zip(self.at_start.1);
-        (
-            client.since(self.at_start.0),
-            server.map(|(now, before)| now.since(before)),
-        )
-    }
-
-    fn now(server_pid: Option<u32>) -> (Usage, Option<Usage>) {
-        let client = Usage::of(std::process::id()).unwrap_or_default();
-        (client, server_pid.and_then(Usage::of))
+    pub(crate) fn read(&self) -> Usages {
+        let Usages { client, server } = Usages::now(self.server_pid);
+        Usages {
+            client: client.since(self.at_start.client),
+            server: server
+                .zip(self.at_start.server)
+                .map(|(now, before)| now.since(before)),
+        }
     }
 }
 
 /// User and system time. The fields follow the process name, which may contain parentheses, so search for the last one.
 fn cpu_seconds(stat: &str) -> Option<f64> {
-    let mut fields = stat.rsplit_once(')')?.1.split_ascii_whitespace().skip(11);
+    let (_, after_name) = stat.rsplit_once(')')?;
+    let mut fields = after_name.split_ascii_whitespace().skip(11);
     let user: f64 = fields.next()?.parse().ok()?;
     let system: f64 = fields.next()?.parse().ok()?;
     Some((user + system) / TICKS_PER_SECOND)

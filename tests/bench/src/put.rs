@@ -94,6 +94,13 @@ struct Extent {
     consumers: Option<Delivery>,
 }
 
+struct Results {
+    /// The puts.
+    measured: Measured,
+    /// The reads beside them, if there were consumers.
+    consumers: Option<Tally>,
+}
+
 /// The parameters of a write load.
 #[derive(Debug)]
 pub(crate) struct Writes<'a> {
@@ -146,9 +153,12 @@ impl Writes<'_> {
     fn report(&self, workload: &str, extent: Extent) -> Result<Outcome, Failure> {
         let target = self.run.target()?;
         create_stream(self.run)?;
-        let measured = self.measure_with_consumers(&target, extent);
+        let results = self.measure_with_consumers(&target, extent);
         delete_stream(self.run)?;
-        let (measured, consumers) = measured?;
+        let Results {
+            measured,
+            consumers,
+        } = results?;
         let settings = vec![
             ("workload", json!(workload)),
             ("endpoint", json!(target.endpoint.to_string())),
@@ -167,11 +177,7 @@ impl Writes<'_> {
         })
     }
 
-    fn measure_with_consumers(
-        &self,
-        target: &Target,
-        extent: Extent,
-    ) -> Result<(Measured, Option<Tally>), Failure> {
+    fn measure_with_consumers(&self, target: &Target, extent: Extent) -> Result<Results, Failure> {
         let calls = self.prepare(target.codec);
         let connect = |delivery| Consumers::connect(self.run, target, delivery);
         let consumers = extent.consumers.map(connect).transpose()?;
@@ -189,8 +195,12 @@ impl Writes<'_> {
         }
         thread::scope(|scope| {
             let writing = scope.spawn(|| self.measure(target, &calls, &window));
-            let read = consumers.map(|it| it.read(target, self.run.record_size, &window));
-            Ok((writing.join().expect("producers do not panic")?, read))
+            let read =
+                consumers.map(|consumers| consumers.read(target, self.run.record_size, &window));
+            Ok(Results {
+                measured: writing.join().expect("producers do not panic")?,
+                consumers: read,
+            })
         })
     }
 
@@ -311,7 +321,7 @@ impl Writes<'_> {
                 Ok(response) if response.status == 200 => {
                     if window.counts(ended) {
                         let sent = sizes[size_index];
-                        self.count(&mut tally, target.codec, (due, ended), sent, response.body);
+                        self.count(&mut tally, target.codec, due, ended, sent, response.body);
                     }
                 }
                 Ok(response) => {
@@ -327,11 +337,13 @@ impl Writes<'_> {
         }
     }
 
+    /// Counts a successful response to a call with `sent` records. `due` has the times at which they were due.
     fn count(
         &self,
         tally: &mut Tally,
         codec: Codec,
-        (due, ended): (&[Instant], Instant),
+        due: &[Instant],
+        ended: Instant,
         sent: u64,
         body: &[u8],
     ) {

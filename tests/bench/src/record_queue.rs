@@ -5,10 +5,11 @@
 //! records have waited for [`LINGER`] or fill a batch. The latency of a record starts when it was due, so it includes
 //! the time in the queue.
 
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 
 use clap::builder::RangedU64ValueParser;
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::timeout_at;
 
@@ -90,7 +91,7 @@ impl RecordQueue {
     /// Takes the records of a call that starts `now`, or returns when to try again.
     fn try_take(&self, sizes: &[u64], now: Instant) -> Result<DueBatch<'_>, Instant> {
         let started = *self.started.get_or_init(|| now);
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let due = |number: u64| {
             let nanos = self.interval.as_nanos().saturating_mul(number.into());
             started + Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
@@ -122,15 +123,11 @@ impl RecordQueue {
             queue: self,
         })
     }
-
-    fn state(&self) -> MutexGuard<'_, QueueState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Drop for DueBatch<'_> {
     fn drop(&mut self) {
-        self.queue.state().in_flight -= 1;
+        self.queue.state.lock().in_flight -= 1;
         self.queue.call_ended.notify_one();
     }
 }

@@ -16,7 +16,7 @@ use tokio::task::LocalSet;
 use super::RunArgs;
 use crate::fixture::{create_stream, delete_stream};
 use crate::histogram::{Histogram, nanos};
-use crate::process::UsageMeter;
+use crate::process::{UsageMeter, Usages};
 use crate::report::Report;
 use crate::window::{Measured, Tally};
 
@@ -58,7 +58,7 @@ pub(crate) fn run(args: &SubscribeArgs) -> Result<Outcome, Failure> {
     }));
     delete_stream(&args.run)?;
     result?;
-    let Some((measured, puts)) = measured else {
+    let Some(Results { measured, puts }) = measured else {
         return Ok(Outcome::Partly);
     };
     let settings = vec![
@@ -84,6 +84,13 @@ pub(crate) fn run(args: &SubscribeArgs) -> Result<Outcome, Failure> {
     })
 }
 
+struct Results {
+    /// The deliveries to the consumers.
+    measured: Measured,
+    /// The latencies of the puts.
+    puts: Histogram,
+}
+
 /// State that the producer and the consumers share. All run on one thread.
 struct Shared {
     tally: RefCell<Tally>,
@@ -92,12 +99,15 @@ struct Shared {
     counts_from: Instant,
 }
 
-async fn measure(args: &SubscribeArgs) -> Result<(Measured, Histogram), Failure> {
+async fn measure(args: &SubscribeArgs) -> Result<Results, Failure> {
     let kinesis = Rc::new(args.run.client.connect()?);
     let stream = args.run.stream_name();
     let arn = stream_summary(&kinesis, &stream).await?.stream_arn;
-    let first = list_shards(&kinesis, &stream).await?.into_iter().next();
-    let first = first.ok_or_else(|| Failure::usage(format!("{stream} has no shard")))?;
+    let first = list_shards(&kinesis, &stream)
+        .await?
+        .into_iter()
+        .next()
+        .ok_or_else(|| Failure::usage(format!("{stream} has no shard")))?;
     let origin = Instant::now();
     let mut subscriptions = Vec::new();
     for consumer in 0..args.consumers {
@@ -130,7 +140,7 @@ async fn measure(args: &SubscribeArgs) -> Result<(Measured, Histogram), Failure>
     )
     .await?;
     tokio::time::sleep(DELIVERY_WAIT).await;
-    let (client, server) = usage.read();
+    let Usages { client, server } = usage.read();
     let mut tally = std::mem::take(&mut *shared.tally.borrow_mut());
     let expected = puts.count() * args.consumers as u64;
     let missing = expected.saturating_sub(tally.latencies.count());
@@ -143,7 +153,7 @@ async fn measure(args: &SubscribeArgs) -> Result<(Measured, Histogram), Failure>
         client,
         server,
     };
-    Ok((measured, puts))
+    Ok(Results { measured, puts })
 }
 
 /// Writes records at a constant rate. Returns the latencies of the puts after the warm-up.

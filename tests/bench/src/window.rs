@@ -14,7 +14,7 @@ use anabranch_client::command::Failure;
 use tokio::task::LocalSet;
 
 use crate::histogram::{Histogram, nanos};
-use crate::process::{Usage, UsageMeter};
+use crate::process::{Usage, UsageMeter, Usages};
 
 /// How long a worker may continue after the end of the window, so that a server that no longer responds cannot block
 /// the run.
@@ -191,7 +191,7 @@ where
         for thread in running {
             tally.merge(&thread.join().expect("workers do not panic")?);
         }
-        let (client, server) = usage.read();
+        let Usages { client, server } = usage.read();
         let is_bound_by_time = window.left.load(Ordering::Relaxed) == u64::MAX;
         // A run with a number of requests ends with the last response.
         let ended = if is_bound_by_time {

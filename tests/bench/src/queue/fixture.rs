@@ -17,7 +17,7 @@ use tokio::runtime::Runtime;
 use tokio::time::{sleep, timeout};
 
 use super::QueueArgs;
-use super::protocol::{BATCH_RECORDS, Protocol, Queue, VISIBILITY_SECONDS};
+use super::protocol::{BATCH_RECORDS, BatchResult, Protocol, Queue, VISIBILITY_SECONDS};
 use crate::RunArgs;
 use crate::fixture::{ACTIVE_TIMEOUT, Filler, create_stream, delete_stream};
 use crate::http1::Connection;
@@ -58,9 +58,10 @@ impl<'a> Fixture<'a> {
         } else {
             let request = protocol.create_sqs_queue(&name);
             let body = runtime.block_on(call_once(protocol, target, request))?;
-            let url = protocol.texts(&body, "QueueUrl").pop();
-            let url =
-                url.ok_or_else(|| Failure::Other(anyhow!("CreateQueue returned no QueueUrl")))?;
+            let url = protocol
+                .texts(&body, "QueueUrl")
+                .pop()
+                .ok_or_else(|| Failure::Other(anyhow!("CreateQueue returned no QueueUrl")))?;
             (url.replace("\\/", "/"), None)
         };
         Ok(Self {
@@ -89,15 +90,18 @@ impl<'a> Fixture<'a> {
         let mut payload = Payload::new(seed, self.run.record_size);
         let letter = |byte: &u8| char::from(b'a' + byte % 26);
         let text = |_| payload.data().iter().map(letter).collect();
-        let bodies: Vec<String> = (0..BATCH_RECORDS).map(text).collect();
-        let bodies: Vec<&str> = bodies.iter().map(String::as_str).collect();
+        let texts: Vec<String> = (0..BATCH_RECORDS).map(text).collect();
+        let bodies: Vec<&str> = texts.iter().map(String::as_str).collect();
         let mut request = self.queue.send_to_sqs(&bodies);
         let protocol = self.queue.protocol;
         let mut connection = Connection::open(&self.target.endpoint).await?;
         while let Some(rest) = left.get().checked_sub(1) {
             left.set(rest);
             let body = call(protocol, self.target, &mut connection, &mut request).await?;
-            let (sent, codes) = protocol.entries(&body);
+            let BatchResult {
+                successful: sent,
+                codes,
+            } = protocol.entries(&body);
             if sent != BATCH_RECORDS {
                 return Err(Failure::Other(anyhow!(
                     "cannot fill the queue: {sent} of {BATCH_RECORDS} messages accepted, errors {codes:?}"
@@ -164,7 +168,7 @@ async fn create_on_stream(
     let stream = wait_until_active(kinesis, name, ACTIVE_TIMEOUT).await?;
     if stream
         .stream_mode_details
-        .is_none_or(|it| it.stream_mode != ON_DEMAND)
+        .is_none_or(|details| details.stream_mode != ON_DEMAND)
     {
         let input = UpdateStreamModeInput {
             stream_arn: stream.stream_arn.clone(),

@@ -17,7 +17,7 @@ use tokio::runtime::Runtime;
 
 use self::fixture::Fixture;
 use self::protocol::{BATCH_RECORDS, Protocol};
-use self::workers::Workers;
+use self::workers::{AfterReceive, Workers};
 use super::RunArgs;
 use crate::http1::Connection;
 use crate::process::{Usage, UsageMeter};
@@ -96,8 +96,13 @@ fn measure(
         connections: (0..args.workers).map(connect).collect::<Result<_, _>>()?,
         resident_bytes_before: None,
     };
-    let warmup = rounds.run(args.run.warmup, None, true)?;
-    let mut measured = rounds.run(args.run.duration, args.rounds, !args.no_acknowledge)?;
+    let warmup = rounds.run(args.run.warmup, None, AfterReceive::Acknowledge)?;
+    let after_receive = if args.no_acknowledge {
+        AfterReceive::KeepInFlight
+    } else {
+        AfterReceive::Acknowledge
+    };
+    let mut measured = rounds.run(args.run.duration, args.rounds, after_receive)?;
     for (kind, count) in &warmup.tally.errors {
         measured.tally.error(kind, *count);
     }
@@ -148,7 +153,7 @@ impl Rounds<'_> {
         &mut self,
         time: Duration,
         rounds: Option<u64>,
-        acknowledges: bool,
+        after_receive: AfterReceive,
     ) -> Result<Measured, Failure> {
         let pid = self.args.run.server_pid;
         let backlog = &self.workers.backlog;
@@ -161,21 +166,21 @@ impl Rounds<'_> {
             }
             let missing = self.args.backlog.saturating_sub(backlog.get());
             backlog.set(backlog.get() + self.fixture.fill(missing)?);
-            self.resident_bytes_before = pid.and_then(Usage::of).map(|it| it.resident_bytes);
+            self.resident_bytes_before = pid.and_then(Usage::of).map(|usage| usage.resident_bytes);
             let usage = UsageMeter::start(pid);
             let started = Instant::now();
             let drain = self.workers.drain(
                 &mut self.connections,
                 time.saturating_sub(spent),
-                acknowledges,
+                after_receive,
             );
             if !self.runtime.block_on(drain) {
                 self.connections.clear();
             }
             spent += started.elapsed();
-            let (of_client, of_server) = usage.read();
-            client.add(of_client);
-            if let Some(of_server) = of_server {
+            let used = usage.read();
+            client.add(used.client);
+            if let Some(of_server) = used.server {
                 server.get_or_insert_default().add(of_server);
             }
         }

@@ -29,6 +29,15 @@ pub(super) enum Protocol {
     SqsQuery,
 }
 
+/// The response to a batch.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct BatchResult<'a> {
+    /// The number of successful entries.
+    pub successful: u64,
+    /// The error codes of the other entries.
+    pub codes: Vec<&'a str>,
+}
+
 impl Protocol {
     /// The text of each member with this name, without unescaping.
     pub(super) fn texts<'a>(self, body: &'a [u8], name: &str) -> Vec<&'a str> {
@@ -63,15 +72,18 @@ impl Protocol {
         }
     }
 
-    /// The number of successful entries in the response to a batch, and the error codes of the others.
-    pub(super) fn entries(self, body: &[u8]) -> (u64, Vec<&str>) {
+    /// Reads the response to a batch.
+    pub(super) fn entries(self, body: &[u8]) -> BatchResult<'_> {
         let (entry, code) = match self {
             Self::Kinesis => ("ReceiptHandle", "ErrorCode"),
             Self::Sqs | Self::SqsQuery => ("Id", "Code"),
         };
         let codes = self.texts(body, code);
         let successful = self.texts(body, entry).len().saturating_sub(codes.len());
-        (successful as u64, codes)
+        BatchResult {
+            successful: successful as u64,
+            codes,
+        }
     }
 
     /// A request to SQS. `members` is an object of numbers and texts.
@@ -205,7 +217,13 @@ mod tests {
                 "<A><Id>1</Id><MessageId>m</MessageId></A><B><Id>2</Id><Code>Old</Code></B>",
             ),
         ] {
-            assert_eq!(protocol.entries(body.as_bytes()), (1, vec!["Old"]));
+            assert_eq!(
+                protocol.entries(body.as_bytes()),
+                BatchResult {
+                    successful: 1,
+                    codes: vec!["Old"]
+                }
+            );
         }
     }
 

@@ -8,13 +8,20 @@ use std::time::{Duration, Instant};
 use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 
-use super::protocol::{BATCH_RECORDS, Queue};
+use super::protocol::{BATCH_RECORDS, BatchResult, Queue};
 use crate::http1::Connection;
 use crate::request::{Prepared, Target};
 use crate::window::{ERROR_BACKOFF, Tally};
 
 /// The time for the last batches after the end of a round. A slow server needs seconds for those of 256 workers.
 const OVERRUN_MAX: Duration = Duration::from_secs(30);
+
+/// What a worker does with the records that it has received.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum AfterReceive {
+    Acknowledge,
+    KeepInFlight,
+}
 
 /// The state that the workers share. They run on one thread.
 pub(super) struct Workers<'a> {
@@ -46,12 +53,12 @@ impl<'a> Workers<'a> {
         &self,
         connections: &mut [Connection],
         time: Duration,
-        acknowledges: bool,
+        after_receive: AfterReceive,
     ) -> bool {
         let ends = Instant::now() + time;
         let all = connections
             .iter_mut()
-            .map(|connection| self.work(connection, ends, acknowledges));
+            .map(|connection| self.work(connection, ends, after_receive));
         let Ok(results) = timeout(time + OVERRUN_MAX, join_all(all)).await else {
             self.error("no response", 1);
             return false;
@@ -66,7 +73,7 @@ impl<'a> Workers<'a> {
         &self,
         connection: &mut Connection,
         ends: Instant,
-        acknowledges: bool,
+        after_receive: AfterReceive,
     ) -> std::io::Result<()> {
         let protocol = self.queue.protocol;
         let mut whole_batch = self.queue.receive(BATCH_RECORDS);
@@ -85,7 +92,7 @@ impl<'a> Workers<'a> {
                 continue;
             }
             self.check_unseen(&protocol.record_ids(body));
-            if acknowledges {
+            if after_receive == AfterReceive::Acknowledge {
                 let mut request = self.queue.acknowledge(&handles);
                 let body = self.call("acknowledge", connection, &mut request).await?;
                 records = self.acknowledged(records, body);
@@ -134,7 +141,7 @@ impl<'a> Workers<'a> {
 
     /// Counts the failed entries of an acknowledgement, and returns the number of successful ones.
     fn acknowledged(&self, sent: u64, body: &[u8]) -> u64 {
-        let (successful, codes) = self.queue.protocol.entries(body);
+        let BatchResult { successful, codes } = self.queue.protocol.entries(body);
         for code in &codes {
             self.error(&format!("acknowledge: {code}"), 1);
         }

@@ -2,7 +2,7 @@
 //! used.
 
 use crate::catalog::Shard;
-use crate::retention::CLOCK_SKEW_MAX;
+use crate::time::CLOCK_SKEW_MAX;
 use crate::{ShardPhase, Timestamp};
 
 /// The state of a shard before its first log entry.

@@ -15,6 +15,9 @@
 //! * **No AWS texts.** Refusals are typed errors with facts in their fields. The gateway maps them to AWS's texts in
 //!   one table.
 //!
+//! Two crates build on this one, and are pure in the same way: `anabranch-access` decides who may do what, and
+//! `anabranch-autoscale` decides which shards to split and merge.
+//!
 //! # Modules
 //!
 //! | question | module |
@@ -34,6 +37,8 @@
 //! | Does a shard accept writes, and may one of its pods stop? | [`health`] |
 //! | Do all pods understand a stored kind or a message? | [`feature_level`] |
 //! | Which sequence number does a record get? | [`sequence_number`], [`shard_state`] |
+//! | What identifies a shard, a stream or a queue? | [`shard_id`], [`ids`] |
+//! | How far ahead may a time be, and how long does a retry wait? | [`time`], [`Backoff`] |
 
 mod backoff;
 pub mod backup;

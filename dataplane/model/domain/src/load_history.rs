@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::retention::CLOCK_SKEW_MAX;
+use crate::time::CLOCK_SKEW_MAX;
 use crate::{LoadCounts, Timestamp};
 
 /// The length of the periods of a history.
@@ -59,13 +59,17 @@ impl Resolution {
     /// The finest resolution that is still kept for `start`.
     pub fn reaching(start: Timestamp, now: Timestamp) -> Self {
         let age = now.saturating_since(start);
-        let fitting = Self::ALL.into_iter().find(|it| age <= it.kept());
+        let fitting = Self::ALL
+            .into_iter()
+            .find(|resolution| age <= resolution.kept());
         fitting.unwrap_or(Self::Hour)
     }
 
     /// The resolution with this period.
     pub fn from_period(period: Duration) -> Option<Self> {
-        Self::ALL.into_iter().find(|it| it.period() == period)
+        Self::ALL
+            .into_iter()
+            .find(|resolution| resolution.period() == period)
     }
 
     /// The start of the period that contains `time`.
@@ -134,9 +138,9 @@ impl LoadHistory {
         for (resolution, level) in Resolution::ALL.into_iter().zip(&mut self.levels) {
             let start = resolution.start_of(time);
             // Periods from a clock that was ahead would collect all traffic until their time comes.
-            let is_ahead = |it: &LoadPeriod| it.start > time.plus(CLOCK_SKEW_MAX);
+            let is_ahead = |period: &LoadPeriod| period.start > time.plus(CLOCK_SKEW_MAX);
             if level.newest.as_ref().is_some_and(is_ahead) {
-                let past: Vec<_> = level.periods().filter(|it| !is_ahead(it)).collect();
+                let past: Vec<_> = level.periods().filter(|period| !is_ahead(period)).collect();
                 *level = past.into();
             }
             match &mut level.newest {
@@ -155,7 +159,7 @@ impl LoadHistory {
         since: Timestamp,
     ) -> impl Iterator<Item = LoadPeriod> + '_ {
         let periods = self.levels[resolution as usize].periods();
-        periods.filter(move |it| it.start >= since)
+        periods.filter(move |period| period.start >= since)
     }
 }
 
@@ -191,7 +195,9 @@ impl Level {
 
     fn drop_before(&mut self, oldest: Timestamp) {
         let mut kept = &self.older[..];
-        while let Some((_, rest)) = first_period(kept).filter(|(it, _)| it.start < oldest) {
+        while let Some((period, rest)) = first_period(kept)
+            && period.start < oldest
+        {
             kept = rest;
         }
         let dropped = self.older.len() - kept.len();

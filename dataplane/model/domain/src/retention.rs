@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use crate::Timestamp;
 use crate::catalog::Shard;
+pub use crate::time::CLOCK_SKEW_MAX;
 
-/// A time that is further ahead than this comes from a wrong clock.
-pub const CLOCK_SKEW_MAX: Duration = Duration::from_mins(15);
-
-/// The arrival time after one of `last`, at `now`. It decreases only if `last` comes from a wrong clock.
+/// The arrival time of a record that is written at `now`, after one that arrived at `last`. It is earlier than `last` only if
+/// `last` comes from a wrong clock.
 pub fn arrival_after(last: Timestamp, now: Timestamp) -> Timestamp {
     if last > now.plus(CLOCK_SKEW_MAX) {
         now

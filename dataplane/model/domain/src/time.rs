@@ -5,6 +5,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+/// A time that is further ahead than this comes from a wrong clock.
+pub const CLOCK_SKEW_MAX: Duration = Duration::from_mins(15);
+
 /// Milliseconds since the Unix epoch.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,

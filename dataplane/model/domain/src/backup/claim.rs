@@ -1,4 +1,6 @@
-//! Which installation may write to a prefix. Each has a claim there, and a restore adds one of the next generation.
+//! Decides which installation may write to a prefix of a bucket.
+//!
+//! Each installation stores a claim under the prefix. A restore adds a claim of the next generation, which supersedes the others.
 
 use std::fmt;
 use std::str::FromStr;
@@ -10,7 +12,7 @@ use serde::{Deserialize, Serialize};
 #[serde(try_from = "String", into = "String")]
 pub struct Claim {
     pub generation: u32,
-    /// Random.
+    /// A random number, which tells two installations of one generation apart.
     pub id: u64,
 }
 
@@ -20,7 +22,8 @@ pub struct InvalidClaim;
 
 /// What the claims on a prefix mean for one installation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Standing {
+pub enum Ownership {
+    /// The installation has the newest claim, and may write.
     Owner,
     /// The prefix has no claim.
     Unclaimed,
@@ -33,12 +36,12 @@ pub enum Standing {
 }
 
 impl Claim {
-    /// For an installation that was not restored.
+    /// The claim of an installation that was not restored.
     pub const fn first(id: u64) -> Self {
         Self { generation: 1, id }
     }
 
-    /// For a restore from a prefix with `claims`.
+    /// The claim of an installation that is restored from a prefix with `claims`.
     pub fn after(claims: &[Self], id: u64) -> Self {
         let newest = claims.iter().map(|claim| claim.generation).max();
         Self {
@@ -47,14 +50,16 @@ impl Claim {
         }
     }
 
-    pub fn standing(self, claims: &[Self]) -> Standing {
+    /// Whether the installation with this claim owns a prefix that has `claims`.
+    pub fn ownership(self, claims: &[Self]) -> Ownership {
         let is_listed = claims.contains(&self);
-        match claims.iter().copied().filter(|it| *it != self).max() {
-            None if !is_listed => Standing::Unclaimed,
-            Some(other) if !is_listed => Standing::Foreign(other),
-            Some(other) if other.generation > self.generation => Standing::Superseded(other),
-            Some(other) if other.generation == self.generation => Standing::Contested(other),
-            _ => Standing::Owner,
+        let newest_other = claims.iter().copied().filter(|claim| *claim != self).max();
+        match newest_other {
+            None if !is_listed => Ownership::Unclaimed,
+            Some(other) if !is_listed => Ownership::Foreign(other),
+            Some(other) if other.generation > self.generation => Ownership::Superseded(other),
+            Some(other) if other.generation == self.generation => Ownership::Contested(other),
+            _ => Ownership::Owner,
         }
     }
 }
@@ -103,14 +108,14 @@ mod tests {
         let own = Claim::first(5);
         let rival = Claim::first(3);
         let restored = Claim::after(&[own], 1);
-        assert_eq!(own.standing(&[]), Standing::Unclaimed);
-        assert_eq!(own.standing(&[own]), Standing::Owner);
-        assert_eq!(own.standing(&[rival]), Standing::Foreign(rival));
-        assert_eq!(own.standing(&[restored]), Standing::Foreign(restored));
-        assert_eq!(own.standing(&[rival, own]), Standing::Contested(rival));
+        assert_eq!(own.ownership(&[]), Ownership::Unclaimed);
+        assert_eq!(own.ownership(&[own]), Ownership::Owner);
+        assert_eq!(own.ownership(&[rival]), Ownership::Foreign(rival));
+        assert_eq!(own.ownership(&[restored]), Ownership::Foreign(restored));
+        assert_eq!(own.ownership(&[rival, own]), Ownership::Contested(rival));
         let all = [own, restored];
-        assert_eq!(own.standing(&all), Standing::Superseded(restored));
-        assert_eq!(restored.standing(&all), Standing::Owner);
+        assert_eq!(own.ownership(&all), Ownership::Superseded(restored));
+        assert_eq!(restored.ownership(&all), Ownership::Owner);
     }
 
     #[test]

@@ -1,7 +1,7 @@
-//! What may be deleted from a bucket.
+//! Garbage collection: decides which objects of a backup may be deleted from the bucket.
 //!
-//! Within a generation, the start of a shard only advances, and a shard that was deleted never returns. So the oldest kept point
-//! of each generation speaks for all later ones.
+//! Within a generation, the start of a shard only advances, and a shard that was deleted never returns. So whatever the oldest
+//! kept restore point of a generation no longer needs, no later point of that generation needs either.
 
 use std::ops::Range;
 
@@ -25,15 +25,15 @@ pub fn first_kept(points: &[PointName], horizon: Timestamp, now: Timestamp) -> u
 pub struct KeptPoints(Vec<Point>);
 
 impl KeptPoints {
-    /// `None` without a point: then nothing is known to be garbage.
+    /// Returns `None` if there is no point, because no object is then known to be garbage.
     pub fn new(mut oldest: Vec<Point>) -> Option<Self> {
         oldest.sort_by_key(|point| point.name);
         (!oldest.is_empty()).then_some(Self(oldest))
     }
 
-    /// Whether `round` of `generation` is older than all kept points.
+    /// Whether all kept points are newer than `round` of `generation`.
     pub fn follow(&self, generation: u32, round: u64) -> bool {
-        let oldest = self.0[0].name;
+        let oldest = self.oldest().name;
         (generation, round) < (oldest.claim.generation, oldest.round)
     }
 
@@ -42,26 +42,33 @@ impl KeptPoints {
         !self.follow(generation, round) || self.0.iter().any(|point| point.catalog == name)
     }
 
-    /// The shards that have expired entries in all kept points, each with the index below which they have.
+    /// The shards that have expired entries in all kept points, each with the index below which its entries have expired.
     pub fn expired(&self) -> impl Iterator<Item = (ShardUid, u64)> {
-        let start = |uid: &ShardUid| {
-            let spans = self.0.iter().map(|point| point.shards.get(uid));
-            let starts = spans.map(|span| span.map_or(0, |it| it.start_index));
-            starts.min().filter(|start| *start > 0)
-        };
-        let shards = self.0[0].shards.keys();
-        shards.filter_map(move |uid| Some((*uid, start(uid)?)))
+        let shards = self.oldest().shards.keys();
+        shards.filter_map(|uid| Some((*uid, self.expired_below(*uid)?)))
     }
 
-    /// Whether a shard whose deletion [they follow](Self::follow) is in a kept point. A restore can bring it back.
+    /// The lowest start of `shard` in any kept point. `None` if a point has all entries of the shard, or lacks the shard.
+    fn expired_below(&self, shard: ShardUid) -> Option<u64> {
+        let spans = self.0.iter().map(|point| point.shards.get(&shard));
+        let starts = spans.map(|span| span.map_or(0, |span| span.start_index));
+        starts.min().filter(|start| *start > 0)
+    }
+
+    fn oldest(&self) -> &Point {
+        &self.0[0]
+    }
+
+    /// Whether a kept point has `shard`, so that a restore can bring the shard back. The caller must have checked that the kept
+    /// points [follow](Self::follow) the deletion of the shard.
     pub fn have(&self, shard: ShardUid) -> bool {
         self.0.iter().any(|point| point.shards.contains_key(&shard))
     }
 
-    /// For a block of a tail that [they follow](Self::follow): the entries that a kept point needs. A later generation needs
-    /// none, because its restore has turned them into chunks.
+    /// The entries of a tail's `block` that a kept point needs. The caller must have checked that the kept points
+    /// [follow](Self::follow) the tail. A later generation needs no entry, because its restore has turned the entries into chunks.
     pub fn needed_of(&self, generation: u32, shard: ShardUid, block: Range<u64>) -> Range<u64> {
-        let oldest = Some(&self.0[0]).filter(|it| it.name.claim.generation == generation);
+        let oldest = Some(self.oldest()).filter(|point| point.name.claim.generation == generation);
         match oldest.and_then(|point| point.shards.get(&shard)) {
             Some(span) => block.start.max(span.start_index)..block.end,
             None => 0..0,

@@ -1,11 +1,11 @@
-//! Which indexes of a log some objects contain. They may overlap.
+//! Tracks which indexes of a log are in the bucket, and finds the gaps. The ranges of the bucket's objects may overlap.
 
 use std::ops::Range;
 
 /// A set of log indexes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
-    /// Ascending, and with a gap between any two.
+    /// The ranges are ascending, and any two have a gap between them.
     ranges: Vec<Range<u64>>,
 }
 
@@ -14,31 +14,30 @@ impl Coverage {
         if range.is_empty() {
             return;
         }
-        let first = self.ranges.partition_point(|it| it.end < range.start);
-        let last = self.ranges.partition_point(|it| it.start <= range.end);
+        let first = self.ranges.partition_point(|run| run.end < range.start);
+        let last = self.ranges.partition_point(|run| run.start <= range.end);
         for joined in self.ranges.drain(first..last) {
             range = range.start.min(joined.start)..range.end.max(joined.end);
         }
         self.ranges.insert(first, range);
     }
 
-    /// If the set has the index before `end`: from where on it has all indexes up to there.
+    /// The first index of the run without gaps that reaches up to `end`. `None` if the set lacks the index before `end`.
     pub fn start_of_run_to(&self, end: u64) -> Option<u64> {
-        let run = self
-            .ranges
-            .get(self.ranges.partition_point(|it| it.end < end))?;
+        let position = self.ranges.partition_point(|run| run.end < end);
+        let run = self.ranges.get(position)?;
         (run.start < end).then_some(run.start)
     }
 
     /// The first part of `wanted` that the set lacks.
     pub fn first_gap(&self, wanted: Range<u64>) -> Option<Range<u64>> {
-        let mut next = self.ranges.partition_point(|it| it.end <= wanted.start);
+        let mut next = self.ranges.partition_point(|run| run.end <= wanted.start);
         let mut start = wanted.start;
-        if let Some(covering) = self.ranges.get(next).filter(|it| it.start <= start) {
+        if let Some(covering) = self.ranges.get(next).filter(|run| run.start <= start) {
             start = covering.end;
-            next = next + 1;
+            next += 1;
         }
-        let end = self.ranges.get(next).map_or(u64::MAX, |it| it.start);
+        let end = self.ranges.get(next).map_or(u64::MAX, |run| run.start);
         Some(start..end.min(wanted.end)).filter(|gap| !gap.is_empty())
     }
 }

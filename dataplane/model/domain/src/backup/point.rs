@@ -1,8 +1,8 @@
-//! A restore point: one consistent state of an installation, and how a round arrives at it.
+//! A restore point is one consistent state of an installation. This file has the point, and the rules by which a round builds it.
 //!
 //! A round first notes the end of the internal shard, then takes the catalog, and then notes the ends of the other shards. So no
 //! checkpoint is ahead of the records, and each parent is complete if its child has a record. If a shard keeps an earlier span, the
-//! internal shards keep theirs too.
+//! internal shards keep their earlier spans too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -22,13 +22,13 @@ pub struct TailRequest {
     pub shards: Vec<BackedUp>,
 }
 
-/// What the last point has of a shard.
+/// What the last restore point has of a shard. The shard's leader compares its log with this before it uploads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackedUp {
     pub uid: ShardUid,
     pub span: ShardEnd,
     pub is_internal: bool,
-    /// A person has given up the records that the log may have lost.
+    /// An administrator has accepted the loss of the records that the log may lack.
     pub is_loss_accepted: bool,
     /// The bucket has lost entries from this index on.
     pub resend_from: Option<u64>,
@@ -37,10 +37,11 @@ pub struct BackedUp {
 /// How a log relates to its backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Continuity {
+    /// The log has all entries of the backup.
     Continues,
-    /// It has lost entries, and no client has a position in those that follow. The backup adopts the log.
+    /// The log has lost entries, and no client has a position in those that follow. The backup adopts the log.
     Rewound,
-    /// It has lost entries, and new records would get their sequence numbers. The backup stays as it is.
+    /// The log has lost entries, and new records would get their sequence numbers. The backup stays as it is.
     Broken,
     /// A closed or internal log has lost records. The volumes may have been rolled back by mistake, and any reshard closes a shard.
     /// So the backup stays as it is until a person accepts the loss.
@@ -53,9 +54,10 @@ impl BackedUp {
         has_same_last_record(end, &self.span) && end.end_index >= self.span.end_index
     }
 
-    /// `has_last_entry` says whether the log has the entry with `span.last_checksum`.
+    /// Compares the log that ends at `end` with its backup. `has_last_entry` says whether the log has the entry with
+    /// `span.last_checksum`.
     pub fn continuity(&self, end: &ShardEnd, has_last_entry: bool) -> Continuity {
-        // Its children may have had records.
+        // A lost close counts as a loss, because the children of the shard may have had records.
         let has_lost_close = self.span.is_closed && !end.is_closed;
         if has_last_entry && end.end_index >= self.span.end_index && !has_lost_close {
             Continuity::Continues
@@ -73,7 +75,7 @@ fn has_same_last_record(one: &ShardEnd, other: &ShardEnd) -> bool {
     (one.next_ordinal, one.last_arrival) == (other.next_ordinal, other.last_arrival)
 }
 
-/// For each shard, the entries that the bucket has now, or why it lacks some. Entries after the last record are left out.
+/// For each shard, the entries that the bucket has now, or why the bucket lacks some. Entries after the last record are left out.
 pub type TailReport = Vec<(ShardUid, Result<ShardEnd, TailError>)>;
 
 /// Identifies a point. Points sort by generation and round, whatever the clock did.
@@ -108,19 +110,21 @@ impl fmt::Display for PointName {
     }
 }
 
+/// A restore point, as it is stored in the bucket.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Point {
     pub name: PointName,
     /// The name of the catalog object.
     pub catalog: String,
-    /// All shards of the catalog.
+    /// The span of each shard of the catalog.
     pub shards: BTreeMap<ShardUid, ShardEnd>,
     /// The shards that have the span of an earlier round. The point is partial if there are any.
     pub behind: BTreeSet<ShardUid>,
     /// The time of the newest complete point of this generation, which may be this one.
     pub complete_at: Option<Timestamp>,
-    /// The time that had certainly come for the processes with the records. After a stop or a jump of the clock, it is before `name.time`.
+    /// The time that had certainly come according to the clocks of the processes that hold the records. After a stop or a jump of
+    /// the clock, this time is before `name.time`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earliest: Option<Timestamp>,
 }
@@ -135,12 +139,26 @@ impl Point {
 /// The spans of the point that a round is about to write.
 #[derive(Clone, Debug, Default)]
 pub struct RoundSpans {
+    /// The spans of the previous point.
     previous: BTreeMap<ShardUid, ShardEnd>,
     is_loss_accepted: bool,
+    /// What the leaders have answered in this round.
     reported: BTreeMap<ShardUid, Result<ShardEnd, TailError>>,
 }
 
+/// The result of a round.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct FinishedSpans {
+    /// The span of each shard of the catalog.
+    pub spans: BTreeMap<ShardUid, ShardEnd>,
+    /// The shards that keep the span of an earlier round.
+    pub behind: BTreeSet<ShardUid>,
+    /// The first error that has kept a shard behind.
+    pub reason: Option<String>,
+}
+
 impl RoundSpans {
+    /// Starts the round that follows the point `previous`.
     pub fn after(previous: Option<&Point>) -> Self {
         previous.map_or_else(Self::default, |point| Self {
             previous: point.shards.clone(),
@@ -153,9 +171,12 @@ impl RoundSpans {
         self.is_loss_accepted = true;
     }
 
-    /// The shards to ask. A child that is not open in the catalog counts as empty: it may get records at any time, and its
-    /// parents may have been asked before they closed.
-    /// Chunks have all of an archived shard. One that `is_unchanged` keeps its span.
+    /// The shards whose leaders the round must ask for an upload. These shards are left out:
+    ///
+    /// * A child that is not open in the catalog counts as empty. It may get records at any time, and its parents may have been
+    ///   asked before they closed.
+    /// * An archived shard has all its entries in chunks.
+    /// * A shard for which `is_unchanged` is true keeps its span.
     pub fn wanted<'a>(
         &self,
         streams: impl Iterator<Item = &'a Stream>,
@@ -163,15 +184,14 @@ impl RoundSpans {
     ) -> Vec<BackedUp> {
         let mut wanted = Vec::new();
         for stream in streams.filter(|stream| stream.is_serving()) {
-            let shards = stream
+            let with_logs = stream
                 .shards
                 .values()
-                .filter(|it| !is_unchanged(stream, it));
-            let opened =
-                shards.filter(|it| it.status != ShardStatus::Creating && it.archive.is_none());
-            wanted.extend(opened.map(|shard| BackedUp {
+                .filter(|shard| !is_unchanged(stream, shard))
+                .filter(|shard| shard.status != ShardStatus::Creating && shard.archive.is_none());
+            wanted.extend(with_logs.map(|shard| BackedUp {
                 uid: shard.uid,
-                span: self.previous.get(&shard.uid).cloned().unwrap_or_default(),
+                span: self.previous_span(shard),
                 is_internal: stream.name.is_internal(),
                 is_loss_accepted: self.is_loss_accepted,
                 resend_from: None,
@@ -180,7 +200,7 @@ impl RoundSpans {
         wanted
     }
 
-    /// Takes the answers for the shards in `asked`.
+    /// Records the answers for the shards in `asked`. A shard that `report` lacks has failed.
     pub fn note(&mut self, asked: &[BackedUp], report: TailReport) {
         let mut report: BTreeMap<_, _> = report.into_iter().collect();
         for BackedUp { uid, .. } in asked {
@@ -190,7 +210,8 @@ impl RoundSpans {
         }
     }
 
-    /// The streams that have lost records of the backup. One of `before` stays while a leader fails to answer for it.
+    /// The streams whose logs have lost records that the backup has. `before` is the result of the previous round. A stream from
+    /// there stays in the result while the upload of one of its shards fails for any reason.
     pub fn rolled_back(
         &self,
         catalog: &Snapshot,
@@ -201,84 +222,110 @@ impl RoundSpans {
             Some(Err(error)) => before.contains(&stream.uid) || error.loss.is_some(),
             None => self.has_archived_loss(shard),
         };
-        let streams = backed_up_streams(catalog);
-        let with_loss = streams.filter(|it| it.shards.values().any(|shard| has_loss(it, shard)));
-        with_loss.map(|it| it.uid).collect()
+        backed_up_streams(catalog)
+            .filter(|stream| stream.shards.values().any(|shard| has_loss(stream, shard)))
+            .map(|stream| stream.uid)
+            .collect()
     }
 
-    /// A log that was rolled back to its cold range is archived without an upload, which would have shown the loss.
+    /// Whether the archive of `shard` has fewer records than the backup. A log that was rolled back to its cold range is archived
+    /// without an upload, so no leader reports that loss.
     fn has_archived_loss(&self, shard: &Shard) -> bool {
-        let ends = shard.archive.zip(self.previous.get(&shard.uid));
-        !self.is_loss_accepted && ends.is_some_and(|(it, span)| it.next_ordinal < span.next_ordinal)
+        let Some((archive, span)) = shard.archive.zip(self.previous.get(&shard.uid)) else {
+            return false;
+        };
+        !self.is_loss_accepted && archive.next_ordinal < span.next_ordinal
     }
 
-    /// The spans of all shards of `catalog`, those that are behind, and the reason for the first of them.
-    pub fn finish(
-        self,
-        catalog: &Snapshot,
-    ) -> (
-        BTreeMap<ShardUid, ShardEnd>,
-        BTreeSet<ShardUid>,
-        Option<String>,
-    ) {
-        let mut spans = BTreeMap::new();
-        let mut behind = BTreeSet::new();
-        let mut reason = None;
+    /// The span of `shard` in the previous point. It is empty for a new shard.
+    fn previous_span(&self, shard: &Shard) -> ShardEnd {
+        self.previous.get(&shard.uid).cloned().unwrap_or_default()
+    }
+
+    /// Decides the span of each shard of `catalog`.
+    pub fn finish(self, catalog: &Snapshot) -> FinishedSpans {
+        let mut finished = FinishedSpans::default();
         for stream in backed_up_streams(catalog) {
-            // Parents have lower IDs than their children.
+            // Parents have lower IDs than their children, so they are decided first.
             for shard in stream.shards.values() {
-                let previous = self.previous.get(&shard.uid).cloned().unwrap_or_default();
-                let mut parents = shard.parents().filter_map(|id| stream.shards.get(&id));
-                // Once a shard is in a point, its parents are complete.
-                let follows_gap =
-                    previous.end_index == 0 && parents.any(|it| behind.contains(&it.uid));
-                let loss = (self.has_archived_loss(shard)).then(|| Err(Loss::NotAccepted.into()));
-                let gap = loss.or_else(|| {
-                    let why = || Err("the catalog does not show it as open yet".to_owned().into());
-                    may_be_handed_over(stream, shard, &spans).then(why)
-                });
-                let span = match self.reported.get(&shard.uid).or(gap.as_ref()) {
-                    None => match &shard.archive {
-                        Some(archive) => archived_span(*archive, &previous),
-                        None => previous,
-                    },
-                    Some(Ok(span)) if !follows_gap => with_later_start(span, &previous),
-                    Some(answer) => {
-                        if let (None, Err(error)) = (&reason, answer) {
-                            let id = shard.id;
-                            let name = &stream.name;
-                            reason = Some(format!("{id} of the stream {name}: {error}"));
-                        }
-                        behind.insert(shard.uid);
-                        let waits = answer
-                            .as_ref()
-                            .is_err_and(|it| it.loss == Some(Loss::NotAccepted));
-                        ShardEnd {
-                            has_diverged: previous.has_diverged || waits,
-                            ..previous
-                        }
-                    }
-                };
-                spans.insert(shard.uid, span);
+                let span = self.decide_span(stream, shard, &mut finished);
+                finished.spans.insert(shard.uid, span);
             }
         }
-        let streams = backed_up_streams(catalog).filter(|it| !it.name.is_internal());
-        let mut with_records = streams.flat_map(|it| it.shards.values());
-        if with_records.any(|shard| behind.contains(&shard.uid)) {
-            self.hold_back_positions(catalog, &mut spans);
+
+        let are_records_behind = backed_up_streams(catalog)
+            .filter(|stream| !stream.name.is_internal())
+            .flat_map(|stream| stream.shards.values())
+            .any(|shard| finished.behind.contains(&shard.uid));
+        if are_records_behind {
+            self.hold_back_positions(catalog, &mut finished.spans);
         }
-        (spans, behind, reason)
+        finished
+    }
+
+    /// The span of `shard` in the new point. If the shard keeps its previous span because of a failure, `finished` notes that.
+    fn decide_span(
+        &self,
+        stream: &Stream,
+        shard: &Shard,
+        finished: &mut FinishedSpans,
+    ) -> ShardEnd {
+        let previous = self.previous_span(shard);
+
+        // A shard enters a point only when its parents are complete there.
+        let mut parents = shard.parents().filter_map(|id| stream.shards.get(&id));
+        let follows_gap =
+            previous.end_index == 0 && parents.any(|parent| finished.behind.contains(&parent.uid));
+
+        // These failures concern shards whose leaders were not asked.
+        let unreported_failure = if self.has_archived_loss(shard) {
+            Some(Err(Loss::NotAccepted.into()))
+        } else if may_be_handed_over(stream, shard, &finished.spans) {
+            Some(Err("the catalog does not show it as open yet"
+                .to_owned()
+                .into()))
+        } else {
+            None
+        };
+
+        match self
+            .reported
+            .get(&shard.uid)
+            .or(unreported_failure.as_ref())
+        {
+            None => match &shard.archive {
+                Some(archive) => archived_span(*archive, &previous),
+                None => previous,
+            },
+            Some(Ok(span)) if !follows_gap => with_later_start(span, &previous),
+            Some(answer) => {
+                finished.behind.insert(shard.uid);
+                if let (None, Err(error)) = (&finished.reason, answer) {
+                    finished.reason = Some(format!(
+                        "{} of the stream {}: {error}",
+                        shard.id, stream.name
+                    ));
+                }
+                let awaits_acceptance = answer
+                    .as_ref()
+                    .is_err_and(|error| error.loss == Some(Loss::NotAccepted));
+                ShardEnd {
+                    has_diverged: previous.has_diverged || awaits_acceptance,
+                    ..previous
+                }
+            }
+        }
     }
 
     /// Gives the internal shards their previous spans, whose checkpoints name only records that the previous point had.
     fn hold_back_positions(&self, catalog: &Snapshot, spans: &mut BTreeMap<ShardUid, ShardEnd>) {
-        let internal = backed_up_streams(catalog).filter(|it| it.name.is_internal());
-        for shard in internal.flat_map(|it| it.shards.values()) {
-            // A rewind has set the chunks of the previous span aside.
+        let internal = backed_up_streams(catalog).filter(|stream| stream.name.is_internal());
+        for shard in internal.flat_map(|stream| stream.shards.values()) {
+            // A shard that was rewound cannot go back, because the rewind has set the chunks of its previous span aside.
             if let Some(Ok(reported)) = self.reported.get(&shard.uid)
                 && reported.rewind.is_none()
             {
-                let mut span = self.previous.get(&shard.uid).cloned().unwrap_or_default();
+                let mut span = self.previous_span(shard);
                 span.has_diverged = false;
                 spans.insert(shard.uid, span);
             }
@@ -286,7 +333,8 @@ impl RoundSpans {
     }
 }
 
-/// Whether gateways may put records into `child`, which no round asks yet. `spans` has those of its parents.
+/// Whether gateways may already put records into `child`, although the catalog does not show it as open and so no round asks its
+/// leader. `spans` must have the spans of its parents.
 fn may_be_handed_over(
     stream: &Stream,
     child: &Shard,
@@ -295,10 +343,11 @@ fn may_be_handed_over(
     let mut parents = child.parents().filter_map(|id| stream.shards.get(&id));
     child.status == ShardStatus::Creating
         && child.has_final_creation_time()
-        && parents.all(|parent| spans.get(&parent.uid).is_some_and(|it| it.is_closed))
+        && parents.all(|parent| spans.get(&parent.uid).is_some_and(|span| span.is_closed))
 }
 
-/// An archive has no checksum, and may end in entries without records. So the span keeps its end.
+/// The span of an archived shard. An archive has no checksum, and may end in entries without records. So the span keeps its
+/// previous end and checksum if the archive has the same last record.
 fn archived_span(archive: Archive, previous: &ShardEnd) -> ShardEnd {
     let mut span = with_later_start(&archive.to_end(), previous);
     let ends = span.start_index + 1..=span.end_index;
@@ -309,11 +358,14 @@ fn archived_span(archive: Archive, previous: &ShardEnd) -> ShardEnd {
     span
 }
 
-/// A new leader may know an earlier start, but the collector may have deleted what is before the later one.
+/// `span`, with a start that is not before that of `previous`. A new leader may know an earlier start, but the garbage collector
+/// may have deleted the entries before the later one.
 fn with_later_start(span: &ShardEnd, previous: &ShardEnd) -> ShardEnd {
-    // The other history may have been trimmed further.
+    // After a rewind the log has another history. The previous start says nothing about it, and may be further on.
     if let Some(new) = span.rewind {
-        let earlier = previous.rewind.map_or(u64::MAX, |it| it.start_index);
+        let earlier = previous
+            .rewind
+            .map_or(u64::MAX, |rewind| rewind.start_index);
         let start_index = new.start_index.min(earlier);
         let rewind = Some(Rewind { start_index, ..new });
         return ShardEnd {
@@ -330,6 +382,7 @@ fn with_later_start(span: &ShardEnd, previous: &ShardEnd) -> ShardEnd {
     }
 }
 
+/// All streams except those that are being deleted.
 pub(super) fn backed_up_streams(catalog: &Snapshot) -> impl Iterator<Item = &Stream> {
     let streams = catalog.streams.values().map(|stream| &**stream);
     streams.filter(|stream| stream.status != StreamStatus::Deleting)
@@ -347,12 +400,15 @@ pub fn deleted_shards(
     for stream in backed_up_streams(before) {
         let current = after.streams.get(&stream.name);
         let shards = stream.shards.values();
-        match current.filter(|it| it.uid == stream.uid && it.status != StreamStatus::Deleting) {
+        match current
+            .filter(|current| current.uid == stream.uid && current.status != StreamStatus::Deleting)
+        {
             Some(current) => {
                 let hours = stream.retention_hours.min(current.retention_hours);
                 let horizon = crate::retention::trim_horizon(now, hours);
                 let gone = shards.filter(|shard| !current.shards.contains_key(&shard.id));
-                let expired = gone.filter(|it| it.closed_at().is_some_and(|at| at < horizon));
+                let expired =
+                    gone.filter(|shard| shard.closed_at().is_some_and(|closed| closed < horizon));
                 deleted.extend(expired.map(|shard| shard.uid));
             }
             None if is_deleted(stream.uid) => deleted.extend(shards.map(|shard| shard.uid)),

@@ -27,7 +27,7 @@ fn a_point_is_incomplete_while_children_take_records_that_the_catalog_has_not_op
             ..ShardEnd::default()
         };
         spans.note(&asked, vec![(asked[0].uid, Ok(end))]);
-        let (_, behind, _) = spans.finish(&catalog.snapshot);
+        let behind = spans.finish(&catalog.snapshot).behind;
         assert_eq!(behind.len(), behind_count, "{has_pods} {is_closed}");
     }
 }

@@ -1,13 +1,14 @@
-//! The catalog of a restored installation. All shards of the backup are closed at their recorded ends, and new ones take the puts.
+//! Plans the catalog of a restored installation. All shards of the backup are closed at their recorded ends, and new shards
+//! accept the writes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::catalog::{
     BeginOperations, Change, ChangeError, FinishOperations, FinishedOperation, NewOperation,
-    ReplaceShards, Shard, Snapshot, Stream, StreamBecameActive, StreamStatus,
+    ReplaceShards, Reshard, Shard, Snapshot, Stream, StreamBecameActive, StreamStatus,
 };
-use crate::reshard::next_operations;
+use crate::reshard::{Operation, next_operations};
 use crate::tiering::ShardEnd;
 use crate::{ShardId, ShardUid, StreamName, Timestamp};
 
@@ -17,20 +18,21 @@ pub struct RestorePlan {
     pub catalog: Snapshot,
     /// All closed shards. They get no log: the bucket serves them up to these ends.
     pub archived: BTreeMap<ShardUid, ShardEnd>,
-    /// For each internal shard.
+    /// One replay for each shard of an internal stream.
     pub states: Vec<StateReplay>,
 }
 
-/// An internal shard gets a new log with the records of the old one. Nothing may use it before it has them all.
+/// An internal shard gets a new log with the records of its old log. Nothing may use the shard before all records are copied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StateReplay {
     pub stream: StreamName,
     pub shard: ShardId,
+    /// The UID of the old log.
     pub source: ShardUid,
     pub span: ShardEnd,
 }
 
-/// `backup` and `spans` are those of one point. The same arguments give the same plan.
+/// Plans the restore of the point that has the catalog `backup` and `spans`. The same arguments give the same plan.
 pub fn plan_restore(
     backup: &Snapshot,
     spans: &BTreeMap<ShardUid, ShardEnd>,
@@ -77,7 +79,8 @@ struct Planner<'a> {
 
 impl Planner<'_> {
     fn apply(&mut self, change: impl Into<Change>) -> Result<(), ChangeError> {
-        self.catalog = self.catalog.apply(&change.into(), self.now)?.0;
+        let (catalog, _) = self.catalog.apply(&change.into(), self.now)?;
+        self.catalog = catalog;
         Ok(())
     }
 
@@ -94,55 +97,75 @@ impl Planner<'_> {
         uids.collect()
     }
 
+    /// Completes the reshard that was running at the restore point, if there was one.
     fn finish_reshard(&mut self, name: &StreamName) -> Result<(), ChangeError> {
         loop {
             let stream = self.stream(name);
-            let Some(running) = stream.running_reshard() else {
+            let Some(reshard) = stream.running_reshard() else {
                 return Ok(());
             };
-            let uid = stream.uid;
-            let reshard = running.id;
-            let next = next_operations(&stream, running);
-            if running.running.is_empty() && !next.is_empty() {
-                let operations = next.into_iter().map(|operation| NewOperation {
-                    child_uids: self.uids(operation.child_count()),
-                    operation,
-                });
-                let operations = operations.collect();
-                let stream = name.clone();
-                self.apply(BeginOperations {
-                    stream,
-                    uid,
-                    reshard,
-                    operations,
-                })?;
-                continue;
+            let next = next_operations(&stream, reshard);
+            if reshard.running.is_empty() && !next.is_empty() {
+                self.begin_operations(&stream, reshard, next)?;
+            } else {
+                self.finish_operations(&stream, reshard)?;
             }
-            let finished = running.running.iter().map(|operation| {
-                let parents = (operation.parents.iter()).filter_map(|id| stream.shards.get(id));
+        }
+    }
+
+    fn begin_operations(
+        &mut self,
+        stream: &Stream,
+        reshard: &Reshard,
+        next: Vec<Operation>,
+    ) -> Result<(), ChangeError> {
+        let operations = next
+            .into_iter()
+            .map(|operation| NewOperation {
+                child_uids: self.uids(operation.child_count()),
+                operation,
+            })
+            .collect();
+        self.apply(BeginOperations {
+            stream: stream.name.clone(),
+            uid: stream.uid,
+            reshard: reshard.id,
+            operations,
+        })
+    }
+
+    fn finish_operations(&mut self, stream: &Stream, reshard: &Reshard) -> Result<(), ChangeError> {
+        let finished = reshard
+            .running
+            .iter()
+            .map(|operation| {
+                let parents = operation
+                    .parents
+                    .iter()
+                    .filter_map(|id| stream.shards.get(id));
                 let arrivals = parents.map(|parent| self.span(parent).last_arrival);
                 FinishedOperation {
                     epoch: operation.epoch,
-                    // The parents may have been open at the point.
+                    // The parents may have been open at the restore point, so they close now at the earliest.
                     last_arrival: arrivals.fold(self.now, Timestamp::max),
                 }
-            });
-            let stream = name.clone();
-            let finished = finished.collect();
-            self.apply(FinishOperations {
-                stream,
-                uid,
-                reshard,
-                finished,
-            })?;
-        }
+            })
+            .collect();
+        self.apply(FinishOperations {
+            stream: stream.name.clone(),
+            uid: stream.uid,
+            reshard: reshard.id,
+            finished,
+        })
     }
 
     fn replace_shards(&mut self, name: &StreamName) -> Result<(), ChangeError> {
         let stream = self.stream(name);
         let open = stream.open_shards.ids();
-        let arrivals = (open.iter()).map(|id| (*id, self.span(&stream.shards[id]).last_arrival));
-        let last_arrivals = arrivals.collect();
+        let last_arrivals = open
+            .iter()
+            .map(|id| (*id, self.span(&stream.shards[id]).last_arrival))
+            .collect();
         let change = ReplaceShards {
             stream: name.clone(),
             restore: u64::try_from((self.random)() >> 64).expect("64 bits"),
@@ -153,6 +176,7 @@ impl Planner<'_> {
         self.apply(change)
     }
 
+    /// The end of each closed shard of the stream, with its children.
     fn closed_ends(&self, name: &StreamName) -> BTreeMap<ShardUid, ShardEnd> {
         let stream = self.stream(name);
         let mut ends = BTreeMap::<_, ShardEnd>::new();
@@ -175,6 +199,7 @@ impl Planner<'_> {
         ends
     }
 
+    /// Gives each shard of an internal stream a new UID, and thus a new log.
     fn renew_logs(&mut self, name: &StreamName) -> Result<Vec<StateReplay>, ChangeError> {
         let mut stream = Stream::clone(&self.stream(name));
         let mut states = Vec::new();

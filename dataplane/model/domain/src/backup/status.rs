@@ -1,4 +1,4 @@
-//! What the process that writes restore points has observed.
+//! The status of the backup, as the process that writes restore points has observed it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{StreamUid, Timestamp};
 
-/// The time of a point may be so far ahead of the reader's clock.
+/// How far the time of a restore point may be ahead of the clock of the process that reads the status.
 pub const AHEAD_MAX: Duration = Duration::from_mins(1);
 /// A backup is behind after this time, or after [`ROUNDS_MAX`] intervals if they are longer.
 const AGE_MAX: Duration = Duration::from_mins(1);
@@ -26,7 +26,7 @@ pub struct BackupStatus {
     pub generation: Option<u32>,
     pub newest_point: Option<Timestamp>,
     pub newest_complete_point: Option<Timestamp>,
-    /// The latest creation time of a stream in that point. It is from the clock that creates streams.
+    /// The latest creation time of a stream in the newest complete point. It is from the clock that creates streams.
     pub newest_stream: Option<Timestamp>,
     /// Why the last round failed, or gave a partial point.
     pub last_error: Option<String>,
@@ -51,14 +51,14 @@ pub struct BackupStatus {
 /// The last search for lost objects that covered all shards.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FullCheck {
-    /// Of the point that it checked.
+    /// The time of the restore point that was checked.
     pub time: Timestamp,
-    /// By then, the next one must have ended.
+    /// The next full check must have ended by this time.
     pub valid_until: Timestamp,
 }
 
 impl FullCheck {
-    /// The next one begins after `rounds`.
+    /// A check of the point at `time`. The next check begins after `rounds` rounds, which are `interval` apart.
     pub fn new(time: Timestamp, rounds: u64, interval: Duration) -> Self {
         let rounds = u32::try_from(rounds).unwrap_or(u32::MAX);
         let pause = point_age_max(interval).saturating_mul(rounds);
@@ -66,7 +66,7 @@ impl FullCheck {
         Self { time, valid_until }
     }
 
-    /// `time` must be from the same clock.
+    /// Whether the next check is not yet overdue at `time`, which must be from the clock that dates restore points.
     pub fn is_valid_at(&self, time: Timestamp) -> bool {
         (self.time..=self.valid_until).contains(&time)
     }

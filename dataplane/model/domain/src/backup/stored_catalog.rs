@@ -1,4 +1,5 @@
-//! A whole catalog as one value. It has no placement, so that a cluster and a single server can restore each other's.
+//! A whole catalog as one value, as a backup stores it. It does not name the pods of shards, so that a cluster and a single server
+//! can restore each other's backups.
 
 use std::sync::Arc;
 
@@ -46,12 +47,22 @@ impl StoredCatalog {
     pub fn into_snapshot(self) -> Result<Snapshot, InvalidShardRanges> {
         let mut snapshot = Snapshot::new(self.account, Limits::default());
         for stored in self.streams {
-            let shards = stored.shards.into_iter().map(|it| (it.id, Arc::new(it)));
-            let consumers = stored.consumers.into_iter().map(|it| (it.name.clone(), it));
+            let shards = stored
+                .shards
+                .into_iter()
+                .map(|shard| (shard.id, Arc::new(shard)));
+            let consumers = stored
+                .consumers
+                .into_iter()
+                .map(|consumer| (consumer.name.clone(), consumer));
+            let reshards = stored
+                .reshards
+                .into_iter()
+                .map(|reshard| (reshard.id, reshard));
             snapshot = snapshot.with_stream(Stream {
                 shards: shards.collect(),
                 consumers: consumers.collect(),
-                reshards: stored.reshards.into_iter().map(|it| (it.id, it)).collect(),
+                reshards: reshards.collect(),
                 ..stored.settings
             })?;
         }

@@ -1,4 +1,4 @@
-//! Why a round has not backed a shard up.
+//! The errors of a round that has failed to upload the new entries of a shard.
 
 use std::fmt;
 
@@ -20,13 +20,16 @@ pub struct TailError {
 }
 
 impl TailError {
-    /// One error for the answers of the replicas of a shard, each with its pod. Only the leader can report a loss, so the answers
-    /// of the others then add nothing.
+    /// Combines the errors of a shard's replicas, each given with its pod. Only the leader can report a loss. If it does, the errors
+    /// of the other replicas are left out.
     pub fn of_replicas(answers: impl IntoIterator<Item = (impl fmt::Display, Self)>) -> Self {
         let answers: Vec<_> = answers.into_iter().collect();
-        let loss = answers.iter().filter_map(|it| it.1.loss).max();
-        let relevant = answers.iter().filter(|it| it.1.loss == loss);
-        let messages: Vec<_> = relevant.map(|(pod, it)| format!("{pod}: {it}")).collect();
+        let loss = answers.iter().filter_map(|(_, error)| error.loss).max();
+        let messages: Vec<_> = answers
+            .iter()
+            .filter(|(_, error)| error.loss == loss)
+            .map(|(pod, error)| format!("{pod}: {error}"))
+            .collect();
         let message = messages.join("; ");
         Self { message, loss }
     }

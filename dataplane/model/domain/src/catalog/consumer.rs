@@ -40,7 +40,7 @@ pub struct Consumer {
 }
 
 impl Consumer {
-    /// A pipe. It subscribes with the creation time 0 in its ARN, and needs no registration.
+    /// The consumer that a pipe subscribes as. It needs no registration, and has the creation time 0 in its ARN.
     pub fn unregistered(name: ConsumerName) -> Self {
         Self {
             name,

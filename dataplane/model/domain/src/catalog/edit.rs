@@ -20,6 +20,7 @@ impl CatalogEdit {
         }
     }
 
+    /// Returns the next snapshot, and the objects that differ from the previous one.
     pub(super) fn finish(mut self) -> (Snapshot, Vec<ObjectKey>) {
         self.snapshot.version += 1;
         (self.snapshot, self.touched)

@@ -110,9 +110,9 @@ impl Reshard {
     pub fn trigger(&self) -> Option<&str> {
         let word = self
             .reason
-            .split(|it: char| !it.is_ascii_alphabetic())
+            .split(|letter: char| !letter.is_ascii_alphabetic())
             .next()?;
-        word.starts_with(|it: char| it.is_ascii_uppercase())
+        word.starts_with(|letter: char| letter.is_ascii_uppercase())
             .then_some(word)
     }
 

@@ -5,12 +5,11 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 
-use super::edit::CatalogEdit;
-use super::{Account, Change, ChangeError, ObjectKey, Queue, Stream, StreamMode, StreamStatus};
+use super::{Account, Queue, Stream, StreamMode, StreamStatus};
 use crate::lineage::InvalidShardRanges;
 use crate::quota::Limits;
 use crate::sequence_number::DeletedStreams;
-use crate::{QueueId, StreamName, Timestamp};
+use crate::{QueueId, StreamName};
 
 /// Totals over all streams, updated with every change, so that quota checks need no iteration.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -30,8 +29,10 @@ pub struct Snapshot {
     pub version: u64,
     /// The quotas that apply.
     pub limits: Arc<Limits>,
+    /// Recently deleted streams, so that a new stream of the same name gets other sequence numbers.
     pub deleted: DeletedStreams,
     totals: Totals,
+    /// The stream of each queue.
     queue_streams: OrdMap<QueueId, StreamName>,
 }
 
@@ -46,17 +47,6 @@ impl Snapshot {
             totals: Totals::default(),
             queue_streams: OrdMap::new(),
         }
-    }
-
-    /// Returns the snapshot after `change`, and the objects to store or delete. The current snapshot does not change.
-    pub fn apply(
-        &self,
-        change: &Change,
-        now: Timestamp,
-    ) -> Result<(Self, Vec<ObjectKey>), ChangeError> {
-        let mut edit = CatalogEdit::of(self);
-        change.apply(&mut edit, now)?;
-        Ok(edit.finish())
     }
 
     /// Adds or replaces a stream without any rule. For catalogs that mirror another source of truth, such as custom
@@ -101,7 +91,8 @@ impl Snapshot {
     /// The queue with this ID, and its stream.
     pub fn queue(&self, id: QueueId) -> Option<(&Arc<Stream>, &Queue)> {
         let stream = self.streams.get(self.queue_streams.get(&id)?)?;
-        Some((stream, stream.queues.values().find(|it| it.id == id)?))
+        let queue = stream.queues.values().find(|queue| queue.id == id)?;
+        Some((stream, queue))
     }
 
     /// All queues with their streams, ordered by ID.

@@ -181,13 +181,13 @@ impl Stream {
 
     /// Whether the stream is encrypted, or was so within its retention period before `now`.
     pub fn may_have_encrypted_records(&self, now: Timestamp) -> bool {
-        let start = self.encryption_starts.times().iter().max();
-        let stop = self.encryption_stops.times().iter().max();
+        let last_start = self.encryption_starts.times().iter().max();
+        let last_stop = self.encryption_stops.times().iter().max();
         let horizon = trim_horizon(now, self.retention_hours);
         // In a cluster, the operator notes the stop only after the spec has changed.
         self.encryption.is_some()
-            || start > stop
-            || stop.is_some_and(|it| it.plus(CLOCK_SKEW_MAX) >= horizon)
+            || last_start > last_stop
+            || last_stop.is_some_and(|stop| stop.plus(CLOCK_SKEW_MAX) >= horizon)
     }
 
     pub fn open_shard_count(&self) -> u32 {
@@ -224,17 +224,17 @@ impl Stream {
 
     /// Derives `open_shards` from `shards`. Fails if the ranges have gaps or overlaps.
     pub(super) fn rebuild_open_shards(&mut self) -> Result<(), InvalidShardRanges> {
-        let routable = self
+        let is_being_created = self
             .shards
             .values()
-            .filter(|shard| shard.status.is_routable());
-        self.open_shards = if self
-            .shards
-            .values()
-            .all(|shard| shard.status == ShardStatus::Creating)
-        {
+            .all(|shard| shard.status == ShardStatus::Creating);
+        self.open_shards = if is_being_created {
             Arc::default()
         } else {
+            let routable = self
+                .shards
+                .values()
+                .filter(|shard| shard.status.is_routable());
             Arc::new(OpenShards::new(
                 routable.map(|shard| (shard.range, shard.id)),
             )?)
@@ -243,7 +243,7 @@ impl Stream {
     }
 }
 
-/// For items that quotas bound far below 2^32.
+/// Counts items whose number a quota keeps far below 2^32.
 pub(super) fn count<T>(items: impl Iterator<Item = T>) -> u32 {
     u32::try_from(items.count()).unwrap_or(u32::MAX)
 }

@@ -28,11 +28,11 @@ pub fn highest_ordinal(shard: ShardUid, pods: &Pods) -> u64 {
 /// The health of a shard that existed before the pods were asked. Pods that did not answer are missing in `pods`.
 pub fn assess(shard: &ShardQuestion<'_>, pods: &Pods) -> ShardHealth {
     let mut voters = Vec::new();
-    // Those that can take part in an election.
+    // The replicas that can take part in an election.
     let mut usable = BTreeMap::new();
-    for (pod, node) in membership(shard, pods) {
+    for Member { pod, node } in membership(shard, pods) {
         let state = match usable_replica(shard.uid, node, pods.get(pod)) {
-            // It is joining. Unless a member names its disk, the vote is that of an earlier one.
+            // The replica is joining. Unless a member names its disk, the vote belongs to an earlier disk of the pod.
             Ok(replica) if replica.voters.is_empty() && replica.leader.as_ref() != Some(pod) => {
                 node.map_or(VoterState::LogLost, |_| VoterState::Behind)
             }
@@ -50,33 +50,48 @@ pub fn assess(shard: &ShardQuestion<'_>, pods: &Pods) -> ShardHealth {
         voters.push(Voter { pod, node, state });
     }
     voters.sort_unstable_by(|a, b| a.pod.cmp(&b.pod));
+
     // A group starts with its first write. Before that, only its first member names a leader.
     let is_unused = usable.values().all(|replica| replica.next_ordinal == 0);
     let follows = |pod: &PodName, replica: &ReplicaReport, leader: &PodName| {
         let would_follow = is_unused && reaches(pods, pod, leader);
         let named = replica.leader.as_ref();
-        named.map_or(would_follow, |it| it == leader) && reaches(pods, leader, pod)
+        named.map_or(would_follow, |named| named == leader) && reaches(pods, leader, pod)
     };
     let is_majority = |count: usize| count * 2 > voters.len();
-    let mut named = usable.values().filter_map(|it| it.leader.as_ref());
+    let mut named = usable
+        .values()
+        .filter_map(|replica| replica.leader.as_ref());
     let leader = named.find(|leader| {
         // Followers that hear a leader vouch for it, even if the observer cannot reach it.
         let agrees = match usable.get(leader) {
             Some(own) => own.leader.as_ref() == Some(*leader),
             None => !pods.contains_key(*leader),
         };
-        let followers = usable.iter().filter(|(pod, it)| follows(pod, it, leader));
+        let followers = usable
+            .iter()
+            .filter(|(pod, replica)| follows(pod, replica, leader));
         agrees && is_majority(followers.count())
     });
+
     // Without a leader, the first write elects a voter that is connected to a majority.
-    let candidates = usable.keys().filter(|_| is_unused && leader.is_none());
-    let candidates = candidates.map(|pod| {
-        let connected = usable.keys().filter(|it| are_connected(pods, pod, it));
-        (connected.count(), *pod)
-    });
-    let candidate = candidates.max().filter(|(votes, _)| is_majority(*votes));
-    let with_log = voters.iter().filter(|it| it.state != VoterState::LogLost);
-    let is_membership_known = voters.iter().all(|it| it.node.is_some());
+    let candidate = usable
+        .keys()
+        .filter(|_| is_unused && leader.is_none())
+        .map(|pod| {
+            let connected = usable
+                .keys()
+                .filter(|other| are_connected(pods, pod, other));
+            (connected.count(), *pod)
+        })
+        .max()
+        .filter(|(votes, _)| is_majority(*votes))
+        .map(|(_, pod)| pod);
+
+    let with_log = voters
+        .iter()
+        .filter(|voter| voter.state != VoterState::LogLost);
+    let is_membership_known = voters.iter().all(|voter| voter.node.is_some());
     let writes = match (leader, with_log.count()) {
         (Some(pod), _) if usable.get(pod).is_some_and(|it| it.has_lost_entries) => {
             Writes::RolledBack
@@ -89,10 +104,11 @@ pub fn assess(shard: &ShardQuestion<'_>, pods: &Pods) -> ShardHealth {
         (None, _) if candidate.is_some() => Writes::Accepted,
         (None, _) => Writes::NoLeader,
     };
+
     for voter in &mut voters {
         let is_cut_off = match (usable.get(&voter.pod), leader, candidate) {
             (Some(replica), Some(leader), _) => !follows(&voter.pod, replica, leader),
-            (Some(_), None, Some((_, candidate))) => !are_connected(pods, &voter.pod, candidate),
+            (Some(_), None, Some(candidate)) => !are_connected(pods, &voter.pod, candidate),
             _ => false,
         };
         if is_cut_off {
@@ -110,38 +126,58 @@ pub fn assess(shard: &ShardQuestion<'_>, pods: &Pods) -> ShardHealth {
 /// True unless `from` reports that `to` does not answer it.
 fn reaches(pods: &Pods, from: &PodName, to: &PodName) -> bool {
     pods.get(from)
-        .is_none_or(|it| !it.silent_peers.contains(to))
+        .is_none_or(|report| !report.silent_peers.contains(to))
 }
 
 fn are_connected(pods: &Pods, one: &PodName, other: &PodName) -> bool {
     reaches(pods, one, other) && reaches(pods, other, one)
 }
 
+/// The report about `shard` of each pod that can read its log.
 fn replicas_of(shard: ShardUid, pods: &Pods) -> impl Iterator<Item = (&PodName, &ReplicaReport)> {
     let pods = pods.iter();
     pods.filter_map(move |(pod, report)| Some((pod, report.replicas.get(&shard)?.as_ref()?)))
 }
 
-/// The voters with their disks, according to the best-informed replica. A removed replica keeps its log for a while, and
-/// with it an old membership.
-fn membership<'a>(shard: &ShardQuestion<'a>, pods: &'a Pods) -> Vec<(&'a PodName, Option<u64>)> {
+/// A voter of a shard's Raft group.
+struct Member<'a> {
+    pod: &'a PodName,
+    /// The disk that has the vote. `None` if no replica has reported the membership.
+    node: Option<u64>,
+}
+
+/// The voters according to the best-informed replica. Replicas can disagree, because a removed replica keeps its log for a while,
+/// and with the log an old membership.
+fn membership<'a>(shard: &ShardQuestion<'a>, pods: &'a Pods) -> Vec<Member<'a>> {
     let replicas: Vec<_> = replicas_of(shard.uid, pods).collect();
-    let members = replicas.iter().filter(|(_, it)| !it.voters.is_empty());
-    let best = members.max_by_key(|(pod, replica)| {
-        let followers = replicas.iter();
-        let followers = followers.filter(|(_, it)| it.leader.as_ref() == Some(pod));
+    let members = replicas
+        .iter()
+        .filter(|(_, replica)| !replica.voters.is_empty());
+    let best_informed = members.max_by_key(|(pod, replica)| {
+        let followers = replicas
+            .iter()
+            .filter(|(_, other)| other.leader.as_ref() == Some(pod));
         let is_assigned = shard.assigned.contains(pod);
         (followers.count(), replica.next_ordinal, is_assigned)
     });
-    if let Some((_, replica)) = best {
+    if let Some((_, replica)) = best_informed {
         let voters = replica.voters.iter();
-        return voters.map(|it| (&it.pod, Some(it.node))).collect();
+        return voters
+            .map(|voter| Member {
+                pod: &voter.pod,
+                node: Some(voter.node),
+            })
+            .collect();
     }
+
     let voters = match shard.known_voters {
         [] => shard.assigned,
         known => known,
     };
-    voters.iter().map(|pod| (pod, None)).collect()
+    voters
+        .iter()
+        .map(|pod| Member { pod, node: None })
+        .collect()
 }
 
 /// The replica of the voter on disk `node`, or why it cannot vote.

@@ -1,4 +1,4 @@
-//! Which logs the pods must have, according to the catalog. Only their absence is a fault.
+//! Finds the logs that the pods must have according to the catalog. A missing log is a fault only if it is one of these.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ pub fn has_logs(shard: &Shard) -> bool {
     shard.status != ShardStatus::Creating && !shard.replicas.is_empty()
 }
 
-/// Without shards whose logs are being created, or may be deleted at any moment.
+/// The shards of `stream` whose logs must exist. A log that is being created, or may be deleted at any moment, need not.
 pub fn shards_with_logs(stream: &Stream, now: Timestamp) -> impl Iterator<Item = &Arc<Shard>> {
     stream.shards.values().filter(move |shard| {
         let is_expired = trim(shard, None, stream.retention_hours, now) == Trim::Everything;

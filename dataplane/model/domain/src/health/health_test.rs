@@ -342,8 +342,14 @@ fn a_log_that_is_not_read_yet_differs_from_one_that_cannot_be_read() {
 
 fn catch_up_of(ordinal: u64, groups: &[Group]) -> CatchUp {
     let healths: Vec<_> = groups.iter().map(Group::health).collect();
-    let assigned = groups.iter().map(|it| it.assigned.as_slice());
-    catch_up(&pod(ordinal), &assigned.zip(&healths).collect::<Vec<_>>())
+    let shards = groups
+        .iter()
+        .zip(&healths)
+        .map(|(group, health)| AssignedShard {
+            assigned: &group.assigned,
+            health,
+        });
+    catch_up(&pod(ordinal), &shards.collect::<Vec<_>>())
 }
 
 fn behind(size: u64, ordinals: &[u64]) -> Group {

@@ -16,8 +16,13 @@ mod shard_health;
 #[cfg(test)]
 mod health_test;
 
+use std::time::Duration;
+
 pub use assess::{ShardQuestion, assess, highest_ordinal};
 pub use expected_logs::{has_logs, pods_with_replicas, shards_with_logs};
-pub use readiness::{CatchUp, catch_up};
+pub use readiness::{AssignedShard, CatchUp, catch_up};
 pub use report::{PodReport, ReplicaReport};
 pub use shard_health::{ShardHealth, Voter, VoterState, Writes};
+
+/// A process counts as overloaded once it has throttled puts for this long. A shorter overload is a burst.
+pub const OVERLOADED_AFTER: Duration = Duration::from_secs(3);

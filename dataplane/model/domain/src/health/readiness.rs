@@ -1,7 +1,7 @@
-//! Whether a pod that has started may report itself as ready.
+//! Decides whether a shard pod that has started may report itself as ready.
 //!
-//! A disruption budget counts ready pods. So a pod that stays not ready until it has caught up keeps a drain from taking a
-//! second one, also without an operator.
+//! A disruption budget counts ready pods. So a pod that stays not ready until it has caught up keeps a node drain from evicting a
+//! second pod, even while no operator runs.
 //!
 //! **Invariant:** a pod that a shard needs is ready, because Kubernetes evicts a pod that is not ready whatever the budget says.
 
@@ -10,46 +10,73 @@ use std::collections::BTreeSet;
 use super::{ShardHealth, VoterState, Writes};
 use crate::PodName;
 
+/// How far the replicas of a pod have caught up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CatchUp {
-    /// This many of its replicas are not known to be caught up. The pod is not ready.
+    /// This many replicas of the pod are not known to be caught up. The pod is not ready.
     Pending(usize),
-    /// Likewise, but a shard needs its vote. The pod is ready.
+    /// Some replicas are not known to be caught up, but a shard needs the pod's vote. The pod is ready.
     Needed,
     Done,
 }
 
-/// `shards` are all shards of the namespace, each with its assigned pods.
-pub fn catch_up(pod: &PodName, shards: &[(&[PodName], &ShardHealth)]) -> CatchUp {
-    let shards = shards.iter().filter(|(_, it)| it.can_tolerate_a_stop());
-    let own = shards.clone();
-    let own = own.filter(|(assigned, it)| lagging(assigned, it).any(|it| it == pod));
-    let pending = own.count();
+/// The health of a shard, with the pods that the catalog assigns to it.
+#[derive(Clone, Copy, Debug)]
+pub struct AssignedShard<'a> {
+    pub assigned: &'a [PodName],
+    pub health: &'a ShardHealth,
+}
+
+/// How far `pod` has caught up. `shards` are all shards of the namespace.
+pub fn catch_up(pod: &PodName, shards: &[AssignedShard<'_>]) -> CatchUp {
+    let replicated = shards
+        .iter()
+        .filter(|shard| shard.health.can_tolerate_a_stop());
+
+    let pending = replicated
+        .clone()
+        .filter(|shard| shard.lagging_pods().any(|lagging| lagging == pod))
+        .count();
     if pending == 0 {
         return CatchUp::Done;
     }
-    // They may not be ready either, and be evicted at the same time.
-    let evictable = shards.clone();
-    let evictable: BTreeSet<_> = evictable.flat_map(|(pods, it)| lagging(pods, it)).collect();
-    let mut with_vote = shards.filter(|(_, it)| it.has_vote(pod));
-    if with_vote.all(|(_, it)| it.has_majority_without(|pod| evictable.contains(pod))) {
+
+    // Other lagging pods may not be ready either, so Kubernetes may evict all of them at the same time.
+    let evictable: BTreeSet<_> = replicated
+        .clone()
+        .flat_map(|shard| shard.lagging_pods())
+        .collect();
+    let all_keep_majority = replicated
+        .filter(|shard| shard.health.has_vote(pod))
+        .all(|shard| {
+            shard
+                .health
+                .has_majority_without(|voter| evictable.contains(voter))
+        });
+    if all_keep_majority {
         CatchUp::Pending(pending)
     } else {
         CatchUp::Needed
     }
 }
 
-/// The pods whose replica is not known to be caught up, and those whose vote the shard still lacks.
-fn lagging<'a>(
-    assigned: &'a [PodName],
-    health: &'a ShardHealth,
-) -> impl Iterator<Item = &'a PodName> {
-    // Without a leader, a replica may have the highest ordinal only because the others do not answer.
-    let has_leader = health.writes < Writes::NoLeader;
-    let voters = health.voters.iter();
-    let voters = voters.filter(move |it| !has_leader || it.state != VoterState::CaughtUp);
-    let lacks_votes = has_leader && health.voters.len() < assigned.len();
-    let joining = assigned.iter();
-    let joining = joining.filter(move |pod| lacks_votes && health.voter(pod).is_none());
-    voters.map(|it| &it.pod).chain(joining)
+impl<'a> AssignedShard<'a> {
+    /// The pods whose replica is not known to be caught up, and those whose vote the shard still lacks.
+    fn lagging_pods(self) -> impl Iterator<Item = &'a PodName> {
+        let Self { assigned, health } = self;
+
+        // Without a leader, a replica may have the highest ordinal only because the others do not answer.
+        let has_leader = health.writes < Writes::NoLeader;
+        let behind = health
+            .voters
+            .iter()
+            .filter(move |voter| !has_leader || voter.state != VoterState::CaughtUp)
+            .map(|voter| &voter.pod);
+
+        let lacks_votes = has_leader && health.voters.len() < assigned.len();
+        let joining = assigned
+            .iter()
+            .filter(move |pod| lacks_votes && health.voter(pod).is_none());
+        behind.chain(joining)
+    }
 }

@@ -9,7 +9,7 @@ const REPLICAS_TO_TOLERATE_A_STOP: usize = 3;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ShardHealth {
-    /// By pod name.
+    /// Sorted by pod name.
     pub voters: Vec<Voter>,
     /// The pod that a majority of the voters follows.
     pub leader: Option<PodName>,
@@ -29,9 +29,9 @@ pub struct Voter {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum VoterState {
     CaughtUp,
-    /// It lacks records that were committed a while ago.
+    /// The voter lacks records that were committed a while ago.
     Behind,
-    /// Its pod answers, but does not follow the leader, or does not answer it.
+    /// Its pod answers the observer, but does not follow the leader or does not answer the leader.
     Disconnected,
     /// Its pod has not read the log yet.
     Starting,
@@ -93,7 +93,7 @@ impl ShardHealth {
 
     pub(super) fn has_vote(&self, pod: &PodName) -> bool {
         self.voter(pod)
-            .is_some_and(|it| it.state != VoterState::LogLost)
+            .is_some_and(|voter| voter.state != VoterState::LogLost)
     }
 
     /// Whether waiting can lead to a state in which any one pod may stop.
@@ -103,7 +103,9 @@ impl ShardHealth {
     }
 
     pub(super) fn has_majority_without(&self, is_stopped: impl Fn(&PodName) -> bool) -> bool {
-        let others = self.caught_up_voters().filter(|it| !is_stopped(&it.pod));
+        let others = self
+            .caught_up_voters()
+            .filter(|voter| !is_stopped(&voter.pod));
         others.count() * 2 > self.voters.len()
     }
 
@@ -123,8 +125,10 @@ impl ShardHealth {
 
     /// The voters that are not caught up, such as `pool-1 is unreachable, pool-2 is behind`.
     pub fn describe_faults(&self) -> String {
-        let faulty = self.voters.iter();
-        let faulty = faulty.filter(|voter| voter.state != VoterState::CaughtUp);
+        let faulty = self
+            .voters
+            .iter()
+            .filter(|voter| voter.state != VoterState::CaughtUp);
         let texts: Vec<_> = faulty.map(ToString::to_string).collect();
         texts.join(", ")
     }

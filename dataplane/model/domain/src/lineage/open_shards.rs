@@ -44,24 +44,27 @@ impl OpenShards {
         parents: &[ShardId],
         children: &[(HashKeyRange, ShardId)],
     ) -> Result<Self, InvalidShardRanges> {
-        let (first, last) = children
-            .first()
-            .zip(children.last())
-            .ok_or(InvalidShardRanges)?;
+        let (first_range, _) = children.first().ok_or(InvalidShardRanges)?;
+        let (last_range, _) = children.last().ok_or(InvalidShardRanges)?;
         let from = self
             .starts
-            .binary_search(&first.0.start())
+            .binary_search(&first_range.start())
             .map_err(|_| InvalidShardRanges)?;
         let replaced = from..from + parents.len();
-        let is_neighbours = !parents.is_empty() && self.ids.get(replaced.clone()) == Some(parents);
-        let is_covered = is_neighbours
-            && self.range_at(replaced.end - 1).end() == last.0.end()
-            && children
-                .windows(2)
-                .all(|pair| pair[0].0.is_directly_before(pair[1].0));
+
+        let are_parents_neighbours =
+            !parents.is_empty() && self.ids.get(replaced.clone()) == Some(parents);
+        let are_children_neighbours = children
+            .iter()
+            .zip(&children[1..])
+            .all(|((range, _), (next, _))| range.is_directly_before(*next));
+        let is_covered = are_parents_neighbours
+            && are_children_neighbours
+            && self.range_at(replaced.end - 1).end() == last_range.end();
         if !is_covered {
             return Err(InvalidShardRanges);
         }
+
         let mut table = self.clone();
         table.starts.splice(
             replaced.clone(),

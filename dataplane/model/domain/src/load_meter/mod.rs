@@ -7,7 +7,7 @@
 //!                          └► LoadReport ─► Prometheus, or a call to the pod
 //! ```
 //!
-//! A report is complete in itself. One sample of it is a reading, at any scrape interval and after any restart.
+//! A report has rates and peaks, and no counters. So a single sample tells the load, at any scrape interval and after any restart.
 
 mod readers;
 mod retries;

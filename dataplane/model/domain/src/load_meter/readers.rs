@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::PEAK_WINDOW;
 use crate::Timestamp;
 
-/// More readers of one shard replace each other. A stream has at most 20 fan-out consumers by default.
+/// Beyond this number, a new reader of the shard replaces another. A stream has at most 20 fan-out consumers by default.
 const READERS_MAX: usize = 32;
 /// The time over which the read load is averaged. One read can use five seconds of the limit.
 const LOAD_SECS: f64 = 30.0;
@@ -17,9 +17,9 @@ const LOAD_SECS: f64 = 30.0;
 const MARK_INTERVAL: Duration = Duration::from_secs(5);
 /// A reader falls behind if its lag has grown from each of this many marks to the next. A pause affects only two.
 const MARKS: usize = 4;
-/// A smaller lag is ordinary.
+/// A reader with a smaller lag than this does not count as falling behind.
 const LAG_MIN: Duration = Duration::from_secs(12);
-/// Between two marks, a slower reader is stuck and a faster one keeps up.
+/// The paces, between two marks, of a reader that falls behind. A slower reader is stuck, and a faster one keeps up.
 const PACES: std::ops::Range<f64> = 0.01..0.98;
 /// A reader competes for the read limit if it has called within this time.
 const ACTIVE_WITHIN: Duration = Duration::from_secs(10);
@@ -41,10 +41,16 @@ pub struct Read {
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Readers {
-    /// The one that has called last is at the end.
+    /// The reader that has called last is at the end.
     readers: Vec<Reader>,
-    /// The read load, and its time.
-    load: Option<(f64, Timestamp)>,
+    load: Option<DecayingLoad>,
+}
+
+/// The read load at the time of the last read. It decays exponentially from then on.
+#[derive(Clone, Copy, Debug)]
+struct DecayingLoad {
+    load: f64,
+    at: Timestamp,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -70,7 +76,9 @@ struct Mark {
 impl Readers {
     /// `cost` is in seconds of the read limit.
     pub(super) fn add(&mut self, read: Read, cost: f64, now: Timestamp) {
-        self.load = Some((self.load(now) + cost / LOAD_SECS, now));
+        let load = self.load(now) + cost / LOAD_SECS;
+        self.load = Some(DecayingLoad { load, at: now });
+
         let reader = self.calling_at(read.first_ordinal, now);
         reader.is_waiting = false;
         reader.next_ordinal = read.next_ordinal;
@@ -94,11 +102,11 @@ impl Readers {
 
     /// The reader whose last read ended before `ordinal`, or a new one. Of several, the one that has waited longest.
     fn calling_at(&mut self, ordinal: u64, now: Timestamp) -> &mut Reader {
-        let mut reader = match self
+        let known = self
             .readers
             .iter()
-            .position(|it| it.next_ordinal == ordinal)
-        {
+            .position(|reader| reader.next_ordinal == ordinal);
+        let mut reader = match known {
             Some(index) => self.readers.remove(index),
             None => Reader::default(),
         };
@@ -106,7 +114,7 @@ impl Readers {
         reader.called_at = now;
         if self.readers.len() == READERS_MAX {
             // Single reads must not push out a slow reader, which comes rarely.
-            let single = self.readers.iter().position(|it| it.marks.len() <= 1);
+            let single = self.readers.iter().position(|other| other.marks.len() <= 1);
             self.readers.remove(single.unwrap_or(0));
         }
         self.readers.push(reader);
@@ -114,32 +122,41 @@ impl Readers {
     }
 
     pub(super) fn load(&self, now: Timestamp) -> f64 {
-        self.load.map_or(0.0, |(load, at)| {
+        self.load.map_or(0.0, |DecayingLoad { load, at }| {
             load * (-now.saturating_since(at).as_secs_f64() / LOAD_SECS).exp()
         })
     }
 
     pub(super) fn slowest_pace(&self, now: Timestamp) -> f64 {
-        let paces = self.readers.iter().filter_map(|it| it.slow_pace(now));
+        let paces = self
+            .readers
+            .iter()
+            .filter_map(|reader| reader.slow_pace(now));
         paces.fold(self.pace_within_limit(now), f64::min)
     }
 
-    /// Readers that compete for the read limit take turns: one catches up completely, while the others read nothing. So
-    /// none of them has a slow pace, and only the sum of their needs shows that they cannot all keep up.
+    /// The pace that the read limit allows each reader.
+    ///
+    /// Readers that compete for the limit alternate: one catches up completely, while the others read nothing. So none of them has
+    /// a slow pace, and only the sum of their needs shows that they cannot all keep up.
     fn pace_within_limit(&self, now: Timestamp) -> f64 {
-        let is_active = |it: &&Reader| now.saturating_since(it.called_at) <= ACTIVE_WITHIN;
-        let active = self.readers.iter().filter(is_active);
-        if !active.clone().any(|it| it.is_waiting) {
+        let active = self
+            .readers
+            .iter()
+            .filter(|reader| now.saturating_since(reader.called_at) <= ACTIVE_WITHIN);
+        if !active.clone().any(|reader| reader.is_waiting) {
             return 1.0;
         }
-        // One that has hardly had a turn needs as much as the others.
+
+        // A throttled reader that has read too little to be measured is assumed to need as much as the least of the others.
         let least = active
             .clone()
             .filter_map(Reader::need)
-            .filter(|it| *it > 0.0)
+            .filter(|need| *need > 0.0)
             .reduce(f64::min);
-        let needs = active.filter_map(|it| it.need().or(least.filter(|_| it.is_waiting)));
-        let need: f64 = needs.sum();
+        let need: f64 = active
+            .filter_map(|reader| reader.need().or(least.filter(|_| reader.is_waiting)))
+            .sum();
         if need > USABLE { USABLE / need } else { 1.0 }
     }
 }
@@ -166,6 +183,7 @@ impl Reader {
     }
 }
 
+/// How many seconds of the shard a reader has read in each second between two marks.
 fn pace(from: &Mark, to: &Mark) -> f64 {
     let read = to.arrival.saturating_since(from.arrival);
     read.div_duration_f64(to.at.saturating_since(from.at))

@@ -1,4 +1,4 @@
-//! The writes of the last seconds, and their peaks.
+//! Measures the write rates of a shard over the last seconds, and the peaks of its bursts.
 
 use std::collections::VecDeque;
 use std::ops::AddAssign;
@@ -49,6 +49,7 @@ impl AddAssign for Cost {
     }
 }
 
+/// The records that arrived within one [`SLOT`].
 #[derive(Clone, Copy, Debug)]
 struct Slot {
     first_at: Timestamp,
@@ -77,8 +78,17 @@ pub(super) struct Writes {
     /// Oldest first. The last one is not in `peaks` yet.
     slots: VecDeque<Slot>,
     peaks: VecDeque<Peak>,
-    /// The key of the last record, and the size of its run.
-    run: Option<(u64, f64)>,
+    /// The run that the last record belongs to. `None` if that record has no key.
+    run: Option<KeyRun>,
+}
+
+/// Consecutive records with the same key.
+#[derive(Clone, Copy, Debug)]
+struct KeyRun {
+    /// A hash of the key.
+    key: u64,
+    /// What the records have added to the burst.
+    size: f64,
 }
 
 impl Writes {
@@ -102,9 +112,12 @@ impl Writes {
         let burst = Cost { bytes, ..cost }.times(new);
         slot.burst += burst;
         let size = burst.highest();
-        let run = self.run.filter(|(last, _)| Some(*last) == key);
-        let before = run.map_or(0.0, |(_, size)| size);
-        self.run = key.map(|key| (key, before + size));
+        let continued = self.run.filter(|run| Some(run.key) == key);
+        let before = continued.map_or(0.0, |run| run.size);
+        self.run = key.map(|key| KeyRun {
+            key,
+            size: before + size,
+        });
         slot.record_squares += size * size;
         slot.run_squares += size * (size + 2.0 * before);
         if is_admitted {
@@ -123,7 +136,8 @@ impl Writes {
                     if peak.load >= last.load || peak.rate > last.rate {
                         last.at = peak.at;
                     }
-                    (last.load, last.rate) = (last.load.max(peak.load), last.rate.max(peak.rate));
+                    last.load = last.load.max(peak.load);
+                    last.rate = last.rate.max(peak.rate);
                 }
                 None => self.peaks.push_back(peak),
             }
@@ -186,7 +200,7 @@ impl Writes {
         let rate = |of: fn(&Slot) -> Cost| {
             let mut sum = Cost::default();
             let slots = self.slots.iter().rev();
-            for slot in slots.take_while(|it| now.saturating_since(it.first_at) < RATE_WINDOW) {
+            for slot in slots.take_while(|slot| now.saturating_since(slot.first_at) < RATE_WINDOW) {
                 sum += of(slot);
             }
             sum.highest() / RATE_WINDOW.as_secs_f64()
@@ -197,6 +211,7 @@ impl Writes {
             throttled: rate(|slot| slot.throttled),
             ..LoadReport::IDLE
         };
+
         let height = |peak: &Peak| {
             if rates.is_held_back() {
                 peak.rate
@@ -204,13 +219,20 @@ impl Writes {
                 peak.load
             }
         };
-        let peaks = self.peaks.iter().copied().chain(self.newest_peak());
-        let peaks = peaks.filter(|peak| now.saturating_since(peak.at) <= PEAK_WINDOW);
-        let peak = peaks.clone().map(|it| height(&it)).fold(0.0, f64::max);
-        let near = peaks.filter(|it| height(it) >= NEAR * peak).map(|it| it.at);
-        let age = near.max().map(|at| now.saturating_since(at));
+        let recent = self
+            .peaks
+            .iter()
+            .copied()
+            .chain(self.newest_peak())
+            .filter(|peak| now.saturating_since(peak.at) <= PEAK_WINDOW);
+        let highest = recent.clone().map(|peak| height(&peak)).fold(0.0, f64::max);
+        let last_near_highest = recent
+            .filter(|peak| height(peak) >= NEAR * highest)
+            .map(|peak| peak.at)
+            .max();
+        let age = last_near_highest.map(|at| now.saturating_since(at));
         LoadReport {
-            peak,
+            peak: highest,
             peak_age_secs: age.unwrap_or_default().as_secs_f64(),
             ..rates
         }

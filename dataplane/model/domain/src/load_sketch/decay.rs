@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use crate::Timestamp;
-use crate::retention::CLOCK_SKEW_MAX;
+use crate::time::CLOCK_SKEW_MAX;
 
 /// Weights halve in this time. It is long enough for a shard with only a few writes per second, and short enough to
 /// follow a moving load within a minute.

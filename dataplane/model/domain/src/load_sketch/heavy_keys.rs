@@ -52,9 +52,11 @@ impl HeavyKeys {
         } else if self.counters.len() < COUNTERS_MAX {
             self.counters.push(new);
         } else {
-            let lightest = self.counters.iter_mut();
-            let lightest = lightest.min_by(|one, other| one.weight.total_cmp(&other.weight));
-            let lightest = lightest.expect("there are 32");
+            let lightest = self
+                .counters
+                .iter_mut()
+                .min_by(|one, other| one.weight.total_cmp(&other.weight))
+                .expect("there are 32");
             *lightest = Counter {
                 key: new.key,
                 weight: lightest.weight + new.weight,

@@ -32,10 +32,12 @@ pub(super) fn rank(
     let below: f64 = buckets.weights()[..index].iter().sum();
     let bucket = buckets.range_of(index).unwrap_or(range);
     let certain = |is_counted: &dyn Fn(HashKey) -> bool| -> f64 {
-        let in_bucket = heavy.counters().iter();
-        let in_bucket = in_bucket.filter(|counter| bucket.contains(counter.key));
-        let counted = in_bucket.filter(|counter| is_counted(counter.key));
-        counted.map(|counter| counter.guaranteed()).sum()
+        heavy
+            .counters()
+            .iter()
+            .filter(|counter| bucket.contains(counter.key) && is_counted(counter.key))
+            .map(|counter| counter.guaranteed())
+            .sum()
     };
     let left = certain(&|heavy| heavy < key).min(weight);
     let right = certain(&|heavy| heavy >= key).min(weight - left);
@@ -117,7 +119,7 @@ fn pieces(buckets: &Buckets, heavy: &HeavyKeys) -> Vec<Piece> {
     let mut heavy: Vec<_> = heavy
         .counters()
         .iter()
-        .filter(|it| it.guaranteed() > 0.0)
+        .filter(|counter| counter.guaranteed() > 0.0)
         .collect();
     heavy.sort_by_key(|counter| counter.key);
     let mut pieces = Vec::with_capacity(BUCKETS + 2 * heavy.len());

@@ -41,7 +41,11 @@ impl FromStr for StreamArn {
 
     fn from_str(text: &str) -> Result<Self, InvalidArn> {
         let invalid = InvalidArn("stream");
-        let (region, account, resource) = kinesis_resource(text).ok_or(invalid)?;
+        let KinesisArn {
+            region,
+            account,
+            resource,
+        } = KinesisArn::parse(text).ok_or(invalid)?;
         let stream = resource
             .strip_prefix("stream/")
             .and_then(|name| name.parse().ok())
@@ -114,7 +118,11 @@ impl FromStr for QueueArn {
 
     fn from_str(text: &str) -> Result<Self, InvalidArn> {
         let invalid = InvalidArn("queue");
-        let (region, account, resource) = kinesis_resource(text).ok_or(invalid)?;
+        let KinesisArn {
+            region,
+            account,
+            resource,
+        } = KinesisArn::parse(text).ok_or(invalid)?;
         let id = resource.strip_prefix("queue/").ok_or(invalid)?;
         // Permissions match the text of an ARN, so a queue must have only one.
         if id.bytes().any(|byte| byte.is_ascii_uppercase()) {
@@ -128,19 +136,29 @@ impl FromStr for QueueArn {
     }
 }
 
-fn kinesis_resource(text: &str) -> Option<(Region, AccountId, &str)> {
-    let mut parts = text.splitn(6, ':');
-    let is_kinesis = parts.next() == Some("arn")
-        && parts
-            .next()
-            .is_some_and(|partition| partition.starts_with("aws"))
-        && parts.next() == Some("kinesis");
-    if !is_kinesis {
-        return None;
+/// The parts of any ARN of Kinesis.
+struct KinesisArn<'a> {
+    region: Region,
+    account: AccountId,
+    /// The last part, such as `stream/orders`.
+    resource: &'a str,
+}
+
+impl<'a> KinesisArn<'a> {
+    fn parse(text: &'a str) -> Option<Self> {
+        let mut parts = text.splitn(6, ':');
+        let is_kinesis = parts.next() == Some("arn")
+            && parts
+                .next()
+                .is_some_and(|partition| partition.starts_with("aws"))
+            && parts.next() == Some("kinesis");
+        if !is_kinesis {
+            return None;
+        }
+        Some(Self {
+            region: parts.next()?.parse().ok()?,
+            account: parts.next()?.parse().ok()?,
+            resource: parts.next()?,
+        })
     }
-    Some((
-        parts.next()?.parse().ok()?,
-        parts.next()?.parse().ok()?,
-        parts.next()?,
-    ))
 }

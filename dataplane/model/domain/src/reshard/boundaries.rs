@@ -25,7 +25,9 @@ pub(super) fn operations(
         let after = added.partition_point(|key| *key <= range.end());
         &added[first..after]
     };
-    let to_split = shards.iter().filter(|it| !inside(it.0).is_empty());
+    let to_split = shards
+        .iter()
+        .filter(|(range, _)| !inside(*range).is_empty());
     let splits = to_split.map(|&(range, shard)| Operation::Split {
         shard,
         at: first_cuts(inside(range)),
@@ -44,7 +46,8 @@ pub(super) fn operations(
     splits.chain(merges).collect()
 }
 
-/// The cuts of one split. If it cannot make all, it leaves the others to as few children as the fewest generations allow.
+/// The cuts that the first split of a shard makes. If one split cannot make all `cuts`, it leaves the others to its children: to
+/// as few children as possible without an additional generation.
 fn first_cuts(cuts: &[HashKey]) -> Vec<HashKey> {
     if cuts.len() < SPLIT_CHILDREN_MAX {
         return cuts.to_vec();
@@ -57,7 +60,15 @@ fn first_cuts(cuts: &[HashKey]) -> Vec<HashKey> {
     (1..SPLIT_CHILDREN_MAX).map(cut_before).collect()
 }
 
-/// The order in which the boundaries are removed: each one before those next to it with a higher rank.
+/// The order in which two neighbouring boundaries are removed: the one with the lower rank goes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct MergeRank {
+    /// The level in the tree of merges, counted from the leaves.
+    level: u32,
+    position: usize,
+}
+
+/// The rank of each boundary in `removed`.
 ///
 /// The parts of a future shard are the leaves of a binary tree. The boundary at position `p` is on the level of the
 /// trailing zeros of `p`. A part that a split must create first is a generation late, and takes two aligned positions.
@@ -66,7 +77,7 @@ fn merge_ranks(
     shards: &[(HashKeyRange, ShardId)],
     added: &[HashKey],
     removed: &[HashKey],
-) -> BTreeMap<HashKey, (u32, usize)> {
+) -> BTreeMap<HashKey, MergeRank> {
     let starts = shards.iter().map(|(range, _)| range.start());
     let kept = starts.filter(|key| removed.binary_search(key).is_err());
     let mut future: Vec<_> = kept.chain(added.iter().copied()).collect();
@@ -85,7 +96,8 @@ fn merge_ranks(
             if index + 1 == keys.len() && is_added(Some(next)) {
                 position = position.next_multiple_of(2);
             }
-            ranks.insert(*key, (position.trailing_zeros(), position));
+            let level = position.trailing_zeros();
+            ranks.insert(*key, MergeRank { level, position });
         }
     }
     ranks

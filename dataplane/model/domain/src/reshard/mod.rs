@@ -14,10 +14,12 @@
 
 mod boundaries;
 mod operation;
+mod plan;
 mod step;
 mod uniform;
 
-pub use operation::{Operation, next_batch, next_operations};
+pub use operation::Operation;
+pub use plan::{next_batch, next_operations};
 pub use step::{ShardFacts, Step, last_arrival, next_steps};
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::Stream;
-use crate::retention::CLOCK_SKEW_MAX;
+use crate::time::CLOCK_SKEW_MAX;
 use crate::{StreamName, Timestamp};
 
 const FORMAT: u32 = 1;

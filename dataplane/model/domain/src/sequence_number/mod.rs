@@ -25,7 +25,7 @@ use thiserror::Error;
 pub use u192::SequenceNumberText;
 use u192::U192;
 
-use crate::retention::CLOCK_SKEW_MAX;
+use crate::time::CLOCK_SKEW_MAX;
 use crate::{ShardId, Timestamp};
 
 /// The text is not a sequence number.

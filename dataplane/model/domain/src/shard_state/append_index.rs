@@ -1,20 +1,30 @@
 //! A compact index of a shard's recent appends, by token or by call. It drops them by age, the oldest first.
 //!
-//! Age has two measures, and the higher one counts. Neither is above the true age if a clock jumps or the process is paused:
+//! Age has two measures, and the higher one counts. Neither measure exceeds the true age if a clock jumps or the process is paused:
 //!
-//! * The sum of the time between appends, with at most [`RecentAppends::STEP_MAX`] for each.
-//! * The number of ticks, which the process gives once a second. They age an idle shard, and one whose arrival times stand still.
+//! * The sum of the time between appends, with at most [`ages::STEP_MAX`] for each.
+//! * The number of ticks, which the process gives once a second. They age the entries of an idle shard, and of a shard whose
+//!   arrival times do not advance.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::{AppendNumbers, BytesByAge, RecentAppends};
+use super::ages::{self, BytesByAge};
 use crate::Timestamp;
 
 /// A span ends after this many ticks, or when it covers `SPAN_MILLIS`. Its entries expire together.
 const SPAN_TICKS: u32 = 2;
 const SPAN_MILLIS: u16 = 3_000;
 const CAPACITY_MIN: usize = 8;
+
+/// The ordinals and the arrival time of an append: the result for a retry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AppendNumbers {
+    /// The ordinal of the append's first record.
+    pub first_ordinal: u64,
+    /// When the records arrived; a part of their sequence numbers.
+    pub arrival: Timestamp,
+}
 
 /// 96 bits of a token or call ID. The chance of a wrong match is 2^-96 for each entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,23 +49,29 @@ struct Entry<T> {
     key: Key,
     /// The number of the previous entry in the same bucket.
     previous: u32,
-    /// Relative to the span, as is `millis`.
-    ordinal: u16,
-    millis: u16,
+    offset: SpanOffset,
     value: T,
 }
 
-/// Consecutive entries.
+/// The ordinal and the arrival time of an entry, relative to the first entry of its span.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+struct SpanOffset {
+    ordinal: u16,
+    millis: u16,
+}
+
+/// Consecutive entries that expire together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Span {
-    /// Of the first entry.
+    /// The ordinal and the arrival time of the first entry.
     numbers: AppendNumbers,
+    /// The number of the first entry.
     first: u32,
     /// The age clock at the last entry.
     last: AgeClock,
 }
 
-/// Both values wrap.
+/// The two measures of age. Both values wrap.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct AgeClock {
     stepped_millis: u32,
@@ -65,7 +81,7 @@ struct AgeClock {
 impl AgeClock {
     fn since(self, earlier: Self) -> Duration {
         let stepped = self.stepped_millis.wrapping_sub(earlier.stepped_millis);
-        // The first tick may have come at once.
+        // The first tick may have come right after the entry, so it does not count.
         let ticked = self.ticks.wrapping_sub(earlier.ticks).saturating_sub(1);
         Duration::from_millis(u64::from(stepped).max(u64::from(ticked) * 1_000))
     }
@@ -103,7 +119,7 @@ impl<T> Default for AppendIndex<T> {
     reason = "numbers wrap, and a step is at most a second"
 )]
 impl<T: Copy> AppendIndex<T> {
-    /// With its bucket, and the quarter that is kept free.
+    /// The memory of an entry, with its bucket and its share of the quarter that is kept free.
     pub(super) const ENTRY_BYTES: usize = (size_of::<Entry<T>>() + size_of::<u32>()) * 5 / 4;
 
     pub(super) fn len(&self) -> usize {
@@ -119,7 +135,7 @@ impl<T: Copy> AppendIndex<T> {
 
     /// Adds an entry, and drops those that are older than `kept`.
     pub(super) fn insert(&mut self, key: Key, numbers: AppendNumbers, value: T, kept: Duration) {
-        let step = RecentAppends::step(self.newest_arrival, numbers.arrival).as_millis() as u32;
+        let step = ages::step(self.newest_arrival, numbers.arrival).as_millis() as u32;
         self.clock.stepped_millis = self.clock.stepped_millis.wrapping_add(step);
         self.newest_arrival = numbers.arrival;
         self.expire(kept);
@@ -127,13 +143,12 @@ impl<T: Copy> AppendIndex<T> {
             self.resize();
         }
         let number = self.first.wrapping_add(self.entries.len() as u32);
-        let (ordinal, millis) = self.add_to_span(number, numbers);
+        let offset = self.add_to_span(number, numbers);
         let bucket = key.bucket(self.buckets.len());
         self.entries.push_back(Entry {
             key,
             previous: std::mem::replace(&mut self.buckets[bucket], number),
-            ordinal,
-            millis,
+            offset,
             value,
         });
     }
@@ -145,10 +160,12 @@ impl<T: Copy> AppendIndex<T> {
         steps_max: usize,
     ) -> impl Iterator<Item = (AppendNumbers, T)> {
         let position = |number: u32, before: usize| {
-            Some(number.wrapping_sub(self.first) as usize).filter(|it| *it < before)
+            Some(number.wrapping_sub(self.first) as usize).filter(|position| *position < before)
         };
-        let newest = self.buckets.get(key.bucket(self.buckets.len()));
-        let newest = newest.and_then(|number| position(*number, self.entries.len()));
+        let newest = self
+            .buckets
+            .get(key.bucket(self.buckets.len()))
+            .and_then(|number| position(*number, self.entries.len()));
         std::iter::successors(newest, move |&at| position(self.entries[at].previous, at))
             .take(steps_max)
             .filter(move |&at| self.entries[at].key == key)
@@ -180,17 +197,19 @@ impl<T: Copy> AppendIndex<T> {
     }
 
     fn numbers_at(&self, at: usize) -> AppendNumbers {
-        let after = self.spans.partition_point(|it| self.position_of(it) <= at);
+        let after = self
+            .spans
+            .partition_point(|span| self.position_of(span) <= at);
         let base = self.spans[after - 1].numbers;
-        let entry = &self.entries[at];
+        let offset = self.entries[at].offset;
         AppendNumbers {
-            first_ordinal: base.first_ordinal + u64::from(entry.ordinal),
-            arrival: Timestamp::from_millis(base.arrival.as_millis() + u64::from(entry.millis)),
+            first_ordinal: base.first_ordinal + u64::from(offset.ordinal),
+            arrival: Timestamp::from_millis(base.arrival.as_millis() + u64::from(offset.millis)),
         }
     }
 
-    /// Returns `numbers` relative to the last span. Starts a new one if they do not fit.
-    fn add_to_span(&mut self, number: u32, numbers: AppendNumbers) -> (u16, u16) {
+    /// Returns `numbers` relative to the last span. Starts a new span if they do not fit.
+    fn add_to_span(&mut self, number: u32, numbers: AppendNumbers) -> SpanOffset {
         let offset = |value: u64, base: u64| u16::try_from(value.checked_sub(base)?).ok();
         if let Some(span) = self.spans.back_mut()
             && span.last.ticks / SPAN_TICKS == self.clock.ticks / SPAN_TICKS
@@ -202,14 +221,14 @@ impl<T: Copy> AppendIndex<T> {
             && millis < SPAN_MILLIS
         {
             span.last = self.clock;
-            return (ordinal, millis);
+            return SpanOffset { ordinal, millis };
         }
         self.spans.push_back(Span {
             numbers,
             first: number,
             last: self.clock,
         });
-        (0, 0)
+        SpanOffset::default()
     }
 
     fn expire(&mut self, kept: Duration) {

@@ -4,16 +4,19 @@
 //! **Invariant:** an append succeeds only if it starts at `next_ordinal` of an open shard. Ordinals therefore have no
 //! gaps, and a repeated or outdated command has no effect.
 
+mod ages;
 mod append_index;
 mod command;
 mod recent_appends;
 mod recent_calls;
 mod retry_window;
 
+pub use ages::BytesByAge;
+pub use append_index::AppendNumbers;
 pub use command::{AppendToken, Applied, Refusal, ShardCommand, TokenOfAppend};
-pub use recent_appends::{AppendNumbers, RecentAppends};
+pub use recent_appends::RecentAppends;
 pub use recent_calls::{CallId, CallRun, RecentCalls, RunOfEntry, StoredRun};
-pub use retry_window::{BytesByAge, RetryWindow};
+pub use retry_window::RetryWindow;
 use serde::{Deserialize, Serialize};
 
 use crate::retention::arrival_after;

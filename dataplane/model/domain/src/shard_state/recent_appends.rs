@@ -6,8 +6,9 @@
 
 use std::time::Duration;
 
-use super::append_index::{AppendIndex, Key};
-use super::{AppendToken, BytesByAge, CallRun, RecentCalls, RetryWindow};
+use super::ages::{self, BytesByAge};
+use super::append_index::{AppendIndex, AppendNumbers, Key};
+use super::{AppendToken, CallRun, RecentCalls};
 use crate::Timestamp;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,20 +18,11 @@ pub struct RecentAppends {
     pub calls: RecentCalls,
 }
 
-/// The ordinals and the arrival time of an append: the result for a retry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct AppendNumbers {
-    /// The ordinal of the append's first record.
-    pub first_ordinal: u64,
-    /// When the records arrived; a part of their sequence numbers.
-    pub arrival: Timestamp,
-}
-
 impl RecentAppends {
     /// How long a token is kept if there is room. Well above the time for which a gateway retries (some seconds).
     pub const AGE_MAX: Duration = Duration::from_mins(1);
     /// The maximum time that counts between two appends.
-    pub const STEP_MAX: Duration = Duration::from_secs(1);
+    pub const STEP_MAX: Duration = ages::STEP_MAX;
     /// The memory for the token and the call of an append.
     pub const APPEND_BYTES: usize =
         AppendIndex::<()>::ENTRY_BYTES + AppendIndex::<CallRun>::ENTRY_BYTES;
@@ -54,14 +46,14 @@ impl RecentAppends {
 
     /// Counts a second, drops the tokens and calls that are older than `window`, and adds the others to `ages`.
     pub fn tick(&mut self, window: Duration, ages: &mut BytesByAge) {
-        let kept = |most| window.clamp(RetryWindow::MIN, most);
+        let kept = |most| window.clamp(ages::AGE_MIN, most);
         self.tokens.tick(kept(Self::AGE_MAX), ages);
         self.calls.runs.tick(kept(RecentCalls::AGE_MAX), ages);
     }
 
     /// The part of the time between two appends that counts towards age.
     pub fn step(before: Timestamp, after: Timestamp) -> Duration {
-        after.saturating_since(before).min(Self::STEP_MAX)
+        ages::step(before, after)
     }
 
     pub fn clear(&mut self) {

@@ -4,8 +4,8 @@
 
 use std::time::Duration;
 
-use super::AppendNumbers;
-use super::append_index::{AppendIndex, Key};
+use super::ages::CALL_AGE_MAX;
+use super::append_index::{AppendIndex, AppendNumbers, Key};
 use crate::Timestamp;
 
 /// Identifies a `PutRecord` or `PutRecords` call in all its attempts: a hash of its invocation ID, caller and records.
@@ -62,8 +62,8 @@ pub struct RecentCalls {
 }
 
 impl RecentCalls {
-    /// Twice the read timeout of boto3, the longest default of an SDK.
-    pub const AGE_MAX: Duration = Duration::from_mins(2);
+    /// How long a call is kept if there is room. It covers the retries of an SDK.
+    pub const AGE_MAX: Duration = CALL_AGE_MAX;
     /// Bounds a search if many calls have one ID. A call of 500 records has at most 250 runs.
     const SEARCHED_MAX: usize = 1_024;
 
@@ -80,9 +80,10 @@ impl RecentCalls {
     /// The runs of `call` that are at most [`Self::AGE_MAX`] old, in the order of the log.
     pub fn find(&self, call: CallId, now: Timestamp) -> Vec<StoredRun> {
         let oldest = now.minus(Self::AGE_MAX);
-        let runs = self.runs.find(call.key(), Self::SEARCHED_MAX);
-        let runs = runs.filter(|(numbers, _)| numbers.arrival >= oldest);
-        let mut runs: Vec<_> = runs
+        let mut runs: Vec<_> = self
+            .runs
+            .find(call.key(), Self::SEARCHED_MAX)
+            .filter(|(numbers, _)| numbers.arrival >= oldest)
             .map(|(numbers, run)| StoredRun { run, numbers })
             .collect();
         runs.reverse();

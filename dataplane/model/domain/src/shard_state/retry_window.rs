@@ -4,30 +4,12 @@
 
 use std::time::Duration;
 
-use super::{RecentAppends, RecentCalls};
+use super::RecentAppends;
+use super::ages::{AGE_MIN, BytesByAge};
 
-#[allow(clippy::cast_possible_truncation, reason = "two minutes")]
-const AGES: usize = RecentCalls::AGE_MAX.as_secs() as usize + 1;
 /// The appends of one second may take this part of the free budget. A larger part lets a burst use it up, and nothing is admitted
 /// until the burst expires.
 const FREE_PARTS: usize = 8;
-
-/// The memory of tokens and calls, by their age in seconds.
-#[derive(Clone, Debug)]
-pub struct BytesByAge([usize; AGES]);
-
-impl Default for BytesByAge {
-    fn default() -> Self {
-        Self([0; AGES])
-    }
-}
-
-impl BytesByAge {
-    pub(super) fn add(&mut self, age: Duration, bytes: usize) {
-        let seconds = usize::try_from(age.as_secs()).unwrap_or(AGES);
-        self.0[seconds.min(AGES - 1)] += bytes;
-    }
-}
 
 /// What a budget allows for the next second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,14 +21,15 @@ pub struct RetryWindow {
 }
 
 impl RetryWindow {
-    /// A gateway retries an append for 10 s, and waits up to 4 s for the last attempt.
-    pub const MIN: Duration = Duration::from_secs(20);
+    /// The shortest window. It covers the retries of a gateway.
+    pub const MIN: Duration = AGE_MIN;
 
+    /// The longest window whose tokens and calls fit into `budget_bytes`.
     pub fn within(budget_bytes: usize, ages: &BytesByAge) -> Self {
         let mut sum = 0;
         let mut free = budget_bytes;
         let mut length = Self::MIN;
-        for (age, bytes) in (0..).map(Duration::from_secs).zip(ages.0) {
+        for (age, bytes) in ages.youngest_first() {
             sum += bytes;
             if age <= Self::MIN {
                 free = budget_bytes.saturating_sub(sum);
@@ -65,7 +48,7 @@ impl RetryWindow {
 mod tests {
     use super::*;
     use crate::Timestamp;
-    use crate::shard_state::{AppendToken, CallId, CallRun, RunOfEntry};
+    use crate::shard_state::{AppendToken, CallId, CallRun, RecentCalls, RunOfEntry};
 
     const BUDGET: usize = 1 << 20;
 

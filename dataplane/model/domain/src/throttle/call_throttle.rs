@@ -53,7 +53,15 @@ impl CallRate {
 /// The rate limiters of an account's control-plane calls.
 #[derive(Debug, Default)]
 pub struct CallThrottle {
-    limiters: HashMap<(&'static str, Option<StreamName>), Bucket>,
+    limiters: HashMap<LimiterKey, Bucket>,
+}
+
+/// The calls that share one rate limiter.
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct LimiterKey {
+    operation: &'static str,
+    /// `None` if the limit is that of the account.
+    stream: Option<StreamName>,
 }
 
 impl CallThrottle {
@@ -73,10 +81,10 @@ impl CallThrottle {
         };
         if self.limiters.len() >= BUCKETS_MAX {
             self.limiters
-                .retain(|(operation, _), bucket| !is_full(operation, *bucket, now));
+                .retain(|key, bucket| !is_full(key.operation, *bucket, now));
         }
         self.limiters
-            .entry((operation, stream))
+            .entry(LimiterKey { operation, stream })
             .or_insert_with(|| Bucket::new(rate.per_sec, now))
             .take(now, 1)
     }

@@ -5,14 +5,14 @@ use serde::{Deserialize, Serialize};
 use super::ShardEnd;
 use crate::Timestamp;
 
-/// All that a reader needs besides the chunks.
+/// What a reader of an archived shard needs besides its chunks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Archive {
     /// Earlier entries have expired. It is `end_index` if no record is left.
     pub start_index: u64,
     /// Entries from `start_index` on that arrived earlier have expired too.
     pub expired_before: Timestamp,
-    /// No record follows. The bucket may have more: the lost part of a log that was restored.
+    /// The index after the last entry. The bucket may have later entries, which a restored log has lost and which are not served.
     pub end_index: u64,
     pub next_ordinal: u64,
     pub last_arrival: Timestamp,
@@ -21,7 +21,9 @@ pub struct Archive {
 impl Archive {
     pub fn of(end: &ShardEnd) -> Self {
         Self {
-            start_index: end.cold_range().map_or(end.end_index, |it| it.start_index),
+            start_index: end
+                .cold_range()
+                .map_or(end.end_index, |range| range.start_index),
             expired_before: end.expired_before,
             end_index: end.end_index,
             next_ordinal: end.next_ordinal,
@@ -51,8 +53,8 @@ impl Archive {
         self.start_index < self.end_index && self.next_ordinal > 0
     }
 
-    /// Combines two descriptions of one shard. What has expired in either stays so, because its chunks may be deleted. The ends can
-    /// differ in entries without records. `None` if they differ in records.
+    /// Combines two descriptions of one shard. What has expired in either one stays expired, because its chunks may be deleted.
+    /// The two ends can differ in entries without records. Returns `None` if they differ in records.
     pub fn merge(self, other: Self) -> Option<Self> {
         let end_index = self.end_index.max(other.end_index);
         (self.next_ordinal == other.next_ordinal).then(|| Self {

@@ -46,7 +46,7 @@ impl ChunkName {
         format!("shards/{shard}/")
     }
 
-    /// Sorts after the chunks that end at `index` or earlier, and before all others.
+    /// A name that sorts after the chunks that end at `index` or earlier, and before all others.
     pub fn after(shard: ShardUid, index: u64) -> String {
         format!("{}.", stem(shard, index))
     }
@@ -95,10 +95,11 @@ impl FromStr for ChunkName {
     type Err = InvalidChunkName;
 
     fn from_str(text: &str) -> Result<Self, InvalidChunkName> {
-        let chunk = parse(text).filter(|it| it.first_index < it.end_index);
-        // Only the one spelling sorts correctly, and names the object.
-        let chunk = chunk.filter(|it| it.to_string() == text);
-        chunk.ok_or(InvalidChunkName)
+        parse(text)
+            .filter(|chunk| chunk.first_index < chunk.end_index)
+            // Only the canonical spelling sorts correctly, and names the object.
+            .filter(|chunk| chunk.to_string() == text)
+            .ok_or(InvalidChunkName)
     }
 }
 

@@ -1,4 +1,6 @@
-//! What a listing of a shard's chunks shows. Chunks may overlap, because a former leader may upload too.
+//! Interprets listings of a shard's chunks: which entries the bucket has, which of them have expired, and where a record is.
+//!
+//! Chunks may overlap, because a former leader may upload too.
 
 use std::ops::Range;
 
@@ -82,19 +84,27 @@ impl Target {
         }
     }
 
-    /// The values just before the chunk, and at its end. They are below the target's if the target comes later.
-    fn values_of(self, chunk: &ChunkName) -> (Option<u64>, Option<u64>) {
+    /// The values that `chunk` lies between, in the unit of this target.
+    fn values_of(self, chunk: &ChunkName) -> ChunkValues {
         match self {
-            Self::Ordinal(_) => (
-                chunk.first_ordinal.checked_sub(1),
-                chunk.next_ordinal.checked_sub(1),
-            ),
-            Self::Time(_) => (
-                Some(chunk.previous_time.as_millis()),
-                Some(chunk.last_time.as_millis()),
-            ),
+            Self::Ordinal(_) => ChunkValues {
+                previous: chunk.first_ordinal.checked_sub(1),
+                last: chunk.next_ordinal.checked_sub(1),
+            },
+            Self::Time(_) => ChunkValues {
+                previous: Some(chunk.previous_time.as_millis()),
+                last: Some(chunk.last_time.as_millis()),
+            },
         }
     }
+}
+
+/// The ordinals or times around a chunk. `None` stands for a place before the first record, and precedes every target.
+struct ChunkValues {
+    /// The value just before the chunk.
+    previous: Option<u64>,
+    /// The value at the end of the chunk.
+    last: Option<u64>,
 }
 
 /// Finds the chunk of a [`Target`] with few listings: it interpolates, and every third step bisects.
@@ -147,7 +157,7 @@ impl Search {
         Some(start + offset)
     }
 
-    /// Takes the first chunks that end after `from`.
+    /// Narrows the search with a listing: the first `chunks` that end after the index `from`.
     pub fn take(&mut self, from: u64, chunks: &[ChunkName]) {
         self.steps += 1;
         if let Some(last) = chunks.last() {
@@ -156,7 +166,7 @@ impl Search {
         let precedes = |value| value < Some(self.target.value());
         let mut has_passed = false;
         for chunk in chunks {
-            let (previous, last) = self.target.values_of(chunk);
+            let ChunkValues { previous, last } = self.target.values_of(chunk);
             if precedes(last) {
                 self.indexes.start = self.indexes.start.max(chunk.end_index);
                 self.values.start = last.unwrap_or(0);

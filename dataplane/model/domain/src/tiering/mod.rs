@@ -1,4 +1,7 @@
 //! Decides which log entries go to the bucket, which may then leave a volume, and where a reader finds them (ADR 29).
+//!
+//! A **chunk** is an object in the bucket with consecutive entries of one log. The **cold range** of a shard is the part of its log
+//! that only chunks have. An **archived** shard is closed and has no replicas, so all of its log is cold.
 
 mod archive;
 mod chunk_name;

@@ -1,17 +1,18 @@
-//! When a leader uploads a chunk, and when a replica trims one.
+//! Decides when a leader uploads a chunk, and when a replica deletes the chunk's entries from its volume.
 
 use std::time::Duration;
 
 use crate::Timestamp;
-use crate::retention::CLOCK_SKEW_MAX;
+use crate::time::CLOCK_SKEW_MAX;
 
 /// A chunk is full at this size, before compression.
 pub const CHUNK_BYTES: u64 = 8 << 20;
 /// A new leader reads the tokens of retried puts from the last minute of its log.
 pub const LOCAL_RETENTION_MIN: Duration = Duration::from_mins(1);
-/// A slow shard makes four chunks a day.
+/// No entry waits longer for its upload, so a shard with little traffic makes four chunks a day.
 const WAIT_MAX: Duration = Duration::from_hours(6);
 
+/// Whether a volume has room for the whole local retention.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Space {
     Enough,
@@ -35,7 +36,7 @@ impl Space {
 pub struct Waiting {
     pub records: u64,
     pub bytes: u64,
-    /// The time of the first one.
+    /// The arrival time of the first entry.
     pub since: Timestamp,
     pub is_closed: bool,
 }
@@ -50,6 +51,7 @@ pub struct TierPolicy {
 }
 
 impl TierPolicy {
+    /// How long entries stay on the volume.
     fn kept(&self) -> Duration {
         match self.space {
             Space::Enough => self.local_retention.max(LOCAL_RETENTION_MIN),
@@ -57,7 +59,7 @@ impl TierPolicy {
         }
     }
 
-    /// Entries without records get no chunk of their own.
+    /// Whether the leader must upload the `waiting` entries now. Entries without records get no chunk of their own.
     pub fn is_upload_due(&self, waiting: &Waiting) -> bool {
         let is_old = waiting.since.plus(self.kept().min(WAIT_MAX)) <= self.now;
         let has_wrong_time = waiting.since > self.now.plus(CLOCK_SKEW_MAX);

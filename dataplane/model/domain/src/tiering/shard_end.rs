@@ -1,4 +1,4 @@
-//! The committed part of a shard's log. With it and the chunks, a shard can be served without its log.
+//! Describes the committed part of a shard's log. With this description and the chunks, a shard can be served without its log.
 
 use serde::{Deserialize, Serialize};
 
@@ -26,16 +26,18 @@ pub struct ShardEnd {
     pub last_checksum: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rewind: Option<Rewind>,
-    /// A round has found a log without the last entry. A log that has trimmed that index since may be the same one.
+    /// Whether a backup round has found that the log lacks the last entry. The flag stays, because the log cannot be compared any
+    /// more once it has trimmed that index.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_diverged: bool,
 }
 
-/// A round has found that the log lost entries of the backup and uses their indexes again. It has put the log into chunks.
+/// A backup round has found that the log lost entries of the backup, and uses their indexes again. The round has uploaded the new
+/// history of the log as chunks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Rewind {
-    /// Earlier tails and points may have lost entries.
+    /// The round that found the loss. The tails and restore points of earlier rounds may have the lost entries.
     pub round: u64,
     /// The entries before this index were not affected.
     pub start_index: u64,

@@ -1,7 +1,7 @@
 //! Changes of a stream's mode, warm throughput, maximum record size and record distribution. They take effect at once,
 //! so the stream does not become `UPDATING`. If the number of shards must change, a separate reshard follows.
 
-use super::{CatalogEdit, exhausted_quota, stored_uses_max};
+use super::{CatalogEdit, ExhaustedQuota, exhausted_quota, stored_uses_max};
 use crate::catalog::{ChangeError, RecordDistribution, Stream, StreamMode};
 use crate::quota::{RECORD_SIZE_KIB_MAX, RECORD_SIZE_KIB_MIN, cap_shards};
 use crate::{StreamName, Timestamp};
@@ -43,7 +43,9 @@ impl UpdateStreamMode {
         now: Timestamp,
     ) -> Result<(), ChangeError> {
         let quota = edit.limits().mode_switches_per_day;
-        if let Some((uses, limit)) = exhausted_quota(&stream.mode_switches, quota, now) {
+        if let Some(ExhaustedQuota { uses, limit }) =
+            exhausted_quota(&stream.mode_switches, quota, now)
+        {
             return Err(ChangeError::TooManyModeSwitches { uses, limit });
         }
         let count = edit.snapshot.totals().on_demand_streams;

@@ -68,8 +68,8 @@ impl CreateStream {
         let mut stream = self.stream(edit.limits(), now);
         let deleted = &edit.snapshot.deleted;
         let created = deleted.unused_time(&self.name, now.minus(SHARD_HEAD_START));
-        for (id, shard) in self.shards(created)? {
-            stream.next_shard = id.checked_add(1).expect("far fewer than 2^31 shards");
+        for shard in self.shards(created)? {
+            stream.next_shard = shard.id.checked_add(1).expect("far fewer than 2^31 shards");
             edit.put_shard(&mut stream, shard);
         }
         stream.rebuild_open_shards()?;
@@ -137,7 +137,8 @@ impl CreateStream {
             created: now,
             status: StreamStatus::Creating,
             mode: self.mode,
-            // Only a pod of release 31664f8 trims an internal stream by its retention. It is replaced long before this one ends.
+            // Only a pod of release 0.1 trims an internal stream by its retention. Such a pod is replaced long before the
+            // maximum retention ends.
             retention_hours: if self.name.is_internal() {
                 quota::RETENTION_HOURS_MAX
             } else {
@@ -170,7 +171,7 @@ impl CreateStream {
         }
     }
 
-    fn shards(&self, created: Timestamp) -> Result<Vec<(ShardId, Shard)>, ChangeError> {
+    fn shards(&self, created: Timestamp) -> Result<Vec<Shard>, ChangeError> {
         let given = self.shard_uids.len();
         let count = u32::try_from(given).ok().and_then(NonZeroU32::new);
         let ranges = count
@@ -180,8 +181,10 @@ impl CreateStream {
             return Err(ChangeError::WrongUidCount { given, needed: 1 });
         }
         let ids = (0..).map_while(|index| ShardId::new(index).ok());
-        let shard = |((id, uid), range): ((ShardId, &ShardUid), HashKeyRange)| {
-            let shard = Shard {
+        let shards = ids
+            .zip(&self.shard_uids)
+            .zip(ranges)
+            .map(|((id, uid), range)| Shard {
                 id,
                 uid: *uid,
                 created,
@@ -193,10 +196,8 @@ impl CreateStream {
                 epoch: 0,
                 replicas: Vec::new(),
                 archive: None,
-            };
-            (id, shard)
-        };
-        Ok(ids.zip(&self.shard_uids).zip(ranges).map(shard).collect())
+            });
+        Ok(shards.collect())
     }
 }
 
@@ -220,7 +221,7 @@ impl StreamBecameActive {
         let shards = stream.shards.clone();
         for shard in shards
             .values()
-            .filter(|it| it.status == ShardStatus::Creating)
+            .filter(|shard| shard.status == ShardStatus::Creating)
         {
             let open = Shard {
                 status: ShardStatus::Open,

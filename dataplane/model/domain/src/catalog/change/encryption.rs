@@ -1,7 +1,7 @@
 //! `StartStreamEncryption` and `StopStreamEncryption`. They take effect with the next record, so the stream does not
 //! become `UPDATING`.
 
-use super::{CatalogEdit, exhausted_quota, stored_uses_max};
+use super::{CatalogEdit, ExhaustedQuota, exhausted_quota, stored_uses_max};
 use crate::catalog::{ChangeError, Stream};
 use crate::{KeyId, StreamName, Timestamp};
 
@@ -16,7 +16,9 @@ impl StartStreamEncryption {
     pub(super) fn apply(&self, edit: &mut CatalogEdit, now: Timestamp) -> Result<(), ChangeError> {
         let mut stream = Stream::clone(edit.active_stream(&self.stream)?);
         let quota = edit.limits().encryption_changes_per_day;
-        if let Some((uses, limit)) = exhausted_quota(&stream.encryption_starts, quota, now) {
+        if let Some(ExhaustedQuota { uses, limit }) =
+            exhausted_quota(&stream.encryption_starts, quota, now)
+        {
             return Err(ChangeError::TooManyEncryptionChanges { uses, limit });
         }
         stream.encryption_starts = stream
@@ -38,7 +40,9 @@ impl StopStreamEncryption {
     pub(super) fn apply(&self, edit: &mut CatalogEdit, now: Timestamp) -> Result<(), ChangeError> {
         let mut stream = Stream::clone(edit.active_stream(&self.stream)?);
         let quota = edit.limits().encryption_changes_per_day;
-        if let Some((uses, limit)) = exhausted_quota(&stream.encryption_stops, quota, now) {
+        if let Some(ExhaustedQuota { uses, limit }) =
+            exhausted_quota(&stream.encryption_stops, quota, now)
+        {
             return Err(ChangeError::TooManyEncryptionChanges { uses, limit });
         }
         // Also without a quota, the last stop tells a restore that records may need keys.

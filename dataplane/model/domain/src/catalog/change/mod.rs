@@ -46,7 +46,10 @@ pub use update_account_settings::UpdateAccountSettings;
 pub use update_shard_count::{ScaleStream, UpdateShardCount};
 
 use super::edit::CatalogEdit;
-use super::{ChangeError, Reshard, ReshardKind, ReshardStatus, Snapshot, Stream, StreamStatus};
+use super::{
+    ChangeError, ObjectKey, RecentUses, Reshard, ReshardKind, ReshardStatus, Snapshot, Stream,
+    StreamStatus,
+};
 use crate::quota::OPEN_SHARDS_MAX;
 use crate::{ConsumerName, QueueId, StreamName, Timestamp};
 
@@ -142,6 +145,25 @@ changes! {
     ShardExpired,
 }
 
+impl Snapshot {
+    /// Returns the snapshot after `change`, and the objects to store or delete. The current snapshot does not change.
+    pub fn apply(
+        &self,
+        change: &Change,
+        now: Timestamp,
+    ) -> Result<(Self, Vec<ObjectKey>), ChangeError> {
+        let mut edit = CatalogEdit::of(self);
+        change.apply(&mut edit, now)?;
+        Ok(edit.finish())
+    }
+
+    /// How many more open shards the account may have.
+    pub fn shards_left(&self) -> u32 {
+        let ShardUsage { open, limit } = ShardUsage::of(self);
+        limit.saturating_sub(u32::try_from(open).unwrap_or(u32::MAX))
+    }
+}
+
 /// Adds a reshard and marks the stream as `UPDATING`. The splits and merges follow as separate changes.
 fn begin_reshard(
     edit: &mut CatalogEdit,
@@ -174,7 +196,7 @@ fn begin_reshard(
 
 /// Checks the account's shard limit. An account above its limit may still remove shards.
 fn check_shard_limit(edit: &CatalogEdit, additional: u32) -> Result<(), ChangeError> {
-    let (open, limit) = shards_and_limit(&edit.snapshot);
+    let ShardUsage { open, limit } = ShardUsage::of(&edit.snapshot);
     if additional > 0 && open + u64::from(additional) > u64::from(limit) {
         return Err(ChangeError::ShardLimit {
             open,
@@ -185,42 +207,39 @@ fn check_shard_limit(edit: &CatalogEdit, additional: u32) -> Result<(), ChangeEr
     Ok(())
 }
 
-/// The shards that count towards the account's limit, and that limit.
-fn shards_and_limit(snapshot: &Snapshot) -> (u64, u32) {
-    let open = snapshot.totals().open_shards;
-    match snapshot.limits.shards_per_account {
-        Some(limit) => (open + planned_shards(snapshot, false), limit),
-        // No other limit keeps several streams from growing to the maximum at the same time.
-        None => (open + planned_shards(snapshot, true), OPEN_SHARDS_MAX),
-    }
+/// How much of its shard limit an account uses.
+struct ShardUsage {
+    /// The open shards, and those that running reshards have yet to add.
+    open: u64,
+    limit: u32,
 }
 
-impl Snapshot {
-    /// How many more open shards the account may have.
-    pub fn shards_left(&self) -> u32 {
-        let (open, limit) = shards_and_limit(self);
-        limit.saturating_sub(u32::try_from(open).unwrap_or(u32::MAX))
-    }
-}
-
-/// The shards that running reshards have yet to add. AWS's limit does not count those of `UpdateShardCount`.
-fn planned_shards(snapshot: &Snapshot, counts_uniform: bool) -> u64 {
-    let streams = snapshot.streams.values();
-    let updating = streams.filter(|stream| stream.status == StreamStatus::Updating);
-    let planned = updating.filter_map(|stream| match &stream.running_reshard()?.kind {
-        ReshardKind::Uniform { target } if counts_uniform => {
+impl ShardUsage {
+    fn of(snapshot: &Snapshot) -> Self {
+        let account_limit = snapshot.limits.shards_per_account;
+        let updating = snapshot
+            .streams
+            .values()
+            .filter(|stream| stream.status == StreamStatus::Updating);
+        let planned = updating.filter_map(|stream| {
+            let reshard = stream.running_reshard()?;
+            let target = match &reshard.kind {
+                // AWS's limit does not count the shards that `UpdateShardCount` has yet to add. Without that limit they
+                // count, because nothing else keeps several streams from growing to the maximum at the same time.
+                ReshardKind::Uniform { target } if account_limit.is_none() => *target,
+                ReshardKind::Boundaries { added, removed } => {
+                    let after_splits = reshard.shard_count_before as usize + added.len();
+                    u32::try_from(after_splits.checked_sub(removed.len())?).ok()?
+                }
+                _ => return None,
+            };
             target.checked_sub(stream.open_shard_count())
+        });
+        Self {
+            open: snapshot.totals().open_shards + planned.map(u64::from).sum::<u64>(),
+            limit: account_limit.unwrap_or(OPEN_SHARDS_MAX),
         }
-        ReshardKind::Boundaries { added, removed } => {
-            let before = stream.running_reshard()?.shard_count_before as usize;
-            let target = (before + added.len()).checked_sub(removed.len())?;
-            u32::try_from(target)
-                .ok()?
-                .checked_sub(stream.open_shard_count())
-        }
-        _ => None,
-    });
-    planned.map(u64::from).sum()
+    }
 }
 
 /// How many past uses a quota requires to be stored; without a quota, none.
@@ -228,13 +247,19 @@ fn stored_uses_max(quota: Option<u32>) -> usize {
     quota.map_or(0, |limit| usize::try_from(limit).unwrap_or(usize::MAX))
 }
 
-/// The uses so far and the quota, if the quota is exhausted.
+/// A daily quota that allows no further use.
+struct ExhaustedQuota {
+    uses: u32,
+    limit: u32,
+}
+
+/// Returns `None` if there is no quota, or if it allows another use.
 fn exhausted_quota(
-    uses: &super::RecentUses,
+    recent: &RecentUses,
     quota: Option<u32>,
     now: Timestamp,
-) -> Option<(u32, u32)> {
+) -> Option<ExhaustedQuota> {
     let limit = quota?;
-    let uses = u32::try_from(uses.count_at(now)).unwrap_or(u32::MAX);
-    (uses >= limit).then_some((uses, limit))
+    let uses = u32::try_from(recent.count_at(now)).unwrap_or(u32::MAX);
+    (uses >= limit).then_some(ExhaustedQuota { uses, limit })
 }

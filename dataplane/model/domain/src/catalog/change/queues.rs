@@ -22,12 +22,11 @@ pub struct CreateQueue {
 impl CreateQueue {
     pub(super) fn apply(&self, edit: &mut CatalogEdit, now: Timestamp) -> Result<(), ChangeError> {
         let before = edit.serving_stream(&self.stream)?;
-        let mut queues = edit.snapshot.queues();
-        if let Some((_, other)) = queues.find(|(_, it)| it.name == self.name || it.id == self.id) {
+        let conflicts = |other: &Queue| other.name == self.name || other.id == self.id;
+        if let Some((_, other)) = edit.snapshot.queues().find(|(_, other)| conflicts(other)) {
             let queue = other.name.clone();
             return Err(ChangeError::QueueExists { queue });
         }
-        drop(queues);
         tags::check(&self.tags)?;
         if self.tags.len() > TAGS_PER_RESOURCE_MAX {
             return Err(ChangeError::TooManyTags {
@@ -36,10 +35,12 @@ impl CreateQueue {
         }
         check_consumer_quota(edit, before, now)?;
         if before.queues.len() >= QUEUES_PER_STREAM_MAX as usize {
-            let count = QUEUES_PER_STREAM_MAX;
-            let limit = QUEUES_PER_STREAM_MAX;
-            return Err(ChangeError::TooManyConsumers { count, limit });
+            return Err(ChangeError::TooManyConsumers {
+                count: QUEUES_PER_STREAM_MAX,
+                limit: QUEUES_PER_STREAM_MAX,
+            });
         }
+
         let mut stream = Stream::clone(before);
         let queue = Queue {
             name: self.name.clone(),
@@ -119,6 +120,7 @@ pub(super) fn change_queue<T>(
     Ok(result)
 }
 
+/// Copies of the queue with `id` and of its stream, for the caller to change.
 fn find(edit: &CatalogEdit, id: QueueId) -> Result<(Stream, Queue), ChangeError> {
     let found = edit.snapshot.queue(id);
     let (stream, queue) = found.ok_or(ChangeError::QueueNotFound { id })?;

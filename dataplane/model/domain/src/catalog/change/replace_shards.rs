@@ -10,11 +10,11 @@ use super::reshard_operations::{begin, replace_parents};
 use super::{CatalogEdit, NewOperation, begin_reshard};
 use crate::catalog::{ChangeError, LostShards, ReshardKind, Stream};
 use crate::reshard::Operation;
-use crate::{HashKey, HashKeyRange, ShardId, ShardUid, StreamName, Timestamp};
+use crate::{HashKey, ShardId, ShardUid, StreamName, Timestamp};
 
 /// A restore skips at least this many shard IDs.
 const SKIPPED_MIN: u32 = 100_000;
-/// It also skips a random number, up to one in this many of the unused IDs. Two restores of one backup know nothing of
+/// A restore also skips a random number of IDs, up to one in this many of the unused ones. Two restores of one backup know nothing of
 /// each other, and must not choose the same IDs.
 const SKIPPED_SHARE: u32 = 16;
 const TWO: NonZeroU32 = NonZeroU32::new(2).expect("not zero");
@@ -50,16 +50,18 @@ impl ReplaceShards {
             return Err(ChangeError::WrongUidCount { given, needed });
         }
         self.skip_ids(&mut stream)?;
+
         for ((range, shard), uids) in open.into_iter().zip(self.uids.chunks(Self::UIDS_PER_SHARD)) {
             if stream.open_shards.shard_of(range.start()) != Some(shard) {
-                // Replaced together with its neighbour.
+                // The shard was already replaced together with its neighbour.
                 continue;
             }
             let (split_uids, merge_uids) = uids.split_at(2);
             let mut perform = |stream: &mut Stream, operation: Operation, uids: &[ShardUid]| {
-                let arrivals = operation.parents();
-                let arrivals = arrivals.filter_map(|id| self.last_arrivals.get(&id).copied());
-                let closed_at = arrivals.fold(now, Timestamp::max);
+                let closed_at = operation
+                    .parents()
+                    .filter_map(|id| self.last_arrivals.get(&id).copied())
+                    .fold(now, Timestamp::max);
                 let new = NewOperation {
                     operation,
                     child_uids: uids.to_vec(),
@@ -70,18 +72,23 @@ impl ReplaceShards {
             };
             if let Some(halves) = range.even_split(TWO) {
                 let at = halves[1].start();
-                let halves = perform(&mut stream, Operation::split_in_two(shard, at), split_uids)?;
-                let left = halves[0];
-                let right = halves[1];
-                perform(&mut stream, Operation::Merge { left, right }, merge_uids)?;
+                let children =
+                    perform(&mut stream, Operation::split_in_two(shard, at), split_uids)?;
+                let merge = Operation::Merge {
+                    left: children[0],
+                    right: children[1],
+                };
+                perform(&mut stream, merge, merge_uids)?;
             } else {
-                // A shard with one hash key cannot be split.
-                let (merge, at) = merge_with_neighbour(&stream, range);
+                // A shard with one hash key cannot be split. It is merged with a neighbour, and the result is split again.
+                let at = range.end().successor().unwrap_or(range.start());
+                let merge = merge_at(&stream, at);
                 let shard = perform(&mut stream, merge, merge_uids)?[0];
                 perform(&mut stream, Operation::split_in_two(shard, at), split_uids)?;
             }
         }
-        // For the history. No boundary changes, so the reshard is complete.
+
+        // This reshard only records the restore in the stream's history. No boundary changes, so it is complete at once.
         let kind = ReshardKind::Boundaries {
             added: Vec::new(),
             removed: Vec::new(),
@@ -98,8 +105,9 @@ impl ReplaceShards {
         let exhausted = || ChangeError::ShardIdsExhausted {
             stream: self.stream.clone(),
         };
-        let end = start.checked_add(SKIPPED_MIN + extra);
-        let end = end.ok_or_else(exhausted)?;
+        let end = start
+            .checked_add(SKIPPED_MIN + extra)
+            .ok_or_else(exhausted)?;
         stream.next_shard = end;
         stream.lost_shards.push(LostShards {
             restore: self.restore,
@@ -110,11 +118,17 @@ impl ReplaceShards {
     }
 }
 
-/// The merge of the open shard that has the single hash key `range`, and the boundary that it removes.
-fn merge_with_neighbour(stream: &Stream, range: HashKeyRange) -> (Operation, HashKey) {
-    let at = range.end().successor().unwrap_or(range.start());
+/// The merge that removes the boundary `at` between two open shards.
+fn merge_at(stream: &Stream, at: HashKey) -> Operation {
     let before = at.predecessor().expect("a stream has two hash keys");
-    let owner = |key| stream.open_shards.shard_of(key);
-    let [left, right] = [before, at].map(|key| owner(key).expect("open shards cover all keys"));
-    (Operation::Merge { left, right }, at)
+    let owner = |key| {
+        stream
+            .open_shards
+            .shard_of(key)
+            .expect("open shards cover all keys")
+    };
+    Operation::Merge {
+        left: owner(before),
+        right: owner(at),
+    }
 }

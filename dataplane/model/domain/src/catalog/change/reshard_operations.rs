@@ -58,6 +58,7 @@ impl BeginOperations {
     }
 }
 
+/// Adds the children of one operation to `stream`, and marks its parents as sealing.
 pub(super) fn begin(
     edit: &mut CatalogEdit,
     stream: &mut Stream,
@@ -209,12 +210,12 @@ impl FinishOperations {
             let position = reshard
                 .running
                 .iter()
-                .position(|running| running.epoch == finished.epoch);
-            let position = position.ok_or_else(|| ChangeError::StaleOperation {
-                stream: self.stream.clone(),
-                reshard: self.reshard,
-                epoch: finished.epoch,
-            })?;
+                .position(|running| running.epoch == finished.epoch)
+                .ok_or_else(|| ChangeError::StaleOperation {
+                    stream: self.stream.clone(),
+                    reshard: self.reshard,
+                    epoch: finished.epoch,
+                })?;
             let operation = reshard.running.remove(position);
             reshard.operations_done += 1;
             // Gateways may have shown the end of the parents already, and know only their logs.
@@ -238,6 +239,7 @@ impl FinishOperations {
     }
 }
 
+/// Closes the parents of one operation at `closed_at` or later, and opens its children in their place.
 pub(super) fn replace_parents(
     edit: &mut CatalogEdit,
     stream: &mut Stream,
@@ -254,10 +256,13 @@ pub(super) fn replace_parents(
         .iter()
         .map(|id| member(stream, *id))
         .collect::<Result<Vec<_>, _>>()?;
+
     // A shard does not close before it has opened, even if the clock goes back.
     let openings = parents.iter().filter_map(|parent| parent.opened_at);
     // A forced recovery ends a log at its last record, which may be so old that the parent would expire at once.
-    let fixed = children.iter().filter(|it| it.has_final_creation_time());
+    let fixed = children
+        .iter()
+        .filter(|child| child.has_final_creation_time());
     let floors = fixed.map(|child| InitialState::of(child).arrival_floor);
     let closed_at = openings.chain(floors).fold(closed_at, Timestamp::max);
     let created = children_created(&parents, closed_at);
@@ -271,6 +276,7 @@ pub(super) fn replace_parents(
             },
         );
     }
+
     let replacements: Vec<_> = children
         .iter()
         .map(|child| (child.range, child.id))
@@ -310,6 +316,7 @@ fn member(stream: &Stream, id: ShardId) -> Result<Shard, ChangeError> {
         .ok_or_else(not_found)
 }
 
+/// Copies of the running reshard with `id` and of its stream, for the caller to change.
 fn running_reshard(
     edit: &CatalogEdit,
     name: &StreamName,

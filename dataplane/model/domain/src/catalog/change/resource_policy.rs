@@ -1,5 +1,5 @@
-//! `PutResourcePolicy` and `DeleteResourcePolicy`. The catalog stores the document unchanged; the module `access`
-//! interprets it.
+//! `PutResourcePolicy` and `DeleteResourcePolicy`. The catalog stores the document unchanged; the crate
+//! `anabranch-access` interprets it.
 
 use super::queues::change_queue;
 use super::{CatalogEdit, Resource};

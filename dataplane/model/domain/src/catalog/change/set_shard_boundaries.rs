@@ -44,8 +44,12 @@ impl SetShardBoundaries {
             });
         }
         // Hash key 0 is not a boundary: it can be neither added nor removed.
-        let boundaries = stream.open_shards.iter().skip(1);
-        let boundaries: Vec<_> = boundaries.map(|(range, _)| range.start()).collect();
+        let boundaries: Vec<_> = stream
+            .open_shards
+            .iter()
+            .skip(1)
+            .map(|(range, _)| range.start())
+            .collect();
         let is_there = |key: &HashKey| boundaries.binary_search(key).is_ok();
         let wrong_added = added
             .iter()

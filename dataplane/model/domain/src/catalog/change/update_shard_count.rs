@@ -1,7 +1,9 @@
 //! Changes of a stream's number of shards: `UpdateShardCount` by users, and `ScaleStream` by the server itself, to
 //! which AWS's rules for users do not apply.
 
-use super::{CatalogEdit, begin_reshard, check_shard_limit, exhausted_quota, stored_uses_max};
+use super::{
+    CatalogEdit, ExhaustedQuota, begin_reshard, check_shard_limit, exhausted_quota, stored_uses_max,
+};
 use crate::catalog::{ChangeError, ReshardKind, Stream, StreamMode};
 use crate::{StreamName, Timestamp, quota};
 
@@ -25,7 +27,9 @@ impl UpdateShardCount {
         let before = edit.active_stream(&self.stream)?;
         self.check_target(edit, before)?;
         let quota = edit.limits().shard_count_updates_per_day;
-        if let Some((uses, limit)) = exhausted_quota(&before.shard_count_updates, quota, now) {
+        if let Some(ExhaustedQuota { uses, limit }) =
+            exhausted_quota(&before.shard_count_updates, quota, now)
+        {
             return Err(ChangeError::TooManyShardCountUpdates { uses, limit });
         }
         let mut stream = Stream::clone(before);

@@ -124,7 +124,7 @@ impl Aggregate {
             let hash_key_index = record.explicit_hash_key_index;
             AggregateMember {
                 partition_key: table_entry(&partition_keys, record.partition_key_index),
-                explicit_hash_key: hash_key_index.and_then(|it| table_entry(&hash_keys, it)),
+                explicit_hash_key: hash_key_index.and_then(|index| table_entry(&hash_keys, index)),
                 data: Blob(record.data),
             }
         })
@@ -136,8 +136,11 @@ impl Aggregate {
         let hash = |key: &[u8]| Some(u128::from_be_bytes(Md5::digest(key).into()));
         let parse = |key: &[u8]| str::from_utf8(key).ok()?.parse::<u128>().ok();
         let hashed: Vec<_> = self.table(PARTITION_KEY).into_iter().map(hash).collect();
-        let explicit = self.table(EXPLICIT_HASH_KEY).into_iter();
-        let explicit: Vec<_> = explicit.map(parse).collect();
+        let explicit: Vec<_> = self
+            .table(EXPLICIT_HASH_KEY)
+            .into_iter()
+            .map(parse)
+            .collect();
         self.packed_records().map(move |record| {
             let entry = |table: &[Option<u128>], index| *table.get(usize::try_from(index).ok()?)?;
             match record.explicit_hash_key_index {

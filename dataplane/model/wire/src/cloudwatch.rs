@@ -7,7 +7,7 @@ use std::marker::PhantomData;
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use crate::codec::{self, Codec};
+use crate::codec::{self, Codec, CodecError};
 use crate::error::{ApiError, ErrorKind};
 use crate::query_form;
 use crate::service::ServiceProtocol;
@@ -117,12 +117,13 @@ impl Visitor<'_> for NumberVisitor {
 impl PutMetricData {
     /// Reads a request.
     pub fn parse(protocol: &ServiceProtocol, body: &[u8]) -> Result<Self, ApiError> {
+        let read = |format| codec::read(format, body, PhantomData).map_err(|CodecError(text)| text);
         let parsed = match protocol {
             _ if body.len() > REQUEST_BYTES_MAX => {
                 Err("The request is larger than 2 MiB.".to_owned())
             }
-            ServiceProtocol::Json => codec::read(Codec::Json, body, PhantomData).map_err(|it| it.0),
-            ServiceProtocol::Cbor => codec::read(Codec::Cbor, body, PhantomData).map_err(|it| it.0),
+            ServiceProtocol::Json => read(Codec::Json),
+            ServiceProtocol::Cbor => read(Codec::Cbor),
             ServiceProtocol::Query => query_form::document(body)
                 .map_err(|error| error.to_string())
                 .and_then(|form| Self::deserialize(form).map_err(|error| error.to_string())),
@@ -132,42 +133,58 @@ impl PutMetricData {
 
     /// All metrics of the request.
     pub fn data(&self) -> impl Iterator<Item = &MetricDatum> {
-        let of_entities = self.entity_metric_data.iter();
-        let of_entities = of_entities.flat_map(|entity| &entity.metric_data);
+        let of_entities = self
+            .entity_metric_data
+            .iter()
+            .flat_map(|entity| &entity.metric_data);
         self.metric_data.iter().chain(of_entities)
     }
+}
+
+/// The number of samples of a metric, and their sum.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct Totals {
+    pub count: f64,
+    pub sum: f64,
 }
 
 impl MetricDatum {
     /// The largest sample.
     pub fn maximum(&self) -> Option<f64> {
         if let Some(statistics) = &self.statistic_values {
-            return statistics.maximum.map(|it| it.0);
+            return statistics.maximum.map(|Number(maximum)| maximum);
         }
-        let counts = self.counts.iter().map(|count| count.0);
-        let counted = self.values.iter().zip(counts.chain(std::iter::repeat(1.0)));
-        let values = counted.filter_map(|(value, count)| (count > 0.0).then_some(value));
-        let values = values.chain(&self.value).map(|value| value.0);
-        values.reduce(f64::max)
+        self.values
+            .iter()
+            .zip(self.counts())
+            .filter_map(|(value, count)| (count > 0.0).then_some(value))
+            .chain(&self.value)
+            .map(|Number(value)| *value)
+            .reduce(f64::max)
     }
 
-    /// The number of samples, and their sum.
-    pub fn count_and_sum(&self) -> (f64, f64) {
+    pub fn totals(&self) -> Totals {
         if let Some(statistics) = &self.statistic_values {
-            return (statistics.sample_count.0, statistics.sum.0);
+            return Totals {
+                count: statistics.sample_count.0,
+                sum: statistics.sum.0,
+            };
         }
-        if let Some(value) = self.value {
-            return (1.0, value.0);
+        if let Some(Number(sum)) = self.value {
+            return Totals { count: 1.0, sum };
         }
-        // A value without a count occurred once.
-        let counts = self.counts.iter().map(|count| count.0);
-        let counts = counts.chain(std::iter::repeat(1.0));
-        let values = self.values.iter().map(|value| value.0);
-        values
-            .zip(counts)
-            .fold((0.0, 0.0), |(all, sum), (value, count)| {
-                (all + count, sum + value * count)
-            })
+        let mut totals = Totals::default();
+        for (Number(value), count) in self.values.iter().zip(self.counts()) {
+            totals.count += count;
+            totals.sum += value * count;
+        }
+        totals
+    }
+
+    /// How often each of `values` has occurred. A value without a count has occurred once.
+    fn counts(&self) -> impl Iterator<Item = f64> {
+        let given = self.counts.iter().map(|Number(count)| *count);
+        given.chain(std::iter::repeat(1.0))
     }
 }
 
@@ -181,7 +198,8 @@ mod tests {
         let request = json!({"Namespace": "app", "MetricData": [datum]}).to_string();
         let parsed = PutMetricData::parse(&ServiceProtocol::Json, request.as_bytes());
         let parsed = parsed.expect("valid");
-        parsed.data().next().expect("one").count_and_sum()
+        let totals = parsed.data().next().expect("one").totals();
+        (totals.count, totals.sum)
     }
 
     #[test]

@@ -57,8 +57,8 @@ pub(crate) fn read<'b, S: DeserializeSeed<'b>>(
     match codec {
         Codec::Json => {
             // Checking all text at once is much faster than each string by itself.
-            let text = simdutf8::basic::from_utf8(body);
-            let text = text.map_err(|error| CodecError(error.to_string()))?;
+            let text =
+                simdutf8::basic::from_utf8(body).map_err(|error| CodecError(error.to_string()))?;
             let mut reader = serde_json::Deserializer::from_str(text);
             let value = seed
                 .deserialize(&mut reader)

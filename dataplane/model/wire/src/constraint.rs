@@ -12,6 +12,7 @@ use path::Path;
 
 use crate::error::{ApiError, ErrorKind};
 use crate::schema::{Length, ListRules, MapRules, Range, Shape, StringRules, Structure, kinesis};
+use crate::shapes::PUT_RECORDS_REQUEST_ENTRY_LIST;
 use crate::typed_decode::WireValue;
 
 /// AWS reports at most this many violations.
@@ -33,7 +34,7 @@ impl Bounds {
     };
 
     fn adjust_length(&self, shape: &Shape, length: Length) -> Length {
-        if std::ptr::eq(shape, &raw const kinesis::PUT_RECORDS_REQUEST_ENTRY_LIST) {
+        if std::ptr::eq(shape, &raw const PUT_RECORDS_REQUEST_ENTRY_LIST) {
             let max = self.put_records_count;
             return Length { max, ..length };
         }

@@ -12,7 +12,6 @@ use crate::constraint::{self, Bounds};
 use crate::error::{ApiError, ErrorKind};
 use crate::field::SchemaMismatch;
 use crate::request::Request;
-use crate::schema;
 use crate::typed_decode::{self, TypedDecodeError};
 
 /// Decodes a request: type check, constraint check, conversion to its struct. The first stage that fails determines the
@@ -28,7 +27,7 @@ pub fn decode_within(
     body: &Bytes,
     bounds: Bounds,
 ) -> Result<Request, ApiError> {
-    let table = schema::input(action);
+    let table = action.input_structure();
     let members = typed_decode::read(table, codec, body).map_err(|error| match error {
         TypedDecodeError::Malformed => MALFORMED,
         TypedDecodeError::WrongType(text) => ApiError::new(ErrorKind::SerializationException, text),

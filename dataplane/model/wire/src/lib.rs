@@ -4,6 +4,9 @@
 //! (`constraint`) and the conversion to the struct of its operation (`shapes`). All three use the same static tables
 //! (`schema`).
 //!
+//! Beside the Kinesis API, the crate has signatures (`sigv4`), the requests of DynamoDB, CloudWatch and STS that the client libraries
+//! of Kinesis send (`service`), and the formats that pipes share with the server (`pipe_state`, `lease`).
+//!
 //! **Invariant:** this crate knows no shard, disk, socket or clock. Its results depend on its input bytes only.
 
 mod action;
@@ -19,6 +22,7 @@ mod encode;
 mod error;
 pub mod event_stream;
 mod field;
+pub mod lease;
 pub mod opaque_token;
 pub mod pipe_limits;
 pub mod pipe_state;

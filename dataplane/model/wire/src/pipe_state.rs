@@ -10,7 +10,7 @@
 //! health/PIPE           what the pipe does
 //! share/PIPE/WORKER     what another worker than the owner does in its shards of the pipe
 //! paused/PIPE           whether the pipe was paused by command
-//! skip/PIPE             the sequence number of a record that the pipe gives up by command
+//! skip/PIPE             the sequence number of a record that the pipe dead-letters or discards by command
 //! position/PIPE/LEASE   the last processed record of a shard
 //! file/PIPE             the files that are being written
 //! window/PIPE/SHARD     the state of a function's window
@@ -36,6 +36,8 @@ pub const HEALTH: &str = "health/";
 pub const SHARES: &str = "share/";
 pub const PAUSED: &str = "paused/";
 pub const SKIPPED: &str = "skip/";
+/// `position/PIPE/LEASE`: the position of the pipe in one shard, as a [`Lease`](crate::lease::Lease).
+pub const PIPE_POSITIONS: &str = "position/";
 pub const FILES: &str = "file/";
 pub const WINDOWS: &str = "window/";
 /// `columns/PIPE`: the columns that the pipe has inferred.
@@ -118,7 +120,7 @@ pub struct StoredPipeHealth {
     pub rate: Option<String>,
     /// When the last error began, and its text.
     pub last_error: Option<String>,
-    /// The record that the target refuses.
+    /// The record that the target rejects.
     pub blocked: Option<RecordId>,
     /// A sentence about the fields that had no column.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -129,7 +131,7 @@ pub struct StoredPipeHealth {
     /// The records that all workers of the pipe have lately dead-lettered or discarded.
     #[serde(default, skip_serializing_if = "is_default")]
     pub rejected_records: u64,
-    /// Whether the pipe has a destination for them.
+    /// Whether the pipe has a destination for dead letters.
     #[serde(default, skip_serializing_if = "is_default")]
     pub has_dead_letters: bool,
     /// How long a record may wait for its batch.
@@ -155,7 +157,7 @@ pub struct PipeStarts {
 #[serde(rename_all = "camelCase")]
 pub struct FailedStart {
     pub revision: String,
-    /// Quotes no record.
+    /// Why the start has failed. The text never quotes a record.
     pub reason: String,
 }
 
@@ -163,13 +165,13 @@ impl PipeStarts {
     /// Whether any revision of the channel has started. A revision is `ID/NUMBER`.
     pub fn has_started_channel_of(&self, revision: &str) -> bool {
         let started = self.started.as_deref();
-        started.is_some_and(|it| it.split('/').next() == revision.split('/').next())
+        started.is_some_and(|started| started.split('/').next() == revision.split('/').next())
     }
 }
 
 /// The [`StoredPipeHealth::state`] of a pipe until all its shards are read.
 pub const STARTING: &str = "starting";
-/// That of a pipe whose workers have stopped for a pause. Release 743f1a3 has no other sign of it.
+/// The [`StoredPipeHealth::state`] of a pipe whose workers have stopped for a pause. Release 0.2 has no other sign of a pause.
 pub const PAUSED_STATE: &str = "paused";
 
 /// Replaces the error of a target, which can quote a record.
@@ -209,7 +211,7 @@ pub struct UpdatePipeInput {
     /// The position where the pipe continues, as in `from` of a manifest: `TrimHorizon`, a time or a sequence number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start: Option<String>,
-    /// A record to give up, if the target refuses it.
+    /// A record to dead-letter or discard, if the target rejects it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub skip_record: Option<RecordId>,
 }

@@ -70,15 +70,19 @@ macro_rules! requests {
             }
         }
 
-        pub(crate) fn input_structure(action: Action) -> &'static Structure {
-            match action {
-                $(Action::$action => $input::structure(),)*
+        impl Action {
+            /// The schema table of the operation's request.
+            pub fn input_structure(self) -> &'static Structure {
+                match self {
+                    $(Action::$action => $input::structure(),)*
+                }
             }
-        }
 
-        pub(crate) fn output_structure(action: Action) -> Option<&'static Structure> {
-            match action {
-                $(Action::$action => <$output as OptionalTable>::table(),)*
+            /// The schema table of the operation's response; `None` if AWS sends an empty body.
+            pub fn output_structure(self) -> Option<&'static Structure> {
+                match self {
+                    $(Action::$action => <$output as OptionalTable>::table(),)*
+                }
             }
         }
     };

@@ -45,13 +45,3 @@ pub trait Operation: Structured {
     /// The response; `()` where AWS sends an empty body.
     type Output;
 }
-
-/// The table of an operation's request.
-pub fn input(action: Action) -> &'static Structure {
-    crate::request::input_structure(action)
-}
-
-/// The table of an operation's response; `None` if AWS sends an empty body.
-pub fn output(action: Action) -> Option<&'static Structure> {
-    crate::request::output_structure(action)
-}

@@ -139,6 +139,7 @@ pub use list_tags_for_stream::{ListTagsForStreamInput, ListTagsForStreamOutput};
 pub use merge_shards::MergeShardsInput;
 pub use minimum_throughput_billing_commitment_output::MinimumThroughputBillingCommitmentOutput;
 pub use put_record::{PutRecordInput, PutRecordOutput};
+pub(crate) use put_records::PUT_RECORDS_REQUEST_ENTRY_LIST;
 pub use put_records::{
     PutRecordsInput, PutRecordsOutput, PutRecordsRequestEntry, PutRecordsResultEntry,
 };

@@ -10,7 +10,8 @@
 //! ```
 //!
 //! A member is written `field: type = "name on the wire": SHAPE`. It is required unless its type is an `Option`.
-//! `SHAPE` is a constant of `schema::kinesis` and holds the constraints:
+//! `SHAPE` is a static that holds the constraints. That of a structure, or of a list of structures, is declared next to the
+//! structure. All others are in `schema::kinesis`:
 //!
 //! ```text
 //! static SHARD_ID: Shape = Shape::matching(Length::between(1, 128), Pattern::new(r"[a-zA-Z0-9_.-]+"));
@@ -53,7 +54,7 @@ macro_rules! structure {
                     name: stringify!($name),
                     members: &[$(crate::schema::Member {
                         name: $wire,
-                        shape: &crate::schema::kinesis::$shape,
+                        shape: &$shape,
                         required: !<$type as crate::field::Field>::OPTIONAL,
                     }),*],
                 };

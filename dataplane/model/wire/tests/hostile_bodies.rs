@@ -4,7 +4,7 @@
 use anabranch_wire::protocol::{self, Head};
 use anabranch_wire::shapes::GetRecordsOutput;
 use anabranch_wire::{
-    Action, ApiError, Codec, ErrorKind, Request, decode, decode_response, encode_request, schema,
+    Action, ApiError, Codec, ErrorKind, Request, decode, decode_response, encode_request,
 };
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -24,7 +24,7 @@ fn decode_bytes(action: Action, codec: Codec, body: impl Into<Bytes>) -> Result<
 /// The bytes of a valid request with some changes.
 fn mutated(codec: Codec) -> impl Strategy<Value = (Action, Vec<u8>)> {
     let valid = proptest::sample::select(Action::ALL).prop_flat_map(move |action| {
-        let table = schema::input(action);
+        let table = action.input_structure();
         documents::structure(table).prop_map(move |document| {
             let request = decode_bytes(action, Codec::Json, document.to_string())
                 .expect("the schema table allows the document");

@@ -5,7 +5,7 @@ mod model;
 
 use std::collections::BTreeSet;
 
-use anabranch_wire::{Action, ErrorKind, schema};
+use anabranch_wire::{Action, ErrorKind};
 use compare::Comparison;
 use model::Model;
 
@@ -51,14 +51,14 @@ fn every_operation_of_the_model_is_covered() {
             comparison.differs(format!("{name} unknown operation"));
             continue;
         };
-        comparison.structure(operation.input, Some(schema::input(action)));
+        comparison.structure(operation.input, Some(action.input_structure()));
         // A subscription returns a stream of events. The table describes one event.
         let output = if name == "SubscribeToShard" {
             Some("SubscribeToShardEvent")
         } else {
             operation.output
         };
-        comparison.structure(output, schema::output(action));
+        comparison.structure(output, action.output_structure());
     }
     let found: BTreeSet<_> = comparison.into_differences();
     let expected: BTreeSet<_> = STRICTER

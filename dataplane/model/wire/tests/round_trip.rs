@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use anabranch_wire::schema::{self, Operation};
+use anabranch_wire::schema::Operation;
 use anabranch_wire::shapes::*;
 use anabranch_wire::{Action, Codec, decode, decode_response, encode, encode_request};
 use bytes::Bytes;
@@ -29,7 +29,7 @@ fn parsed(json: &[u8]) -> Value {
 #[test]
 fn requests_round_trip_through_both_codecs() {
     for &action in Action::ALL {
-        let table = schema::input(action);
+        let table = action.input_structure();
         let law = |document: Value| {
             let request = decode(action, Codec::Json, &Bytes::from(document.to_string()))
                 .expect("the schema table allows the document");
@@ -53,7 +53,9 @@ fn check_response<O: Operation>()
 where
     O::Output: Serialize + DeserializeOwned + PartialEq + Debug,
 {
-    let table = schema::output(O::ACTION).expect("the operation responses something");
+    let table = O::ACTION
+        .output_structure()
+        .expect("the operation responses something");
     let law = |document: Value| {
         let json = document.to_string();
         let response: O::Output = decode_response(Codec::Json, json.as_bytes())
@@ -122,7 +124,7 @@ fn responses_round_trip_through_both_codecs() {
     ];
     for action in Action::ALL {
         assert_eq!(
-            schema::output(*action).is_some(),
+            action.output_structure().is_some(),
             checked.contains(action),
             "{action}"
         );

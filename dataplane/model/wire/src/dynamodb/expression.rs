@@ -1,4 +1,5 @@
-//! The limits of expressions. Their parsers are recursive, so this check comes first and is not.
+//! Checks the limits of DynamoDB expressions. The parsers of expressions are recursive, so this check runs before them, and uses
+//! no recursion itself.
 
 /// DynamoDB's limits (<https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/Constraints.html>).
 const BYTES_MAX: usize = 4096;
@@ -10,7 +11,7 @@ const NESTING_MAX: usize = 300;
 
 /// Splits an expression into words, placeholders such as `#name` and `:value`, and single other characters.
 pub fn tokens(expression: &str) -> impl Iterator<Item = &str> {
-    let is_word = |it: char| it.is_ascii_alphanumeric() || it == '_';
+    let is_word = |letter: char| letter.is_ascii_alphanumeric() || letter == '_';
     let mut rest = expression;
     std::iter::from_fn(move || {
         rest = rest.trim_start();
@@ -18,7 +19,7 @@ pub fn tokens(expression: &str) -> impl Iterator<Item = &str> {
         let mut end = first.len_utf8();
         if is_word(first) || matches!(first, '#' | ':') {
             let after = &rest[end..];
-            end += after.find(|it| !is_word(it)).unwrap_or(after.len());
+            end += after.find(|letter| !is_word(letter)).unwrap_or(after.len());
         }
         let (token, after) = rest.split_at(end);
         rest = after;

@@ -22,7 +22,7 @@ const PLACEHOLDER_BYTES_MAX: usize = 255;
 
 /// The [weight](Size::weight) of an item, or of the operands of one action. A list of 400 KB has at most 200,000 numbers or flags.
 pub const ITEM_WEIGHT_MAX: usize = 250_000;
-/// Of a request that writes several items. Any other has [`ITEM_WEIGHT_MAX`].
+/// The weight of a request that writes several items. Any other request has [`ITEM_WEIGHT_MAX`].
 const WRITES_WEIGHT_MAX: usize = 1_000_000;
 /// A key has a few scalar values.
 const KEY_WEIGHT_MAX: usize = 100;
@@ -73,8 +73,8 @@ pub fn number_bytes(number: &str) -> usize {
     let unsigned = coefficient.trim_start_matches(['+', '-']);
     let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
     let digits = whole.bytes().chain(fraction.bytes());
-    let leading = digits.clone().take_while(|&it| it == b'0').count();
-    let trailing = digits.rev().take_while(|&it| it == b'0').count();
+    let leading = digits.clone().take_while(|&digit| digit == b'0').count();
+    let trailing = digits.rev().take_while(|&digit| digit == b'0').count();
     let significant = (whole.len() + fraction.len()).saturating_sub(leading + trailing);
     let point = whole
         .len()
@@ -247,6 +247,7 @@ struct Placeholders {
     uses: Vec<String>,
 }
 
+/// The state of the pass over one request.
 #[derive(Default)]
 struct Counts {
     checked: CheckedRequest,

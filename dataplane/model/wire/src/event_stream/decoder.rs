@@ -44,6 +44,12 @@ impl Message {
     }
 }
 
+/// The lengths that the prelude of a frame states, in bytes.
+struct Prelude {
+    total: usize,
+    headers_len: usize,
+}
+
 /// Splits complete frames off the front of a buffer.
 #[derive(Debug, Clone, Copy)]
 pub struct FrameDecoder {
@@ -62,7 +68,7 @@ impl FrameDecoder {
         let Some(prelude) = buffer.get(..PRELUDE_LEN) else {
             return Ok(None);
         };
-        let (total, headers_len) = self.check_prelude(prelude)?;
+        let Prelude { total, headers_len } = self.check_prelude(prelude)?;
         if buffer.len() < total {
             return Ok(None);
         }
@@ -82,8 +88,8 @@ impl FrameDecoder {
         }))
     }
 
-    /// Returns the lengths of the frame and of its headers, after it has verified their checksum.
-    fn check_prelude(self, mut prelude: &[u8]) -> Result<(usize, usize), FrameError> {
+    /// Reads the prelude of a frame, and verifies its checksum and its lengths.
+    fn check_prelude(self, mut prelude: &[u8]) -> Result<Prelude, FrameError> {
         let expected = crc32fast::hash(&prelude[..8]);
         let total = prelude.get_u32();
         let headers = prelude.get_u32();
@@ -105,6 +111,9 @@ impl FrameDecoder {
             return Err(FrameError::Lengths { total, headers });
         }
         let as_usize = |length: u32| usize::try_from(length).expect("usize has 32 bits or more");
-        Ok((as_usize(total), as_usize(headers)))
+        Ok(Prelude {
+            total: as_usize(total),
+            headers_len: as_usize(headers),
+        })
     }
 }

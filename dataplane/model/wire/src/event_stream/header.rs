@@ -72,6 +72,7 @@ pub(super) fn parse(block: &Bytes) -> Result<Vec<ReceivedHeader>, FrameError> {
     Ok(headers)
 }
 
+/// Reads the header at `at`. Returns it if it is a string, and the offset of the next header. `None` if it is malformed.
 fn parse_one(block: &Bytes, at: usize) -> Option<(Option<ReceivedHeader>, usize)> {
     let name_len = usize::from(*block.get(at)?);
     let name = at + 1..at + 1 + name_len;

@@ -6,14 +6,8 @@ use base64_simd::STANDARD;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac;
 
+use super::layout::{HEADER_LEN, OVERHEAD, PREFIX};
 use super::{TokenError, TokenKind, padding};
-
-/// AWS's first eight bytes; the last one is the number of our format.
-const PREFIX: [u8; 8] = [0, 0, 0, 0, 0, 0, 0, 1];
-const TAG_LEN: usize = 16;
-const HEADER_LEN: usize = PREFIX.len() + NONCE_LEN;
-/// The bytes that a token adds to its padded content.
-pub(super) const OVERHEAD: usize = HEADER_LEN + TAG_LEN;
 
 /// Seals and opens tokens. All gateways of an account share the key, so each can open the tokens of the others.
 pub struct TokenKey {

@@ -13,6 +13,7 @@
 
 mod key;
 mod kind;
+mod layout;
 mod padding;
 
 pub use key::TokenKey;

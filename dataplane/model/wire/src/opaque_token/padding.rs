@@ -1,7 +1,7 @@
 //! Pads a token's content with a one bit and zeros. The whole token then has the length of one of AWS's: 152 bytes plus
 //! or minus a multiple of 16.
 
-use super::key::OVERHEAD;
+use super::layout::OVERHEAD;
 
 const BLOCK: usize = 16;
 const AWS_TOKEN_LENGTH: usize = 152;

@@ -1,4 +1,5 @@
-//! The shapes of `kinesis/2013-12-02` that the operations use, under AWS's names.
+//! The shapes of `kinesis/2013-12-02` that the operations use, under AWS's names. The shape of a structure, or of a list of
+//! structures, is declared next to its struct in [`crate::shapes`].
 //!
 //! Bounds are those of AWS's newest published model. Where the real service was observed to differ from the model, the
 //! table follows the service, and a comment says so. AWS prints the values of an enum in the order of a Java hash table
@@ -10,14 +11,7 @@ mod queues;
 pub(crate) use channels::*;
 pub(crate) use queues::*;
 
-use super::{Length, Pattern, Shape, Structured};
-use crate::shapes::{
-    ChildShard, Consumer, ConsumerDescription, EnhancedMetrics, HashKeyRange,
-    MinimumThroughputBillingCommitmentInput, MinimumThroughputBillingCommitmentOutput,
-    PutRecordsRequestEntry, PutRecordsResultEntry, Record, SequenceNumberRange, Shard, ShardFilter,
-    StartingPosition, StreamDescription, StreamDescriptionSummary, StreamModeDetails,
-    StreamSummary, Tag, WarmThroughputObject,
-};
+use super::{Length, Pattern, Shape};
 
 pub(crate) static CONSUMER_ARN: Shape = Shape::matching(
     Length::between(1, 2048),
@@ -123,45 +117,8 @@ pub(crate) static BOOLEAN_OBJECT: Shape = Shape::Boolean;
 pub(crate) static DATA: Shape = Shape::Blob(Length::between(0, 10_485_760));
 pub(crate) static TIMESTAMP: Shape = Shape::Timestamp;
 
-pub(crate) static CHILD_SHARD_LIST: Shape = Shape::list(Length::ANY, &CHILD_SHARD);
-pub(crate) static CONSUMER_LIST: Shape = Shape::list(Length::ANY, &CONSUMER);
-pub(crate) static ENHANCED_MONITORING_LIST: Shape = Shape::list(Length::ANY, &ENHANCED_METRICS);
 pub(crate) static METRICS_NAME_LIST: Shape = Shape::list(Length::between(1, 7), &METRICS_NAME);
-pub(crate) static PUT_RECORDS_REQUEST_ENTRY_LIST: Shape =
-    Shape::list(Length::between(1, 500), &PUT_RECORDS_REQUEST_ENTRY);
-pub(crate) static PUT_RECORDS_RESULT_ENTRY_LIST: Shape =
-    Shape::list(Length::between(1, 500), &PUT_RECORDS_RESULT_ENTRY);
-pub(crate) static RECORD_LIST: Shape = Shape::list(Length::ANY, &RECORD);
 pub(crate) static SHARD_ID_LIST: Shape = Shape::list(Length::ANY, &SHARD_ID);
-pub(crate) static SHARD_LIST: Shape = Shape::list(Length::ANY, &SHARD);
 pub(crate) static STREAM_NAME_LIST: Shape = Shape::list(Length::ANY, &STREAM_NAME);
-pub(crate) static STREAM_SUMMARY_LIST: Shape = Shape::list(Length::ANY, &STREAM_SUMMARY);
 pub(crate) static TAG_KEY_LIST: Shape = Shape::list(Length::between(1, 50), &TAG_KEY);
-pub(crate) static TAG_LIST: Shape = Shape::list(Length::between(0, 200), &TAG);
 pub(crate) static TAG_MAP: Shape = Shape::map(Length::between(1, 200), &TAG_KEY, &TAG_VALUE);
-
-pub(crate) static CHILD_SHARD: Shape = Shape::Structure(ChildShard::structure);
-pub(crate) static CONSUMER: Shape = Shape::Structure(Consumer::structure);
-pub(crate) static CONSUMER_DESCRIPTION: Shape = Shape::Structure(ConsumerDescription::structure);
-pub(crate) static ENHANCED_METRICS: Shape = Shape::Structure(EnhancedMetrics::structure);
-pub(crate) static HASH_KEY_RANGE: Shape = Shape::Structure(HashKeyRange::structure);
-pub(crate) static MINIMUM_THROUGHPUT_BILLING_COMMITMENT_INPUT: Shape =
-    Shape::Structure(MinimumThroughputBillingCommitmentInput::structure);
-pub(crate) static MINIMUM_THROUGHPUT_BILLING_COMMITMENT_OUTPUT: Shape =
-    Shape::Structure(MinimumThroughputBillingCommitmentOutput::structure);
-pub(crate) static PUT_RECORDS_REQUEST_ENTRY: Shape =
-    Shape::Structure(PutRecordsRequestEntry::structure);
-pub(crate) static PUT_RECORDS_RESULT_ENTRY: Shape =
-    Shape::Structure(PutRecordsResultEntry::structure);
-pub(crate) static RECORD: Shape = Shape::Structure(Record::structure);
-pub(crate) static SEQUENCE_NUMBER_RANGE: Shape = Shape::Structure(SequenceNumberRange::structure);
-pub(crate) static SHARD: Shape = Shape::Structure(Shard::structure);
-pub(crate) static SHARD_FILTER: Shape = Shape::Structure(ShardFilter::structure);
-pub(crate) static STARTING_POSITION: Shape = Shape::Structure(StartingPosition::structure);
-pub(crate) static STREAM_DESCRIPTION: Shape = Shape::Structure(StreamDescription::structure);
-pub(crate) static STREAM_DESCRIPTION_SUMMARY: Shape =
-    Shape::Structure(StreamDescriptionSummary::structure);
-pub(crate) static STREAM_MODE_DETAILS: Shape = Shape::Structure(StreamModeDetails::structure);
-pub(crate) static STREAM_SUMMARY: Shape = Shape::Structure(StreamSummary::structure);
-pub(crate) static TAG: Shape = Shape::Structure(Tag::structure);
-pub(crate) static WARM_THROUGHPUT_OBJECT: Shape = Shape::Structure(WarmThroughputObject::structure);

@@ -1,5 +1,7 @@
 //! `AcknowledgeQueueRecords`: removes received records from a queue.
 
+use crate::schema::kinesis::{ERROR_CODE, ERROR_MESSAGE, QUEUE_ARN, RECEIPT_HANDLE};
+use crate::schema::{Length, Shape, Structured as _};
 use crate::structure::structure;
 
 structure! {
@@ -35,3 +37,18 @@ structure! {
         error_message: Option<String> = "ErrorMessage": ERROR_MESSAGE,
     }
 }
+
+static ACKNOWLEDGE_QUEUE_RECORDS_ERROR_ENTRY: Shape =
+    Shape::Structure(AcknowledgeQueueRecordsErrorEntry::structure);
+static ACKNOWLEDGE_QUEUE_RECORDS_REQUEST_ENTRY: Shape =
+    Shape::Structure(AcknowledgeQueueRecordsRequestEntry::structure);
+static ACKNOWLEDGE_QUEUE_RECORDS_RESULT_ENTRY: Shape =
+    Shape::Structure(AcknowledgeQueueRecordsResultEntry::structure);
+static ACKNOWLEDGE_QUEUE_RECORDS_ERROR_ENTRY_LIST: Shape =
+    Shape::list(Length::ANY, &ACKNOWLEDGE_QUEUE_RECORDS_ERROR_ENTRY);
+static ACKNOWLEDGE_QUEUE_RECORDS_REQUEST_ENTRY_LIST: Shape = Shape::list(
+    Length::between(1, 10),
+    &ACKNOWLEDGE_QUEUE_RECORDS_REQUEST_ENTRY,
+);
+static ACKNOWLEDGE_QUEUE_RECORDS_RESULT_ENTRY_LIST: Shape =
+    Shape::list(Length::ANY, &ACKNOWLEDGE_QUEUE_RECORDS_RESULT_ENTRY);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::schema::kinesis::{STREAM_ARN, STREAM_ID, STREAM_NAME, TAG_MAP};
 use crate::structure::structure;
 
 structure! {

@@ -1,5 +1,14 @@
 //! The description of a channel, and the parts that requests share with it.
 
+use crate::schema::kinesis::{
+    BOOLEAN_OBJECT, BUCKET_ARN, CHANNEL_ARN, CHANNEL_ENCRYPTION_TYPE, CHANNEL_ID, CHANNEL_NAME,
+    CHANNEL_STATUS, CHANNEL_STATUS_REASON, CLOUD_WATCH_LOG_GROUP_NAME, CLOUD_WATCH_LOG_STREAM_NAME,
+    DATA_FRESHNESS_IN_SECONDS, EXPECTED_BUCKET_OWNER, GSR_SCHEMA_ARN, KEY_ID,
+    PARTITION_SOURCE_NAME, PARTITION_TRANSFORM, RECORD_FORMAT_TYPE, ROLE_ARN, S3_COMPRESSION_TYPE,
+    S3_ERROR_OUTPUT_PREFIX, S3_OUTPUT_KEY_TEMPLATE, S3_STORAGE_CLASS, S3_TABLES_COMPRESSION_TYPE,
+    S3_TABLES_NAMESPACE, S3_TABLES_TABLE_NAME, STREAM_ARN, TABLE_BUCKET_ARN, TIMESTAMP,
+};
+use crate::schema::{Length, Shape, Structured as _};
 use crate::structure::structure;
 use crate::timestamp::Timestamp;
 
@@ -112,3 +121,27 @@ structure! {
         s3_tables_configuration_list: Vec<S3TablesConfiguration> = "S3TablesConfigurationList": S3_TABLES_CONFIGURATION_LIST,
     }
 }
+
+pub(super) static CHANNEL_DESCRIPTION: Shape = Shape::Structure(ChannelDescription::structure);
+pub(super) static CHANNEL_ENCRYPTION_CONFIGURATION: Shape =
+    Shape::Structure(ChannelEncryptionConfiguration::structure);
+pub(super) static CHANNEL_LOGGING_CONFIGURATION: Shape =
+    Shape::Structure(ChannelLoggingConfiguration::structure);
+static CHANNEL_STREAM_DESCRIPTION: Shape = Shape::Structure(ChannelStreamDescription::structure);
+static CLOUD_WATCH_LOGS: Shape = Shape::Structure(CloudWatchLogs::structure);
+pub(super) static DEAD_LETTER_QUEUE_S3_CONFIGURATION: Shape =
+    Shape::Structure(DeadLetterQueueS3Configuration::structure);
+static PARTITION_FIELD: Shape = Shape::Structure(PartitionField::structure);
+static PARTITION_SPEC: Shape = Shape::Structure(PartitionSpec::structure);
+pub(super) static RECORD_CONFIGURATION: Shape = Shape::Structure(RecordConfiguration::structure);
+static S3_DESTINATION_DESCRIPTION: Shape = Shape::Structure(S3DestinationDescription::structure);
+pub(super) static S3_STORAGE_CONFIGURATION: Shape =
+    Shape::Structure(S3StorageConfiguration::structure);
+static S3_TABLES_CONFIGURATION: Shape = Shape::Structure(S3TablesConfiguration::structure);
+static S3_TABLES_DESTINATION_DESCRIPTION: Shape =
+    Shape::Structure(S3TablesDestinationDescription::structure);
+static CHANNEL_STREAM_DESCRIPTION_LIST: Shape =
+    Shape::list(Length::between(1, 10_000), &CHANNEL_STREAM_DESCRIPTION);
+static PARTITION_FIELD_LIST: Shape = Shape::list(Length::between(1, 10), &PARTITION_FIELD);
+pub(super) static S3_TABLES_CONFIGURATION_LIST: Shape =
+    Shape::list(Length::between(1, 10_000), &S3_TABLES_CONFIGURATION);

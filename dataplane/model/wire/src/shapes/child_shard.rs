@@ -1,6 +1,9 @@
 //! A child shard, as the end of a closed shard lists it.
 
+use crate::schema::kinesis::{SHARD_ID, SHARD_ID_LIST};
+use crate::schema::{Length, Shape, Structured as _};
 use crate::shapes::HashKeyRange;
+use crate::shapes::hash_key_range::HASH_KEY_RANGE;
 use crate::structure::structure;
 
 structure! {
@@ -10,3 +13,6 @@ structure! {
         hash_key_range: HashKeyRange = "HashKeyRange": HASH_KEY_RANGE,
     }
 }
+
+static CHILD_SHARD: Shape = Shape::Structure(ChildShard::structure);
+pub(super) static CHILD_SHARD_LIST: Shape = Shape::list(Length::ANY, &CHILD_SHARD);

@@ -1,5 +1,7 @@
 //! A registered consumer of a stream.
 
+use crate::schema::kinesis::{CONSUMER_ARN, CONSUMER_NAME, CONSUMER_STATUS, TIMESTAMP};
+use crate::schema::{Length, Shape, Structured as _};
 use crate::structure::structure;
 use crate::timestamp::Timestamp;
 
@@ -12,3 +14,6 @@ structure! {
         consumer_creation_timestamp: Timestamp = "ConsumerCreationTimestamp": TIMESTAMP,
     }
 }
+
+pub(super) static CONSUMER: Shape = Shape::Structure(Consumer::structure);
+pub(super) static CONSUMER_LIST: Shape = Shape::list(Length::ANY, &CONSUMER);

@@ -7,6 +7,15 @@ use super::{
     DeadLetterQueueS3Configuration, RecordConfiguration, S3StorageConfiguration,
     S3TablesConfiguration,
 };
+use crate::schema::kinesis::{
+    CHANNEL_NAME, DATA_FRESHNESS_IN_SECONDS, ROLE_ARN, STREAM_ARN, TAG_MAP,
+};
+use crate::schema::{Length, Shape, Structured as _};
+use crate::shapes::channel_description::{
+    CHANNEL_DESCRIPTION, CHANNEL_ENCRYPTION_CONFIGURATION, CHANNEL_LOGGING_CONFIGURATION,
+    DEAD_LETTER_QUEUE_S3_CONFIGURATION, RECORD_CONFIGURATION, S3_STORAGE_CONFIGURATION,
+    S3_TABLES_CONFIGURATION_LIST,
+};
 use crate::structure::structure;
 
 structure! {
@@ -50,3 +59,12 @@ structure! {
         channel_description: ChannelDescription = "ChannelDescription": CHANNEL_DESCRIPTION,
     }
 }
+
+static CHANNEL_STREAM_CONFIGURATION: Shape =
+    Shape::Structure(ChannelStreamConfiguration::structure);
+static S3_DESTINATION_CONFIGURATION: Shape =
+    Shape::Structure(S3DestinationConfiguration::structure);
+static S3_TABLES_DESTINATION_CONFIGURATION: Shape =
+    Shape::Structure(S3TablesDestinationConfiguration::structure);
+static CHANNEL_STREAM_CONFIGURATION_LIST: Shape =
+    Shape::list(Length::between(1, 10_000), &CHANNEL_STREAM_CONFIGURATION);

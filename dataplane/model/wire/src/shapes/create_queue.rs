@@ -2,6 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use crate::schema::kinesis::{QUEUE_NAME, TAG_MAP};
+use crate::shapes::queue_description::{
+    QUEUE_ATTRIBUTES, QUEUE_DESCRIPTION, QUEUE_STREAM_CONFIGURATION_LIST,
+};
 use crate::shapes::{QueueAttributes, QueueDescription, QueueStreamConfiguration};
 use crate::structure::structure;
 

@@ -2,7 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use crate::schema::kinesis::{
+    CREATE_STREAM_SHARD_COUNT, MAX_RECORD_SIZE_IN_KIB, NATURAL_INTEGER_OBJECT,
+    RECORD_DISTRIBUTION_STRATEGY, STREAM_NAME, TAG_MAP,
+};
 use crate::shapes::StreamModeDetails;
+use crate::shapes::stream_mode_details::STREAM_MODE_DETAILS;
 use crate::structure::structure;
 
 structure! {

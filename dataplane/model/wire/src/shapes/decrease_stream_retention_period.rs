@@ -1,5 +1,6 @@
 //! `DecreaseStreamRetentionPeriod`: shortens the retention of records.
 
+use crate::schema::kinesis::{RETENTION_PERIOD_HOURS, STREAM_ARN, STREAM_ID, STREAM_NAME};
 use crate::structure::structure;
 
 structure! {

@@ -1,5 +1,6 @@
 //! `DeleteChannel`: deletes a channel.
 
+use crate::schema::kinesis::CHANNEL_ARN;
 use crate::structure::structure;
 
 structure! {

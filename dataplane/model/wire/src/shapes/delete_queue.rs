@@ -1,5 +1,6 @@
 //! `DeleteQueue`: deletes a queue, but not the records of its stream.
 
+use crate::schema::kinesis::QUEUE_ARN;
 use crate::structure::structure;
 
 structure! {

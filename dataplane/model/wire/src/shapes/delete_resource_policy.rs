@@ -1,5 +1,6 @@
 //! `DeleteResourcePolicy`: deletes the policy of a stream or consumer.
 
+use crate::schema::kinesis::{RESOURCE_ARN, STREAM_ID};
 use crate::structure::structure;
 
 structure! {

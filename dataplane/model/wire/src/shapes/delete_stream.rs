@@ -1,5 +1,6 @@
 //! `DeleteStream`: deletes a stream and its records.
 
+use crate::schema::kinesis::{BOOLEAN_OBJECT, STREAM_ARN, STREAM_ID, STREAM_NAME};
 use crate::structure::structure;
 
 structure! {

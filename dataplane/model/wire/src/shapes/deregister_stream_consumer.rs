@@ -1,5 +1,6 @@
 //! `DeregisterStreamConsumer`: deletes a consumer.
 
+use crate::schema::kinesis::{CONSUMER_ARN, CONSUMER_NAME, STREAM_ARN, STREAM_ID};
 use crate::structure::structure;
 
 structure! {

@@ -1,6 +1,7 @@
 //! `DescribeAccountSettings`: returns the settings of the account.
 
 use crate::shapes::MinimumThroughputBillingCommitmentOutput;
+use crate::shapes::minimum_throughput_billing_commitment_output::MINIMUM_THROUGHPUT_BILLING_COMMITMENT_OUTPUT;
 use crate::structure::structure;
 
 structure! {

@@ -1,6 +1,8 @@
 //! `DescribeChannel`: describes a channel.
 
 use super::ChannelDescription;
+use crate::schema::kinesis::CHANNEL_ARN;
+use crate::shapes::channel_description::CHANNEL_DESCRIPTION;
 use crate::structure::structure;
 
 structure! {

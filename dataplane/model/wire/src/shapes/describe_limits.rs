@@ -1,5 +1,9 @@
 //! `DescribeLimits`: returns the limits of the account.
 
+use crate::schema::kinesis::{
+    CHANNEL_COUNT_OBJECT, ON_DEMAND_STREAM_COUNT_LIMIT_OBJECT, ON_DEMAND_STREAM_COUNT_OBJECT,
+    SHARD_COUNT_OBJECT,
+};
 use crate::structure::structure;
 
 structure! {

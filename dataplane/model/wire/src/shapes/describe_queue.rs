@@ -1,6 +1,8 @@
 //! `DescribeQueue`: returns the settings and status of a queue.
 
+use crate::schema::kinesis::QUEUE_ARN;
 use crate::shapes::QueueDescription;
+use crate::shapes::queue_description::QUEUE_DESCRIPTION;
 use crate::structure::structure;
 
 structure! {

@@ -1,5 +1,13 @@
 //! `DescribeStream`: describes a stream with its shards.
 
+use crate::schema::kinesis::{
+    BOOLEAN_OBJECT, DESCRIBE_STREAM_INPUT_LIMIT, ENCRYPTION_TYPE, KEY_ID, RETENTION_PERIOD_HOURS,
+    SHARD_ID, STREAM_ARN, STREAM_ID, STREAM_NAME, STREAM_STATUS, TIMESTAMP,
+};
+use crate::schema::{Shape, Structured as _};
+use crate::shapes::enhanced_metrics::ENHANCED_MONITORING_LIST;
+use crate::shapes::shard::SHARD_LIST;
+use crate::shapes::stream_mode_details::STREAM_MODE_DETAILS;
 use crate::shapes::{EnhancedMetrics, Shard, StreamModeDetails};
 use crate::structure::structure;
 use crate::timestamp::Timestamp;
@@ -41,3 +49,5 @@ structure! {
         key_id: Option<String> = "KeyId": KEY_ID,
     }
 }
+
+static STREAM_DESCRIPTION: Shape = Shape::Structure(StreamDescription::structure);

@@ -1,5 +1,9 @@
 //! `DescribeStreamConsumer`: describes a consumer.
 
+use crate::schema::kinesis::{
+    CONSUMER_ARN, CONSUMER_NAME, CONSUMER_STATUS, STREAM_ARN, STREAM_ID, TIMESTAMP,
+};
+use crate::schema::{Shape, Structured as _};
 use crate::structure::structure;
 use crate::timestamp::Timestamp;
 
@@ -28,3 +32,5 @@ structure! {
         stream_arn: String = "StreamARN": STREAM_ARN,
     }
 }
+
+static CONSUMER_DESCRIPTION: Shape = Shape::Structure(ConsumerDescription::structure);

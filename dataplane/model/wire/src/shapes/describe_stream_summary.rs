@@ -1,5 +1,14 @@
 //! `DescribeStreamSummary`: describes a stream without its shards.
 
+use crate::schema::kinesis::{
+    CHANNEL_COUNT_OBJECT, CONSUMER_COUNT_OBJECT, ENCRYPTION_TYPE, KEY_ID, MAX_RECORD_SIZE_IN_KIB,
+    QUEUE_COUNT_OBJECT, RECORD_DISTRIBUTION_STRATEGY, RETENTION_PERIOD_HOURS, SHARD_COUNT_OBJECT,
+    STREAM_ARN, STREAM_ID, STREAM_NAME, STREAM_STATUS, TIMESTAMP,
+};
+use crate::schema::{Shape, Structured as _};
+use crate::shapes::enhanced_metrics::ENHANCED_MONITORING_LIST;
+use crate::shapes::stream_mode_details::STREAM_MODE_DETAILS;
+use crate::shapes::warm_throughput_object::WARM_THROUGHPUT_OBJECT;
 use crate::shapes::{EnhancedMetrics, StreamModeDetails, WarmThroughputObject};
 use crate::structure::structure;
 use crate::timestamp::Timestamp;
@@ -45,3 +54,5 @@ structure! {
         queue_count: Option<i32> = "QueueCount": QUEUE_COUNT_OBJECT,
     }
 }
+
+static STREAM_DESCRIPTION_SUMMARY: Shape = Shape::Structure(StreamDescriptionSummary::structure);

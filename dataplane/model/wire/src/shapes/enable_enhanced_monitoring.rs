@@ -1,5 +1,6 @@
 //! `EnableEnhancedMonitoring`: turns on shard-level metrics.
 
+use crate::schema::kinesis::{METRICS_NAME_LIST, STREAM_ARN, STREAM_ID, STREAM_NAME};
 use crate::structure::structure;
 
 structure! {

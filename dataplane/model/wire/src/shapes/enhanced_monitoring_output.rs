@@ -1,5 +1,6 @@
 //! The shard-level metrics before and after a change.
 
+use crate::schema::kinesis::{METRICS_NAME_LIST, STREAM_ARN, STREAM_NAME};
 use crate::structure::structure;
 
 structure! {

@@ -2,7 +2,13 @@
 
 use crate::blob::Blob;
 use crate::codec::Codec;
+use crate::schema::kinesis::{
+    BOOLEAN_OBJECT, DATA, ENCRYPTION_TYPE, GET_RECORDS_INPUT_LIMIT, MILLIS_BEHIND_LATEST,
+    PARTITION_KEY, SEQUENCE_NUMBER, SHARD_ITERATOR, STREAM_ARN, STREAM_ID, TIMESTAMP,
+};
+use crate::schema::{Length, Shape, Structured as _};
 use crate::shapes::ChildShard;
+use crate::shapes::child_shard::CHILD_SHARD_LIST;
 use crate::structure::structure;
 use crate::text::Text;
 use crate::timestamp::Timestamp;
@@ -46,6 +52,9 @@ structure! {
         is_misrouted: Option<bool> = "AnabranchMisrouted": BOOLEAN_OBJECT,
     }
 }
+
+static RECORD: Shape = Shape::Structure(Record::structure);
+pub(super) static RECORD_LIST: Shape = Shape::list(Length::ANY, &RECORD);
 
 impl GetRecordsOutput {
     /// Estimated size on the wire, in bytes, for [`encode_sized`](crate::encode_sized). Rarely too low.

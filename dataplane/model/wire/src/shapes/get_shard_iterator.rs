@@ -1,5 +1,9 @@
 //! `GetShardIterator`: returns an iterator for a position in a shard.
 
+use crate::schema::kinesis::{
+    BOOLEAN_OBJECT, SEQUENCE_NUMBER, SHARD_ID, SHARD_ITERATOR, SHARD_ITERATOR_TYPE, STREAM_ARN,
+    STREAM_ID, STREAM_NAME, TIMESTAMP,
+};
 use crate::structure::structure;
 use crate::timestamp::Timestamp;
 

@@ -1,5 +1,7 @@
 //! A range of hash keys, with both ends inclusive.
 
+use crate::schema::kinesis::HASH_KEY;
+use crate::schema::{Shape, Structured as _};
 use crate::structure::structure;
 
 structure! {
@@ -9,3 +11,5 @@ structure! {
         ending_hash_key: String = "EndingHashKey": HASH_KEY,
     }
 }
+
+pub(super) static HASH_KEY_RANGE: Shape = Shape::Structure(HashKeyRange::structure);

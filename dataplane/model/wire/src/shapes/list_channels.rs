@@ -1,5 +1,10 @@
 //! `ListChannels`: lists the channels of the account or of some streams.
 
+use crate::schema::kinesis::{
+    CHANNEL_ARN, CHANNEL_DESTINATION_TYPE, CHANNEL_ID, CHANNEL_NAME, CHANNEL_STATUS,
+    CHANNEL_STATUS_REASON, LIST_CHANNELS_INPUT_LIMIT, NEXT_TOKEN, STREAM_ARN, TIMESTAMP,
+};
+use crate::schema::{Length, Shape, Structured as _};
 use crate::structure::structure;
 use crate::timestamp::Timestamp;
 
@@ -44,3 +49,11 @@ structure! {
         stream_creation_timestamp: Timestamp = "StreamCreationTimestamp": TIMESTAMP,
     }
 }
+
+static CHANNEL_STREAM_IDENTIFIER: Shape = Shape::Structure(ChannelStreamIdentifier::structure);
+static CHANNEL_SUMMARY: Shape = Shape::Structure(ChannelSummary::structure);
+static STREAM_FILTER: Shape = Shape::Structure(StreamFilter::structure);
+static CHANNEL_STREAM_IDENTIFIER_LIST: Shape =
+    Shape::list(Length::between(1, 10_000), &CHANNEL_STREAM_IDENTIFIER);
+static CHANNEL_SUMMARY_LIST: Shape = Shape::list(Length::ANY, &CHANNEL_SUMMARY);
+static STREAM_FILTER_LIST: Shape = Shape::list(Length::between(1, 10_000), &STREAM_FILTER);

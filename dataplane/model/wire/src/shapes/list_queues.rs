@@ -1,5 +1,9 @@
 //! `ListQueues`: lists the queues of the account or of some streams.
 
+use crate::schema::kinesis::{
+    LIST_QUEUES_INPUT_LIMIT, NEXT_TOKEN, QUEUE_ARN, QUEUE_NAME, QUEUE_STATUS, STREAM_ARN, TIMESTAMP,
+};
+use crate::schema::{Length, Shape, Structured as _};
 use crate::structure::structure;
 use crate::timestamp::Timestamp;
 
@@ -41,3 +45,12 @@ structure! {
         stream_creation_timestamp: Timestamp = "StreamCreationTimestamp": TIMESTAMP,
     }
 }
+
+static QUEUE_STREAM_FILTER: Shape = Shape::Structure(QueueStreamFilter::structure);
+static QUEUE_STREAM_IDENTIFIER: Shape = Shape::Structure(QueueStreamIdentifier::structure);
+static QUEUE_SUMMARY: Shape = Shape::Structure(QueueSummary::structure);
+static QUEUE_STREAM_FILTER_LIST: Shape =
+    Shape::list(Length::between(1, 10_000), &QUEUE_STREAM_FILTER);
+static QUEUE_STREAM_IDENTIFIER_LIST: Shape =
+    Shape::list(Length::between(1, 10_000), &QUEUE_STREAM_IDENTIFIER);
+static QUEUE_SUMMARY_LIST: Shape = Shape::list(Length::ANY, &QUEUE_SUMMARY);

@@ -1,6 +1,12 @@
 //! `ListShards`: lists the shards of a stream.
 
+use crate::schema::kinesis::{
+    LIST_SHARDS_INPUT_LIMIT, NEXT_TOKEN, SHARD_FILTER_TYPE, SHARD_ID, STREAM_ARN, STREAM_ID,
+    STREAM_NAME, TIMESTAMP,
+};
+use crate::schema::{Shape, Structured as _};
 use crate::shapes::Shard;
+use crate::shapes::shard::SHARD_LIST;
 use crate::structure::structure;
 use crate::timestamp::Timestamp;
 
@@ -35,3 +41,5 @@ structure! {
         timestamp: Option<Timestamp> = "Timestamp": TIMESTAMP,
     }
 }
+
+static SHARD_FILTER: Shape = Shape::Structure(ShardFilter::structure);

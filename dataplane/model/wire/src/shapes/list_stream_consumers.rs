@@ -1,6 +1,10 @@
 //! `ListStreamConsumers`: lists the consumers of a stream.
 
+use crate::schema::kinesis::{
+    LIST_STREAM_CONSUMERS_INPUT_LIMIT, NEXT_TOKEN, STREAM_ARN, STREAM_ID, TIMESTAMP,
+};
 use crate::shapes::Consumer;
+use crate::shapes::consumer::CONSUMER_LIST;
 use crate::structure::structure;
 use crate::timestamp::Timestamp;
 

@@ -1,6 +1,12 @@
 //! `ListStreams`: lists the streams.
 
+use crate::schema::kinesis::{
+    BOOLEAN_OBJECT, LIST_STREAMS_INPUT_LIMIT, NEXT_TOKEN, STREAM_ARN, STREAM_NAME,
+    STREAM_NAME_LIST, STREAM_STATUS, TIMESTAMP,
+};
+use crate::schema::{Length, Shape, Structured as _};
 use crate::shapes::StreamModeDetails;
+use crate::shapes::stream_mode_details::STREAM_MODE_DETAILS;
 use crate::structure::structure;
 use crate::timestamp::Timestamp;
 
@@ -33,3 +39,6 @@ structure! {
         stream_creation_timestamp: Option<Timestamp> = "StreamCreationTimestamp": TIMESTAMP,
     }
 }
+
+static STREAM_SUMMARY: Shape = Shape::Structure(StreamSummary::structure);
+static STREAM_SUMMARY_LIST: Shape = Shape::list(Length::ANY, &STREAM_SUMMARY);

@@ -1,6 +1,8 @@
 //! `ListTagsForResource`: lists the tags of a stream or consumer.
 
+use crate::schema::kinesis::{RESOURCE_ARN, STREAM_ID};
 use crate::shapes::Tag;
+use crate::shapes::tag::TAG_LIST;
 use crate::structure::structure;
 
 structure! {

@@ -1,6 +1,10 @@
 //! `ListTagsForStream`: lists the tags of a stream.
 
+use crate::schema::kinesis::{
+    BOOLEAN_OBJECT, LIST_TAGS_FOR_STREAM_INPUT_LIMIT, STREAM_ARN, STREAM_ID, STREAM_NAME, TAG_KEY,
+};
 use crate::shapes::Tag;
+use crate::shapes::tag::TAG_LIST;
 use crate::structure::structure;
 
 structure! {

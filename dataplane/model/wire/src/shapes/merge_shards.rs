@@ -1,5 +1,6 @@
 //! `MergeShards`: merges two adjacent shards.
 
+use crate::schema::kinesis::{SHARD_ID, STREAM_ARN, STREAM_ID, STREAM_NAME};
 use crate::structure::structure;
 
 structure! {

@@ -1,5 +1,7 @@
 //! The current billing commitment to a minimum throughput.
 
+use crate::schema::kinesis::{MINIMUM_THROUGHPUT_BILLING_COMMITMENT_OUTPUT_STATUS, TIMESTAMP};
+use crate::schema::{Shape, Structured as _};
 use crate::structure::structure;
 use crate::timestamp::Timestamp;
 
@@ -12,3 +14,6 @@ structure! {
         earliest_allowed_end_at: Option<Timestamp> = "EarliestAllowedEndAt": TIMESTAMP,
     }
 }
+
+pub(super) static MINIMUM_THROUGHPUT_BILLING_COMMITMENT_OUTPUT: Shape =
+    Shape::Structure(MinimumThroughputBillingCommitmentOutput::structure);

@@ -1,6 +1,10 @@
 //! `PutRecord`: writes one record.
 
 use crate::blob::Blob;
+use crate::schema::kinesis::{
+    BOOLEAN_OBJECT, DATA, ENCRYPTION_TYPE, HASH_KEY, PARTITION_KEY, SEQUENCE_NUMBER, SHARD_ID,
+    STREAM_ARN, STREAM_ID, STREAM_NAME,
+};
 use crate::structure::structure;
 use crate::text::Text;
 

@@ -1,6 +1,11 @@
 //! `PutRecords`: writes up to 500 records.
 
 use crate::blob::Blob;
+use crate::schema::kinesis::{
+    BOOLEAN_OBJECT, DATA, ENCRYPTION_TYPE, ERROR_CODE, ERROR_MESSAGE, HASH_KEY, PARTITION_KEY,
+    POSITIVE_INTEGER_OBJECT, SEQUENCE_NUMBER, SHARD_ID, STREAM_ARN, STREAM_ID, STREAM_NAME,
+};
+use crate::schema::{Length, Shape, Structured as _};
 use crate::structure::structure;
 use crate::text::Text;
 
@@ -45,6 +50,13 @@ structure! {
         error_message: Option<Text> = "ErrorMessage": ERROR_MESSAGE,
     }
 }
+
+static PUT_RECORDS_REQUEST_ENTRY: Shape = Shape::Structure(PutRecordsRequestEntry::structure);
+static PUT_RECORDS_RESULT_ENTRY: Shape = Shape::Structure(PutRecordsResultEntry::structure);
+pub(crate) static PUT_RECORDS_REQUEST_ENTRY_LIST: Shape =
+    Shape::list(Length::between(1, 500), &PUT_RECORDS_REQUEST_ENTRY);
+static PUT_RECORDS_RESULT_ENTRY_LIST: Shape =
+    Shape::list(Length::between(1, 500), &PUT_RECORDS_RESULT_ENTRY);
 
 impl PutRecordsOutput {
     /// A response header that AWS does not send. With it, the server promises that a record fails if an earlier record of its

@@ -1,5 +1,6 @@
 //! `PutResourcePolicy`: sets the policy of a stream or consumer.
 
+use crate::schema::kinesis::{POLICY, RESOURCE_ARN, STREAM_ID};
 use crate::structure::structure;
 
 structure! {

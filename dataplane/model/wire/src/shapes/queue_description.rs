@@ -1,5 +1,10 @@
 //! The description of a queue, and the settings in it.
 
+use crate::schema::kinesis::{
+    MAX_RECEIVE_COUNT, QUEUE_ARN, QUEUE_NAME, QUEUE_STARTING_POSITION_TYPE, QUEUE_STATUS,
+    STREAM_ARN, TARGET_TYPE, TIMESTAMP, VISIBILITY_TIMEOUT_SECONDS,
+};
+use crate::schema::{Length, Shape, Structured as _};
 use crate::structure::structure;
 use crate::timestamp::Timestamp;
 
@@ -43,3 +48,11 @@ structure! {
         queue_attributes: Option<QueueAttributes> = "QueueAttributes": QUEUE_ATTRIBUTES,
     }
 }
+
+static DEAD_LETTER_CONFIGURATION: Shape = Shape::Structure(DeadLetterConfiguration::structure);
+pub(super) static QUEUE_ATTRIBUTES: Shape = Shape::Structure(QueueAttributes::structure);
+pub(super) static QUEUE_DESCRIPTION: Shape = Shape::Structure(QueueDescription::structure);
+static QUEUE_STARTING_POSITION: Shape = Shape::Structure(QueueStartingPosition::structure);
+static QUEUE_STREAM_CONFIGURATION: Shape = Shape::Structure(QueueStreamConfiguration::structure);
+pub(super) static QUEUE_STREAM_CONFIGURATION_LIST: Shape =
+    Shape::list(Length::between(1, 10_000), &QUEUE_STREAM_CONFIGURATION);

@@ -1,6 +1,10 @@
 //! A record as a queue delivers it.
 
 use crate::blob::Blob;
+use crate::schema::kinesis::{
+    DATA, PARTITION_KEY, RECEIPT_HANDLE, RECEIVE_COUNT, RECORD_ID, TIMESTAMP,
+};
+use crate::schema::{Length, Shape, Structured as _};
 use crate::structure::structure;
 use crate::timestamp::Timestamp;
 
@@ -17,3 +21,6 @@ structure! {
         receive_count: i32 = "ReceiveCount": RECEIVE_COUNT,
     }
 }
+
+static QUEUE_RECORD: Shape = Shape::Structure(QueueRecord::structure);
+pub(super) static QUEUE_RECORD_LIST: Shape = Shape::list(Length::ANY, &QUEUE_RECORD);

@@ -1,6 +1,11 @@
 //! `ReceiveDeadLetterQueueRecords`: waits for dead letters and returns up to 10.
 
+use crate::schema::kinesis::{
+    QUEUE_ARN, RECEIVE_QUEUE_RECORDS_INPUT_LIMIT, RECEIVE_QUEUE_RECORDS_WAIT_TIME_SECONDS,
+    VISIBILITY_TIMEOUT_SECONDS,
+};
 use crate::shapes::QueueRecord;
+use crate::shapes::queue_record::QUEUE_RECORD_LIST;
 use crate::structure::structure;
 
 structure! {

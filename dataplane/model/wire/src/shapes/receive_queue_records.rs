@@ -1,7 +1,12 @@
 //! `ReceiveQueueRecords`: waits for visible records and returns up to 10.
 
 use crate::codec::Codec;
+use crate::schema::kinesis::{
+    QUEUE_ARN, RECEIVE_QUEUE_RECORDS_INPUT_LIMIT, RECEIVE_QUEUE_RECORDS_WAIT_TIME_SECONDS,
+    VISIBILITY_TIMEOUT_SECONDS,
+};
 use crate::shapes::QueueRecord;
+use crate::shapes::queue_record::QUEUE_RECORD_LIST;
 use crate::structure::structure;
 
 structure! {

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::schema::kinesis::{CONSUMER_NAME, STREAM_ARN, STREAM_ID, TAG_MAP};
 use crate::shapes::Consumer;
+use crate::shapes::consumer::CONSUMER;
 use crate::structure::structure;
 
 structure! {

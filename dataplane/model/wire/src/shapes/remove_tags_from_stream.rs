@@ -1,5 +1,6 @@
 //! `RemoveTagsFromStream`: removes tags of a stream.
 
+use crate::schema::kinesis::{STREAM_ARN, STREAM_ID, STREAM_NAME, TAG_KEY_LIST};
 use crate::structure::structure;
 
 structure! {

@@ -1,5 +1,7 @@
 //! The sequence numbers of a shard.
 
+use crate::schema::kinesis::SEQUENCE_NUMBER;
+use crate::schema::{Shape, Structured as _};
 use crate::structure::structure;
 
 structure! {
@@ -9,3 +11,5 @@ structure! {
         ending_sequence_number: Option<String> = "EndingSequenceNumber": SEQUENCE_NUMBER,
     }
 }
+
+pub(super) static SEQUENCE_NUMBER_RANGE: Shape = Shape::Structure(SequenceNumberRange::structure);

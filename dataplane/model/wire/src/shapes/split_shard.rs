@@ -1,5 +1,6 @@
 //! `SplitShard`: splits a shard in two.
 
+use crate::schema::kinesis::{HASH_KEY, SHARD_ID, STREAM_ARN, STREAM_ID, STREAM_NAME};
 use crate::structure::structure;
 
 structure! {

@@ -1,5 +1,6 @@
 //! `StopStreamEncryption`: stops encrypting new records of a stream.
 
+use crate::schema::kinesis::{ENCRYPTION_TYPE, KEY_ID, STREAM_ARN, STREAM_ID, STREAM_NAME};
 use crate::structure::structure;
 
 structure! {

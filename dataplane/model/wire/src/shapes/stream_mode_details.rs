@@ -1,5 +1,7 @@
 //! Whether a stream is on-demand or provisioned.
 
+use crate::schema::kinesis::STREAM_MODE;
+use crate::schema::{Shape, Structured as _};
 use crate::structure::structure;
 
 structure! {
@@ -8,3 +10,5 @@ structure! {
         stream_mode: String = "StreamMode": STREAM_MODE,
     }
 }
+
+pub(super) static STREAM_MODE_DETAILS: Shape = Shape::Structure(StreamModeDetails::structure);

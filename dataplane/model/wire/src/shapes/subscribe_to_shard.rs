@@ -2,6 +2,13 @@
 
 use super::get_records::ENVELOPE_BYTES;
 use crate::codec::Codec;
+use crate::schema::kinesis::{
+    BOOLEAN_OBJECT, CONSUMER_ARN, MILLIS_BEHIND_LATEST, SEQUENCE_NUMBER, SHARD_ID,
+    SHARD_ITERATOR_TYPE, STREAM_ID, TIMESTAMP,
+};
+use crate::schema::{Shape, Structured as _};
+use crate::shapes::child_shard::CHILD_SHARD_LIST;
+use crate::shapes::get_records::RECORD_LIST;
 use crate::shapes::{ChildShard, Record};
 use crate::structure::structure;
 use crate::text::Text;
@@ -40,6 +47,8 @@ structure! {
         timestamp: Option<Timestamp> = "Timestamp": TIMESTAMP,
     }
 }
+
+static STARTING_POSITION: Shape = Shape::Structure(StartingPosition::structure);
 
 impl SubscribeToShardEvent {
     /// Estimated size on the wire, in bytes, for [`encode_sized`](crate::encode_sized). Rarely too low.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::schema::kinesis::{RESOURCE_ARN, STREAM_ID, TAG_MAP};
 use crate::structure::structure;
 
 structure! {

@@ -1,5 +1,6 @@
 //! `UntagResource`: removes tags of a stream or consumer.
 
+use crate::schema::kinesis::{RESOURCE_ARN, STREAM_ID, TAG_KEY_LIST};
 use crate::structure::structure;
 
 structure! {

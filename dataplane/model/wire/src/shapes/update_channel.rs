@@ -1,6 +1,12 @@
 //! `UpdateChannel`: changes the data freshness or the logging of a channel.
 
 use super::ChannelDescription;
+use crate::schema::kinesis::{
+    BOOLEAN_OBJECT, CHANNEL_ARN, CLOUD_WATCH_LOG_GROUP_NAME, CLOUD_WATCH_LOG_STREAM_NAME,
+    DATA_FRESHNESS_IN_SECONDS,
+};
+use crate::schema::{Shape, Structured as _};
+use crate::shapes::channel_description::CHANNEL_DESCRIPTION;
 use crate::structure::structure;
 
 structure! {
@@ -43,3 +49,10 @@ structure! {
         channel_description: ChannelDescription = "ChannelDescription": CHANNEL_DESCRIPTION,
     }
 }
+
+static CHANNEL_LOGGING_UPDATE_INPUT: Shape = Shape::Structure(ChannelLoggingUpdateInput::structure);
+static CLOUD_WATCH_LOGS_UPDATE_INPUT: Shape =
+    Shape::Structure(CloudWatchLogsUpdateInput::structure);
+static S3_DESTINATION_UPDATE_INPUT: Shape = Shape::Structure(S3DestinationUpdateInput::structure);
+static S3_TABLES_DESTINATION_UPDATE_INPUT: Shape =
+    Shape::Structure(S3TablesDestinationUpdateInput::structure);

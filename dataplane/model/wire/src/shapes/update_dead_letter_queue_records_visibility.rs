@@ -1,5 +1,9 @@
 //! `UpdateDeadLetterQueueRecordsVisibility`: replaces the visibility timeout of received dead letters.
 
+use crate::schema::kinesis::{
+    ERROR_CODE, ERROR_MESSAGE, QUEUE_ARN, RECEIPT_HANDLE, VISIBILITY_TIMEOUT_SECONDS,
+};
+use crate::schema::{Length, Shape, Structured as _};
 use crate::structure::structure;
 
 structure! {
@@ -36,3 +40,22 @@ structure! {
         error_message: Option<String> = "ErrorMessage": ERROR_MESSAGE,
     }
 }
+
+static UPDATE_DEAD_LETTER_QUEUE_RECORDS_VISIBILITY_ERROR_ENTRY: Shape =
+    Shape::Structure(UpdateDeadLetterQueueRecordsVisibilityErrorEntry::structure);
+static UPDATE_DEAD_LETTER_QUEUE_RECORDS_VISIBILITY_REQUEST_ENTRY: Shape =
+    Shape::Structure(UpdateDeadLetterQueueRecordsVisibilityRequestEntry::structure);
+static UPDATE_DEAD_LETTER_QUEUE_RECORDS_VISIBILITY_RESULT_ENTRY: Shape =
+    Shape::Structure(UpdateDeadLetterQueueRecordsVisibilityResultEntry::structure);
+static UPDATE_DEAD_LETTER_QUEUE_RECORDS_VISIBILITY_ERROR_ENTRY_LIST: Shape = Shape::list(
+    Length::ANY,
+    &UPDATE_DEAD_LETTER_QUEUE_RECORDS_VISIBILITY_ERROR_ENTRY,
+);
+static UPDATE_DEAD_LETTER_QUEUE_RECORDS_VISIBILITY_REQUEST_ENTRY_LIST: Shape = Shape::list(
+    Length::between(1, 10),
+    &UPDATE_DEAD_LETTER_QUEUE_RECORDS_VISIBILITY_REQUEST_ENTRY,
+);
+static UPDATE_DEAD_LETTER_QUEUE_RECORDS_VISIBILITY_RESULT_ENTRY_LIST: Shape = Shape::list(
+    Length::ANY,
+    &UPDATE_DEAD_LETTER_QUEUE_RECORDS_VISIBILITY_RESULT_ENTRY,
+);

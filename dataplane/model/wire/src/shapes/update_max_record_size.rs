@@ -1,5 +1,6 @@
 //! `UpdateMaxRecordSize`: changes the maximum record size of a stream.
 
+use crate::schema::kinesis::{MAX_RECORD_SIZE_IN_KIB, STREAM_ARN, STREAM_ID};
 use crate::structure::structure;
 
 structure! {

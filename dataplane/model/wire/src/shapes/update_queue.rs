@@ -1,5 +1,7 @@
 //! `UpdateQueue`: changes the attributes that the request contains.
 
+use crate::schema::kinesis::QUEUE_ARN;
+use crate::shapes::queue_description::{QUEUE_ATTRIBUTES, QUEUE_DESCRIPTION};
 use crate::shapes::{QueueAttributes, QueueDescription};
 use crate::structure::structure;
 

@@ -1,5 +1,9 @@
 //! `UpdateQueueRecordsVisibility`: replaces the visibility timeout of received records.
 
+use crate::schema::kinesis::{
+    ERROR_CODE, ERROR_MESSAGE, QUEUE_ARN, RECEIPT_HANDLE, VISIBILITY_TIMEOUT_SECONDS,
+};
+use crate::schema::{Length, Shape, Structured as _};
 use crate::structure::structure;
 
 structure! {
@@ -36,3 +40,18 @@ structure! {
         error_message: Option<String> = "ErrorMessage": ERROR_MESSAGE,
     }
 }
+
+static UPDATE_QUEUE_RECORDS_VISIBILITY_ERROR_ENTRY: Shape =
+    Shape::Structure(UpdateQueueRecordsVisibilityErrorEntry::structure);
+static UPDATE_QUEUE_RECORDS_VISIBILITY_REQUEST_ENTRY: Shape =
+    Shape::Structure(UpdateQueueRecordsVisibilityRequestEntry::structure);
+static UPDATE_QUEUE_RECORDS_VISIBILITY_RESULT_ENTRY: Shape =
+    Shape::Structure(UpdateQueueRecordsVisibilityResultEntry::structure);
+static UPDATE_QUEUE_RECORDS_VISIBILITY_ERROR_ENTRY_LIST: Shape =
+    Shape::list(Length::ANY, &UPDATE_QUEUE_RECORDS_VISIBILITY_ERROR_ENTRY);
+static UPDATE_QUEUE_RECORDS_VISIBILITY_REQUEST_ENTRY_LIST: Shape = Shape::list(
+    Length::between(1, 10),
+    &UPDATE_QUEUE_RECORDS_VISIBILITY_REQUEST_ENTRY,
+);
+static UPDATE_QUEUE_RECORDS_VISIBILITY_RESULT_ENTRY_LIST: Shape =
+    Shape::list(Length::ANY, &UPDATE_QUEUE_RECORDS_VISIBILITY_RESULT_ENTRY);

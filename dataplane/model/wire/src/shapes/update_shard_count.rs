@@ -1,5 +1,8 @@
 //! `UpdateShardCount`: scales a stream to a number of shards.
 
+use crate::schema::kinesis::{
+    POSITIVE_INTEGER_OBJECT, SCALING_TYPE, STREAM_ARN, STREAM_ID, STREAM_NAME,
+};
 use crate::structure::structure;
 
 structure! {

@@ -1,6 +1,8 @@
 //! `UpdateStreamMode`: switches a stream between on-demand and provisioned.
 
+use crate::schema::kinesis::{NATURAL_INTEGER_OBJECT, STREAM_ARN, STREAM_ID};
 use crate::shapes::StreamModeDetails;
+use crate::shapes::stream_mode_details::STREAM_MODE_DETAILS;
 use crate::structure::structure;
 
 structure! {

@@ -1,5 +1,6 @@
 //! `UpdateStreamRecordDistributionStrategy`: changes how records are distributed over shards.
 
+use crate::schema::kinesis::{RECORD_DISTRIBUTION_STRATEGY, STREAM_ARN, STREAM_ID};
 use crate::structure::structure;
 
 structure! {

@@ -1,6 +1,8 @@
 //! `UpdateStreamWarmThroughput`: changes the throughput that a stream can serve at once.
 
+use crate::schema::kinesis::{NATURAL_INTEGER_OBJECT, STREAM_ARN, STREAM_ID, STREAM_NAME};
 use crate::shapes::WarmThroughputObject;
+use crate::shapes::warm_throughput_object::WARM_THROUGHPUT_OBJECT;
 use crate::structure::structure;
 
 structure! {

@@ -1,5 +1,7 @@
 //! The throughput that a stream can serve at once.
 
+use crate::schema::kinesis::NATURAL_INTEGER_OBJECT;
+use crate::schema::{Shape, Structured as _};
 use crate::structure::structure;
 
 structure! {
@@ -10,3 +12,5 @@ structure! {
         current_mibps: Option<i32> = "CurrentMiBps": NATURAL_INTEGER_OBJECT,
     }
 }
+
+pub(super) static WARM_THROUGHPUT_OBJECT: Shape = Shape::Structure(WarmThroughputObject::structure);

@@ -1,10 +1,15 @@
-//! The time of a signature, in seconds: `20150830T123600Z`. Converts between dates and seconds with Howard Hinnant's
-//! `chrono`-compatible algorithms (proleptic Gregorian calendar), for the years 1970 to 9999.
+//! The time of a signature, in seconds: `20150830T123600Z`. It is in the years 1970 to 9999.
+//!
+//! jiff does the calendar arithmetic. The texts are parsed here, because jiff's parsers accept other inputs than AWS does.
 
 use std::fmt;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::str::FromStr;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-const SECS_PER_DAY: u64 = 24 * 60 * 60;
+use jiff::civil::{Date, DateTime};
+
+/// A civil time is used, because `jiff::Timestamp` ends a day before the year 9999 does.
+const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
 /// 9999-12-31T23:59:59Z, the last second with a four-digit year.
 const SECS_MAX: u64 = 253_402_300_799;
 
@@ -55,56 +60,63 @@ impl AmzDate {
         if bytes.len() != 16 || bytes[8] != b'T' || bytes[15] != b'Z' {
             return None;
         }
-        let day = days_from_civil(
-            digits(text.get(0..4)?)?,
-            digits(text.get(4..6)?)?,
-            digits(text.get(6..8)?)?,
-        )?;
-        Self::from_parts(day, text.get(9..11)?, text.get(11..13)?, text.get(13..15)?)
+        let year = digits(text.get(0..4)?)?;
+        let month = digits(text.get(4..6)?)?;
+        let day = digits(text.get(6..8)?)?;
+        let date = Date::new(year, month, day).ok()?;
+        Self::from_parts(date, text.get(9..11)?, text.get(11..13)?, text.get(13..15)?)
     }
 
     fn parse_http(text: &str) -> Option<Self> {
         const MONTHS: [&str; 12] = [
             "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
         ];
-        let mut words = text.split_once(", ")?.1.split(' ');
+        let (_weekday, rest) = text.split_once(", ")?;
+        let mut words = rest.split(' ');
         let day = digits(words.next()?)?;
-        let month = words.next()?;
-        let month = MONTHS.iter().zip(1..).find(|(name, _)| **name == month)?.1;
+        let month_name = words.next()?;
+        let (_, month) = MONTHS
+            .into_iter()
+            .zip(1..)
+            .find(|(name, _)| *name == month_name)?;
         let year = digits(words.next()?)?;
+        let date = Date::new(year, month, day).ok()?;
+
         let mut clock = words.next()?.split(':');
-        let day = days_from_civil(year, month, day)?;
-        let date = Self::from_parts(day, clock.next()?, clock.next()?, clock.next()?)?;
+        let time = Self::from_parts(date, clock.next()?, clock.next()?, clock.next()?)?;
         let is_complete = clock.next().is_none() && matches!(words.next(), Some("GMT" | "UTC"));
-        (is_complete && words.next().is_none()).then_some(date)
+        (is_complete && words.next().is_none()).then_some(time)
     }
 
-    fn from_parts(day: u64, hour: &str, minute: &str, second: &str) -> Option<Self> {
-        let hour = digits(hour)?;
-        let minute = digits(minute)?;
-        let second = digits(second)?;
+    /// Returns `None` for a date before 1970, or an invalid time of day.
+    fn from_parts(date: Date, hour: &str, minute: &str, second: &str) -> Option<Self> {
+        let midnight = u64::try_from(date.duration_since(EPOCH.date()).as_secs()).ok()?;
+        let hour: u64 = digits(hour)?;
+        let minute: u64 = digits(minute)?;
+        let second: u64 = digits(second)?;
         // 60 is a leap second. It counts as the first second of the next minute.
         (hour < 24 && minute < 60 && second <= 60)
-            .then(|| Self::from_epoch_secs(day * SECS_PER_DAY + hour * 3600 + minute * 60 + second))
+            .then(|| Self::from_epoch_secs(midnight + hour * 3600 + minute * 60 + second))
     }
 
     /// The format in signatures, `20150830T123600Z`. Every request needs it, and `format!` would take longer than the
     /// HMAC, so the digits are written one by one.
     pub(super) fn text(self) -> Digits<16> {
-        let (year, month, day) = civil_from_days(self.epoch_secs / SECS_PER_DAY);
-        let second = self.epoch_secs % SECS_PER_DAY;
+        let time = EPOCH
+            .checked_add(Duration::from_secs(self.epoch_secs))
+            .expect("the time is in the year 9999 or earlier");
         let mut text = *b"00000000T000000Z";
         let pairs = [
-            (0, year / 100),
-            (2, year % 100),
-            (4, month),
-            (6, day),
-            (9, second / 3600),
-            (11, second / 60 % 60),
-            (13, second % 60),
+            (0, time.year() / 100),
+            (2, time.year() % 100),
+            (4, time.month().into()),
+            (6, time.day().into()),
+            (9, time.hour().into()),
+            (11, time.minute().into()),
+            (13, time.second().into()),
         ];
         for (at, pair) in pairs {
-            let digit = |value: u64| b'0' + u8::try_from(value % 10).expect("less than ten");
+            let digit = |value: i16| b'0' + u8::try_from(value % 10).expect("less than ten");
             text[at] = digit(pair / 10);
             text[at + 1] = digit(pair);
         }
@@ -141,47 +153,10 @@ impl fmt::Display for AmzDate {
     }
 }
 
-fn digits(text: &str) -> Option<u64> {
-    (!text.is_empty() && text.len() <= 4 && text.bytes().all(|byte| byte.is_ascii_digit()))
-        .then(|| text.parse().ok())?
-}
-
-fn days_from_civil(year: u64, month: u64, day: u64) -> Option<u64> {
-    let is_leap = year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
-    let days_in_month = match month {
-        4 | 6 | 9 | 11 => 30,
-        2 if is_leap => 29,
-        2 => 28,
-        1..=12 => 31,
-        _ => return None,
-    };
-    if !(1970..=9999).contains(&year) || !(1..=days_in_month).contains(&day) {
-        return None;
-    }
-    let year = if month <= 2 { year - 1 } else { year };
-    let era = year / 400;
-    let year_of_era = year % 400;
-    let day_of_year = (153 * ((month + 9) % 12) + 2) / 5 + day - 1;
-    let day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
-    (era * 146_097 + day_of_era).checked_sub(719_468)
-}
-
-fn civil_from_days(days: u64) -> (u64, u64, u64) {
-    let days = days + 719_468;
-    let era = days / 146_097;
-    let day_of_era = days % 146_097;
-    let year_of_era =
-        (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 {
-        month_from_march + 3
-    } else {
-        month_from_march - 9
-    };
-    let year = year_of_era + era * 400 + u64::from(month <= 2);
-    (year, month, day)
+/// Parses one to four decimal digits, without a sign.
+fn digits<T: FromStr>(text: &str) -> Option<T> {
+    let is_number = (1..=4).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
+    is_number.then(|| text.parse().ok())?
 }
 
 #[cfg(test)]

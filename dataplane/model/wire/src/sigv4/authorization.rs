@@ -8,6 +8,13 @@ use http::header::{AUTHORIZATION, DATE};
 
 use super::{RequestHead, SignatureError, query_string};
 
+// The parameters of a presigned request.
+const QUERY_ALGORITHM: &str = "X-Amz-Algorithm";
+const QUERY_CREDENTIAL: &str = "X-Amz-Credential";
+const QUERY_SIGNED_HEADERS: &str = "X-Amz-SignedHeaders";
+const QUERY_DATE: &str = "X-Amz-Date";
+const QUERY_EXPIRES: &str = "X-Amz-Expires";
+
 /// The parts of a signature, from the header or the query string.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Authorization<'a> {
@@ -52,15 +59,57 @@ pub fn parse<'a>(head: &RequestHead<'a>) -> Result<Authorization<'a>, SignatureE
         .get(AUTHORIZATION)
         .map(http::HeaderValue::as_bytes)
         .filter(|value| !value.is_empty());
-    let query = query_string::is_presigned(head.query());
-    match (header, query) {
+    let query = head.query();
+    let is_presigned = !query.is_empty() && query_string::value(query, QUERY_ALGORITHM).is_some();
+    match (header, is_presigned) {
         (Some(_), true) => Err(SignatureError::HeaderAndQuery),
         (Some(header), false) => parse_header(head, header),
-        (None, true) => query_string::parse(head.query()),
+        (None, true) => parse_query(query),
         (None, false) => Err(SignatureError::Missing),
     }
 }
 
+/// Finds the parts of the signature in the query string of a presigned request.
+fn parse_query(query: &str) -> Result<Authorization<'_>, SignatureError> {
+    let names = [
+        QUERY_ALGORITHM,
+        QUERY_CREDENTIAL,
+        query_string::SIGNATURE,
+        QUERY_SIGNED_HEADERS,
+        QUERY_DATE,
+    ];
+    let values =
+        names.map(|name| query_string::value(query, name).filter(|value| !value.is_empty()));
+    match values {
+        [
+            Some(algorithm),
+            Some(credential),
+            Some(signature),
+            Some(signed_headers),
+            Some(date),
+        ] => Ok(Authorization {
+            location: SignatureLocation::Query {
+                expires: query_string::value(query, QUERY_EXPIRES),
+            },
+            algorithm,
+            credential,
+            signed_headers,
+            signature,
+            date,
+        }),
+        values => {
+            let missing = names
+                .into_iter()
+                .zip(values)
+                .filter(|(_, value)| value.is_none());
+            Err(SignatureError::IncompleteQuery {
+                parameters: missing.map(|(name, _)| name).collect(),
+            })
+        }
+    }
+}
+
+/// Finds the parts of the signature in the `Authorization` header, and its date in another header.
 fn parse_header<'a>(
     head: &RequestHead<'a>,
     header: &'a [u8],

@@ -1,56 +1,12 @@
-//! Reads a signature from the query string, and writes the query string in canonical form.
+//! Reads the parameters of a query string, and writes the query string in canonical form.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-use super::authorization::SignatureLocation;
 use super::uri_encoding::{decode, encode};
-use super::{Authorization, SignatureError};
 
-const ALGORITHM: &str = "X-Amz-Algorithm";
-const CREDENTIAL: &str = "X-Amz-Credential";
-const SIGNATURE: &str = "X-Amz-Signature";
-const SIGNED_HEADERS: &str = "X-Amz-SignedHeaders";
-const DATE: &str = "X-Amz-Date";
-const EXPIRES: &str = "X-Amz-Expires";
-
-/// Whether the query string carries a signature.
-pub(super) fn is_presigned(query: &str) -> bool {
-    !query.is_empty() && value(query, ALGORITHM).is_some()
-}
-
-/// Finds the parts of the signature in a query string.
-pub(super) fn parse(query: &str) -> Result<Authorization<'_>, SignatureError> {
-    let names = [ALGORITHM, CREDENTIAL, SIGNATURE, SIGNED_HEADERS, DATE];
-    let values = names.map(|name| value(query, name).filter(|value| !value.is_empty()));
-    match values {
-        [
-            Some(algorithm),
-            Some(credential),
-            Some(signature),
-            Some(signed_headers),
-            Some(date),
-        ] => Ok(Authorization {
-            location: SignatureLocation::Query {
-                expires: value(query, EXPIRES),
-            },
-            algorithm,
-            credential,
-            signed_headers,
-            signature,
-            date,
-        }),
-        values => {
-            let missing = names
-                .into_iter()
-                .zip(values)
-                .filter(|(_, value)| value.is_none());
-            Err(SignatureError::IncompleteQuery {
-                parameters: missing.map(|(name, _)| name).collect(),
-            })
-        }
-    }
-}
+/// The parameter with the signature of a presigned request.
+pub(super) const SIGNATURE: &str = "X-Amz-Signature";
 
 /// Appends the query string in canonical form: decoded, encoded again and sorted, without the signature itself.
 pub(super) fn append_canonical(query: &str, out: &mut String) {
@@ -80,6 +36,7 @@ fn pairs(query: &str) -> impl Iterator<Item = (&str, &str)> {
         .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
 }
 
+/// The decoded value of the first parameter with this name.
 pub(super) fn value<'a>(query: &'a str, name: &str) -> Option<Cow<'a, str>> {
     let (_, value) = pairs(query).find(|(found, _)| *found == name)?;
     Some(match decode(value) {

@@ -2,8 +2,9 @@
 //! four HMACs, and it stays valid for the whole day.
 
 use std::collections::HashMap;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
+use parking_lot::RwLock;
 use ring::hmac::{self, HMAC_SHA256, Key};
 
 use super::SecretKey;
@@ -55,10 +56,7 @@ impl SigningKeyCache {
     }
 
     fn cached(&self, secret: &SecretKey, credential: &Credential<'_>) -> Option<Arc<Key>> {
-        let entries = self
-            .by_credential
-            .read()
-            .unwrap_or_else(PoisonError::into_inner);
+        let entries = self.by_credential.read();
         let entry = entries
             .get(credential.text)
             .filter(|entry| entry.secret.is_same_as(secret))?;
@@ -67,10 +65,7 @@ impl SigningKeyCache {
 
     fn derive_and_insert(&self, secret: &SecretKey, credential: &Credential<'_>) -> Arc<Key> {
         let key = Arc::new(derive(secret, credential));
-        let mut entries = self
-            .by_credential
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut entries = self.by_credential.write();
         if entries.len() >= self.entries_max {
             // Clears the whole cache. Keys that are still in use are derived again within microseconds.
             entries.clear();
@@ -87,6 +82,6 @@ impl SigningKeyCache {
 
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
-        self.by_credential.read().expect("not poisoned").len()
+        self.by_credential.read().len()
     }
 }

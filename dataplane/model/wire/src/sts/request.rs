@@ -25,7 +25,7 @@ impl AssumeRoleInput {
     pub fn parse(form: &[u8]) -> Result<Self, ApiError> {
         let invalid = |message: String| ApiError::new(ErrorKind::ValidationError, message);
         let text = |name: &str, min: usize, max: usize| {
-            let value = field(form, name).filter(|it| (min..=max).contains(&it.len()));
+            let value = field(form, name).filter(|value| (min..=max).contains(&value.len()));
             value.ok_or_else(|| invalid(format!("{name} must have {min} to {max} characters.")))
         };
         // To ignore a session policy would grant more than the caller has asked for.
@@ -35,19 +35,21 @@ impl AssumeRoleInput {
             return Err(invalid(message.to_owned()));
         }
         let session_name = text("RoleSessionName", 2, 64)?;
-        let is_allowed = |it: char| it.is_ascii_alphanumeric() || "_+=,.@-".contains(it);
+        let is_allowed =
+            |letter: char| letter.is_ascii_alphanumeric() || "_+=,.@-".contains(letter);
         if !session_name.chars().all(is_allowed) {
             let message = "RoleSessionName must have only letters, digits or any of _ + = , . @ -";
             return Err(invalid(message.to_owned()));
         }
         let max = Self::DURATION_MAX.as_secs();
-        let secs = field(form, "DurationSeconds").map_or(Some(max), |text| text.parse().ok());
-        let secs = secs.filter(|secs| (DURATION_SECS_MIN..=max).contains(secs));
-        let secs = secs.ok_or_else(|| {
-            invalid(format!(
-                "DurationSeconds must be between {DURATION_SECS_MIN} and {max}."
-            ))
-        })?;
+        let secs = field(form, "DurationSeconds")
+            .map_or(Some(max), |text| text.parse().ok())
+            .filter(|secs| (DURATION_SECS_MIN..=max).contains(secs))
+            .ok_or_else(|| {
+                invalid(format!(
+                    "DurationSeconds must be between {DURATION_SECS_MIN} and {max}."
+                ))
+            })?;
         Ok(Self {
             role_arn: text("RoleArn", 20, ARN_CHARS_MAX)?,
             session_name,

@@ -28,8 +28,9 @@ impl BlobBuffer {
         if self.decoded.len() < text.len() {
             self.decoded.resize(text.len(), 0);
         }
-        let decoded = STANDARD.decode(text.as_bytes(), Out::from_slice(&mut self.decoded));
-        let decoded = decoded.map_err(|_| invalid_base64_message(text))?;
+        let decoded = STANDARD
+            .decode(text.as_bytes(), Out::from_slice(&mut self.decoded))
+            .map_err(|_| invalid_base64_message(text))?;
         if self.buffer.capacity() == 0 {
             self.buffer.reserve(self.body_bytes / 4 * 3);
         }

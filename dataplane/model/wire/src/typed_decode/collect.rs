@@ -40,7 +40,8 @@ pub(super) struct Entries<'a> {
 impl<'a> Entries<'a> {
     pub(super) fn insert(&mut self, key: Cow<'a, str>, value: WireValue<'a>) {
         if let Some(&position) = self.positions.get(&key) {
-            self.entries[position].1 = value;
+            let (_, stored) = &mut self.entries[position];
+            *stored = value;
         } else {
             self.positions.insert(key.clone(), self.entries.len());
             self.entries.push((key, value));

@@ -1,15 +1,6 @@
 //! The shapes that only the operations of channels use. AWS's order of enum values was not recorded for them.
 
-use crate::schema::{Length, Pattern, Range, Shape, Structured};
-use crate::shapes::{
-    ChannelDescription, ChannelEncryptionConfiguration, ChannelLoggingConfiguration,
-    ChannelLoggingUpdateInput, ChannelStreamConfiguration, ChannelStreamDescription,
-    ChannelStreamIdentifier, ChannelSummary, CloudWatchLogs, CloudWatchLogsUpdateInput,
-    DeadLetterQueueS3Configuration, PartitionField, PartitionSpec, RecordConfiguration,
-    S3DestinationConfiguration, S3DestinationDescription, S3DestinationUpdateInput,
-    S3StorageConfiguration, S3TablesConfiguration, S3TablesDestinationConfiguration,
-    S3TablesDestinationDescription, S3TablesDestinationUpdateInput, StreamFilter,
-};
+use crate::schema::{Length, Pattern, Range, Shape};
 
 pub(crate) static BUCKET_ARN: Shape = Shape::matching(
     Length::between(1, 2048),
@@ -76,57 +67,3 @@ pub(crate) static DATA_FRESHNESS_IN_SECONDS: Shape = Shape::Integer(Range {
     max: None,
 });
 pub(crate) static LIST_CHANNELS_INPUT_LIMIT: Shape = Shape::integer(1, 10_000);
-
-pub(crate) static CHANNEL_STREAM_CONFIGURATION_LIST: Shape =
-    Shape::list(Length::between(1, 10_000), &CHANNEL_STREAM_CONFIGURATION);
-pub(crate) static CHANNEL_STREAM_DESCRIPTION_LIST: Shape =
-    Shape::list(Length::between(1, 10_000), &CHANNEL_STREAM_DESCRIPTION);
-pub(crate) static CHANNEL_STREAM_IDENTIFIER_LIST: Shape =
-    Shape::list(Length::between(1, 10_000), &CHANNEL_STREAM_IDENTIFIER);
-pub(crate) static CHANNEL_SUMMARY_LIST: Shape = Shape::list(Length::ANY, &CHANNEL_SUMMARY);
-pub(crate) static PARTITION_FIELD_LIST: Shape =
-    Shape::list(Length::between(1, 10), &PARTITION_FIELD);
-pub(crate) static S3_TABLES_CONFIGURATION_LIST: Shape =
-    Shape::list(Length::between(1, 10_000), &S3_TABLES_CONFIGURATION);
-pub(crate) static STREAM_FILTER_LIST: Shape =
-    Shape::list(Length::between(1, 10_000), &STREAM_FILTER);
-
-pub(crate) static CHANNEL_DESCRIPTION: Shape = Shape::Structure(ChannelDescription::structure);
-pub(crate) static CHANNEL_ENCRYPTION_CONFIGURATION: Shape =
-    Shape::Structure(ChannelEncryptionConfiguration::structure);
-pub(crate) static CHANNEL_LOGGING_CONFIGURATION: Shape =
-    Shape::Structure(ChannelLoggingConfiguration::structure);
-pub(crate) static CHANNEL_LOGGING_UPDATE_INPUT: Shape =
-    Shape::Structure(ChannelLoggingUpdateInput::structure);
-pub(crate) static CHANNEL_STREAM_CONFIGURATION: Shape =
-    Shape::Structure(ChannelStreamConfiguration::structure);
-pub(crate) static CHANNEL_STREAM_DESCRIPTION: Shape =
-    Shape::Structure(ChannelStreamDescription::structure);
-pub(crate) static CHANNEL_STREAM_IDENTIFIER: Shape =
-    Shape::Structure(ChannelStreamIdentifier::structure);
-pub(crate) static CHANNEL_SUMMARY: Shape = Shape::Structure(ChannelSummary::structure);
-pub(crate) static CLOUD_WATCH_LOGS: Shape = Shape::Structure(CloudWatchLogs::structure);
-pub(crate) static CLOUD_WATCH_LOGS_UPDATE_INPUT: Shape =
-    Shape::Structure(CloudWatchLogsUpdateInput::structure);
-pub(crate) static DEAD_LETTER_QUEUE_S3_CONFIGURATION: Shape =
-    Shape::Structure(DeadLetterQueueS3Configuration::structure);
-pub(crate) static PARTITION_FIELD: Shape = Shape::Structure(PartitionField::structure);
-pub(crate) static PARTITION_SPEC: Shape = Shape::Structure(PartitionSpec::structure);
-pub(crate) static RECORD_CONFIGURATION: Shape = Shape::Structure(RecordConfiguration::structure);
-pub(crate) static S3_DESTINATION_CONFIGURATION: Shape =
-    Shape::Structure(S3DestinationConfiguration::structure);
-pub(crate) static S3_DESTINATION_DESCRIPTION: Shape =
-    Shape::Structure(S3DestinationDescription::structure);
-pub(crate) static S3_DESTINATION_UPDATE_INPUT: Shape =
-    Shape::Structure(S3DestinationUpdateInput::structure);
-pub(crate) static S3_STORAGE_CONFIGURATION: Shape =
-    Shape::Structure(S3StorageConfiguration::structure);
-pub(crate) static S3_TABLES_CONFIGURATION: Shape =
-    Shape::Structure(S3TablesConfiguration::structure);
-pub(crate) static S3_TABLES_DESTINATION_CONFIGURATION: Shape =
-    Shape::Structure(S3TablesDestinationConfiguration::structure);
-pub(crate) static S3_TABLES_DESTINATION_DESCRIPTION: Shape =
-    Shape::Structure(S3TablesDestinationDescription::structure);
-pub(crate) static S3_TABLES_DESTINATION_UPDATE_INPUT: Shape =
-    Shape::Structure(S3TablesDestinationUpdateInput::structure);
-pub(crate) static STREAM_FILTER: Shape = Shape::Structure(StreamFilter::structure);

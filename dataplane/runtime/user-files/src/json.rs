@@ -26,13 +26,16 @@ pub(crate) fn to_yaml(text: &str) -> Option<String> {
     Some(yaml)
 }
 
+/// Appends `json`, with each escaped surrogate pair replaced by its character.
 fn push_without_surrogates(yaml: &mut String, mut json: &str) {
     const PAIR_BYTES: usize = r"\ud83c\udf0a".len();
     while let Some(at) = json.find('\\') {
         let (before, escape) = json.split_at(at);
         yaml.push_str(before);
-        let pair = escape.get(..PAIR_BYTES).filter(|it| it.starts_with(r"\u"));
-        let character = pair.and_then(|it| serde_json::from_str::<char>(&format!("\"{it}\"")).ok());
+        let character = escape
+            .get(..PAIR_BYTES)
+            .filter(|pair| pair.starts_with(r"\u"))
+            .and_then(|pair| serde_json::from_str::<char>(&format!("\"{pair}\"")).ok());
         if let Some(character) = character {
             yaml.push(character);
             json = &escape[PAIR_BYTES..];

@@ -1,11 +1,14 @@
-//! Reads the files that users write: manifests, credentials, settings, encryption keys and PEM files.
+//! Reads the files that users write: manifests, credentials, settings, encryption keys and PEM files. The module [`tls`] builds the
+//! configuration of outgoing connections from the certificate authorities in such files.
 //!
 //! Invariants: the editor that saved a file does not change its meaning. Size, depth and the expansion of aliases are checked
 //! before a value is built. A file is read whole or rejected, never cut off.
 
 mod json;
 mod limits;
+mod scan;
 mod text;
+pub mod tls;
 mod units;
 mod yaml;
 mod yaml_error;

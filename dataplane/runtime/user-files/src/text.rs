@@ -39,12 +39,15 @@ fn pem(bytes: &[u8]) -> io::Result<String> {
         ));
     }
     // The text between the sections may have any encoding.
-    let text = decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned());
+    let decoded = decode(bytes).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned());
     // `cat` joins two sections in one line if the first file has no last line feed. The parser would drop the second one.
-    let text = text.replace(BYTE_ORDER_MARK, "");
-    let text = text.replace("----------BEGIN ", "-----\n-----BEGIN ");
-    let lines = text.split(['\r', '\n']).map(str::trim);
-    let lines = lines.filter(|line| !line.is_empty());
+    let text = decoded
+        .replace(BYTE_ORDER_MARK, "")
+        .replace("----------BEGIN ", "-----\n-----BEGIN ");
+    let lines = text
+        .split(['\r', '\n'])
+        .map(str::trim)
+        .filter(|line| !line.is_empty());
     Ok(lines.flat_map(|line| [line, "\n"]).collect())
 }
 

@@ -7,9 +7,9 @@ use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
 use serde_yaml::{Deserializer, Value};
 
-use crate::{YamlError, json, limits};
+use crate::scan::{MERGE_KEY, scan};
+use crate::{YamlError, json};
 
-pub(crate) const MERGE_KEY: &str = "<<";
 /// Before a number, a boolean or null, this prefix makes it text that needs no quotes. A `Value` then keeps its spelling.
 const AS_WRITTEN: &str = "anabranch-as-written-";
 
@@ -24,15 +24,16 @@ impl<'a> Yaml<'a> {
     /// Checks the limits.
     pub fn new(text: &'a str) -> Result<Self, YamlError> {
         let text = json::to_yaml(text).map_or(Cow::Borrowed(text), Cow::Owned);
-        let unquoted = limits::check(&text)?;
+        let unquoted = scan(&text)?;
         Ok(Self { text, unquoted })
     }
 
     /// Parses a text that has one document, besides empty ones.
     pub fn parse<T: DeserializeOwned>(text: &'a str) -> Result<T, YamlError> {
         let yaml = Self::new(text)?;
-        let documents = yaml.documents();
-        let mut documents = documents.filter(|it| !it.as_ref().is_ok_and(Document::is_empty));
+        let mut documents = yaml
+            .documents()
+            .filter(|document| !document.as_ref().is_ok_and(Document::is_empty));
         let Some(first) = documents.next() else {
             return Ok(serde_yaml::from_str("")?);
         };
@@ -57,8 +58,8 @@ impl<'a> Yaml<'a> {
         let pairs = Deserializer::from_str(&self.text).zip(Deserializer::from_str(&self.text));
         let mut unquoted = self.unquoted.iter().copied();
         pairs.enumerate().map(move |(index, (first, second))| {
-            let value = Value::deserialize(first);
-            let mut value = value.map_err(|error| YamlError::in_text(&error, &self.text))?;
+            let mut value = Value::deserialize(first)
+                .map_err(|error| YamlError::in_text(&error, &self.text))?;
             let source = (!merge(&mut value, &mut unquoted)).then_some(second);
             Ok(Document {
                 value,
@@ -69,7 +70,7 @@ impl<'a> Yaml<'a> {
     }
 }
 
-/// Where a document stands.
+/// The file of a document, and its position there.
 #[derive(Clone, Copy)]
 struct Place<'a> {
     file: &'a Yaml<'a>,
@@ -92,7 +93,7 @@ impl Place<'_> {
 /// One document of a file, or a part of one.
 pub struct Document<'a> {
     value: Value,
-    /// `None` if the value does not stand in the text in this form.
+    /// `None` if the text does not have the value in this form, for example because of merge keys.
     source: Option<Deserializer<'a>>,
     /// `None` for a part.
     place: Option<Place<'a>>,
@@ -122,7 +123,8 @@ impl Document<'_> {
             return T::deserialize(source)
                 .map_err(|error| YamlError::in_text(&error, &place.file.text));
         }
-        // Only text names the field of an error, and gives a number to a field for text.
+        // Parsing from text has two advantages over parsing a `Value`: an error names its field, and a field for text accepts a
+        // number.
         let text = serde_yaml::to_string(&self.value)?;
         serde_yaml::from_value(self.value).or_else(|error| {
             let written = self.place.and_then(Place::merged_text);
@@ -164,8 +166,9 @@ fn mark_scalars(text: &str) -> Option<String> {
 
 fn without_line(error: &serde_yaml::Error) -> String {
     let text = error.to_string();
-    let line = error.location();
-    let line = line.map(|at| format!(" at line {} column {}", at.line(), at.column()));
+    let line = error
+        .location()
+        .map(|at| format!(" at line {} column {}", at.line(), at.column()));
     text.trim_end_matches(&line.unwrap_or_default()).to_owned()
 }
 
@@ -218,7 +221,7 @@ fn merge(value: &mut Value, unquoted: &mut impl Iterator<Item = bool>) -> bool {
 
 /// Before any other value, `<<` is an ordinary key.
 fn has_only_maps(value: &Value) -> bool {
-    let is_map = |it: &Value| matches!(it, Value::Mapping(_));
+    let is_map = |value: &Value| matches!(value, Value::Mapping(_));
     is_map(value) || matches!(value, Value::Sequence(items) if items.iter().all(is_map))
 }
 

@@ -35,19 +35,29 @@ impl CertificateMetrics {
 
     /// Of several alternatives, such as the CAs during a rotation, the one that expires last counts.
     pub(crate) fn set(&self, name: &str, alternatives: &[CertificateDer<'_>]) {
-        let periods = alternatives.iter().filter_map(|it| validity(it));
-        if let Some((start, expiry)) = periods.max_by_key(|(_, expiry)| *expiry) {
+        let periods = alternatives.iter().filter_map(|der| validity(der));
+        if let Some(Validity { start, expiry }) = periods.max_by_key(|period| period.expiry) {
             self.start.with_label_values(&[name]).set(start);
             self.expiry.with_label_values(&[name]).set(expiry);
         }
     }
 }
 
-/// `notBefore` and `notAfter` (RFC 5280, section 4.1). rustls checks them, but does not return them.
-fn validity(der: &[u8]) -> Option<(i64, i64)> {
+/// `notBefore` and `notAfter` of a certificate (RFC 5280, section 4.1), in seconds since 1970.
+#[derive(Debug, PartialEq, Eq)]
+struct Validity {
+    start: i64,
+    expiry: i64,
+}
+
+/// Reads the validity period of a certificate. rustls checks the period, but does not return it.
+fn validity(der: &[u8]) -> Option<Validity> {
     let validity = Certificate::from_der(der).ok()?.tbs_certificate.validity;
     let seconds = |time: Time| i64::try_from(time.to_unix_duration().as_secs()).ok();
-    Some((seconds(validity.not_before)?, seconds(validity.not_after)?))
+    Some(Validity {
+        start: seconds(validity.not_before)?,
+        expiry: seconds(validity.not_after)?,
+    })
 }
 
 #[cfg(test)]
@@ -68,11 +78,17 @@ mod tests {
     fn both_forms_of_times_are_read() {
         assert_eq!(
             validity(&certificate(1999, 2049)),
-            Some((915_148_800, 2_493_072_000))
+            Some(Validity {
+                start: 915_148_800,
+                expiry: 2_493_072_000
+            })
         );
         assert_eq!(
             validity(&certificate(2000, 2050)),
-            Some((946_684_800, 2_524_608_000))
+            Some(Validity {
+                start: 946_684_800,
+                expiry: 2_524_608_000
+            })
         );
     }
 

@@ -1,27 +1,40 @@
 //! Limits the log lines about a failure that can happen thousands of times a second.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
+/// Allows one log line in each interval.
 pub struct LogLimit {
     interval: Duration,
-    /// When the last line was logged, and how many failures have had none since.
-    last: Mutex<(Option<Instant>, u64)>,
+    last: Mutex<LastLine>,
+}
+
+struct LastLine {
+    /// `None` before the first line.
+    logged_at: Option<Instant>,
+    /// The number of failures since then that were not logged.
+    unlogged: u64,
 }
 
 impl LogLimit {
     pub const fn every(interval: Duration) -> Self {
         Self {
             interval,
-            last: Mutex::new((None, 0)),
+            last: Mutex::new(LastLine {
+                logged_at: None,
+                unlogged: 0,
+            }),
         }
     }
 
     /// Counts a failure. If it is to be logged, returns how many were not logged before it.
     pub fn count(&self) -> Option<u64> {
-        let (logged_at, unlogged) = &mut *self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let LastLine {
+            logged_at,
+            unlogged,
+        } = &mut *self.last.lock();
         if logged_at.is_some_and(|at| at.elapsed() < self.interval) {
             *unlogged += 1;
             return None;

@@ -6,10 +6,11 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
+use parking_lot::Mutex;
 use tokio::time::MissedTickBehavior;
 use tracing::{error, info};
 
@@ -82,10 +83,7 @@ impl<S: Source> WatchedFile<S> {
     pub fn refresh(&self) -> Result<bool, S::Error> {
         let now = stamps(&self.source);
         {
-            let mut last_stamps = self
-                .last_stamps
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner);
+            let mut last_stamps = self.last_stamps.lock();
             if *last_stamps == now {
                 return Ok(false);
             }

@@ -7,9 +7,9 @@
 //! alone therefore refuses nothing.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 const LIMIT_MIN: usize = 8 << 20;
@@ -28,7 +28,7 @@ pub enum Overload {
 }
 
 impl Overload {
-    /// For a metric's label.
+    /// The value of a metric's label.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Delay => "delay",
@@ -41,19 +41,28 @@ impl Overload {
 #[derive(Debug)]
 pub struct Admission {
     bytes_max: usize,
+    /// Work that takes longer than this is late.
     target: Duration,
     used: AtomicUsize,
     limit: AtomicUsize,
-    /// In the current period.
+    /// The bytes that were finished in the current period.
     finished: AtomicUsize,
+    /// The part of `finished` that was late.
     finished_late: AtomicUsize,
     created: Instant,
-    /// Since `created`.
+    /// When the current period began, in milliseconds since `created`.
     period_start_millis: AtomicU64,
-    /// Whether the last period was late. Its lock is that of the change of the limit.
+    /// Whether most work of the last period was late. Only the thread that holds this lock changes the limit.
     was_late: Mutex<bool>,
-    /// The first and the last refusal of the newest overload.
-    refusals: Mutex<Option<(Instant, Instant)>>,
+    /// The refusals of the newest overload.
+    refusals: Mutex<Option<Refusals>>,
+}
+
+/// The times of the first and the last refusal of one overload.
+#[derive(Debug, Clone, Copy)]
+struct Refusals {
+    first: Instant,
+    last: Instant,
 }
 
 impl Admission {
@@ -96,7 +105,7 @@ impl Admission {
         }
     }
 
-    /// Counts work, whether it fits or not. Returns the bytes before it.
+    /// Counts new work, whether it fits or not. Returns the bytes that were unfinished before.
     pub fn take(&self, bytes: usize) -> usize {
         self.used.fetch_add(bytes, Relaxed)
     }
@@ -116,18 +125,20 @@ impl Admission {
 
     pub fn note_refused(&self) {
         let now = Instant::now();
-        let mut refusals = self.refusals.lock().unwrap_or_else(PoisonError::into_inner);
-        let running = refusals.filter(|(_, last)| now - *last <= OVERLOAD_GAP);
-        *refusals = Some((running.map_or(now, |(first, _)| first), now));
+        let mut refusals = self.refusals.lock();
+        let running = refusals.filter(|overload| now - overload.last <= OVERLOAD_GAP);
+        let first = running.map_or(now, |overload| overload.first);
+        *refusals = Some(Refusals { first, last: now });
     }
 
     /// For how long work has been refused. Zero if none is.
     pub fn overloaded_for(&self) -> Duration {
-        let refusals = self.refusals.lock().unwrap_or_else(PoisonError::into_inner);
-        let running = refusals.filter(|(_, last)| last.elapsed() <= OVERLOAD_GAP);
-        running.map_or(Duration::ZERO, |(first, last)| last - first)
+        let refusals = self.refusals.lock();
+        let running = refusals.filter(|overload| overload.last.elapsed() <= OVERLOAD_GAP);
+        running.map_or(Duration::ZERO, |overload| overload.last - overload.first)
     }
 
+    /// Adapts the limit if the current period is over.
     fn end_period(&self, now: Instant) {
         let millis = u64::try_from((now - self.created).as_millis()).unwrap_or(u64::MAX);
         let length = || {
@@ -137,20 +148,23 @@ impl Admission {
         if length() < PERIOD {
             return;
         }
-        let Ok(mut was_late) = self.was_late.try_lock() else {
+        let Some(mut was_late) = self.was_late.try_lock() else {
             return;
         };
+        // Another thread may have ended the period meanwhile.
         let length = length();
         let is_stalled = self.finished.load(Relaxed) == 0 && length < FORGET_AFTER;
         if length < PERIOD || is_stalled {
             return;
         }
+
         self.period_start_millis.store(millis, Relaxed);
         let late = self.finished_late.swap(0, Relaxed);
         let finished = self.finished.swap(0, Relaxed);
         let is_late = late > finished - finished / 4;
+
         let limit = self.limit.load(Relaxed);
-        let limit = match (std::mem::replace(&mut *was_late, is_late), is_late) {
+        let adapted = match (std::mem::replace(&mut *was_late, is_late), is_late) {
             _ if length >= FORGET_AFTER => self.bytes_max,
             (true, true) => {
                 let within = finished as u128 * self.target.as_millis() / length.as_millis();
@@ -160,8 +174,8 @@ impl Admission {
             (false, true) => limit,
             (_, false) => limit.saturating_add(limit / 4),
         };
-        let limit = limit.max(LIMIT_MIN).min(self.bytes_max);
-        self.limit.store(limit, Relaxed);
+        self.limit
+            .store(adapted.max(LIMIT_MIN).min(self.bytes_max), Relaxed);
     }
 }
 

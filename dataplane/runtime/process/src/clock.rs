@@ -20,12 +20,12 @@ pub trait Clock: Send + Sync + 'static {
     /// The current time. It may jump in either direction. Callers that need monotonic time must clamp it.
     fn now(&self) -> Timestamp;
 
-    /// What has a time before this one is older than `age`, and may be deleted.
+    /// Anything with a time before the result is older than `age`, and may be deleted.
     fn horizon(&self, age: Duration) -> Timestamp {
         self.now().minus(age)
     }
 
-    /// The time that has certainly come. What is due before it may be deleted.
+    /// The time that has certainly come, even if the clock is ahead. Anything that is due before this time may be deleted.
     fn earliest(&self) -> Timestamp {
         self.now()
     }
@@ -35,7 +35,7 @@ pub trait Clock: Send + Sync + 'static {
         false
     }
 
-    /// What another process needs to continue this clock. `None` while it does not know how old records are.
+    /// What another process needs to continue this clock. `None` while this clock does not know how old records are.
     fn history(&self) -> Option<ClockHistory> {
         None
     }

@@ -2,8 +2,8 @@
 //! here, so a simulation can replay a run from its seed.
 
 use std::fmt;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use ring::rand::{SecureRandom, SystemRandom};
 
 /// A cryptographically secure source of random bytes.
@@ -74,7 +74,7 @@ impl Entropy for SystemEntropy {
         if bytes.len() > POOL_BYTES {
             return self.draw(bytes);
         }
-        let mut pool = self.pool.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pool = self.pool.lock();
         if pool.left < bytes.len() {
             self.draw(&mut *pool.bytes);
             pool.left = POOL_BYTES;

@@ -125,28 +125,30 @@ impl Source for CertificateFiles {
                 .build()
                 .map_err(|error| self.authority_error(&error))?;
 
-        let client = ClientConfig::builder_with_provider(Arc::clone(&provider))
+        let mut client = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_protocol_versions(&[&TLS13])
             .map_err(|error| self.own.pair(error))?
             .with_webpki_verifier(Arc::clone(&server_verifier))
-            .with_client_auth_cert(chain.clone(), key.clone_key());
-        let mut client = client.map_err(|error| self.own.pair(error))?;
+            .with_client_auth_cert(chain.clone(), key.clone_key())
+            .map_err(|error| self.own.pair(error))?;
         client.alpn_protocols = vec![ALPN.to_vec()];
         // Connections are long-lived, so resumption gains nothing. Every connection checks the certificate again.
         client.resumption = Resumption::disabled();
 
-        let now = client.time_provider.current_time();
-        let now = now.ok_or_else(|| self.refused(rustls::Error::FailedToGetCurrentTime))?;
+        let now = client
+            .time_provider
+            .current_time()
+            .ok_or_else(|| self.refused(rustls::Error::FailedToGetCurrentTime))?;
         verify_as_server(&*server_verifier, &chain, &self.name, now)
             .and_then(|()| verify_as_client(&*client_verifier, &chain, now))
             .map_err(|error| self.refused(error))?;
 
-        let server = ServerConfig::builder_with_provider(provider)
+        let mut server = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&TLS13])
             .map_err(|error| self.own.pair(error))?
             .with_client_cert_verifier(client_verifier)
-            .with_single_cert(chain.clone(), key);
-        let mut server = server.map_err(|error| self.own.pair(error))?;
+            .with_single_cert(chain.clone(), key)
+            .map_err(|error| self.own.pair(error))?;
         server.alpn_protocols = vec![ALPN.to_vec()];
         server.session_storage = Arc::new(NoServerSessionStorage {});
         server.send_tls13_tickets = 0;
@@ -184,6 +186,7 @@ fn verify_as_client(
     verifier.verify_client_cert(own, others, now).map(drop)
 }
 
+/// Separates the certificate of the process itself from the intermediate certificates.
 fn split<'a, 'b>(
     chain: &'a [CertificateDer<'b>],
 ) -> Result<(&'a CertificateDer<'b>, &'a [CertificateDer<'b>]), rustls::Error> {

@@ -28,7 +28,17 @@ const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(5);
 /// First byte of a TLS handshake. HTTP/2 without TLS starts with `P`.
 const TLS_HANDSHAKE: u8 = 22;
 
-type Handshake = io::Result<(Box<dyn Io>, Protocol)>;
+/// A connection that may be served.
+struct Accepted {
+    connection: Box<dyn Io>,
+    protocol: Protocol,
+}
+
+/// A handshake that has ended.
+struct Handshake {
+    peer: Option<SocketAddr>,
+    result: io::Result<Accepted>,
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Protocol {
@@ -59,7 +69,7 @@ struct PodAcceptor {
     listener: TcpListener,
     tls: Option<InternalTls>,
     metrics: ConnectionMetrics,
-    handshakes: JoinSet<(Option<SocketAddr>, Handshake)>,
+    handshakes: JoinSet<Handshake>,
     refusals: LogLimit,
 }
 
@@ -69,9 +79,9 @@ impl PodAcceptor {
             tokio::select! {
                 Some(finished) = self.handshakes.join_next() => {
                     // A handshake that panicked yields no connection.
-                    let Ok((peer, handshake)) = finished else { continue };
-                    match handshake {
-                        Ok((connection, protocol)) => {
+                    let Ok(Handshake { peer, result }) = finished else { continue };
+                    match result {
+                        Ok(Accepted { connection, protocol }) => {
                             self.count(protocol);
                             return connection;
                         }
@@ -84,7 +94,10 @@ impl PodAcceptor {
                         return Box::new(socket);
                     };
                     let peer = socket.peer_addr().ok();
-                    self.handshakes.spawn(async move { (peer, tls.accept(socket).await) });
+                    self.handshakes.spawn(async move {
+                        let result = tls.accept(socket).await;
+                        Handshake { peer, result }
+                    });
                 }
             }
         }
@@ -108,21 +121,28 @@ impl PodAcceptor {
 }
 
 impl InternalTls {
-    async fn accept(self, socket: TcpStream) -> Handshake {
+    async fn accept(self, socket: TcpStream) -> io::Result<Accepted> {
         let handshake = timeout(HANDSHAKE_MAX, self.handshake(socket)).await;
         handshake.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
     }
 
-    async fn handshake(&self, socket: TcpStream) -> Handshake {
+    async fn handshake(&self, socket: TcpStream) -> io::Result<Accepted> {
         if self.plain_text.is_allowed() {
             let mut first = [0];
             if socket.peek(&mut first).await? == 1 && first[0] != TLS_HANDSHAKE {
-                return Ok((self.plain(socket), Protocol::Plain));
+                return Ok(Accepted {
+                    connection: self.plain(socket),
+                    protocol: Protocol::Plain,
+                });
             }
         }
         let acceptor = TlsAcceptor::from(self.certificates.current().server.clone());
         let stream = acceptor.accept(socket).await?;
-        has_name(stream.get_ref().1.peer_certificates(), &self.name).map_err(io::Error::other)?;
-        Ok((Box::new(stream), Protocol::Tls))
+        let (_, session) = stream.get_ref();
+        has_name(session.peer_certificates(), &self.name).map_err(io::Error::other)?;
+        Ok(Accepted {
+            connection: Box::new(stream),
+            protocol: Protocol::Tls,
+        })
     }
 }

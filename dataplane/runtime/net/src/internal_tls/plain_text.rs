@@ -41,7 +41,7 @@ impl Source for ModeFile {
         let error = |why: String| io::Error::other(format!("{}: {why}", self.0.display()));
         let text = match std::fs::read_to_string(&self.0) {
             Err(failure) if failure.kind() == io::ErrorKind::NotFound => return Ok(false),
-            read => read.map_err(|it| error(it.to_string()))?,
+            read => read.map_err(|failure| error(failure.to_string()))?,
         };
         match text.trim() {
             "permissive" => Ok(true),

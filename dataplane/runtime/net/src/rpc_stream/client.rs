@@ -5,12 +5,13 @@ use std::future::poll_fn;
 use std::mem;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::stream::BoxStream;
 use futures_util::{FutureExt as _, Stream, StreamExt as _};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 use tonic::Status;
@@ -92,17 +93,14 @@ fn connection_lost() -> Status {
 
 type CallQueue<Q, A> = Arc<Mutex<mpsc::Receiver<Call<Q, A>>>>;
 
-fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
+/// Opens a stream when a call is queued, and again after each stream that ends. Returns when all clients are dropped.
 async fn run<L: Transport>(transport: L, queued_calls: CallQueue<L::Request, L::Response>) {
-    while let Some(first) = poll_fn(|context| lock(&queued_calls).poll_recv(context)).await {
+    while let Some(first) = poll_fn(|context| queued_calls.lock().poll_recv(context)).await {
         let in_flight = Arc::new(Mutex::new(InFlight::default()));
         let batches = RequestBatches {
             in_flight: Arc::clone(&in_flight),
             queued_calls: Arc::clone(&queued_calls),
-            next: lock(&in_flight).register(first),
+            next: in_flight.lock().register(first),
         };
         let streaming = async {
             let opened = timeout(OPEN_TIMEOUT, transport.open(batches)).await;
@@ -113,10 +111,10 @@ async fn run<L: Transport>(transport: L, queued_calls: CallQueue<L::Request, L::
         // The next stream shares only the queue with this one, so a panic costs only the calls that wait now.
         let ended = AssertUnwindSafe(streaming).catch_unwind().await;
         match ended.unwrap_or_else(|_| Err(Status::unavailable("the stream has panicked"))) {
-            Ok(error) => lock(&in_flight).fail_all(&error),
+            Ok(error) => in_flight.lock().fail_all(&error),
             Err(error) => {
-                lock(&in_flight).fail_all(&error);
-                while let Ok(call) = lock(&queued_calls).try_recv() {
+                in_flight.lock().fail_all(&error);
+                while let Ok(call) = queued_calls.lock().try_recv() {
                     let _ = call.responder.send(Err(error.clone()));
                 }
                 sleep(L::RECONNECT_BACKOFF).await;
@@ -132,7 +130,7 @@ async fn receive_responses<A: NumberedResponse>(
 ) -> Status {
     loop {
         match responses.next().await {
-            Some(Ok(batch)) => lock(in_flight).complete(batch),
+            Some(Ok(batch)) => in_flight.lock().complete(batch),
             Some(Err(error)) => return error,
             None => return connection_lost(),
         }
@@ -202,12 +200,12 @@ impl<Q: NumberedRequest, A: NumberedResponse> Stream for RequestBatches<Q, A> {
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Vec<Q>>> {
         let mut batch: Vec<_> = self.next.take().into_iter().collect();
-        let mut in_flight = lock(&self.in_flight);
+        let mut in_flight = self.in_flight.lock();
         // A broken stream must leave queued requests to its successor.
         if in_flight.is_closed {
             return Poll::Ready(None);
         }
-        let mut queued_calls = lock(&self.queued_calls);
+        let mut queued_calls = self.queued_calls.lock();
         let mut bytes = batch.first().map_or(0, Q::encoded_len);
         while bytes < BATCH_BYTES_ENOUGH && batch.len() < BATCH_REQUESTS_MAX {
             let call = match queued_calls.poll_recv(context) {

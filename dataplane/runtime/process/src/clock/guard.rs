@@ -5,6 +5,7 @@ use std::time::Duration;
 use anabranch_domain::Timestamp;
 use anabranch_domain::retention::CLOCK_SKEW_MAX;
 
+use super::history::Bounds;
 use super::{ClockDoubt, ClockHistory, TOLERANCE, agree, distance};
 
 /// How long a jump must last before it is followed. A shorter one leaves no trace in stored times. If the jump is right,
@@ -27,6 +28,16 @@ impl ClockRules {
     pub const PLAUSIBLE_STOP: Duration = Duration::from_hours(96);
 }
 
+/// Where a reading of the wall clock comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Reading {
+    /// A jump in such a reading is followed only after it has lasted for a while.
+    Unconfirmed,
+    /// A majority of the pods overrules this machine. A jump is followed at once.
+    OfMajority,
+}
+
+/// Compares each reading of the wall clock with the time that the history expects.
 #[derive(Debug)]
 pub(super) struct Guard {
     pub history: ClockHistory,
@@ -59,7 +70,7 @@ impl Guard {
         self.history = history;
         let gap = self.wall.saturating_since(self.history.expected());
         if gap > TOLERANCE {
-            self.history.jump(self.wall, true);
+            self.history.jump_after_stop(self.wall);
         } else {
             self.history.advance(millis(gap));
         }
@@ -88,13 +99,13 @@ impl Guard {
         self.differs_since.is_none() && !agree(wall, self.history.expected())
     }
 
-    /// Takes a reading of the wall clock. `is_certain` if it is the time of a majority that overrules this machine.
-    pub(super) fn read(&mut self, wall: Timestamp, is_certain: bool) {
+    /// Takes a reading of the wall clock.
+    pub(super) fn read(&mut self, wall: Timestamp, reading: Reading) {
         self.wall = wall;
         let expected = self.history.expected();
         if !agree(wall, expected) {
             let since = *self.differs_since.get_or_insert(self.uptime);
-            let (low, high) = self.history.bounds();
+            let Bounds { low, high } = self.history.bounds();
             let undoes_jump = (low.minus(TOLERANCE)..=high.plus(TOLERANCE)).contains(&wall);
             let settling_time = if wall.plus(CLOCK_SKEW_MAX) < expected {
                 SETTLING_TIME_BACK
@@ -103,10 +114,11 @@ impl Guard {
             } else {
                 SETTLING_TIME
             };
-            if !(is_certain || undoes_jump || self.uptime - since >= millis(settling_time)) {
+            let has_settled = self.uptime - since >= millis(settling_time);
+            if !(reading == Reading::OfMajority || undoes_jump || has_settled) {
                 return;
             }
-            self.history.jump(wall, false);
+            self.history.jump(wall);
         }
         self.differs_since = None;
         let ClockRules { downtime_max, wait } = self.rules;
@@ -117,7 +129,7 @@ impl Guard {
     pub(super) fn saved(&self) -> ClockHistory {
         let mut history = self.history.clone();
         if self.differs_since.is_some() && self.wall > history.expected() {
-            history.jump(self.wall, false);
+            history.jump(self.wall);
         }
         history
     }
@@ -134,7 +146,7 @@ impl Guard {
     }
 
     pub(super) fn earliest(&self) -> Timestamp {
-        self.history.bounds().0.min(self.wall)
+        self.history.bounds().low.min(self.wall)
     }
 
     pub(super) const fn is_confirmed(&self) -> bool {
@@ -152,11 +164,13 @@ impl Guard {
         let stops = |length_max, age| self.history.recent_stops(length_max, age);
         let pending = stops(downtime_max, Duration::MAX);
         let recent = stops(plausible, wait);
-        let (idle, since_idle) = self.history.inferred_stop(plausible).unwrap_or_default();
-        // Smaller jumps do not count either, but nobody has to know.
+        let inferred = self.history.inferred_stop(plausible);
+        let idle = inferred.map_or(Duration::ZERO, |stop| stop.length);
+
+        // Smaller jumps do not count towards age either, but they are not worth a report.
         if ahead.saturating_sub(stops(plausible, Duration::MAX) + idle) > CLOCK_SKEW_MAX {
             Some(ClockDoubt::Ahead(ahead))
-        } else if !idle.is_zero() && since_idle < wait {
+        } else if !idle.is_zero() && inferred.is_some_and(|stop| stop.age < wait) {
             Some(ClockDoubt::Idle(idle))
         } else if pending > CLOCK_SKEW_MAX {
             Some(ClockDoubt::Stopped(pending))

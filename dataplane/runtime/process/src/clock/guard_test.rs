@@ -36,7 +36,7 @@ impl Machine {
 
     fn set(&mut self, wall: Timestamp) {
         self.wall = wall;
-        self.guard.read(wall, false);
+        self.guard.read(wall, Reading::Unconfirmed);
     }
 
     fn restart_at(&mut self, wall: Timestamp) {

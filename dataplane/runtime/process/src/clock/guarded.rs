@@ -1,12 +1,13 @@
 //! The clock for arrival times and for everything that deletes by age (ADR 14).
 
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anabranch_domain::Timestamp;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
-use super::guard::{Guard, millis};
+use super::guard::{Guard, Reading, millis};
 use super::vote::{Vote, vote};
 use super::{Clock, ClockDoubt, ClockHistory, ClockRules, TOLERANCE, distance};
 
@@ -32,10 +33,16 @@ struct State {
     is_resumed: bool,
     /// How long the machine was suspended. The monotonic clock does not count that.
     suspended: Duration,
-    /// The last vote, and the uptime at which it was taken.
-    vote: Option<(Vote, Duration)>,
+    last_vote: Option<TimedVote>,
     /// By how much the last vote corrects the system clock.
     correction: Option<Duration>,
+}
+
+#[derive(Clone, Copy)]
+struct TimedVote {
+    vote: Vote,
+    /// The uptime at which the vote was taken.
+    taken_at: Duration,
 }
 
 impl GuardedClock {
@@ -44,7 +51,7 @@ impl GuardedClock {
             guard: Guard::new(system.now(), rules),
             is_resumed: false,
             suspended: Duration::ZERO,
-            vote: None,
+            last_vote: None,
             correction: None,
         };
         Self {
@@ -78,19 +85,22 @@ impl GuardedClock {
         state.is_resumed = true;
     }
 
-    /// Continues that history of other running processes which keeps records longest. Does nothing if this clock has one.
+    /// Among the `histories` of other running processes, continues the one that keeps records longest. Does nothing if this clock
+    /// already has a history.
     pub fn inherit(&self, histories: impl IntoIterator<Item = ClockHistory>) {
         let mut state = self.read();
-        let lowest = histories.into_iter().min_by_key(|it| it.bounds().0);
+        let lowest = histories
+            .into_iter()
+            .min_by_key(|history| history.bounds().low);
         if let Some(history) = lowest.filter(|_| !state.is_resumed) {
             state.guard.history = history;
             state.is_resumed = true;
         }
     }
 
-    /// Tells that the records have not aged between these times, for example in a backup. That is enough of a history for a clock
-    /// without one. A second call changes nothing.
-    pub fn note_restore(&self, (from, to): (Timestamp, Timestamp)) {
+    /// Notes that the records have not aged between `from` and `to`, for example because they were in a backup. A clock without a
+    /// history needs no other one after this call. A second call changes nothing.
+    pub fn note_restore(&self, from: Timestamp, to: Timestamp) {
         let mut state = self.read();
         state.guard.history.prepend_stop(from, to);
         state.is_resumed = true;
@@ -103,29 +113,40 @@ impl GuardedClock {
 
     /// The state after a new reading of all clocks.
     fn read(&self) -> MutexGuard<'_, State> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         let own = self.system.now();
         let running = self.started.elapsed();
         let mut uptime = running + state.suspended;
         state.guard.advance_to(millis(uptime));
-        let current = state.vote.filter(|(vote, at)| {
-            let age = uptime.saturating_sub(*at);
-            age < VOTE_INTERVAL && !state.guard.is_new_jump(corrected(own, *vote, age))
+
+        // The last vote is used again while it is recent and the clock has not jumped.
+        let current = state.last_vote.filter(|last| {
+            let age = uptime.saturating_sub(last.taken_at);
+            age < VOTE_INTERVAL && !state.guard.is_new_jump(corrected(own, last.vote, age))
         });
-        let (vote, at) = current.unwrap_or_else(|| {
+        let TimedVote { vote, taken_at } = current.unwrap_or_else(|| {
+            // What looks like a jump may be time in which the machine was suspended.
             if distance(own, state.guard.history.expected()) > TOLERANCE {
                 state.suspended = state.suspended.max(self.suspended(running));
                 uptime = running + state.suspended;
                 state.guard.advance_to(millis(uptime));
             }
             let others = self.others.get().map_or_else(Vec::new, |others| others());
-            (vote(own, &others, state.guard.history.expected()), uptime)
+            TimedVote {
+                vote: vote(own, &others, state.guard.history.expected()),
+                taken_at: uptime,
+            }
         });
-        let wall = corrected(own, vote, uptime.saturating_sub(at));
-        state.vote = Some((vote, at));
+
+        let wall = corrected(own, vote, uptime.saturating_sub(taken_at));
+        state.last_vote = Some(TimedVote { vote, taken_at });
         state.correction = vote.correction.map(|_| distance(own, wall));
-        let is_certain = vote.correction.is_some() && vote.has_majority;
-        state.guard.read(wall, is_certain);
+        let reading = if vote.correction.is_some() && vote.has_majority {
+            Reading::OfMajority
+        } else {
+            Reading::Unconfirmed
+        };
+        state.guard.read(wall, reading);
         state
     }
 
@@ -174,8 +195,8 @@ impl Clock for GuardedClock {
 
     fn is_confirmed(&self) -> bool {
         let state = self.read();
-        let is_agreed = |(vote, _): (Vote, Duration)| vote.has_majority && vote.is_complete;
-        state.is_resumed && state.guard.is_confirmed() && state.vote.is_some_and(is_agreed)
+        let is_agreed = |last: TimedVote| last.vote.has_majority && last.vote.is_complete;
+        state.is_resumed && state.guard.is_confirmed() && state.last_vote.is_some_and(is_agreed)
     }
 
     fn history(&self) -> Option<ClockHistory> {

@@ -57,7 +57,7 @@ async fn the_history_that_keeps_records_longest_is_inherited_once() {
     let doubting = new_volume();
     let new = new_volume();
     trusting.resume_after(&[]);
-    doubting.note_restore((ARRIVAL, Timestamp::MAX));
+    doubting.note_restore(ARRIVAL, Timestamp::MAX);
     let all = [&trusting, &doubting, &trusting];
     new.inherit(all.into_iter().filter_map(Clock::history));
     new.inherit(trusting.history());

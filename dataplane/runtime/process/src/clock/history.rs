@@ -21,6 +21,7 @@ pub struct ClockHistory {
     current: Span,
 }
 
+/// A period in which the clock did not jump.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Span {
@@ -32,6 +33,23 @@ struct Span {
     /// The span before is only the time of the newest record, so the jump may also be time without writes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_after_record: bool,
+}
+
+/// The lowest and the highest time that it can be now.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Bounds {
+    pub low: Timestamp,
+    pub high: Timestamp,
+}
+
+/// A gap between two spans, during which the process did not run.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Stop {
+    /// The index of the span before the gap.
+    before: usize,
+    pub length: Duration,
+    /// The time that has certainly passed since the end of the gap.
+    pub age: Duration,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -103,15 +121,18 @@ impl ClockHistory {
         self.current.millis = self.current.millis.saturating_add(millis);
     }
 
-    pub(super) fn jump(&mut self, to: Timestamp, is_after_stop: bool) {
+    /// Starts a span at `to`, after a time in which the process did not run. A jump back cannot be such a time.
+    pub(super) fn jump_after_stop(&mut self, to: Timestamp) {
+        let is_ahead = to >= self.expected();
+        self.jump(to);
+        self.current.is_after_stop = is_ahead;
+    }
+
+    /// Starts a span at `to`.
+    pub(super) fn jump(&mut self, to: Timestamp) {
         let is_back = to < self.expected();
         self.earlier.push(self.current);
-        self.current = Span {
-            from: to,
-            millis: 0,
-            is_after_stop: is_after_stop && !is_back,
-            is_after_record: false,
-        };
+        self.current = Self::starting_at(to).current;
         if is_back {
             // What looked like a stop may have been the error that this jump corrects.
             for span in &mut self.earlier {
@@ -165,30 +186,38 @@ impl ClockHistory {
     }
 
     /// The lowest and the highest time that it is now, if any one of the spans was right.
-    pub(super) fn bounds(&self) -> (Timestamp, Timestamp) {
-        let times = self.with_ages().map(|(span, age)| span.end().plus(age));
-        times.fold((Timestamp::MAX, Timestamp::EPOCH), |(low, high), time| {
-            (low.min(time), high.max(time))
-        })
+    pub(super) fn bounds(&self) -> Bounds {
+        let mut bounds = Bounds {
+            low: Timestamp::MAX,
+            high: Timestamp::EPOCH,
+        };
+        for (span, age) in self.with_ages() {
+            let now = span.end().plus(age);
+            bounds.low = bounds.low.min(now);
+            bounds.high = bounds.high.max(now);
+        }
+        bounds
     }
 
-    /// The stops of at most `downtime_max`: the index of the span before each, its length, and the time since it.
-    fn stops(&self, downtime_max: Duration) -> impl Iterator<Item = (usize, Duration, Duration)> {
+    /// The stops of at most `downtime_max`, newest first.
+    fn stops(&self, downtime_max: Duration) -> impl Iterator<Item = Stop> {
         let before = self.earlier.iter().enumerate().rev();
         let pairs = before.zip(self.with_ages());
         pairs.filter_map(move |((index, before), (after, age))| {
-            let gap = after.from.saturating_since(before.end());
-            let is_stop = after.is_after_stop && gap <= downtime_max;
-            is_stop.then(|| (index, gap, age.saturating_add(after.length())))
+            let length = after.from.saturating_since(before.end());
+            let is_stop = after.is_after_stop && length <= downtime_max;
+            is_stop.then(|| Stop {
+                before: index,
+                length,
+                age: age.saturating_add(after.length()),
+            })
         })
     }
 
     /// The total length of the stops of at most `downtime_max` that ended less than `age` ago.
     pub(super) fn recent_stops(&self, downtime_max: Duration, age: Duration) -> Duration {
-        let recent = self
-            .stops(downtime_max)
-            .filter(|(_, _, since)| *since < age);
-        recent.map(|(_, gap, _)| gap).sum()
+        let recent = self.stops(downtime_max).filter(|stop| stop.age < age);
+        recent.map(|stop| stop.length).sum()
     }
 
     /// Marks the last stop as inferred from the newest record.
@@ -196,23 +225,21 @@ impl ClockHistory {
         self.current.is_after_record = self.current.is_after_stop;
     }
 
-    /// The length of the inferred stop and the time since it, if it is longer than `length_min`.
-    pub(super) fn inferred_stop(&self, length_min: Duration) -> Option<(Duration, Duration)> {
-        let is_inferred = |before: usize| {
-            self.spans()
-                .nth(before + 1)
-                .is_some_and(|it| it.is_after_record)
+    /// The stop that was inferred from the newest record, if it is longer than `length_min`.
+    pub(super) fn inferred_stop(&self, length_min: Duration) -> Option<Stop> {
+        let is_inferred = |stop: &Stop| {
+            let after = self.spans().nth(stop.before + 1);
+            after.is_some_and(|span| span.is_after_record)
         };
-        let mut stops = self.stops(Duration::MAX);
-        let stop = stops.find(|(before, gap, _)| *gap > length_min && is_inferred(*before));
-        stop.map(|(_, gap, since)| (gap, since))
+        self.stops(Duration::MAX)
+            .find(|stop| stop.length > length_min && is_inferred(stop))
     }
 
     /// Counts the stops that ended at least `wait` ago as time that has passed.
     pub(super) fn accept_stops(&mut self, downtime_max: Duration, wait: Duration) {
         loop {
-            let due = self.stops(downtime_max).find(|(_, _, age)| *age >= wait);
-            let Some((index, _, _)) = due else {
+            let due = self.stops(downtime_max).find(|stop| stop.age >= wait);
+            let Some(Stop { before: index, .. }) = due else {
                 return;
             };
             let before = self.earlier.remove(index);

@@ -19,8 +19,9 @@ pub(super) fn vote(own: Timestamp, others: &[Option<Timestamp>], expected: Times
     let all = || others.iter().flatten().copied().chain([own]);
     let support = |time| all().filter(|other| agree(*other, time)).count();
     // Of equal elements, `max_by_key` returns the last: `own`.
-    let best = all().max_by_key(|time| (support(*time), agree(*time, expected)));
-    let best = best.unwrap_or(own);
+    let best = all()
+        .max_by_key(|time| (support(*time), agree(*time, expected)))
+        .unwrap_or(own);
     Vote {
         correction: (!agree(best, own)).then_some(best),
         has_majority: support(best) * 2 > all().count(),

@@ -5,13 +5,13 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::desired_stream::InvalidSpec;
 use crate::pipe::{
     AlertmanagerTarget, ColumnType, Decoding, FileFormat, FunctionScale, FunctionTarget,
     HttpHeader, HttpTarget, IcebergTarget, KeyTemplate, Mapping, OpenSearchTarget, Pipe, PipeSpec,
     PipeTarget, PostgresTarget, RedshiftTarget, S3Location, S3Target, SecretKey, SnsTarget,
     StreamTarget, TargetTls, Upsert, WebhookTarget,
 };
+use crate::validation::{InvalidSpec, check, invalid, is_api_name};
 use crate::{labels, quantity, refusal};
 
 /// The maximum size of an event for a function, as in AWS Lambda.
@@ -32,9 +32,9 @@ pub struct DesiredPipe {
     pub from: String,
     /// When the object was created, in milliseconds since 1970, if its catalog knows that.
     pub created_at: Option<i64>,
-    /// The same for the moment at which `from` became `Latest`.
+    /// When `from` became `Latest`, in milliseconds since 1970, if the catalog knows that.
     pub latest_at: Option<i64>,
-    /// For a catalog that does not know that moment: the last change of the object by the manager that set `from: Latest`.
+    /// Replaces `latest_at` if the catalog does not know it: when the field manager that set `from: Latest` last changed the object.
     pub applied_at: Option<i64>,
     /// Whether the pipe is stopped.
     pub is_paused: bool,
@@ -46,11 +46,11 @@ pub struct DesiredPipe {
     pub batch: BatchLimits,
     /// Number of batches of one shard that are processed at the same time.
     pub parallelism: usize,
-    /// What happens if the target refuses records.
+    /// What happens if the target rejects records.
     pub retry: RetryPolicy,
-    /// The stream for records that are given up.
+    /// The stream for dead letters.
     pub failure_stream: Option<String>,
-    /// The bucket for them, in place of a stream.
+    /// The bucket for dead letters, in place of a stream.
     pub failure_bucket: Option<S3Location>,
     /// Whether the dead letters have the records.
     pub has_failure_payload: bool,
@@ -73,14 +73,14 @@ pub struct BatchLimits {
     pub window: Duration,
 }
 
-/// What happens if the target refuses records.
+/// What happens if the target rejects records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RetryPolicy {
     /// How often a batch is sent again. `None`: no limit.
     pub attempts_max: Option<u32>,
-    /// Age at which a record is given up. `None`: no limit.
+    /// Age at which a record is dead-lettered or discarded. `None`: no limit.
     pub age_max: Option<Duration>,
-    /// Whether a refused batch is halved.
+    /// Whether a rejected batch is bisected.
     pub bisect: bool,
 }
 
@@ -108,7 +108,7 @@ impl DesiredPipe {
         let name = object.metadata.name.clone().unwrap_or_default();
         check(!name.is_empty(), "metadata.name", "the object needs a name")?;
         check(name.len() <= 52, "metadata.name", refusal::PIPE_NAME)?;
-        let is_stream = is_stream_name(&spec.stream);
+        let is_stream = is_api_name(&spec.stream);
         check(is_stream, "spec.stream", refusal::PIPE_STREAM)?;
         check(is_position(&spec.from), "spec.from", refusal::PIPE_FROM)?;
         check_on_failure(spec)?;
@@ -175,7 +175,8 @@ impl DesiredPipe {
         })
     }
 
-    /// Whether the object is another one than that with `stored_uid`, and only the unknown scope could tell if it was restored.
+    /// Whether the pipe may have been deleted and created again since it had `stored_uid`. Its ID has changed, and its scope, which
+    /// would tell whether a restore has changed the ID, is not known.
     pub fn may_replace(&self, stored_uid: Option<&str>) -> bool {
         let uids = self.uid.as_deref().zip(stored_uid);
         uids.is_some_and(|(own, stored)| {
@@ -233,50 +234,84 @@ impl Target {
 
     /// The names of the Secrets that the target uses.
     pub fn secret_names(&self) -> Vec<&str> {
-        let (tls, headers): (_, &[HttpHeader]) = match self {
-            Self::Function(_) | Self::S3(_) => (&None, &[]),
-            Self::Http(it) => (&it.tls, &it.headers),
-            Self::Webhook(it) => (&it.tls, &it.headers),
-            Self::Alertmanager(it) => (&it.tls, &it.headers),
-            Self::OpenSearch(it) => (&it.tls, &it.headers),
-            Self::Sns(it) => (&it.tls, &[]),
-            Self::Stream(it) => (&it.tls, &[]),
-            Self::Postgres(it) => (&it.tls, &[]),
-            Self::Iceberg(it) => (&it.tls, &[]),
-            Self::Redshift(it) => (&it.tls, &[]),
-        };
-        let keys: &[&Option<SecretKey>] = match self {
-            Self::Http(it) => &[&it.access_key],
-            Self::Webhook(it) => &[&it.url_from],
-            Self::Postgres(it) => &[&it.password],
-            Self::OpenSearch(it) => &[&it.password, &it.api_key],
-            Self::Redshift(it) => &[&it.password],
-            _ => &[],
-        };
-        let credentials = match self {
-            Self::Sns(it) => it.credentials.as_deref(),
-            Self::Stream(it) => it.credentials.as_deref(),
-            Self::Iceberg(it) => it.credentials.as_deref(),
-            Self::OpenSearch(it) => it.aws.as_ref().and_then(|aws| aws.credentials.as_deref()),
-            _ => None,
-        };
-        let location = match self {
-            Self::S3(it) => Some(&it.location),
-            Self::Redshift(it) => Some(&it.staging),
-            _ => None,
-        };
-        let aws_credentials = match self {
-            Self::Iceberg(it) => it.aws_credentials.as_deref(),
-            _ => None,
-        };
-        let keys = keys.iter().copied().flatten();
-        keys.map(|key| key.name.as_str())
-            .chain(credentials)
-            .chain(aws_credentials)
-            .chain(location.into_iter().flat_map(S3Location::secret_names))
-            .chain(TargetTls::secret_names(tls.as_ref()))
-            .chain(HttpHeader::secret_names(headers))
+        let entries = self.secret_entries().into_iter().flatten();
+        entries
+            .map(|entry| entry.name.as_str())
+            .chain(self.credential_secrets().into_iter().flatten())
+            .chain(
+                self.s3_location()
+                    .into_iter()
+                    .flat_map(S3Location::secret_names),
+            )
+            .chain(TargetTls::secret_names(self.tls()))
+            .chain(HttpHeader::secret_names(self.headers()))
             .collect()
+    }
+
+    /// The single entries of Secrets that the target reads, such as a password.
+    fn secret_entries(&self) -> [Option<&SecretKey>; 2] {
+        match self {
+            Self::Http(http) => [http.access_key.as_ref(), None],
+            Self::Webhook(webhook) => [webhook.url_from.as_ref(), None],
+            Self::Postgres(postgres) => [postgres.password.as_ref(), None],
+            Self::OpenSearch(search) => [search.password.as_ref(), search.api_key.as_ref()],
+            Self::Redshift(redshift) => [redshift.password.as_ref(), None],
+            _ => [None, None],
+        }
+    }
+
+    /// The names of the whole Secrets that the target takes its credentials from.
+    fn credential_secrets(&self) -> [Option<&str>; 2] {
+        match self {
+            Self::Sns(sns) => [sns.credentials.as_deref(), None],
+            Self::Stream(stream) => [stream.credentials.as_deref(), None],
+            Self::Iceberg(iceberg) => [
+                iceberg.credentials.as_deref(),
+                iceberg.aws_credentials.as_deref(),
+            ],
+            Self::OpenSearch(search) => [
+                search
+                    .aws
+                    .as_ref()
+                    .and_then(|aws| aws.credentials.as_deref()),
+                None,
+            ],
+            _ => [None, None],
+        }
+    }
+
+    fn s3_location(&self) -> Option<&S3Location> {
+        match self {
+            Self::S3(s3) => Some(&s3.location),
+            Self::Redshift(redshift) => Some(&redshift.staging),
+            _ => None,
+        }
+    }
+
+    /// The TLS settings of the target. Those of a bucket are in its [location](Self::s3_location).
+    fn tls(&self) -> Option<&TargetTls> {
+        match self {
+            Self::Function(_) | Self::S3(_) => None,
+            Self::Http(HttpTarget { tls, .. })
+            | Self::Webhook(WebhookTarget { tls, .. })
+            | Self::Alertmanager(AlertmanagerTarget { tls, .. })
+            | Self::OpenSearch(OpenSearchTarget { tls, .. })
+            | Self::Sns(SnsTarget { tls, .. })
+            | Self::Stream(StreamTarget { tls, .. })
+            | Self::Postgres(PostgresTarget { tls, .. })
+            | Self::Iceberg(IcebergTarget { tls, .. })
+            | Self::Redshift(RedshiftTarget { tls, .. }) => tls.as_ref(),
+        }
+    }
+
+    fn headers(&self) -> &[HttpHeader] {
+        match self {
+            Self::Http(HttpTarget { headers, .. })
+            | Self::Webhook(WebhookTarget { headers, .. })
+            | Self::Alertmanager(AlertmanagerTarget { headers, .. })
+            | Self::OpenSearch(OpenSearchTarget { headers, .. }) => headers,
+            _ => &[],
+        }
     }
 }
 
@@ -292,23 +327,6 @@ impl FunctionTarget {
     }
 }
 
-pub(crate) fn check(
-    holds: bool,
-    path: &'static str,
-    refusal: &'static str,
-) -> Result<(), InvalidSpec> {
-    if holds {
-        Ok(())
-    } else {
-        Err(InvalidSpec { path, refusal })
-    }
-}
-
-fn is_stream_name(name: &str) -> bool {
-    let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte);
-    (1..=128).contains(&name.len()) && name.bytes().all(allowed)
-}
-
 fn is_position(text: &str) -> bool {
     let is_number =
         (21..=60).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_digit());
@@ -316,7 +334,7 @@ fn is_position(text: &str) -> bool {
 }
 
 fn target(to: &PipeTarget) -> Result<Target, InvalidSpec> {
-    let targets = [
+    let members = [
         to.function.clone().map(Target::Function),
         to.http.clone().map(Target::Http),
         to.webhook.clone().map(Target::Webhook),
@@ -329,8 +347,8 @@ fn target(to: &PipeTarget) -> Result<Target, InvalidSpec> {
         to.iceberg.clone().map(Target::Iceberg),
         to.redshift.clone().map(Target::Redshift),
     ];
-    let mut targets = targets.into_iter().flatten();
-    let (Some(target), None) = (targets.next(), targets.next()) else {
+    let mut targets = members.into_iter().flatten();
+    let Some(target) = targets.next().filter(|_| targets.next().is_none()) else {
         return Err(InvalidSpec {
             path: "spec.to",
             refusal: refusal::PIPE_TARGET,
@@ -375,7 +393,7 @@ fn check_target(target: &Target) -> Result<(), InvalidSpec> {
         }
         Target::Stream(stream) => {
             let path = "spec.to.stream";
-            check(is_stream_name(&stream.name), path, refusal::PIPE_STREAM)?;
+            check(is_api_name(&stream.name), path, refusal::PIPE_STREAM)?;
             let is_url = stream.endpoint.as_deref().is_none_or(is_http);
             check(is_url, path, refusal::TARGET_URL)?;
         }
@@ -439,7 +457,7 @@ fn check_on_failure(spec: &PipeSpec) -> Result<(), InvalidSpec> {
     check(is_one, "spec.onFailure", refusal::FAILURE_DESTINATION)?;
     let stream = destination.stream.as_deref();
     let path = "spec.onFailure.stream";
-    let is_stream = stream.is_none_or(is_stream_name);
+    let is_stream = stream.is_none_or(is_api_name);
     check(is_stream, path, refusal::PIPE_STREAM)?;
     let is_other = stream != Some(&spec.stream);
     check(is_other, path, refusal::FAILURES_INTO_SOURCE)?;
@@ -452,7 +470,7 @@ fn check_on_failure(spec: &PipeSpec) -> Result<(), InvalidSpec> {
     let endpoint = destination
         .s3
         .as_ref()
-        .and_then(|it| it.endpoint.as_deref());
+        .and_then(|bucket| bucket.endpoint.as_deref());
     let is_url = endpoint.is_none_or(is_http);
     check(is_url, "spec.onFailure.s3.endpoint", refusal::TARGET_URL)
 }
@@ -472,7 +490,9 @@ fn check_function(function: &FunctionTarget) -> Result<(), InvalidSpec> {
     )?;
     let range = Duration::from_secs(1)..=Duration::from_mins(15);
     let is_window = match &function.tumbling_window {
-        Some(_) => function.window().is_some_and(|it| range.contains(&it)),
+        Some(_) => function
+            .window()
+            .is_some_and(|window| range.contains(&window)),
         None => true,
     };
     let path = "spec.to.function.tumblingWindow";
@@ -515,9 +535,9 @@ fn check_parallelism(parallelism: u32, target: &Target) -> Result<(), InvalidSpe
     check(parallelism == 1 || !has_window, path, refusal)
 }
 
-fn batch_limits(spec: &PipeSpec, target: &Target) -> Result<BatchLimits, InvalidSpec> {
-    let default = match target {
-        // As in AWS Lambda.
+fn default_batch_limits(target: &Target) -> BatchLimits {
+    match target {
+        // These are the defaults of AWS Lambda.
         Target::Function(_) => BatchLimits {
             records_max: 100,
             bytes_max: FUNCTION_BYTES_MAX,
@@ -529,7 +549,7 @@ fn batch_limits(spec: &PipeSpec, target: &Target) -> Result<BatchLimits, Invalid
             bytes_max: 4 << 20,
             window: Duration::ZERO,
         },
-        // As `PutRecords`, whose partition keys count as well.
+        // A batch fits one `PutRecords`, in which the partition keys count as well.
         Target::Stream(_) => BatchLimits {
             records_max: 500,
             bytes_max: 4 << 20,
@@ -545,29 +565,30 @@ fn batch_limits(spec: &PipeSpec, target: &Target) -> Result<BatchLimits, Invalid
             bytes_max: 4 << 20,
             window: Duration::ZERO,
         },
-    };
+    }
+}
+
+fn batch_limits(spec: &PipeSpec, target: &Target) -> Result<BatchLimits, InvalidSpec> {
+    let default = default_batch_limits(target);
     let batch = &spec.batch;
     let records = batch.records.map(|records| records as usize);
     let is_count = records.is_none_or(|records| (1..=10_000).contains(&records));
     check(is_count, "spec.batch.records", refusal::BATCH_RECORDS)?;
+
     let bytes_max = match &batch.size {
-        Some(size) => {
-            let bytes = quantity::parse(size).and_then(|bytes| usize::try_from(bytes).ok());
-            let bytes = bytes.filter(|bytes| (1..=512 << 20).contains(bytes));
-            check(bytes.is_some(), "spec.batch.size", refusal::BATCH_SIZE)?;
-            bytes.unwrap_or(default.bytes_max)
-        }
+        Some(text) => quantity::parse(text)
+            .and_then(|bytes| usize::try_from(bytes).ok())
+            .filter(|bytes| (1..=512 << 20).contains(bytes))
+            .ok_or(invalid("spec.batch.size", refusal::BATCH_SIZE))?,
         None => default.bytes_max,
     };
     let window = match &batch.window {
-        Some(window) => {
-            let window = quantity::duration(window).filter(|it| *it <= Duration::from_mins(15));
-            let path = "spec.batch.window";
-            check(window.is_some(), path, refusal::BATCH_WINDOW)?;
-            window.unwrap_or(default.window)
-        }
+        Some(text) => quantity::duration(text)
+            .filter(|window| *window <= Duration::from_mins(15))
+            .ok_or(invalid("spec.batch.window", refusal::BATCH_WINDOW))?,
         None => default.window,
     };
+
     Ok(BatchLimits {
         records_max: records.unwrap_or(default.records_max),
         bytes_max: match target {

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::desired_stream::{InvalidSpec, check_tags, invalid, is_api_name};
 use crate::queue::{StartingPosition, StartingPositionType};
+use crate::validation::{InvalidSpec, check_tags, invalid, is_api_name};
 use crate::{Queue, Time, quantity, refusal};
 
 /// The desired state of a queue.
@@ -116,7 +116,12 @@ fn start(position: &StartingPosition) -> Result<DesiredStart, InvalidSpec> {
 
 fn visibility_timeout_secs(text: &str) -> Result<u32, InvalidSpec> {
     let number = text.strip_suffix(['s', 'm', 'h']);
-    let is_plain = number.is_some_and(|it| it.parse::<u32>().is_ok_and(|n| n.to_string() == it));
+    // The number must have neither a sign nor leading zeros, as the API server requires.
+    let is_plain = number.is_some_and(|digits| {
+        digits
+            .parse::<u32>()
+            .is_ok_and(|parsed| parsed.to_string() == digits)
+    });
     quantity::duration(text)
         .filter(|_| is_plain)
         .and_then(|duration| u32::try_from(duration.as_secs()).ok())

@@ -10,6 +10,8 @@ use crate::data_stream::{
     RecordDistribution, ScalingPolicy, ShardLevelMetric, ShardLimits,
 };
 use crate::schedule::{InvalidWindow, Schedule};
+pub use crate::validation::InvalidSpec;
+use crate::validation::{check_tags, invalid, is_api_name};
 use crate::{labels, quantity, refusal};
 
 /// The desired state of a stream.
@@ -51,16 +53,6 @@ pub struct DesiredStream {
     pub resource_policy: Option<String>,
     /// What happens to the records when the object is deleted.
     pub deletion_policy: DeletionPolicy,
-}
-
-/// An invalid field of a spec.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{path}: {refusal}")]
-pub struct InvalidSpec {
-    /// Path of the field from the root of the document.
-    pub path: &'static str,
-    /// The broken rule and the correction.
-    pub refusal: &'static str,
 }
 
 /// Number of shards of a new stream without `spec.shards`. AWS creates on-demand streams with four.
@@ -113,8 +105,8 @@ impl DesiredStream {
     /// Validates the schedule. [`Self::of`] does not, because a stream in a cluster must keep working with an invalid window.
     pub fn check_schedule(&self) -> Result<(), InvalidWindow> {
         let schedule = self.autoscaling.as_ref().map(Schedule::of);
-        let invalid = schedule.and_then(|it| it.invalid().first().cloned());
-        invalid.map_or(Ok(()), Err)
+        let first_invalid = schedule.and_then(|schedule| schedule.invalid().first().cloned());
+        first_invalid.map_or(Ok(()), Err)
     }
 
     /// Number of shards to create the stream with.
@@ -135,16 +127,6 @@ impl DataStream {
         let paused = annotations.and_then(|it| it.get(labels::AUTOSCALING_PAUSED));
         paused.is_some_and(|value| value == "true")
     }
-}
-
-pub(crate) fn invalid(path: &'static str, refusal: &'static str) -> InvalidSpec {
-    InvalidSpec { path, refusal }
-}
-
-/// Whether the Kinesis API accepts the name for a stream or a queue.
-pub(crate) fn is_api_name(name: &str) -> bool {
-    let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_.-".contains(&byte);
-    (1..=128).contains(&name.len()) && name.bytes().all(allowed)
 }
 
 fn stream_name(object: &DataStream) -> Result<String, InvalidSpec> {
@@ -252,7 +234,7 @@ fn retention_hours(text: &str) -> Result<u32, InvalidSpec> {
 fn local_retention(text: &str) -> Result<Duration, InvalidSpec> {
     quantity::duration(text)
         .filter(|_| text.len() <= 6 && !text.starts_with('0') && !text.ends_with("ms"))
-        .filter(|it| *it >= Duration::from_mins(1))
+        .filter(|duration| *duration >= Duration::from_mins(1))
         .ok_or(invalid("spec.localRetention", refusal::LOCAL_RETENTION))
 }
 
@@ -272,19 +254,6 @@ fn encryption_key(object: &DataStream) -> Result<Option<String>, InvalidSpec> {
         return Err(invalid("spec.encryption.keyId", refusal::ENCRYPTION_KEY));
     }
     Ok(Some(encryption.key_id.clone()))
-}
-
-pub(crate) fn check_tags(tags: &BTreeMap<String, String>) -> Result<(), InvalidSpec> {
-    let key_allowed =
-        |key: &str| (1..=128).contains(&key.chars().count()) && !key.starts_with("aws:");
-    if tags.len() > 50
-        || !tags
-            .iter()
-            .all(|(key, value)| key_allowed(key) && value.chars().count() <= 256)
-    {
-        return Err(invalid("spec.tags", refusal::TAGS));
-    }
-    Ok(())
 }
 
 fn resource_policy(object: &DataStream) -> Result<Option<String>, InvalidSpec> {

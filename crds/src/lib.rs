@@ -1,7 +1,9 @@
 //! Custom resources of Anabranch (`anabranch.dev/v1alpha1`), and a reader of manifests for use without Kubernetes.
 //!
-//! Owns the fields, defaults and validation rules of all kinds, and parses the spec of a `DataStream` into [`DesiredStream`].
-//! Contains no controller: how a spec is applied is decided in other crates.
+//! Owns the fields, defaults and validation rules of all kinds, and parses specs into [`DesiredStream`], [`DesiredQueue`] and
+//! [`DesiredPipe`]. Contains no controller: how a spec is applied is decided in other crates.
+//!
+//! The doc comments of specs and statuses are the descriptions in the generated CRDs, which users read with `kubectl explain`.
 //!
 //! Invariant: the API server (CEL, schema) enforces the same rules as [`DesiredStream::of`] and [`schedule`], or fewer, so
 //! `kubectl apply` accepts every manifest that `anabranch standalone` accepts.
@@ -42,6 +44,7 @@ pub mod shard_pool;
 pub mod stream_consumer;
 pub mod time;
 mod unknown_field;
+mod validation;
 
 pub use data_stream::{DataStream, DataStreamSpec, DataStreamStatus};
 pub use desired_pipe::{DesiredPipe, Secrets};

@@ -5,8 +5,8 @@
 //! the file, the document, the field and the correction. Documents of other kinds are returned as [`SkippedDocument`], so a file
 //! may contain a whole installation.
 //!
-//! Release 743f1a3 read only `.yaml` and `.yml` files, and no lists. A directory that it accepted must stay valid. So there, the
-//! items of lists and then the other files come last, and their errors become [`Manifests::invalid`].
+//! Release 0.2 read only `.yaml` and `.yml` files, and no lists. A directory that this release accepted must stay valid. So in a
+//! directory, the items of lists and then the other files are read last, and their errors become [`Manifests::invalid`].
 
 use std::collections::BTreeMap;
 use std::error::Error as _;
@@ -21,9 +21,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::desired_stream::InvalidSpec;
 use crate::schedule::InvalidWindow;
 use crate::unknown_field::{self, UnknownField};
+use crate::validation::InvalidSpec;
 use crate::{DataStream, DesiredPipe, DesiredQueue, DesiredStream, Pipe, Queue, Secrets};
 
 /// The bundle of a large operator has about 5 MiB.
@@ -226,14 +226,30 @@ fn is_hidden(path: &Path) -> bool {
     name.as_encoded_bytes().starts_with(b".")
 }
 
+/// How the reader treats errors.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 enum Mode {
+    /// The first error ends the reading.
     #[default]
     Strict,
-    /// Strict, and the items of lists are left for later.
+    /// As `Strict`, but the items of lists are left for later.
     DeferItems,
-    /// What has an error is left out.
+    /// A file, a document or an item with an error is reported and left out.
     Lenient,
+}
+
+/// A stream, queue, pipe or Secret, which only one document may define.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Definition {
+    /// `stream`, `queue`, `pipe` or `Secret`.
+    what: &'static str,
+    name: String,
+}
+
+/// An item of a list that is read after all YAML files.
+struct DeferredItem {
+    item: serde_yaml::Value,
+    location: DocumentLocation,
 }
 
 /// Collects the documents of all files.
@@ -241,12 +257,12 @@ enum Mode {
 struct Reader {
     manifests: Manifests,
     /// Location of the document that defines each stream, pipe and Secret.
-    defined_in: BTreeMap<(&'static str, String), DocumentLocation>,
+    defined_in: BTreeMap<Definition, DocumentLocation>,
     /// The stream name of each `DataStream` object.
     stream_names: BTreeMap<String, String>,
     schemas: Schemas,
     mode: Mode,
-    deferred: Vec<(serde_yaml::Value, DocumentLocation)>,
+    deferred: Vec<DeferredItem>,
 }
 
 impl Reader {
@@ -262,7 +278,7 @@ impl Reader {
     fn read_directory(&mut self, files: &[PathBuf]) -> Result<(), ManifestError> {
         let is_yaml = |file: &&PathBuf| {
             file.extension()
-                .is_some_and(|it| it == "yaml" || it == "yml")
+                .is_some_and(|extension| extension == "yaml" || extension == "yml")
         };
         let (yaml, others): (Vec<_>, Vec<_>) = files.iter().partition(is_yaml);
         self.mode = Mode::DeferItems;
@@ -270,7 +286,7 @@ impl Reader {
             self.read_file(file)?;
         }
         self.mode = Mode::Lenient;
-        for (item, location) in mem::take(&mut self.deferred) {
+        for DeferredItem { item, location } in mem::take(&mut self.deferred) {
             self.read_item(item, location)?;
         }
         for file in others {
@@ -280,6 +296,7 @@ impl Reader {
         Ok(())
     }
 
+    /// Reports `error` and goes on if the mode is lenient. Otherwise returns the error.
     fn tolerate(&mut self, error: ManifestError) -> Result<(), ManifestError> {
         if self.mode != Mode::Lenient {
             return Err(error);
@@ -305,7 +322,7 @@ impl Reader {
         location: DocumentLocation,
     ) -> Result<(), ManifestError> {
         if self.mode == Mode::DeferItems {
-            self.deferred.push((item, location));
+            self.deferred.push(DeferredItem { item, location });
             return Ok(());
         }
         let read = self.read_document(Document::part(item), location);
@@ -376,11 +393,10 @@ impl Reader {
                 return Err(ManifestError::Schedule { location, reason });
             }
             self.define("stream", "spec.streamName", &stream.stream_name, location)?;
-            let names = object
-                .metadata
-                .name
-                .map(|it| (it, stream.stream_name.clone()));
-            self.stream_names.extend(names);
+            if let Some(object_name) = object.metadata.name {
+                self.stream_names
+                    .insert(object_name, stream.stream_name.clone());
+            }
             self.manifests.streams.push(stream);
         } else if kind == Queue::kind(&()) && !is_foreign(&document) {
             let object: Queue = parse(document, location.clone(), &mut self.schemas)?;
@@ -395,11 +411,13 @@ impl Reader {
             self.manifests.pipes.push(pipe);
             self.manifests.pipe_objects.push(object);
         } else if kind == "Secret" {
-            let secret = document.parse().map_err(YamlError::redacted);
-            let secret = secret.map_err(|reason| ManifestError::Document {
-                location: location.clone(),
-                reason,
-            })?;
+            let secret = document
+                .parse()
+                .map_err(YamlError::redacted)
+                .map_err(|reason| ManifestError::Document {
+                    location: location.clone(),
+                    reason,
+                })?;
             self.add_secret(secret, location)?;
         } else {
             self.manifests
@@ -409,6 +427,7 @@ impl Reader {
         Ok(())
     }
 
+    /// Notes that the document at `location` defines `name`. Fails if an earlier document has defined it.
     fn define(
         &mut self,
         what: &'static str,
@@ -416,7 +435,10 @@ impl Reader {
         name: &str,
         location: DocumentLocation,
     ) -> Result<(), ManifestError> {
-        let key = (what, name.to_owned());
+        let key = Definition {
+            what,
+            name: name.to_owned(),
+        };
         if let Some(first) = self.defined_in.get(&key) {
             return Err(ManifestError::Duplicate {
                 location,
@@ -437,7 +459,7 @@ impl Reader {
     ) -> Result<(), ManifestError> {
         let name = secret.metadata.name.unwrap_or_default();
         let defined = self.define("Secret", "metadata.name", &name, location);
-        // Otherwise the last Secret of a name counts.
+        // In the other modes, a later Secret replaces an earlier one of the same name.
         if self.mode == Mode::Lenient {
             defined?;
         }
@@ -515,8 +537,10 @@ where
 {
     // A document that is not JSON, such as one with a key that is not a string, fails in typed deserialization.
     let value = to_json(raw)?;
-    let schema = schemas.entry(K::kind(&()).into_owned());
-    let schema = schema.or_insert_with(schema_of::<K>).as_ref()?;
+    let schema = schemas
+        .entry(K::kind(&()).into_owned())
+        .or_insert_with(schema_of::<K>)
+        .as_ref()?;
     let Value::Object(fields) = &value else {
         return None;
     };

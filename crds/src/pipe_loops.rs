@@ -22,7 +22,8 @@ struct Hop<'a> {
     writer: &'a DesiredPipe,
 }
 
-/// The names of the pipes that close a loop with those before them, each with what to change. The others have no loop.
+/// The names of the pipes that close a loop with the pipes before them, each with a message that says what to change. The
+/// remaining pipes form no loop.
 /// A paused pipe is part of no loop.
 pub fn pipe_loops<'a>(
     pipes: impl IntoIterator<Item = &'a DesiredPipe>,
@@ -34,8 +35,8 @@ pub fn pipe_loops<'a>(
             readers.entry(&pipe.stream).or_default().push(pipe);
             continue;
         };
-        let through = (writer.name != pipe.name).then_some(&writer.name);
-        let through = through.map(|name| format!(" through the pipe {name}"));
+        let through =
+            (writer.name != pipe.name).then(|| format!(" through the pipe {}", writer.name));
         let problem = format!(
             "its records would return to its stream {}{} without end: name another stream in to.stream or onFailure.stream",
             pipe.stream,
@@ -73,7 +74,7 @@ fn hops<'a>(pipe: &'a DesiredPipe, before: Option<&Hop<'a>>) -> Vec<Hop<'a>> {
     let hop = |stream: &'a str, is_dead_letter: bool| Hop {
         stream,
         filtered_by: filtered_by.or(has_filter.then_some(pipe)),
-        is_dead_letter: is_dead_letter || before.is_some_and(|it| it.is_dead_letter),
+        is_dead_letter: is_dead_letter || before.is_some_and(|before| before.is_dead_letter),
         writer: pipe,
     };
     let copy = match &pipe.target {
@@ -82,9 +83,13 @@ fn hops<'a>(pipe: &'a DesiredPipe, before: Option<&Hop<'a>>) -> Vec<Hop<'a>> {
         }
         _ => None,
     };
-    let dead_letter = pipe.failure_stream.as_deref().map(|it| hop(it, true));
+    let dead_letter = pipe
+        .failure_stream
+        .as_deref()
+        .map(|stream| hop(stream, true));
     let hops = copy.into_iter().chain(dead_letter);
-    hops.filter(|it| !(it.is_dead_letter && it.filtered_by.is_some()))
+    // A dead letter wraps the data, so a filter on the way would not match it again.
+    hops.filter(|hop| !(hop.is_dead_letter && hop.filtered_by.is_some()))
         .collect()
 }
 

@@ -99,7 +99,7 @@ pub(crate) fn text<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Erro
 pub(crate) fn optional_text<'de, D: Deserializer<'de>>(
     from: D,
 ) -> Result<Option<String>, D::Error> {
-    Ok(Option::<Text>::deserialize(from)?.map(|it| it.0))
+    Ok(Option::<Text>::deserialize(from)?.map(|Text(text)| text))
 }
 
 /// The schema of any quantity. A structural schema has no type for text or a fraction, so this one has no type and excludes

@@ -5,6 +5,7 @@
 //! Invariant: an invalid window is left out and reported. The other windows still apply.
 
 use std::cmp::Reverse;
+use std::ops::Range;
 
 use jiff::civil::{self, Date, DateTime};
 use jiff::tz::TimeZone;
@@ -58,7 +59,7 @@ struct Window {
 
 #[derive(Debug, Clone)]
 enum Dates {
-    Once(DateTime, DateTime),
+    Once(Range<DateTime>),
     /// `start` and `end` are wall-clock times from the midnight that starts the day. No `days` means every day.
     Weekly {
         days: Vec<civil::Weekday>,
@@ -88,13 +89,16 @@ impl Schedule {
     /// The active and the next window at `now`.
     pub fn at(&self, now: Time) -> ScheduleState {
         let millis = i64::try_from(now.as_millis()).ok();
-        let Some(now) = millis.and_then(|it| Timestamp::from_millisecond(it).ok()) else {
+        let Some(now) = millis.and_then(|millis| Timestamp::from_millisecond(millis).ok()) else {
             return ScheduleState::default();
         };
         let mut active = Vec::new();
         let mut later = Vec::new();
         for window in &self.windows {
-            for (start, end) in window.occurrences(now).filter(|(_, end)| now < *end) {
+            for Range { start, end } in window
+                .occurrences(now)
+                .filter(|occurrence| now < occurrence.end)
+            {
                 let is_active = start.duration_since(now) <= window.lead_time;
                 let found = if is_active { &mut active } else { &mut later };
                 found.extend(window.status(start, end));
@@ -103,10 +107,10 @@ impl Schedule {
         ScheduleState {
             active: active
                 .into_iter()
-                .min_by_key(|it| (Reverse(it.min_shards), it.start)),
+                .min_by_key(|window| (Reverse(window.min_shards), window.start)),
             next: later
                 .into_iter()
-                .min_by_key(|it| (it.start, Reverse(it.min_shards))),
+                .min_by_key(|window| (window.start, Reverse(window.min_shards))),
         }
     }
 }
@@ -125,7 +129,7 @@ impl Window {
             return Err(invalid("name", &spec.name, refusal::WINDOW_NAME));
         }
         let earlier = &autoscaling.schedule[..index];
-        if index >= WINDOWS_MAX || earlier.iter().any(|it| it.name == spec.name) {
+        if index >= WINDOWS_MAX || earlier.iter().any(|other| other.name == spec.name) {
             return Err(invalid("name", &spec.name, refusal::WINDOWS));
         }
         if spec.min_shards == 0 {
@@ -144,11 +148,11 @@ impl Window {
         let zone = time_zone(&spec.time_zone)
             .ok_or_else(|| invalid("timeZone", &spec.time_zone, refusal::WINDOW_TIME_ZONE))?;
         let start = wall_clock(&spec.start)
-            .filter(|(_, time)| *time < DAY)
+            .filter(|start| start.time < DAY)
             .ok_or_else(|| invalid("start", &spec.start, refusal::WINDOW_TIME))?;
         let end =
             wall_clock(&spec.end).ok_or_else(|| invalid("end", &spec.end, refusal::WINDOW_TIME))?;
-        if start.0.is_some() && !spec.days.is_empty() {
+        if start.date.is_some() && !spec.days.is_empty() {
             return Err(invalid("start", &spec.start, refusal::WINDOW_DAYS));
         }
         Ok(Self {
@@ -161,17 +165,17 @@ impl Window {
         })
     }
 
-    /// Starts and ends, from before `now` to beyond the next one.
+    /// The occurrences of the window, from before `now` to beyond the next one.
     ///
     /// If a change of the clocks skips or repeats a time, the earlier start and the later end count. So the window never
     /// shrinks to nothing.
-    fn occurrences(&self, now: Timestamp) -> impl Iterator<Item = (Timestamp, Timestamp)> {
+    fn occurrences(&self, now: Timestamp) -> impl Iterator<Item = Range<Timestamp>> {
         let today = self.zone.to_datetime(now).date();
         let wall_clocks = self.dates.around(today).into_iter();
-        wall_clocks.filter_map(|(start, end)| {
+        wall_clocks.filter_map(|Range { start, end }| {
             let start = self.zone.to_ambiguous_timestamp(start).earlier().ok()?;
             let end = self.zone.to_ambiguous_timestamp(end).later().ok()?;
-            Some((start, end))
+            Some(start..end)
         })
     }
 
@@ -188,37 +192,48 @@ impl Window {
 }
 
 impl Dates {
+    /// Returns `None` if only one of `start` and `end` has a date, or if the window would be empty.
     fn between(start: WallClock, end: WallClock, spec: &ScheduleWindow) -> Option<Self> {
-        match (start, end) {
-            ((Some(first), start), (Some(last), end)) => {
-                let start = on(first, start)?;
-                let end = on(last, end)?;
-                (start < end).then_some(Self::Once(start, end))
+        match (start.date, end.date) {
+            (Some(first), Some(last)) => {
+                let once = on(first, start.time)?..on(last, end.time)?;
+                (!once.is_empty()).then_some(Self::Once(once))
             }
-            ((None, start), (None, end)) if start != end => Some(Self::Weekly {
+            (None, None) if start.time != end.time => Some(Self::Weekly {
                 days: spec.days.iter().copied().map(weekday).collect(),
-                start,
-                end: if end < start { end + DAY } else { end },
+                start: start.time,
+                end: if end.time < start.time {
+                    end.time + DAY
+                } else {
+                    end.time
+                },
             }),
             _ => None,
         }
     }
 
-    fn around(&self, today: Date) -> Vec<(DateTime, DateTime)> {
+    /// The occurrences on the days around `today`, in wall-clock time.
+    fn around(&self, today: Date) -> Vec<Range<DateTime>> {
         match self {
-            Self::Once(start, end) => vec![(*start, *end)],
+            Self::Once(once) => vec![once.clone()],
             // Yesterday's window can still last. Tomorrow's can be active already, and the next is then a week after it.
             Self::Weekly { days, start, end } => (-2..=9_i32)
                 .filter_map(|offset| today.checked_add(offset.days()).ok())
                 .filter(|day| days.is_empty() || days.contains(&day.weekday()))
-                .filter_map(|day| Some((on(day, *start)?, on(day, *end)?)))
+                .filter_map(|day| Some(on(day, *start)?..on(day, *end)?))
                 .collect(),
         }
     }
 }
 
-/// A date, if there is one, and the time since its midnight.
-type WallClock = (Option<Date>, SignedDuration);
+/// The start or the end of a window, as it is written.
+#[derive(Clone, Copy)]
+struct WallClock {
+    /// `None` in a recurring window.
+    date: Option<Date>,
+    /// The time since midnight.
+    time: SignedDuration,
+}
 
 /// Parses `[YYYY-MM-DDT]HH:MM[:SS]`, and the time `24:00`.
 fn wall_clock(text: &str) -> Option<WallClock> {
@@ -228,14 +243,17 @@ fn wall_clock(text: &str) -> Option<WallClock> {
         None => (None, text),
     };
     if time == "24:00" {
-        return Some((date, DAY));
+        return Some(WallClock { date, time: DAY });
     }
     // jiff accepts a leap second, and the API server does not.
     if !(has_shape(time, "00:00") || has_shape(time, "00:00:00")) || time.ends_with(":60") {
         return None;
     }
     let time: civil::Time = time.parse().ok()?;
-    Some((date, time.duration_since(civil::Time::midnight())))
+    Some(WallClock {
+        date,
+        time: time.duration_since(civil::Time::midnight()),
+    })
 }
 
 /// Whether `text` has a digit for each `0` of `shape`, and its other characters.

@@ -3,9 +3,8 @@
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::desired_pipe::check;
-use crate::desired_stream::InvalidSpec;
 use crate::refusal;
+use crate::validation::{InvalidSpec, check};
 
 const HEADERS_MAX: usize = 16;
 

@@ -5,10 +5,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::connection::{HttpHeader, SecretKey, TargetTls};
-use crate::desired_pipe::check;
-use crate::desired_stream::InvalidSpec;
 use crate::opaque_fields::any_objects;
 use crate::refusal;
+use crate::validation::{InvalidSpec, check};
 
 /// A table in PostgreSQL.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
@@ -80,12 +79,12 @@ pub struct OpenSearchTarget {
 impl OpenSearchTarget {
     pub(crate) fn check(&self) -> Result<(), InvalidSpec> {
         let path = "spec.to.opensearch";
-        let methods = [
+        let is_method_set = [
             self.username.is_some(),
             self.api_key.is_some(),
             self.aws.is_some(),
         ];
-        let methods = methods.into_iter().filter(|is_set| *is_set).count();
+        let methods = is_method_set.into_iter().filter(|is_set| *is_set).count();
         check(methods <= 1, path, refusal::ONE_AUTHENTICATION)?;
         let has_both = self.upsert.is_some() && self.index_date.is_some();
         check(!has_both, path, refusal::UPSERT_AND_INDEX_DATE)?;

@@ -19,7 +19,7 @@ const TIMES: [(&str, &str); 6] = [
 /// A valid template.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyTemplate {
-    /// All before the extension, as a format of `strftime`. Literals have no `%`.
+    /// Everything before the extension, as a format of `strftime`. Literals have no `%`.
     format: String,
     extension: Option<Extension>,
 }
@@ -31,7 +31,7 @@ enum Extension {
 }
 
 impl KeyTemplate {
-    /// The error says what to write instead.
+    /// Parses a template. The error says what to write instead.
     pub fn parse(text: &str) -> Result<Self, &'static str> {
         let mut pieces = text.split("!{");
         let mut template = Self {
@@ -64,7 +64,8 @@ impl KeyTemplate {
         self.extension.is_some()
     }
 
-    /// `suffix` makes the key unique. It stands before the extension, by which readers choose a decoder.
+    /// The key of a file that is written at `time`. `suffix` makes the key unique. It comes before the extension, by which readers
+    /// choose a decoder. `of_encoding` is the extension that the variable `!{extension}` stands for.
     pub fn key(&self, time: DateTime, suffix: &str, of_encoding: &str) -> String {
         let stem = self.stem(time);
         let has_name = !stem.is_empty() && !stem.ends_with('/');

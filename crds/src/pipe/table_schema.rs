@@ -90,7 +90,7 @@ pub fn columns(schema: &str, partition: Option<&str>) -> Result<Vec<Field>, Inva
         node: &root,
         is_certain: true,
     };
-    let (FieldType::Struct(mut fields), _) = reader.read(&[whole], 0)? else {
+    let FieldType::Struct(mut fields) = reader.read(&[whole], 0)?.kind else {
         return Err(InvalidSchema::NoProperties);
     };
     match partition {
@@ -101,6 +101,7 @@ pub fn columns(schema: &str, partition: Option<&str>) -> Result<Vec<Field>, Inva
     }
 }
 
+/// Makes the timestamp column at `path` required, with the structs around it. Returns whether there is such a column.
 fn require_time(fields: &mut [Field], path: &str) -> bool {
     fields.iter_mut().any(|field| {
         let is_found = match (&mut field.kind, path.strip_prefix(&field.name)) {
@@ -131,19 +132,22 @@ enum Shape {
     Object,
 }
 
+/// The type of a value, according to all schemas that apply to it.
+struct ValueType {
+    kind: FieldType,
+    is_nullable: bool,
+}
+
 struct Reader<'a> {
+    /// The whole schema, in which references are resolved.
     root: &'a Value,
+    /// The number of parts that were read so far.
     parts: usize,
 }
 
 impl<'a> Reader<'a> {
-    /// The type of a value that all of `given` describe, and whether it may be null. A value without one type is stored as its
-    /// JSON text.
-    fn read(
-        &mut self,
-        given: &[Part<'a>],
-        depth: usize,
-    ) -> Result<(FieldType, bool), InvalidSchema> {
+    /// The type of a value that all of `given` describe. A value without a single type is stored as its JSON text.
+    fn read(&mut self, given: &[Part<'a>], depth: usize) -> Result<ValueType, InvalidSchema> {
         if depth > DEPTH_MAX {
             return Err(InvalidSchema::TooDeep);
         }
@@ -153,30 +157,34 @@ impl<'a> Reader<'a> {
         }
         let mut certain = parts
             .iter()
-            .filter(|it| it.is_certain)
-            .map(|it| type_names(it.node));
+            .filter(|part| part.is_certain)
+            .map(|part| type_names(part.node));
         let is_nullable = certain.all(|types| types.is_empty() || types.contains(&"null"));
         let kind = match shape_of_all(&parts)? {
             Shape::Scalar(kind) => kind,
             Shape::Array => FieldType::List(self.member(&parts, "items", depth)?),
             Shape::Object => self.object(&parts, depth)?,
         };
-        Ok((kind, is_nullable))
+        Ok(ValueType { kind, is_nullable })
     }
 
+    /// The type of the elements of a list or a map, whose schema is under `keyword`.
     fn member(
         &mut self,
         parts: &[Part<'a>],
         keyword: &str,
         depth: usize,
     ) -> Result<Box<FieldType>, InvalidSchema> {
-        let members = parts.iter().filter_map(|it| {
-            Some(Part {
-                node: it.node.get(keyword)?,
-                ..*it
+        let members: Vec<_> = parts
+            .iter()
+            .filter_map(|part| {
+                Some(Part {
+                    node: part.node.get(keyword)?,
+                    ..*part
+                })
             })
-        });
-        Ok(self.read(&members.collect::<Vec<_>>(), depth + 1)?.0.into())
+            .collect();
+        Ok(Box::new(self.read(&members, depth + 1)?.kind))
     }
 
     /// Each property of any part becomes a field, so that no value which the schema names is dropped.
@@ -195,11 +203,15 @@ impl<'a> Reader<'a> {
                 .member(parts, "additionalProperties", depth)
                 .map(FieldType::Map);
         }
-        let certain = parts.iter().filter(|it| it.is_certain);
-        let required = certain.filter_map(|it| it.node["required"].as_sequence());
-        let required: HashSet<_> = required.flatten().collect();
+
+        let required: HashSet<_> = parts
+            .iter()
+            .filter(|part| part.is_certain)
+            .filter_map(|part| part.node["required"].as_sequence())
+            .flatten()
+            .collect();
         let fields = names.into_iter().map(|name| {
-            let (kind, is_nullable) = self.read(&properties[name], depth + 1)?;
+            let ValueType { kind, is_nullable } = self.read(&properties[name], depth + 1)?;
             Ok(Field {
                 name: name.as_str().unwrap_or_default().to_owned(),
                 kind,
@@ -230,21 +242,31 @@ impl<'a> Reader<'a> {
             return self.expand(Part { node, is_certain }, hops + 1, parts);
         }
         parts.push(part);
+
         let listed = |keyword| node[keyword].as_sequence().into_iter().flatten();
         let dependent = node["dependencies"]
             .as_mapping()
             .into_iter()
-            .flat_map(|it| it.values());
+            .flat_map(|dependencies| dependencies.values());
         let conditional = ["if", "then", "else"]
             .into_iter()
-            .filter_map(|it| node.get(it));
+            .filter_map(|keyword| node.get(keyword));
         let possible = listed("anyOf")
             .chain(listed("oneOf"))
             .chain(conditional)
             .chain(dependent);
-        let all = listed("allOf").map(|it| (it, is_certain));
-        for (node, is_certain) in all.chain(possible.map(|it| (it, false))) {
+        for node in listed("allOf") {
             self.expand(Part { node, is_certain }, hops + 1, parts)?;
+        }
+        for node in possible {
+            self.expand(
+                Part {
+                    node,
+                    is_certain: false,
+                },
+                hops + 1,
+                parts,
+            )?;
         }
         Ok(())
     }
@@ -258,7 +280,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// That of the first certain part with one, or the one that all other parts agree on.
+/// The shape of the first certain part that has one. Otherwise the shape that all other parts agree on, or else a string.
 fn shape_of_all(parts: &[Part<'_>]) -> Result<Shape, InvalidSchema> {
     let mut possible = Vec::new();
     for part in parts {
@@ -298,7 +320,7 @@ fn type_names(node: &Value) -> Vec<&str> {
 
 fn integer(node: &Value) -> FieldType {
     let range = f64::from(i32::MIN)..=f64::from(i32::MAX);
-    let fits = |bound: &str| node[bound].as_f64().map(|it| range.contains(&it));
+    let fits = |bound: &str| node[bound].as_f64().map(|value| range.contains(&value));
     if fits("maximum") == Some(true) && fits("minimum") != Some(false) {
         FieldType::Int
     } else {
@@ -314,18 +336,23 @@ fn number(node: &Value) -> Result<FieldType, InvalidSchema> {
     let digits = step
         .to_string()
         .split_once('.')
-        .map_or(0, |(_, it)| it.len());
+        .map_or(0, |(_, fraction)| fraction.len());
     let scale = u32::try_from(digits)
         .ok()
-        .filter(|it| *it < DECIMAL_PRECISION);
-    let scale = scale.ok_or(InvalidSchema::Scale)?;
+        .filter(|scale| *scale < DECIMAL_PRECISION)
+        .ok_or(InvalidSchema::Scale)?;
     Ok(FieldType::Decimal { scale })
 }
 
 fn string(node: &Value) -> FieldType {
     let encodings = [&node["contentEncoding"], &node["media"]["binaryEncoding"]];
     match node["format"].as_str() {
-        _ if encodings.iter().any(|it| it.as_str() == Some("base64")) => FieldType::Binary,
+        _ if encodings
+            .iter()
+            .any(|encoding| encoding.as_str() == Some("base64")) =>
+        {
+            FieldType::Binary
+        }
         Some("date-time") => FieldType::Timestamptz,
         Some("date") => FieldType::Date,
         Some("time") => FieldType::Time,

@@ -18,9 +18,12 @@ pub fn set_name(pool: &str) -> String {
         return format!("{pool}{SUFFIX}");
     }
     let letter = if starts_with_letter { "" } else { "p-" };
-    let prefix = letter.chars().chain(pool.chars());
-    let prefix: String = prefix.take(PREFIX_LEN_MAX).collect();
-    let prefix = prefix.replace('.', "-");
+    let shortened: String = letter
+        .chars()
+        .chain(pool.chars())
+        .take(PREFIX_LEN_MAX)
+        .collect();
+    let prefix = shortened.replace('.', "-");
     // FNV-1a. The hashers of the standard library can change between versions of Rust.
     let hash = pool.bytes().fold(0x811c_9dc5_u32, |hash, byte| {
         (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)

@@ -1,9 +1,9 @@
 //! Tests tables of permissions, the texts of denials, and properties of all policies.
 
+use anabranch_domain::AccountId;
 use proptest::prelude::*;
 
 use super::*;
-use anabranch_domain::AccountId;
 
 const STREAM: &str = "arn:aws:kinesis:us-east-1:111122223333:stream/orders";
 const CONSUMER: &str =

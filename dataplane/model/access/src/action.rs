@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::glob;
+use crate::glob;
 
 /// The services that permissions can name.
 const SERVICES: [&str; 4] = ["kinesis", "dynamodb", "cloudwatch", "anabranch"];
@@ -28,21 +28,26 @@ impl ActionPattern {
     }
 
     /// Parses `*` or actions of Kinesis, for the policies of streams.
-    pub(super) fn parse_kinesis(text: &str) -> Result<Self, InvalidActionPattern> {
+    pub(crate) fn parse_kinesis(text: &str) -> Result<Self, InvalidActionPattern> {
         Self::parse_for(&["kinesis"], text)
     }
 
     fn parse_for(services: &[&str], text: &str) -> Result<Self, InvalidActionPattern> {
+        let is_known_service = |service: &str| {
+            services
+                .iter()
+                .any(|known| known.eq_ignore_ascii_case(service))
+        };
+        let is_name_pattern = |name: &str| {
+            !name.is_empty()
+                && name
+                    .bytes()
+                    .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'*' | b'?'))
+        };
         let is_valid = text == "*"
-            || text.split_once(':').is_some_and(|(service, name)| {
-                services
-                    .iter()
-                    .any(|known| known.eq_ignore_ascii_case(service))
-                    && !name.is_empty()
-                    && name
-                        .bytes()
-                        .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'*' | b'?'))
-            });
+            || text
+                .split_once(':')
+                .is_some_and(|(service, name)| is_known_service(service) && is_name_pattern(name));
         if is_valid {
             Ok(Self {
                 text: text.to_owned(),
@@ -53,9 +58,10 @@ impl ActionPattern {
     }
 
     /// Whether the pattern can match an action of `service`.
-    pub(super) fn has_service(&self, service: &str) -> bool {
-        let named = self.text.split_once(':');
-        named.is_none_or(|(named, _)| named.eq_ignore_ascii_case(service))
+    pub(crate) fn has_service(&self, service: &str) -> bool {
+        self.text
+            .split_once(':')
+            .is_none_or(|(own_service, _)| own_service.eq_ignore_ascii_case(service))
     }
 
     /// Whether the pattern matches an action such as `kinesis:PutRecord`.

@@ -3,8 +3,9 @@
 use std::fmt;
 use std::sync::Arc;
 
-use super::Permissions;
 use anabranch_domain::AccountId;
+
+use crate::Permissions;
 
 /// The name is not valid for an IAM user.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -49,7 +50,7 @@ impl UserArn {
         &self.text
     }
 
-    pub(super) fn is_root(&self) -> bool {
+    pub(crate) fn is_root(&self) -> bool {
         self.is_root
     }
 }
@@ -121,7 +122,7 @@ impl Caller {
     }
 
     /// The value of `aws:PrincipalArn`: the user, or the role of a session.
-    pub(super) fn principal_arn(&self) -> &UserArn {
+    pub(crate) fn principal_arn(&self) -> &UserArn {
         self.role_arn.as_ref().unwrap_or(&self.user_arn)
     }
 
@@ -168,7 +169,7 @@ impl Caller {
     }
 
     /// The caller's own permissions, without resource policies.
-    pub(super) fn permissions(&self) -> &Permissions {
+    pub(crate) fn permissions(&self) -> &Permissions {
         &self.permissions
     }
 }

@@ -1,7 +1,7 @@
 //! The conditions of a policy statement. Only keys that depend on the caller are supported. Another condition makes the
 //! whole policy invalid, because ignoring it would grant more than the policy's author intended.
 
-use super::{Caller, glob};
+use crate::{Caller, glob};
 
 const OPERATORS: &str = "StringEquals, StringNotEquals, StringLike, StringNotLike, ArnEquals, ArnNotEquals, ArnLike, ArnNotLike";
 const KEYS: &str = "aws:PrincipalArn, aws:PrincipalAccount";
@@ -34,7 +34,7 @@ enum Comparison {
 
 /// A comparison of a key with a list of values. It holds if any value matches or, when negated, if none does.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Condition {
+pub(crate) struct Condition {
     comparison: Comparison,
     negated: bool,
     key: Key,
@@ -42,7 +42,7 @@ pub(super) struct Condition {
 }
 
 impl Condition {
-    pub(super) fn parse(
+    pub(crate) fn parse(
         operator: &str,
         key: &str,
         values: Vec<String>,
@@ -71,16 +71,16 @@ impl Condition {
         })
     }
 
-    pub(super) fn holds(&self, caller: &Caller) -> bool {
+    pub(crate) fn holds(&self, caller: &Caller) -> bool {
         let account = caller.account();
         let actual = match self.key {
             Key::PrincipalArn => caller.principal_arn().as_str(),
             Key::PrincipalAccount => account.as_str(),
         };
-        let equal = |value: &String| match self.comparison {
+        let is_match = |value: &String| match self.comparison {
             Comparison::Equal => value == actual,
             Comparison::Like => glob::matches(value, actual),
         };
-        self.values.iter().any(equal) != self.negated
+        self.values.iter().any(is_match) != self.negated
     }
 }

@@ -3,9 +3,9 @@
 
 use std::fmt;
 
-use super::policy::PolicyDecision;
-use super::principal::PrincipalMatch;
-use super::{Caller, Resource, ResourcePolicy, UserArn};
+use crate::policy::PolicyDecision;
+use crate::principal::PrincipalMatch;
+use crate::{Caller, Resource, ResourcePolicy, UserArn};
 
 /// Why a request is denied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,12 +28,12 @@ pub struct Denial {
     pub reason: DenialReason,
 }
 
-/// The resource policies that have a say in a request.
+/// The resource policies that apply to a request.
 #[derive(Debug, Default)]
 pub struct Policies {
-    /// That of the resource itself. It can allow and deny.
+    /// The policy of the requested resource. It can allow and deny.
     pub own: Option<ResourcePolicy>,
-    /// Those of other resources that the request affects, such as the stream of a new queue. They can only deny.
+    /// The policies of other resources that the request affects, such as the stream of a new queue. They can only deny.
     pub related: Vec<RelatedPolicy>,
 }
 
@@ -58,22 +58,27 @@ pub fn decide(
     let decision_of = |policy: &ResourcePolicy, resource: &Resource| {
         policy.decision(caller, action, &resource.to_string())
     };
-    let own = policies.own.as_ref();
-    let decision = own.map_or(PolicyDecision::NoMatch, |it| decision_of(it, resource));
+    let decision = policies
+        .own
+        .as_ref()
+        .map_or(PolicyDecision::NoMatch, |policy| {
+            decision_of(policy, resource)
+        });
     let is_own_account = resource.account() == caller.account();
-    let reason = match decision {
+    let own_reason = match decision {
         PolicyDecision::Denied => Some(DenialReason::ExplicitDeny),
         PolicyDecision::Allowed(PrincipalMatch::Caller) if is_own_account => None,
         _ if !caller.permissions().allow(action, resource) => Some(DenialReason::NoIdentityPolicy),
         PolicyDecision::NoMatch if !is_own_account => Some(DenialReason::NoResourcePolicy),
         PolicyDecision::NoMatch | PolicyDecision::Allowed(_) => None,
     };
+
     // Related policies come last, so that a caller without the permission does not learn that their resources exist.
     let denies = |related: &RelatedPolicy| {
         decision_of(&related.policy, &related.resource) == PolicyDecision::Denied
             || decision_of(&related.policy, resource) == PolicyDecision::Denied
     };
-    let reason = match reason {
+    let reason = match own_reason {
         Some(reason) => reason,
         None if policies.related.iter().any(denies) => DenialReason::ExplicitDeny,
         None => return Ok(()),
@@ -86,6 +91,7 @@ pub fn decide(
     })
 }
 
+/// The end of the message of a [`Denial`], from its reason and its action.
 struct ReasonText<'a>(DenialReason, &'a str);
 
 impl fmt::Display for ReasonText<'_> {

@@ -10,44 +10,44 @@ use serde::{Deserialize, Deserializer};
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase", deny_unknown_fields)]
-pub(super) struct PolicyDocument {
-    pub(super) version: Option<String>,
+pub(crate) struct PolicyDocument {
+    pub(crate) version: Option<String>,
     #[serde(rename = "Id")]
     _id: Option<String>,
-    pub(super) statement: OneOrMany<StatementDocument>,
+    pub(crate) statement: OneOrMany<StatementDocument>,
 }
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "PascalCase", deny_unknown_fields)]
-pub(super) struct StatementDocument {
-    pub(super) sid: Option<String>,
-    pub(super) effect: EffectDocument,
-    pub(super) principal: Option<PrincipalDocument>,
-    pub(super) action: Option<OneOrMany<String>>,
-    pub(super) resource: Option<OneOrMany<String>>,
+pub(crate) struct StatementDocument {
+    pub(crate) sid: Option<String>,
+    pub(crate) effect: EffectDocument,
+    pub(crate) principal: Option<PrincipalDocument>,
+    pub(crate) action: Option<OneOrMany<String>>,
+    pub(crate) resource: Option<OneOrMany<String>>,
     #[serde(default)]
-    pub(super) condition: BTreeMap<String, BTreeMap<String, OneOrMany<String>>>,
-    pub(super) not_principal: Option<IgnoredAny>,
-    pub(super) not_action: Option<IgnoredAny>,
-    pub(super) not_resource: Option<IgnoredAny>,
+    pub(crate) condition: BTreeMap<String, BTreeMap<String, OneOrMany<String>>>,
+    pub(crate) not_principal: Option<IgnoredAny>,
+    pub(crate) not_action: Option<IgnoredAny>,
+    pub(crate) not_resource: Option<IgnoredAny>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-pub(super) enum EffectDocument {
+pub(crate) enum EffectDocument {
     Allow,
     Deny,
 }
 
 /// `"*"`, or lists of principals by kind.
 #[derive(Debug)]
-pub(super) enum PrincipalDocument {
+pub(crate) enum PrincipalDocument {
     Text(String),
     ByKind(BTreeMap<String, OneOrMany<String>>),
 }
 
 /// IAM accepts a single value in place of a list with one element.
 #[derive(Debug)]
-pub(super) struct OneOrMany<T>(pub(super) Vec<T>);
+pub(crate) struct OneOrMany<T>(pub(crate) Vec<T>);
 
 impl<'de, T: Deserialize<'de>> Deserialize<'de> for OneOrMany<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {

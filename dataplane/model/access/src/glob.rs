@@ -2,12 +2,12 @@
 
 /// Whether `pattern` matches all of `text`. Takes at most `pattern × text` steps: after a mismatch only the last `*` is
 /// extended, so no pattern needs exponential time.
-pub(super) fn matches(pattern: &str, text: &str) -> bool {
+pub(crate) fn matches(pattern: &str, text: &str) -> bool {
     matches_by(pattern, text, |left, right| left == right)
 }
 
 /// As [`matches`], ignoring ASCII case.
-pub(super) fn matches_ignoring_case(pattern: &str, text: &str) -> bool {
+pub(crate) fn matches_ignoring_case(pattern: &str, text: &str) -> bool {
     matches_by(pattern, text, |left, right| {
         left.eq_ignore_ascii_case(&right)
     })

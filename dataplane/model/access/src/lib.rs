@@ -7,7 +7,7 @@
 //! Policies ──────────────────────────────────┘
 //! ```
 //!
-//! This module is pure and does not know the catalog.
+//! This crate is pure: it does no I/O and does not know the catalog.
 //!
 //! **Invariants:**
 //! * An explicit deny wins over every allow.

@@ -3,11 +3,12 @@
 
 use std::fmt;
 
-use super::pattern::NamePattern;
-use super::{Caller, Rule};
 use anabranch_domain::AccountId;
 
-/// The actions that the ARN of a consumer is checked for, as far as a rule for other streams could reach it.
+use crate::pattern::NamePattern;
+use crate::{Caller, Rule};
+
+/// The actions on a consumer that a rule for other streams could allow in those releases.
 const CONSUMER_ACTIONS: [&str; 9] = [
     "kinesis:DeleteResourcePolicy",
     "kinesis:DeregisterStreamConsumer",
@@ -42,6 +43,7 @@ pub struct NarrowedRule {
     loss: Loss,
 }
 
+/// What a rule no longer allows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Loss {
     StreamsThroughTables,
@@ -97,10 +99,16 @@ pub fn narrowed_rules(caller: &Caller, account: AccountId) -> Vec<NarrowedRule> 
     narrowed
 }
 
+/// What the rule no longer allows because a pattern now matches only resources of its own kind.
 fn losses_by_kind(rule: &Rule) -> Vec<Loss> {
-    let has_service = |service| rule.actions.iter().any(|it| it.has_service(service));
-    let fits =
-        |patterns: &[NamePattern], service| patterns.iter().any(|it| it.fits_service(service));
+    let has_service = |service| {
+        rule.actions
+            .iter()
+            .any(|pattern| pattern.has_service(service))
+    };
+    let fits = |patterns: &[NamePattern], service| {
+        patterns.iter().any(|pattern| pattern.fits_service(service))
+    };
     let mut losses = Vec::new();
     if (has_service("kinesis") || has_service("anabranch"))
         && fits(&rule.tables, "kinesis")
@@ -111,7 +119,9 @@ fn losses_by_kind(rule: &Rule) -> Vec<Loss> {
     if has_service("dynamodb") && fits(&rule.streams, "dynamodb") && !rule.has_all_tables() {
         losses.push(Loss::TablesThroughStreams);
     }
-    if CONSUMER_ACTIONS.iter().any(|it| rule.has_action(it))
+    if CONSUMER_ACTIONS
+        .iter()
+        .any(|action| rule.has_action(action))
         && rule.streams.iter().any(NamePattern::fits_other_consumers)
         && !rule.has_all_streams()
     {
@@ -120,9 +130,10 @@ fn losses_by_kind(rule: &Rule) -> Vec<Loss> {
     losses
 }
 
+/// Whether the rule allowed an action on the account as a whole.
 fn had_account(rule: &Rule) -> bool {
     (rule.has_all_streams() || rule.has_all_tables())
-        && ACCOUNT_ACTIONS.iter().any(|it| rule.has_action(it))
+        && ACCOUNT_ACTIONS.iter().any(|action| rule.has_action(action))
 }
 
 #[cfg(test)]

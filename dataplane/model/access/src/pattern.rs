@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::glob;
+use crate::glob;
 
 /// `arn:aws:kinesis:us-east-1:123456789012:stream/orders` has six parts; the last one may contain colons.
 const ARN_PARTS: usize = 6;
@@ -43,9 +43,9 @@ impl ResourcePattern {
         }
         let is_known =
             |service: &str| glob::matches(service, "kinesis") || glob::matches(service, "dynamodb");
-        let parts =
-            arn_parts(text).filter(|[arn, _, service, ..]| *arn == "arn" && is_known(service));
-        let parts = parts.ok_or_else(|| InvalidResourcePattern::NotAnArn(text.to_owned()))?;
+        let parts = arn_parts(text)
+            .filter(|[arn, _, service, ..]| *arn == "arn" && is_known(service))
+            .ok_or_else(|| InvalidResourcePattern::NotAnArn(text.to_owned()))?;
         Ok(Self {
             parts: Some(parts.map(str::to_owned)),
         })
@@ -67,7 +67,7 @@ impl ResourcePattern {
 
 /// An entry of `streams` or `tables` in a rule. The rule decides which kinds of resources it is compared with.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum NamePattern {
+pub(crate) enum NamePattern {
     /// `*`, which also stands for the list as a whole, as in `ListStreams`.
     All,
     Arn(ResourcePattern),
@@ -77,7 +77,7 @@ pub(super) enum NamePattern {
 
 impl NamePattern {
     /// Parses `*`, an ARN or a name.
-    pub(super) fn parse(text: &str) -> Result<Self, InvalidResourcePattern> {
+    pub(crate) fn parse(text: &str) -> Result<Self, InvalidResourcePattern> {
         if text == "*" {
             return Ok(Self::All);
         }
@@ -94,7 +94,7 @@ impl NamePattern {
     }
 
     /// Whether the pattern matches the stream or table with this name and this ARN.
-    pub(super) fn matches(&self, name: &str, arn: &impl fmt::Display) -> bool {
+    pub(crate) fn matches(&self, name: &str, arn: &impl fmt::Display) -> bool {
         match self {
             Self::All => true,
             Self::Arn(pattern) => pattern.matches(&arn.to_string()),
@@ -103,25 +103,25 @@ impl NamePattern {
     }
 
     /// Whether the pattern is an ARN that matches `arn`.
-    pub(super) fn matches_arn(&self, arn: &str) -> bool {
+    pub(crate) fn matches_arn(&self, arn: &str) -> bool {
         matches!(self, Self::Arn(pattern) if pattern.matches(arn))
     }
 
     /// Whether the pattern is an ARN that goes on after the name of a stream, as `stream/orders/*` does. Only such a
     /// pattern is compared with the ARN of a consumer: otherwise `stream/*shop*` would match each consumer named `shop`.
-    pub(super) fn is_for_consumers(&self) -> bool {
+    pub(crate) fn is_for_consumers(&self) -> bool {
         self.arn_part(RESOURCE_PART)
             .is_some_and(|resource| resource.matches('/').count() > 1)
     }
 
-    /// Whether the text of the pattern fits resources of a service, whichever list it stands in.
-    pub(super) fn fits_service(&self, service: &str) -> bool {
+    /// Whether the text of the pattern fits resources of a service, whether it is in `streams` or in `tables`.
+    pub(crate) fn fits_service(&self, service: &str) -> bool {
         let named = self.arn_part(SERVICE_PART);
         *self == Self::All || named.is_some_and(|pattern| glob::matches(pattern, service))
     }
 
     /// Whether the text of a pattern for streams also fits the ARN of a consumer of another stream, which ends with digits.
-    pub(super) fn fits_other_consumers(&self) -> bool {
+    pub(crate) fn fits_other_consumers(&self) -> bool {
         let resource = self.arn_part(RESOURCE_PART).unwrap_or_default();
         !self.is_for_consumers()
             && resource.trim_end_matches('*').contains(['*', '?'])

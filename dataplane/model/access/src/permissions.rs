@@ -1,8 +1,9 @@
 //! The permissions of an access key. Rules can only allow; all other requests are denied.
 
-use super::pattern::NamePattern;
-use super::{ActionPattern, InvalidActionPattern, InvalidResourcePattern, Owner, Resource};
 use anabranch_domain::StreamArn;
+
+use crate::pattern::NamePattern;
+use crate::{ActionPattern, InvalidActionPattern, InvalidResourcePattern, Owner, Resource};
 
 /// The rule is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -21,11 +22,11 @@ pub enum InvalidRule {
 /// Allows some actions on some streams and tables. Each list covers only its own kind of resource.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Rule {
-    pub(super) actions: Vec<ActionPattern>,
-    /// They also cover the consumers, queues, channels and pipes of a stream.
-    pub(super) streams: Vec<NamePattern>,
-    pub(super) tables: Vec<NamePattern>,
-    /// Exact names. Only the rules of Kubernetes name pipes.
+    pub(crate) actions: Vec<ActionPattern>,
+    /// A pattern for a stream also covers the stream's consumers, queues, channels and pipes.
+    pub(crate) streams: Vec<NamePattern>,
+    pub(crate) tables: Vec<NamePattern>,
+    /// The exact names of pipes. Only rules that come from Kubernetes RBAC name pipes.
     pipes: Vec<String>,
 }
 
@@ -58,15 +59,15 @@ impl Rule {
         })
     }
 
-    pub(super) fn has_action(&self, action: &str) -> bool {
+    pub(crate) fn has_action(&self, action: &str) -> bool {
         self.actions.iter().any(|pattern| pattern.matches(action))
     }
 
-    pub(super) fn has_all_streams(&self) -> bool {
+    pub(crate) fn has_all_streams(&self) -> bool {
         self.streams.contains(&NamePattern::All)
     }
 
-    pub(super) fn has_all_tables(&self) -> bool {
+    pub(crate) fn has_all_tables(&self) -> bool {
         self.tables.contains(&NamePattern::All)
     }
 
@@ -91,16 +92,17 @@ impl Rule {
             Resource::Pipe(part) => {
                 self.covers_owner(&part.owner) || self.pipes.contains(&part.name)
             }
-            Resource::Table { name, .. } => {
-                let mut tables = self.tables.iter();
-                tables.any(|pattern| pattern.matches(name, resource))
-            }
+            Resource::Table { name, .. } => self
+                .tables
+                .iter()
+                .any(|pattern| pattern.matches(name, resource)),
         }
     }
 
     fn covers_stream(&self, arn: &StreamArn) -> bool {
-        let mut streams = self.streams.iter();
-        streams.any(|pattern| pattern.matches(arn.stream.as_str(), arn))
+        self.streams
+            .iter()
+            .any(|pattern| pattern.matches(arn.stream.as_str(), arn))
     }
 
     fn covers_owner(&self, owner: &Owner) -> bool {
@@ -144,17 +146,17 @@ impl Permissions {
     }
 
     /// Whether everything is allowed, including future actions.
-    pub(super) fn are_unlimited(&self) -> bool {
+    pub(crate) fn are_unlimited(&self) -> bool {
         self.rules.is_none()
     }
 
     /// `None` if everything is allowed.
-    pub(super) fn rules(&self) -> Option<&[Rule]> {
+    pub(crate) fn rules(&self) -> Option<&[Rule]> {
         self.rules.as_deref()
     }
 
     /// Whether an action, such as `kinesis:PutRecord`, is allowed on the resource.
-    pub(super) fn allow(&self, action: &str, resource: &Resource) -> bool {
+    pub(crate) fn allow(&self, action: &str, resource: &Resource) -> bool {
         let allows = |rule: &Rule| rule.has_action(action) && rule.covers(resource);
         self.rules().is_none_or(|rules| rules.iter().any(allows))
     }

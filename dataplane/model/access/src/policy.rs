@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use serde_json::error::Category;
 
-use super::condition::{Condition, InvalidCondition};
-use super::document::{
+use crate::condition::{Condition, InvalidCondition};
+use crate::document::{
     EffectDocument, OneOrMany, PolicyDocument, PrincipalDocument, StatementDocument,
 };
-use super::principal::{InvalidPrincipal, Principal, PrincipalMatch};
-use super::{ActionPattern, Caller, InvalidActionPattern, InvalidResourcePattern, ResourcePattern};
+use crate::principal::{InvalidPrincipal, Principal, PrincipalMatch};
+use crate::{ActionPattern, Caller, InvalidActionPattern, InvalidResourcePattern, ResourcePattern};
 
 /// The maximum length of a policy, in bytes
 /// (<https://docs.aws.amazon.com/streams/latest/dev/resource-based-policy-examples.html>: 20 KB).
@@ -104,7 +104,7 @@ impl std::fmt::Display for StatementName {
 
 /// The result of a resource policy, before the caller's own permissions are considered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum PolicyDecision {
+pub(crate) enum PolicyDecision {
     /// A statement denies the request.
     Denied,
     /// A statement allows the request. Holds the strongest match among the allowing statements.
@@ -158,17 +158,21 @@ impl ResourcePolicy {
 
     /// Checks the restrictions of AWS on what the policy of a queue allows.
     pub fn check_for_queue(&self) -> Result<(), InvalidPolicy> {
-        let is_named =
-            |it: &Principal| matches!(it, Principal::Account(_) | Principal::Identity(_));
-        let statements = self.statements.iter();
-        for statement in statements.filter(|it| it.effect == EffectDocument::Allow) {
+        let is_named = |principal: &Principal| {
+            matches!(principal, Principal::Account(_) | Principal::Identity(_))
+        };
+        let allowing = self
+            .statements
+            .iter()
+            .filter(|statement| statement.effect == EffectDocument::Allow);
+        for statement in allowing {
             if !statement.principals.iter().all(is_named) {
                 return Err(InvalidPolicy::QueuePrincipal);
             }
             for action in statement.actions.iter().map(ToString::to_string) {
                 if !QUEUE_ACTIONS
                     .iter()
-                    .any(|it| it.eq_ignore_ascii_case(&action))
+                    .any(|allowed| allowed.eq_ignore_ascii_case(&action))
                 {
                     return Err(InvalidPolicy::QueueAction(action));
                 }
@@ -177,7 +181,7 @@ impl ResourcePolicy {
         Ok(())
     }
 
-    pub(super) fn decision(
+    pub(crate) fn decision(
         &self,
         caller: &Caller,
         action: &str,
@@ -220,7 +224,7 @@ impl Statement {
             statement: name.clone(),
             element,
         };
-        let part = |error: InvalidPart| InvalidPolicy::Part {
+        let invalid_part = |error: InvalidPart| InvalidPolicy::Part {
             statement: name.clone(),
             error,
         };
@@ -232,16 +236,18 @@ impl Statement {
         Ok(Self {
             effect: document.effect,
             principals: principals(name, principal)?,
-            actions: parse_all(&actions.0, ActionPattern::parse_kinesis).map_err(part)?,
+            actions: parse_all(&actions.0, ActionPattern::parse_kinesis).map_err(invalid_part)?,
             resources: document
                 .resource
                 .map(|list| parse_all(&list.0, ResourcePattern::parse))
                 .transpose()
-                .map_err(part)?,
-            conditions: conditions(document.condition).map_err(|error| part(error.into()))?,
+                .map_err(invalid_part)?,
+            conditions: conditions(document.condition)
+                .map_err(|error| invalid_part(error.into()))?,
         })
     }
 
+    /// How the statement names the caller. `None` if the statement does not apply to the request.
     fn matches(&self, caller: &Caller, action: &str, resource_arn: &str) -> Option<PrincipalMatch> {
         let matched = self
             .principals

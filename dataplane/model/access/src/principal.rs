@@ -1,7 +1,8 @@
 //! The principals of a policy statement.
 
-use super::Caller;
 use anabranch_domain::AccountId;
+
+use crate::Caller;
 
 /// The text is not a valid principal.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -19,7 +20,7 @@ pub enum InvalidPrincipal {
 
 /// The callers that a statement applies to.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Principal {
+pub(crate) enum Principal {
     Anyone,
     /// An account. It can delegate the permission to its users.
     Account(AccountId),
@@ -31,7 +32,7 @@ pub(super) enum Principal {
 
 /// How a principal matches a caller.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum PrincipalMatch {
+pub(crate) enum PrincipalMatch {
     /// The statement names the caller's account. The caller also needs its own permission.
     Account,
     /// The statement names the caller itself.
@@ -40,7 +41,7 @@ pub(super) enum PrincipalMatch {
 
 impl Principal {
     /// Parses one value of `"AWS"`.
-    pub(super) fn parse_aws(text: &str) -> Result<Self, InvalidPrincipal> {
+    pub(crate) fn parse_aws(text: &str) -> Result<Self, InvalidPrincipal> {
         if text == "*" {
             return Ok(Self::Anyone);
         }
@@ -71,16 +72,16 @@ impl Principal {
     }
 
     /// `None` if the statement does not apply to the caller.
-    pub(super) fn matches(&self, caller: &Caller) -> Option<PrincipalMatch> {
+    pub(crate) fn matches(&self, caller: &Caller) -> Option<PrincipalMatch> {
         match self {
             Self::Anyone => Some(PrincipalMatch::Caller),
             Self::Account(account) if *account != caller.account() => None,
             Self::Account(_) if caller.user_arn().is_root() => Some(PrincipalMatch::Caller),
             Self::Account(_) => Some(PrincipalMatch::Account),
             Self::Identity(arn) => {
-                let mut own = caller.arns();
-                let is_caller =
-                    own.any(|it| without_partition(arn) == without_partition(it.as_str()));
+                let is_caller = caller
+                    .arns()
+                    .any(|own| without_partition(arn) == without_partition(own.as_str()));
                 is_caller.then_some(PrincipalMatch::Caller)
             }
             Self::Unsupported => None,
@@ -91,5 +92,6 @@ impl Principal {
 /// The rest of an ARN after its partition. A policy may name the partition of its region, but a user here has the same ARN in all
 /// regions. The account ID is unique across partitions.
 pub fn without_partition(arn: &str) -> Option<&str> {
-    Some(arn.strip_prefix("arn:")?.split_once(':')?.1)
+    let (_partition, rest) = arn.strip_prefix("arn:")?.split_once(':')?;
+    Some(rest)
 }

@@ -17,7 +17,7 @@ pub enum Resource {
     Consumer(ConsumerArn),
     Queue(StreamPart),
     Channel(StreamPart),
-    /// Its name is that of the pipe, because a pipe has no ARN.
+    /// A pipe has no ARN, so the part's name is the plain name of the pipe.
     Pipe(StreamPart),
     Table {
         region: Region,
@@ -38,9 +38,10 @@ pub struct StreamPart {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Owner {
     Stream(StreamArn),
-    /// A rule for any stream passes. Such a decision only allows the caller to have the part looked up.
+    /// The stream has not been looked up yet, so a rule for any stream covers the part. Such a decision allows only the
+    /// lookup.
     Unknown,
-    /// No rule for single streams passes.
+    /// The part has no stream, so only a rule for all streams covers it.
     None,
 }
 

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use super::fixture::*;
-use super::*;
 use anabranch_domain::load_meter::LoadReport;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::{HashKey, HashKeyRange};
+
+use super::fixture::*;
+use super::*;
 
 fn simulation(shards: u32) -> Simulation {
     Simulation::new(policy(1, 100), shards)

@@ -5,21 +5,23 @@
 
 use std::time::Duration;
 
-use super::history::{History, share};
-use super::loads::{count, shards_for};
-use super::plan::{Plan, Split, SplitReason};
-use super::room::Room;
-use super::{Inputs, split_points};
+use crate::history::{History, share};
+use crate::inputs::Inputs;
+use crate::loads::{count, shards_for};
+use crate::plan::{Plan, Split, SplitReason};
+use crate::room::Room;
+use crate::split_points;
 
 /// Splits a shard above this fraction of its limit.
-pub(super) const HALF_FULL: f64 = 0.5;
+pub(crate) const HALF_FULL: f64 = 0.5;
 /// Keeps capacity for this multiple of the peak load.
 const PEAK_FACTOR: f64 = 2.0;
 /// The minimum age of a shard for a split.
 const AGE_MIN: Duration = Duration::from_mins(1);
 
-pub(super) fn split(inputs: Inputs<'_>, room: &mut Room, plan: &mut Plan) {
-    let over = inputs.loads.shards.iter().filter_map(|shard| {
+/// Adds a split in halves to the plan for each shard that is more than half full, as far as there is room.
+pub(crate) fn split(inputs: Inputs<'_>, room: &mut Room, plan: &mut Plan) {
+    let splits = inputs.loads.shards.iter().filter_map(|shard| {
         let history = inputs.measured(shard)?;
         let averages = history.averages;
         let report = history.report();
@@ -40,7 +42,8 @@ pub(super) fn split(inputs: Inputs<'_>, room: &mut Room, plan: &mut Plan) {
             why,
         })
     });
-    plan.splits = over.collect();
+    plan.splits = splits.collect();
+
     let wanted = count(plan.splits.len());
     plan.desired_shards = plan.desired_shards.saturating_add(wanted);
     plan.limited_by = room.limit_for_load(wanted);
@@ -49,6 +52,6 @@ pub(super) fn split(inputs: Inputs<'_>, room: &mut Room, plan: &mut Plan) {
 }
 
 /// The number of shards that the peak load requires.
-pub(super) fn shards_to_keep(history: &History) -> u32 {
+pub(crate) fn shards_to_keep(history: &History) -> u32 {
     shards_for(history.peak() * PEAK_FACTOR)
 }

@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use anabranch_domain::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::shard_history::ShardHistory;
-use super::window_max::WindowMax;
-use anabranch_domain::Timestamp;
+use crate::loads::shards_for;
+use crate::shard_history::ShardHistory;
+use crate::window_max::WindowMax;
 
 /// Merges respect the capacity of a consumer for this long. It may have become faster since.
 const CAPACITY_KEPT: Duration = Duration::from_hours(24);
@@ -15,7 +16,8 @@ const CAPACITY_KEPT: Duration = Duration::from_hours(24);
 const NO_HELP_KEPT: Duration = Duration::from_hours(1);
 /// A consumer that reads less of a child than this fraction of what it read of the parent is not limited per shard.
 const HELPED_FROM: f64 = 0.7;
-/// A lag grows if it is higher than at any time within this one. The lag of a consumer rises between its checkpoints.
+/// A lag counts as growing if it is higher than at any other time within this window. A comparison with the last value
+/// would not do, because the lag of every consumer rises between its checkpoints.
 const LAG_WINDOW: Duration = Duration::from_mins(5);
 /// A smaller lag is ordinary.
 const LAG_MIN: Duration = Duration::from_secs(10);
@@ -23,7 +25,7 @@ const LAG_MIN: Duration = Duration::from_secs(10);
 /// The result of the last split of a shard with a slow consumer.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "camelCase")]
-pub(super) enum ConsumerLimit {
+pub(crate) enum ConsumerLimit {
     /// The consumer keeps up with this many thousandths of a shard's write limit.
     PerShard { thousandths: u32, at: Timestamp },
     /// The consumer fell behind in the children too, and read no more than before. `at` is when it was last behind.
@@ -31,16 +33,16 @@ pub(super) enum ConsumerLimit {
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Consumers {
-    pub(super) limit: Option<ConsumerLimit>,
+pub(crate) struct Consumers {
+    pub(crate) limit: Option<ConsumerLimit>,
     /// The lags in seconds, by consumer.
     lags: BTreeMap<String, WindowMax>,
     /// A consumer whose last lag was its highest.
-    pub(super) lagging: Option<String>,
+    pub(crate) lagging: Option<String>,
 }
 
 impl Consumers {
-    pub(super) fn observe_lags(
+    pub(crate) fn observe_lags(
         &mut self,
         lags: impl IntoIterator<Item = (String, Duration)>,
         now: Timestamp,
@@ -58,17 +60,18 @@ impl Consumers {
         }
     }
 
-    /// A shard in which a consumer read `capacity` was split.
-    pub(super) fn observe_split(&mut self, capacity: f64, now: Timestamp) {
+    /// Records the split of a shard in which a slow consumer read `capacity`.
+    pub(crate) fn observe_split(&mut self, capacity: f64, now: Timestamp) {
         if self.are_helped_by_splits() {
             self.limit = Some(ConsumerLimit::PerShard {
-                thousandths: super::loads::shards_for(capacity * 1_000.0),
+                thousandths: shards_for(capacity * 1_000.0),
                 at: now,
             });
         }
     }
 
-    pub(super) fn observe<'a>(
+    /// Notices when splits do not help a slow consumer, and forgets a limit that is too old.
+    pub(crate) fn observe<'a>(
         &mut self,
         shards: impl Iterator<Item = &'a ShardHistory>,
         now: Timestamp,
@@ -88,12 +91,12 @@ impl Consumers {
         });
     }
 
-    pub(super) fn are_helped_by_splits(&self) -> bool {
+    pub(crate) fn are_helped_by_splits(&self) -> bool {
         !matches!(self.limit, Some(ConsumerLimit::Total { .. }))
     }
 
     /// The write load of a shard that all consumers keep up with, as a fraction of its limit.
-    pub(super) fn capacity(&self) -> f64 {
+    pub(crate) fn capacity(&self) -> f64 {
         match self.limit {
             Some(ConsumerLimit::PerShard { thousandths, .. }) => {
                 (f64::from(thousandths) / 1_000.0).min(1.0)

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use super::*;
 use anabranch_domain::load_meter::LoadReport;
 use anabranch_domain::{HashKey, HashKeyRange};
+
+use super::*;
 
 pub(super) const START: Timestamp = Timestamp::from_secs(1_700_000_000);
 pub(super) const EVERY: Duration = Duration::from_secs(5);

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
+use anabranch_domain::quota::CHANGED_BOUNDARIES_MAX;
+use anabranch_domain::{HashKey, HashKeyRange};
 use proptest::prelude::*;
 
 use super::fixture::*;
 use super::{Headroom, History, MergeReason, PersistedHistory, Plan, Policy, StreamLoads};
-use anabranch_domain::quota::CHANGED_BOUNDARIES_MAX;
-use anabranch_domain::{HashKey, HashKeyRange};
 
 /// The load during one period.
 #[derive(Clone, Debug)]

@@ -41,6 +41,7 @@ mod aws_on_demand;
 mod consumers;
 mod history;
 mod hot_key;
+mod inputs;
 mod loads;
 mod merging;
 mod overloaded;
@@ -51,32 +52,32 @@ mod reasons;
 mod rebalancing;
 mod reserve;
 mod room;
+mod run;
 mod shard_history;
 mod split_points;
 mod splitting;
 mod window_max;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use anabranch_domain::{ShardId, Timestamp};
+
 pub use history::History;
+pub use inputs::Sketches;
 pub use loads::{Headroom, ImplausibleReading, Reading, ShardLoad, StreamLoads, WriteLimits};
-pub use overloaded::Overloaded;
 pub use persisted::PersistedHistory;
 pub use plan::{
-    Hold, HotKey, Limit, Merge, MergeReason, Minimum, Move, MoveReason, Plan, Split, SplitReason,
+    Hold, HotKey, Limit, Merge, MergeReason, Move, MoveReason, Overloaded, Plan, Split, SplitReason,
 };
 pub use policy::{
-    HotKeyPolicy, Policy, RatePolicy, RateUnit, ScalingRules, ScheduledMinimum, SelectPolicy,
-    Strategy,
+    HotKeyPolicy, Minimum, Policy, RatePolicy, RateUnit, ScalingRules, ScheduledMinimum,
+    SelectPolicy, Strategy,
 };
 pub use reasons::is_autoscaler_reason;
 pub use split_points::{SplitRequest, split_points};
 
-use anabranch_domain::load_sketch::LoadSketch;
-use anabranch_domain::{ShardId, Timestamp};
+use inputs::Inputs;
 use room::Room;
-use shard_history::ShardHistory;
 
 #[cfg(test)]
 mod autoscale_test;
@@ -88,45 +89,6 @@ mod invariants_test;
 mod limits_test;
 #[cfg(test)]
 mod traffic_test;
-
-/// The available load sketches, for the shards that [`shards_to_sketch`] requested.
-pub type Sketches = BTreeMap<ShardId, LoadSketch>;
-
-/// The inputs of a decision.
-#[derive(Clone, Copy)]
-struct Inputs<'a> {
-    policy: &'a Policy,
-    loads: &'a StreamLoads,
-    history: &'a History,
-    now: Timestamp,
-}
-
-impl<'a> Inputs<'a> {
-    /// The history of a shard with a recent reading.
-    fn measured(&self, shard: &ShardLoad) -> Option<&'a ShardHistory> {
-        self.history.measured(self.policy, shard.id, self.now)
-    }
-
-    /// The number of shards whose load is unknown now. A new shard has none until its first reading.
-    fn unmeasured(&self) -> usize {
-        let is_recent = |at| self.now.saturating_since(at) <= self.policy.fresh_within;
-        let is_known = |it: &&ShardLoad| {
-            if self.loads.is_resharding {
-                // The history has no new shards yet, and a long reshard always has some without a first reading.
-                is_recent(it.reading.map_or(it.opened_at, |it| it.at()))
-            } else {
-                it.reading.is_some() && self.measured(it).is_some()
-            }
-        };
-        self.loads.shards.len() - self.loads.shards.iter().filter(is_known).count()
-    }
-
-    fn may_remove_boundaries(&self) -> bool {
-        self.policy.scale_down.select != SelectPolicy::Disabled
-            && !self.loads.limits.are_none()
-            && self.unmeasured() == 0
-    }
-}
 
 /// The shards for which the next decision needs a sketch.
 pub fn shards_to_sketch(
@@ -145,7 +107,7 @@ pub fn shards_to_sketch(
         now,
     };
     let overloads = splitting::overloads(inputs);
-    overloads.iter().map(|it| it.shard.id).collect()
+    overloads.iter().map(|overload| overload.shard.id).collect()
 }
 
 /// Creates the plan. The history must have observed `loads` ([`History::observe`]).
@@ -162,10 +124,11 @@ pub fn decide(
         history,
         now,
     };
-    let mut plan = Plan::empty(loads, history);
+    let mut plan = empty_plan(loads, history);
     if !loads.limits.are_none() {
         plan.unmeasured = inputs.unmeasured();
     }
+
     if policy.is_paused {
         let required = loads::shards_for(plan.load / policy.target);
         plan.desired_shards = plan.desired_shards.max(required);
@@ -174,12 +137,14 @@ pub fn decide(
     if loads.is_resharding {
         return plan.held(Hold::Resharding);
     }
+
     let mut room = Room::of(inputs);
     if loads.limits.are_none() {
         reserve::split(inputs, &mut room, &mut plan);
         plan.hold = plan.is_empty().then_some(Hold::NoLimits);
         return plan;
     }
+
     match policy.strategy {
         Strategy::Load => splitting::split(inputs, sketches, &mut room, &mut plan),
         Strategy::AwsOnDemand => aws_on_demand::split(inputs, &mut room, &mut plan),
@@ -193,6 +158,17 @@ pub fn decide(
         return plan.held(Hold::Unmeasured);
     }
     plan
+}
+
+/// A plan without changes, with the measured load of the stream.
+fn empty_plan(loads: &StreamLoads, history: &History) -> Plan {
+    Plan {
+        open_shards: loads.open_shards(),
+        desired_shards: loads.open_shards(),
+        load: history.total_load(),
+        refused_share: history.newest_throttled_share(),
+        ..Plan::default()
+    }
 }
 
 /// When shards will be merged if the load stays as it is, to within ten seconds. This costs as much as ten decisions.
@@ -215,6 +191,8 @@ pub fn next_merge_at(
     if policy.is_paused || !inputs.may_remove_boundaries() || is_due(early) || !is_due(late) {
         return None;
     }
+
+    // A binary search: merges are not due at `early`, and are due at `late`.
     while late.saturating_since(early) > PRECISION {
         let middle = early.plus(late.saturating_since(early) / 2);
         if is_due(middle) {

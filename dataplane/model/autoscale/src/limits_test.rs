@@ -1,9 +1,10 @@
 //! Tests the minimum, the maximum and the other limits of a plan.
 
-use super::fixture::*;
-use super::*;
 use anabranch_domain::quota::CHANGED_BOUNDARIES_MAX;
 use anabranch_domain::{HashKey, HashKeyRange};
+
+use super::fixture::*;
+use super::*;
 
 fn simulation(shards: u32) -> Simulation {
     Simulation::new(policy(1, 100), shards)

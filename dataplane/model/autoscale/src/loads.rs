@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use thiserror::Error;
-
 use anabranch_domain::load_meter::LoadReport;
 use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::{HashKeyRange, ShardId, Timestamp};
+use thiserror::Error;
 
 /// Reports that are further apart may both contain the whole load, before and after a change of the leader.
 const SIMULTANEOUS: Duration = Duration::from_secs(1);
@@ -54,10 +53,10 @@ impl Reading {
         }
     }
 
-    /// The reading of a shard, from that of each replica. A replica whose pod is silent has none.
+    /// Combines the readings of a shard's replicas. `None` stands for a replica whose pod does not answer.
     ///
     /// A replica counts writes only while it leads, so the rates of one moment add up. The load is unknown if a replica
-    /// is silent and the others take no writes: it may be the leader.
+    /// does not answer and the others take no writes, because that replica may be the leader.
     pub fn of_replicas(replicas: impl IntoIterator<Item = Option<Self>>) -> Option<Self> {
         let replicas: Vec<_> = replicas.into_iter().collect();
         let known = || replicas.iter().flatten();
@@ -65,22 +64,25 @@ impl Reading {
             let higher = |one: &&Self, other: &&Self| of(&one.report).total_cmp(&of(&other.report));
             known().max_by(|one, other| higher(one, other).then(other.at.cmp(&one.at)))
         };
-        let at = highest(|it| it.accepted + it.throttled)?.at;
+
+        // The time of the result is that of the replica with the most writes.
+        let at = highest(|report| report.accepted + report.throttled)?.at;
         let sum = |of: fn(&LoadReport) -> f64| {
             let moment = at.minus(SIMULTANEOUS)..=at.plus(SIMULTANEOUS);
-            let simultaneous = known().filter(|it| moment.contains(&it.at));
-            simultaneous.map(|it| of(&it.report)).sum::<f64>()
+            let simultaneous = known().filter(|reading| moment.contains(&reading.at));
+            simultaneous.map(|reading| of(&reading.report)).sum::<f64>()
         };
-        let peaked = highest(|it| it.peak)?;
+        let peaked = highest(|report| report.peak)?;
         let peaked_before = at.saturating_since(peaked.at).as_secs_f64();
+
         let report = LoadReport {
-            load: sum(|it| it.load),
-            accepted: sum(|it| it.accepted),
-            throttled: sum(|it| it.throttled),
+            load: sum(|report| report.load),
+            accepted: sum(|report| report.accepted),
+            throttled: sum(|report| report.throttled),
             peak: peaked.report.peak,
             peak_age_secs: peaked.report.peak_age_secs + peaked_before,
-            read: highest(|it| it.read)?.report.read,
-            reader_pace: highest(|it| -it.reader_pace)?.report.reader_pace,
+            read: highest(|report| report.read)?.report.read,
+            reader_pace: highest(|report| -report.reader_pace)?.report.reader_pace,
         };
         let has_writes = report.accepted + report.throttled > 0.0;
         (has_writes || replicas.iter().all(Option::is_some)).then_some(Self { at, report })
@@ -137,7 +139,7 @@ impl StreamLoads {
 }
 
 /// A number of shards or boundaries.
-pub(super) fn count(length: usize) -> u32 {
+pub(crate) fn count(length: usize) -> u32 {
     u32::try_from(length).unwrap_or(u32::MAX)
 }
 
@@ -147,12 +149,12 @@ pub(super) fn count(length: usize) -> u32 {
     clippy::cast_sign_loss,
     reason = "positive, and `as` keeps what is too large at the greatest"
 )]
-pub(super) fn shards_for(load: f64) -> u32 {
+pub(crate) fn shards_for(load: f64) -> u32 {
     load.ceil().max(1.0) as u32
 }
 
 /// The fraction of all hash keys in the range.
 #[allow(clippy::cast_precision_loss, reason = "a fraction")]
-pub(super) fn width(range: HashKeyRange) -> f64 {
+pub(crate) fn width(range: HashKeyRange) -> f64 {
     range.span() as f64 / u128::MAX as f64
 }

@@ -2,27 +2,11 @@
 //!
 //! Such puts never reach the load meter of a shard, so they cause no split. But the measured load is then too low for a merge.
 
-use std::time::Duration;
-
-use super::plan::{Hold, Limit, Plan};
-use anabranch_domain::PodName;
-
-/// What is full.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Overloaded {
-    /// The single server. More shards would share the same machine.
-    Server,
-    /// One of the stream's shard pods. New shards can go to others.
-    Pod(PodName),
-}
-
-impl Overloaded {
-    /// A shorter overload is a burst.
-    pub const AFTER: Duration = Duration::from_secs(3);
-}
+use crate::plan::{Hold, Limit, Overloaded, Plan};
 
 impl Plan {
-    /// Keeps the changes for the minimum and maximum, and in a cluster those for full shards.
+    /// Drops the changes that an overload makes pointless or unsafe. The changes for the minimum and maximum stay, and in a
+    /// cluster also the changes for full shards.
     #[must_use]
     pub fn while_overloaded(mut self, what: Overloaded) -> Self {
         if matches!(self.hold, Some(Hold::Paused | Hold::Resharding)) {
@@ -47,9 +31,10 @@ impl Plan {
 
 #[cfg(test)]
 mod tests {
+    use anabranch_domain::{HashKey, ShardId};
+
     use super::*;
     use crate::{Merge, MergeReason, Minimum, Split, SplitReason};
-    use anabranch_domain::{HashKey, ShardId};
 
     fn shard() -> ShardId {
         "shardId-000000000000".parse().expect("an ID")

@@ -4,11 +4,11 @@
 
 use std::collections::VecDeque;
 
+use anabranch_domain::{HashKey, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::consumers::ConsumerLimit;
-use super::history::{Boundary, History, STORED_EVENTS_MAX};
-use anabranch_domain::{HashKey, HashKeyRange, Timestamp};
+use crate::consumers::ConsumerLimit;
+use crate::history::{Boundary, CountChange, DailyPeak, History, PastMerge, STORED_EVENTS_MAX};
 
 /// The stored part of a stream's history.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -26,33 +26,6 @@ pub struct PersistedHistory {
     consumers: Option<ConsumerLimit>,
 }
 
-/// Shards that were merged.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct PastMerge {
-    pub(super) range: HashKeyRange,
-    pub(super) at: Timestamp,
-    #[serde(rename = "patience")]
-    pub(super) stabilization: u32,
-}
-
-/// A change of the number of shards.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-pub(super) struct CountChange {
-    pub(super) at: Timestamp,
-    pub(super) added: u32,
-    pub(super) removed: u32,
-}
-
-/// The peak load of one day.
-#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(super) struct DailyPeak {
-    /// Days since 1970-01-01.
-    pub(super) day: u64,
-    /// In hundredths of a shard.
-    pub(super) load_hundredths: u64,
-}
-
 /// A boundary that has returned after its removal.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 struct FlappedBoundary {
@@ -65,8 +38,10 @@ struct FlappedBoundary {
 impl History {
     /// The part of the history to store.
     pub fn persisted(&self) -> PersistedHistory {
-        let flapped = self.boundaries.iter();
-        let flapped = flapped.filter(|(_, boundary)| boundary.stabilization > 1);
+        let flapped = self
+            .boundaries
+            .iter()
+            .filter(|(_, boundary)| boundary.stabilization > 1);
         PersistedHistory {
             merges: self.merges.clone(),
             changes: self.changes.clone(),

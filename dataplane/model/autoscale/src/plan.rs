@@ -2,9 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::history::History;
-use super::loads::{ShardLoad, StreamLoads, count};
-use anabranch_domain::{HashKey, ShardId, Timestamp};
+use anabranch_domain::{HashKey, PodName, ShardId, Timestamp};
+
+use crate::loads::{ShardLoad, count};
+use crate::policy::Minimum;
 
 /// What to do now.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -14,7 +15,7 @@ pub struct Plan {
     pub moves: Vec<Move>,
     /// The current number of open shards.
     pub open_shards: u32,
-    /// The number of shards without any limits.
+    /// The number of shards that the stream would get if there were no limits.
     pub desired_shards: u32,
     /// The offered load without retries, in shards.
     pub load: f64,
@@ -28,7 +29,7 @@ pub struct Plan {
     pub limited_by: Option<Limit>,
     /// Hot keys, for which splits do not help.
     pub hot_keys: Vec<HotKey>,
-    /// When the next merge is due if the load does not change. The caller sets it, from [`super::next_merge_at`].
+    /// When the next merge is due if the load does not change. The caller sets it, from [`crate::next_merge_at`].
     pub next_merge_at: Option<Timestamp>,
 }
 
@@ -72,14 +73,6 @@ pub enum SplitReason {
     },
     /// The shard has more hash keys than the minimum allows.
     Floor(Minimum),
-}
-
-/// The minimum number of shards.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Minimum {
-    pub shards: u32,
-    /// The window of the schedule that sets it.
-    pub window: Option<String>,
 }
 
 /// Adjacent shards that get other boundaries.
@@ -144,7 +137,16 @@ pub enum Hold {
     /// Merges are due, but the lag of a consumer grows. Its name is known if it stores its position.
     LagGrows(Option<String>),
     /// A process is full, not the shards.
-    Overloaded(super::Overloaded),
+    Overloaded(Overloaded),
+}
+
+/// The process that throttles puts because it is full.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Overloaded {
+    /// The single server. More shards would share the same machine.
+    Server,
+    /// One of the stream's shard pods. New shards can go to other pods.
+    Pod(PodName),
 }
 
 /// A limit that reduces a plan.
@@ -178,18 +180,7 @@ pub struct HotKey {
 }
 
 impl Plan {
-    pub(super) fn empty(loads: &StreamLoads, history: &History) -> Self {
-        let (load, refused_share) = history.totals();
-        Self {
-            open_shards: loads.open_shards(),
-            desired_shards: loads.open_shards(),
-            load,
-            refused_share,
-            ..Self::default()
-        }
-    }
-
-    pub(super) fn held(self, hold: Hold) -> Self {
+    pub(crate) fn held(self, hold: Hold) -> Self {
         Self {
             hold: Some(hold),
             ..self
@@ -197,10 +188,10 @@ impl Plan {
     }
 
     /// The shards that the plan replaces.
-    pub(super) fn changed_shards(&self) -> BTreeSet<ShardId> {
-        let merged = self.merges.iter().flat_map(|it| &it.shards);
-        let moved = self.moves.iter().flat_map(|it| &it.shards);
-        let split = self.splits.iter().map(|it| &it.shard);
+    pub(crate) fn changed_shards(&self) -> BTreeSet<ShardId> {
+        let merged = self.merges.iter().flat_map(|merge| &merge.shards);
+        let moved = self.moves.iter().flat_map(|moved| &moved.shards);
+        let split = self.splits.iter().map(|split| &split.shard);
         split.chain(merged).chain(moved).copied().collect()
     }
 
@@ -217,16 +208,24 @@ impl Plan {
 
     /// The first hash keys of new shards, in ascending order.
     pub fn added_boundaries(&self) -> Vec<HashKey> {
-        let mut added: Vec<_> = self.splits.iter().flat_map(|it| it.at.clone()).collect();
-        added.extend(self.moves.iter().flat_map(|it| &it.added));
+        let mut added: Vec<_> = self
+            .splits
+            .iter()
+            .flat_map(|split| split.at.clone())
+            .collect();
+        added.extend(self.moves.iter().flat_map(|moved| &moved.added));
         added.sort_unstable();
         added
     }
 
     /// The first hash keys of shards to merge into their predecessors, in ascending order.
     pub fn removed_boundaries(&self) -> Vec<HashKey> {
-        let mut removed: Vec<_> = self.merges.iter().flat_map(|it| it.at.clone()).collect();
-        removed.extend(self.moves.iter().flat_map(|it| &it.removed));
+        let mut removed: Vec<_> = self
+            .merges
+            .iter()
+            .flat_map(|merge| merge.at.clone())
+            .collect();
+        removed.extend(self.moves.iter().flat_map(|moved| &moved.removed));
         removed.sort_unstable();
         removed
     }
@@ -241,14 +240,18 @@ impl Merge {
 
 impl Move {
     /// Gives adjacent `shards` the ascending `boundaries` between them.
-    pub(super) fn to(shards: &[&ShardLoad], boundaries: &[HashKey], why: MoveReason) -> Self {
-        let before: Vec<_> = shards.iter().skip(1).map(|it| it.range.start()).collect();
+    pub(crate) fn to(shards: &[&ShardLoad], boundaries: &[HashKey], why: MoveReason) -> Self {
+        let before: Vec<_> = shards
+            .iter()
+            .skip(1)
+            .map(|shard| shard.range.start())
+            .collect();
         let without = |all: &[HashKey], others: &[HashKey]| {
             let keys = all.iter().filter(|key| others.binary_search(key).is_err());
             keys.copied().collect()
         };
         Self {
-            shards: shards.iter().map(|it| it.id).collect(),
+            shards: shards.iter().map(|shard| shard.id).collect(),
             added: without(boundaries, &before),
             removed: without(&before, boundaries),
             why,
@@ -256,7 +259,7 @@ impl Move {
     }
 
     /// How many shards the move removes.
-    pub(super) fn loss(&self) -> u32 {
+    pub(crate) fn loss(&self) -> u32 {
         count(self.removed.len().saturating_sub(self.added.len()))
     }
 }

@@ -3,10 +3,8 @@
 
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
-use super::plan::Minimum;
 use anabranch_domain::load_meter::PEAK_WINDOW;
+use serde::{Deserialize, Serialize};
 
 /// The autoscaling settings of a stream.
 #[derive(Clone, Debug, PartialEq)]
@@ -32,13 +30,22 @@ pub struct Policy {
     pub is_paused: bool,
 }
 
-/// A minimum for some time.
+/// The minimum number of shards that applies now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Minimum {
+    pub shards: u32,
+    /// The window of the schedule that sets the minimum, if any.
+    pub window: Option<String>,
+}
+
+/// A minimum that a window of the schedule sets for some time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ScheduledMinimum {
     pub name: String,
     pub shards: u32,
 }
 
+/// The algorithm that decides on splits and merges.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Strategy {
     /// Splits by the load of each shard, at quantiles of the load, within seconds.
@@ -128,37 +135,40 @@ impl Policy {
     pub fn floor(&self) -> u32 {
         self.min_shards
             .max(self.warm_shards)
-            .max(self.scheduled.as_ref().map_or(0, |it| it.shards))
+            .max(self.scheduled.as_ref().map_or(0, |window| window.shards))
             .clamp(1, self.max_shards.max(1))
     }
 
     /// The minimum, and where it comes from.
-    pub(super) fn minimum(&self) -> Minimum {
+    pub(crate) fn minimum(&self) -> Minimum {
         let others = self.min_shards.max(self.warm_shards);
-        let scheduled = self.scheduled.as_ref().filter(|it| it.shards > others);
+        let scheduled = self
+            .scheduled
+            .as_ref()
+            .filter(|window| window.shards > others);
         Minimum {
             shards: self.floor(),
-            window: scheduled.map(|it| it.name.clone()),
+            window: scheduled.map(|window| window.name.clone()),
         }
     }
 
     /// A boundary that returns within this time after its removal counts as flapping.
-    pub(super) fn flap_within(&self) -> Duration {
+    pub(crate) fn flap_within(&self) -> Duration {
         Duration::from_hours(1).max(4 * self.scale_down.stabilization)
     }
 
     /// Flapping extends the stabilization window up to this duration: a day by default.
-    pub(super) fn merge_window_max(&self) -> Duration {
+    pub(crate) fn merge_window_max(&self) -> Duration {
         Duration::from_hours(4).max(6 * self.scale_down.stabilization)
     }
 
     /// After this time a flapping boundary is treated like any other.
-    pub(super) fn flap_kept(&self) -> Duration {
+    pub(crate) fn flap_kept(&self) -> Duration {
         6 * self.merge_window_max()
     }
 
     /// For how long the highest loads of a shard are needed.
-    pub(super) fn loads_kept(&self) -> Duration {
+    pub(crate) fn loads_kept(&self) -> Duration {
         2 * self.merge_window_max()
     }
 

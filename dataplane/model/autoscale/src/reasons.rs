@@ -2,52 +2,79 @@
 
 use std::fmt;
 
-use super::Overloaded;
-use super::plan::{
-    Hold, HotKey, Limit, Merge, MergeReason, Minimum, Move, MoveReason, Plan, Split, SplitReason,
-};
+use anabranch_domain::ShardId;
 
-const UNEVEN: &str = "WriteLoadUneven";
-const CONSUMER_LAG: &str = "ConsumerLag";
-const HIGH: &str = "WriteLoadHigh";
-const LOW: &str = "WriteLoadLow";
-const OUT_OF_RANGE: &str = "ShardCountOutOfRange";
+use crate::plan::{
+    Hold, HotKey, Limit, Merge, MergeReason, Move, MoveReason, Overloaded, Plan, Split, SplitReason,
+};
+use crate::policy::Minimum;
+
+/// The main cause of a plan. Its name is the first word of the reason.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Trigger {
+    WriteLoadUneven,
+    ConsumerLag,
+    WriteLoadHigh,
+    WriteLoadLow,
+    ShardCountOutOfRange,
+}
+
+impl Trigger {
+    const ALL: [Self; 5] = [
+        Self::WriteLoadUneven,
+        Self::ConsumerLag,
+        Self::WriteLoadHigh,
+        Self::WriteLoadLow,
+        Self::ShardCountOutOfRange,
+    ];
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::WriteLoadUneven => "WriteLoadUneven",
+            Self::ConsumerLag => "ConsumerLag",
+            Self::WriteLoadHigh => "WriteLoadHigh",
+            Self::WriteLoadLow => "WriteLoadLow",
+            Self::ShardCountOutOfRange => "ShardCountOutOfRange",
+        }
+    }
+}
 
 /// Whether [`Plan::reason`] wrote the reason of a reshard.
 pub fn is_autoscaler_reason(reason: &str) -> bool {
-    let triggers = [UNEVEN, CONSUMER_LAG, HIGH, LOW, OUT_OF_RANGE];
-    triggers.iter().any(|word| reason.starts_with(word))
+    Trigger::ALL
+        .iter()
+        .any(|trigger| reason.starts_with(trigger.name()))
 }
 
 impl Plan {
-    /// The reason as one word, for `Reshard.spec.trigger`.
-    fn trigger(&self) -> &'static str {
-        let splits = |is: fn(&SplitReason) -> bool| self.splits.iter().any(|it| is(&it.why));
-        let merges = |is: fn(&MergeReason) -> bool| self.merges.iter().any(|it| is(&it.why));
-        let moves = |is: fn(&MoveReason) -> bool| self.moves.iter().any(|it| is(&it.why));
-        if merges(|it| matches!(it, MergeReason::MakeRoom { .. }))
-            || moves(|it| matches!(it, MoveReason::Uneven { .. }))
+    /// The main cause of the plan, for `Reshard.spec.trigger`.
+    fn trigger(&self) -> Trigger {
+        let split_reasons = || self.splits.iter().map(|split| &split.why);
+        let merge_reasons = || self.merges.iter().map(|merge| &merge.why);
+        let move_reasons = || self.moves.iter().map(|moved| &moved.why);
+        if merge_reasons().any(|why| matches!(why, MergeReason::MakeRoom { .. }))
+            || move_reasons().any(|why| matches!(why, MoveReason::Uneven { .. }))
         {
-            UNEVEN
-        } else if splits(|it| matches!(it, SplitReason::Consumer { .. })) {
-            CONSUMER_LAG
-        } else if splits(|it| !matches!(it, SplitReason::Floor(_))) {
-            HIGH
-        } else if merges(|it| matches!(it, MergeReason::Idle { .. }))
+            Trigger::WriteLoadUneven
+        } else if split_reasons().any(|why| matches!(why, SplitReason::Consumer { .. })) {
+            Trigger::ConsumerLag
+        } else if split_reasons().any(|why| !matches!(why, SplitReason::Floor(_))) {
+            Trigger::WriteLoadHigh
+        } else if merge_reasons().any(|why| matches!(why, MergeReason::Idle { .. }))
             || !self.moves.is_empty() && self.shards_after() < self.open_shards
         {
-            LOW
+            Trigger::WriteLoadLow
         } else {
-            OUT_OF_RANGE
+            Trigger::ShardCountOutOfRange
         }
     }
 
-    pub(super) fn is_for_low_load(&self) -> bool {
-        self.trigger() == LOW
+    pub(crate) fn is_for_low_load(&self) -> bool {
+        self.trigger() == Trigger::WriteLoadLow
     }
 
-    pub(super) fn is_for_shard_count(&self) -> bool {
-        self.trigger() == OUT_OF_RANGE
+    pub(crate) fn is_for_shard_count(&self) -> bool {
+        self.trigger() == Trigger::ShardCountOutOfRange
     }
 
     /// The reason: one word, followed by details. At most `length` bytes.
@@ -62,7 +89,7 @@ impl Plan {
         let splits = self.splits.iter().map(ToString::to_string);
         let merges = self.merges.iter().map(ToString::to_string);
         let moves = self.moves.iter().map(ToString::to_string);
-        let mut text = format!("{}: {what}", self.trigger());
+        let mut text = format!("{}: {what}", self.trigger().name());
         let mut left_out = 0;
         for sentence in splits.chain(moves).chain(merges) {
             // Leaves space for the final count.
@@ -123,8 +150,8 @@ impl fmt::Display for Minimum {
     }
 }
 
-/// Two shards by name, and more as a range.
-fn write_shards(f: &mut fmt::Formatter<'_>, shards: &[anabranch_domain::ShardId]) -> fmt::Result {
+/// Writes up to two shards by name, and more shards as a range.
+fn write_shards(f: &mut fmt::Formatter<'_>, shards: &[ShardId]) -> fmt::Result {
     match shards {
         [] => Ok(()),
         [only] => write!(f, "{only}"),

@@ -2,19 +2,22 @@
 
 use std::time::Duration;
 
-use super::loads::{ShardLoad, count};
-use super::merging::{self, Run};
-use super::plan::{MergeReason, Move, MoveReason, Plan};
-use super::room::Room;
-use super::{Inputs, Sketches, hot_key};
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::{HashKey, HashKeyRange, ShardId};
 
+use crate::hot_key;
+use crate::inputs::{Inputs, Sketches};
+use crate::loads::{ShardLoad, count, width};
+use crate::plan::{MergeReason, Move, MoveReason, Plan};
+use crate::room::Room;
+use crate::run::{Run, fits_one_shard, join_cheapest};
+
 /// A shard above this load throttles, or nearly.
-pub(super) const FULL: f64 = 0.95;
+pub(crate) const FULL: f64 = 0.95;
 /// Moved boundaries leave a shard with at most this load, if they can.
-pub(super) const LOAD_MAX: f64 = 0.8;
-/// Records are throttled now, so a shard gives way if it was idle for this long, not for the stabilization window.
+pub(crate) const LOAD_MAX: f64 = 0.8;
+/// While records are throttled, a shard is merged to make room if it was idle for this long. The stabilization window
+/// would be too long to wait.
 const IDLE_FOR: Duration = Duration::from_mins(5);
 /// The most shards among which one load is spread.
 const SPREAD_SHARDS_MAX: usize = 64;
@@ -26,7 +29,7 @@ const EXCESS_LEFT_MAX: f64 = 0.75;
 const GAIN_MIN: f64 = 0.1;
 
 /// Merges shards that are not `busy`, to make room for up to `missing` others.
-pub(super) fn make_room(
+pub(crate) fn make_room(
     inputs: Inputs<'_>,
     busy: &[ShardId],
     missing: u32,
@@ -46,12 +49,12 @@ pub(super) fn make_room(
             !busy.contains(&shard.id) && history.has_settled() && history.read_capacity().is_none();
         is_free.then(|| Run::of(shard, history.usage_since(start)))
     });
-    // Each merge needs another boundary for its split.
-    let missing = missing.min(room.boundaries.saturating_sub(room.for_minimum()) / 2);
-    let runs = merging::join_cheapest(runs.collect(), missing, |usage| {
-        merging::fits(inputs, usage)
-    });
-    for run in runs {
+
+    // Each merge changes one boundary, and the split that it makes room for changes another.
+    let merges_max = missing.min(room.boundaries.saturating_sub(room.for_minimum()) / 2);
+    for run in join_cheapest(runs.collect(), merges_max, |usage| {
+        fits_one_shard(inputs, usage)
+    }) {
         let sum = run.usage.mean;
         let merge = run.into_merge(MergeReason::MakeRoom { sum });
         room.free(merge.loss());
@@ -59,15 +62,16 @@ pub(super) fn make_room(
     }
 }
 
-/// A shard with its load, and how that is distributed. Without a sketch, it counts as even.
+/// A shard whose load is to be spread. Without a sketch, the load counts as even over the shard's hash keys.
 struct Source<'a> {
     shard: &'a ShardLoad,
     load: f64,
     sketch: Option<&'a LoadSketch>,
 }
 
-/// Gives the first of the `throttling` shards for which it helps, and its neighbours, equal parts of their load.
-pub(super) fn spread(
+/// Moves boundaries so that a throttling shard and its neighbours get equal parts of their load. Takes the first of the
+/// `throttling` shards for which that helps.
+pub(crate) fn spread(
     inputs: Inputs<'_>,
     sketches: &Sketches,
     throttling: &[ShardId],
@@ -76,29 +80,16 @@ pub(super) fn spread(
     if throttling.is_empty() || !inputs.may_remove_boundaries() {
         return;
     }
-    let sources = inputs.loads.shards.iter().map(|shard| {
-        let history = inputs.measured(shard)?;
-        let sketch = sketches
-            .get(&shard.id)
-            .filter(|it| it.range() == shard.range);
-        let source = Source {
-            shard,
-            load: history.current_load(),
-            sketch: sketch.filter(|it| hot_key::is_telling(it, inputs.now)),
-        };
-        let is_old = inputs.now.saturating_since(shard.opened_at) >= SPREAD_AGE_MIN;
-        // No boundary spreads one key. Without a sketch, the load may be that of one key.
-        let is_divisible = source.load <= FULL
-            || sketch
-                .is_some_and(|it| hot_key::saturating_key(shard.id, it, source.load).is_none());
-        (is_old && history.has_settled() && is_divisible).then_some(source)
-    });
-    let sources: Vec<_> = sources.collect();
-    let moves = throttling.iter().take(SPREAD_SHARDS_MAX).filter_map(|id| {
-        let index = inputs.loads.shards.iter().position(|it| it.id == *id)?;
+    let shards = &inputs.loads.shards;
+    let sources: Vec<_> = shards
+        .iter()
+        .map(|shard| Source::of(inputs, sketches, shard))
+        .collect();
+    let first_helpful = throttling.iter().take(SPREAD_SHARDS_MAX).find_map(|id| {
+        let index = shards.iter().position(|shard| shard.id == *id)?;
         even_out(&neighbourhood(&sources, index)?)
     });
-    plan.moves.extend(moves.take(1));
+    plan.moves.extend(first_helpful);
 }
 
 /// The shards around `index` that can take their load together, or as many as there are.
@@ -110,6 +101,7 @@ fn neighbourhood<'a, 's>(
     let mut first = index;
     let mut last = index;
     let mut load = load_of(Some(index))?;
+    // Grows towards the neighbour with less load.
     while load > LOAD_MAX * f64::from(count(last - first + 1))
         && last - first + 1 < SPREAD_SHARDS_MAX
     {
@@ -130,10 +122,11 @@ fn neighbourhood<'a, 's>(
 
 /// New boundaries between `sources`. `None` if they would not help much.
 fn even_out(sources: &[&Source<'_>]) -> Option<Move> {
-    let total: f64 = sources.iter().map(|it| it.load).sum();
+    let total: f64 = sources.iter().map(|source| source.load).sum();
     let parts = count(sources.len());
-    let cuts = (1..parts).map(|part| key_at(sources, total * f64::from(part) / f64::from(parts)));
-    let cuts: Vec<_> = cuts.collect::<Option<_>>()?;
+    let cuts: Vec<_> = (1..parts)
+        .map(|part| key_at(sources, total * f64::from(part) / f64::from(parts)))
+        .collect::<Option<_>>()?;
     let start = sources.first()?.shard.range.start();
     if !std::iter::once(&start)
         .chain(&cuts)
@@ -141,22 +134,31 @@ fn even_out(sources: &[&Source<'_>]) -> Option<Move> {
     {
         return None;
     }
-    let below = |key: &HashKey| sources.iter().map(|it| it.load_below(*key)).sum::<f64>();
+
+    // The load below each new boundary. The difference of two neighbours is the load of a new shard.
+    let below = |key: &HashKey| {
+        sources
+            .iter()
+            .map(|source| source.load_below(*key))
+            .sum::<f64>()
+    };
     let ranks: Vec<_> = [0.0]
         .into_iter()
         .chain(cuts.iter().map(below))
         .chain([total])
         .collect();
     let excess = |load: f64| (load - FULL).max(0.0);
-    let before: f64 = sources.iter().map(|it| excess(it.load)).sum();
-    let after: f64 = ranks.windows(2).map(|it| excess(it[1] - it[0])).sum();
+    let excess_before: f64 = sources.iter().map(|source| excess(source.load)).sum();
+    let excess_after: f64 = ranks.windows(2).map(|pair| excess(pair[1] - pair[0])).sum();
+    let helps =
+        excess_after <= EXCESS_LEFT_MAX * excess_before && excess_before - excess_after >= GAIN_MIN;
+
     let why = MoveReason::Uneven {
-        highest: sources.iter().map(|it| it.load).fold(0.0, f64::max),
+        highest: sources.iter().map(|source| source.load).fold(0.0, f64::max),
         mean: total / f64::from(parts),
     };
-    let shards: Vec<_> = sources.iter().map(|it| it.shard).collect();
-    (after <= EXCESS_LEFT_MAX * before && before - after >= GAIN_MIN)
-        .then(|| Move::to(&shards, &cuts, why))
+    let shards: Vec<_> = sources.iter().map(|source| source.shard).collect();
+    helps.then(|| Move::to(&shards, &cuts, why))
 }
 
 /// The key below which `sources` have `load`.
@@ -186,12 +188,32 @@ fn key_in(range: HashKeyRange, fraction: f64) -> HashKey {
     HashKey::new(range.start().value() + offset.min(range.span()))
 }
 
-impl Source<'_> {
+impl<'a> Source<'a> {
+    /// `None` if the boundaries of the shard must stay where they are.
+    fn of(inputs: Inputs<'_>, sketches: &'a Sketches, shard: &'a ShardLoad) -> Option<Self> {
+        let history = inputs.measured(shard)?;
+        let load = history.current_load();
+        let sketch = sketches
+            .get(&shard.id)
+            .filter(|sketch| sketch.range() == shard.range);
+        let is_old = inputs.now.saturating_since(shard.opened_at) >= SPREAD_AGE_MIN;
+        // No boundary spreads one key. Without a sketch, the load may be that of one key.
+        let is_divisible = load <= FULL
+            || sketch
+                .is_some_and(|sketch| hot_key::saturating_key(shard.id, sketch, load).is_none());
+        (is_old && history.has_settled() && is_divisible).then(|| Self {
+            shard,
+            load,
+            sketch: sketch.filter(|sketch| hot_key::is_informative(sketch, inputs.now)),
+        })
+    }
+
+    /// The load of the shard's hash keys below `key`.
     fn load_below(&self, key: HashKey) -> f64 {
         let range = self.shard.range;
         let fraction = match (self.sketch, range.split_at(key)) {
             (Some(sketch), _) => sketch.rank(key).estimate,
-            (None, Some((below, _))) => super::loads::width(below) / super::loads::width(range),
+            (None, Some((below, _))) => width(below) / width(range),
             (None, None) => f64::from(key > range.end()),
         };
         self.load * fraction

@@ -4,56 +4,64 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use super::loads::{ShardLoad, count, shards_for, width};
-use super::plan::{Move, MoveReason, Plan, Split, SplitReason};
-use super::room::{Room, share_out};
-use super::shard_history::Usage;
-use super::{Inputs, merging, split_points};
 use anabranch_domain::quota::CHANGED_BOUNDARIES_MAX;
 use anabranch_domain::{HashKey, HashKeyRange};
 
+use crate::inputs::Inputs;
+use crate::loads::{ShardLoad, count, shards_for, width};
+use crate::plan::{Move, MoveReason, Plan, Split, SplitReason};
+use crate::room::{Claim, Room, share_out};
+use crate::run::fits_one_shard;
+use crate::shard_history::Usage;
+use crate::split_points;
+
 /// A shard may be this much wider than its part, because even boundaries are rounded.
 const TOLERANCE: f64 = 0.01;
-/// Shards that open this soon after the minimum was raised are its own work. Later ones follow a load.
+/// Shards that open this soon after the minimum was raised were made for the minimum. Later ones were made for a load.
 const FIRST_RESHARD: Duration = Duration::from_secs(30);
 
 /// The widest shard that keeps the reserve, as a fraction of all hash keys.
-pub(super) fn width_max(inputs: Inputs<'_>) -> f64 {
+pub(crate) fn width_max(inputs: Inputs<'_>) -> f64 {
     (1.0 + TOLERANCE) / f64::from(inputs.policy.floor())
 }
 
 /// Adds splits of the shards that are too wide to the plan.
-pub(super) fn split(inputs: Inputs<'_>, room: &mut Room, plan: &mut Plan) {
+pub(crate) fn split(inputs: Inputs<'_>, room: &mut Room, plan: &mut Plan) {
     let floor = inputs.policy.floor();
     let width_max = width_max(inputs);
     plan.desired_shards = plan.desired_shards.max(floor);
     let missing = floor.saturating_sub(plan.shards_after());
-    let changed = plan.changed_shards();
-    let shards = inputs.loads.shards.iter();
-    let wide = shards.filter(|it| width(it.range) > width_max && !changed.contains(&it.id));
-    let wide: Vec<_> = wide.collect();
-    let claims = wide.iter().map(|it| width(it.range));
-    let parts = |width: f64| shards_for(width * f64::from(floor) - TOLERANCE).max(2);
-    let claims: Vec<_> = claims.map(|it| (it, parts(it))).collect();
-    let more: u32 = claims.iter().map(|(_, parts)| parts - 1).sum();
     plan.limited_by = plan.limited_by.or(room.limit_for_minimum(missing));
+
+    let changed = plan.changed_shards();
+    let mut wide: Vec<_> = inputs
+        .loads
+        .shards
+        .iter()
+        .filter(|shard| width(shard.range) > width_max && !changed.contains(&shard.id))
+        .collect();
+    let parts_for_floor = |width: f64| shards_for(width * f64::from(floor) - TOLERANCE).max(2);
+    let mut claims = claims_by_width(&wide, parts_for_floor);
+    let more: u32 = claims.iter().map(|claim| claim.parts - 1).sum();
     if plan.is_empty()
         && let Some(even) = instead_of_splits(inputs, room, &wide, missing, more)
     {
         return plan.moves.push(even);
     }
-    // The last 1 % of a large minimum.
-    let (wide, claims) = if more == 0 && plan.is_empty() {
-        widest(inputs, missing)
-    } else {
-        (wide, claims)
-    };
+
+    // Because of the tolerance, the last 1 % of a large minimum can be missing although no shard is too wide.
+    if more == 0 && plan.is_empty() {
+        wide = widest(inputs, missing);
+        claims = claims_by_width(&wide, |_| 2);
+    }
+
     let will_fit = room.limit_for_minimum(more).is_none();
     let granted = share_out(&claims, room.for_minimum());
-    for ((shard, (_, wanted)), parts) in wide.iter().zip(&claims).zip(granted) {
+    for ((shard, claim), parts) in wide.iter().zip(&claims).zip(granted) {
         // If the next plans add the rest, this one takes some of the final boundaries.
-        let at = split_points::evenly(shard.range, if will_fit { *wanted } else { parts });
-        let at = evenly_selected(&at, parts as usize - 1);
+        let final_parts = if will_fit { claim.parts } else { parts };
+        let final_cuts = split_points::evenly(shard.range, final_parts);
+        let at = evenly_selected(&final_cuts, parts as usize - 1);
         room.take(count(at.len()));
         if !at.is_empty() {
             plan.splits.push(Split {
@@ -64,6 +72,18 @@ pub(super) fn split(inputs: Inputs<'_>, room: &mut Room, plan: &mut Plan) {
         }
     }
     plan.desired_shards = plan.desired_shards.max(plan.shards_after());
+}
+
+/// A claim for each shard, weighted by its width. `parts_for` gives the number of parts for a width.
+fn claims_by_width(shards: &[&ShardLoad], parts_for: impl Fn(f64) -> u32) -> Vec<Claim> {
+    let claim = |weight| Claim {
+        weight,
+        parts: parts_for(weight),
+    };
+    shards
+        .iter()
+        .map(|shard| claim(width(shard.range)))
+        .collect()
 }
 
 /// Even shards, if splits of the `wide` ones would add `more` shards than are `missing` or than there is room for.
@@ -88,16 +108,18 @@ fn instead_of_splits(
     (!fits(more) && fits(missing)).then(|| for_raised_minimum(inputs, wide))?
 }
 
-/// Even shards for a minimum that was raised, if there is no room to split the `wide` ones. It announces an even load, so
-/// only the current load can keep the boundaries where they are.
+/// Even shards for a minimum that was raised, if there is no room to split the `wide` ones. A raised minimum announces an
+/// even load, so only the current load can keep the boundaries where they are.
 fn for_raised_minimum(inputs: Inputs<'_>, wide: &[&ShardLoad]) -> Option<Move> {
     let raised_at = inputs.history.floor_raised_at?;
-    let is_later = |it: &&ShardLoad| it.opened_at > raised_at.plus(FIRST_RESHARD);
+    let is_later = |shard: &&ShardLoad| shard.opened_at > raised_at.plus(FIRST_RESHARD);
     if !inputs.may_remove_boundaries() || wide.iter().all(is_later) {
         return None;
     }
     let usage = |shard: &ShardLoad, part: f64| {
-        let history = inputs.measured(shard).filter(|it| it.has_settled())?;
+        let history = inputs
+            .measured(shard)
+            .filter(|history| history.has_settled())?;
         Some(Usage {
             peak: history.current_load() * part,
             ..Usage::default()
@@ -107,27 +129,26 @@ fn for_raised_minimum(inputs: Inputs<'_>, wide: &[&ShardLoad]) -> Option<Move> {
     even_shards(inputs, number.min(inputs.policy.max_shards), usage)
 }
 
-/// Up to `number` of the split points.
+/// Up to `number` of the split points, at even distances.
 fn evenly_selected(cuts: &[HashKey], number: usize) -> Vec<HashKey> {
     let number = number.min(cuts.len());
     let indexes = (1..=number).map(|index| index * (cuts.len() + 1) / (number + 1) - 1);
     indexes.map(|index| cuts[index]).collect()
 }
 
-/// The `number` widest shards, each with a claim of two parts.
-fn widest(inputs: Inputs<'_>, number: u32) -> (Vec<&ShardLoad>, Vec<(f64, u32)>) {
+/// The `number` widest shards.
+fn widest(inputs: Inputs<'_>, number: u32) -> Vec<&ShardLoad> {
     if number == 0 {
-        return (Vec::new(), Vec::new());
+        return Vec::new();
     }
     let mut shards: Vec<_> = inputs.loads.shards.iter().collect();
-    shards.sort_by_key(|it| std::cmp::Reverse(it.range.span()));
+    shards.sort_by_key(|shard| std::cmp::Reverse(shard.range.span()));
     shards.truncate(number as usize);
-    let claims = shards.iter().map(|it| (width(it.range), 2)).collect();
-    (shards, claims)
+    shards
 }
 
 /// Whether `key` is a boundary of the minimum's even shards. Merges keep these, so that they can end at the minimum.
-pub(super) fn is_even_boundary(key: HashKey, shards: u32) -> bool {
+pub(crate) fn is_even_boundary(key: HashKey, shards: u32) -> bool {
     let below = HashKeyRange::new(HashKey::MIN, key).map_or(0.0, width);
     let position = below * f64::from(shards);
     (1.0..f64::from(shards)).contains(&position.round())
@@ -136,24 +157,30 @@ pub(super) fn is_even_boundary(key: HashKey, shards: u32) -> bool {
 
 /// Replaces all shards by `number` even ones. `None` if one of them could get too much load, or if the catalog does not
 /// take that many changes at once. `usage` gives the load to expect from a shard, of which a new one gets a fraction.
-pub(super) fn even_shards(
+pub(crate) fn even_shards(
     inputs: Inputs<'_>,
     number: u32,
     usage: impl Fn(&ShardLoad, f64) -> Option<Usage>,
 ) -> Option<Move> {
     let shards = &inputs.loads.shards;
     let parts = HashKeyRange::ALL.even_split(NonZeroU32::new(number)?)?;
-    let containing = |key: HashKey| shards.partition_point(|it| it.range.end() < key);
-    let cuts = parts.iter().skip(1).map(|part| {
-        let near = shards[containing(part.start())..].iter().take(2);
+    let containing = |key: HashKey| shards.partition_point(|shard| shard.range.end() < key);
+
+    // An existing boundary stays if it is very near to an even one.
+    let cut_before = |part: &HashKeyRange| {
         let distance = |key: &HashKey| key.value().abs_diff(part.start().value());
-        let mut near = near.map(|it| it.range.start());
-        near.find(|key| distance(key) < part.span() / 100_000)
+        shards[containing(part.start())..]
+            .iter()
+            .take(2)
+            .map(|shard| shard.range.start())
+            .find(|key| distance(key) < part.span() / 100_000)
             .unwrap_or(part.start())
-    });
-    let cuts: Vec<_> = cuts.collect();
+    };
+    let cuts: Vec<_> = parts.iter().skip(1).map(cut_before).collect();
+
+    // Each new shard that combines parts of several old ones must take their load.
     let starts = std::iter::once(HashKey::MIN).chain(cuts.iter().copied());
-    let ends = cuts.iter().filter_map(|it| it.predecessor());
+    let ends = cuts.iter().filter_map(|cut| cut.predecessor());
     for (start, end) in starts.zip(ends.chain([HashKey::MAX])) {
         let sources = &shards[containing(start)..=containing(end)];
         let mut usages = sources.iter().map(|shard| {
@@ -161,20 +188,19 @@ pub(super) fn even_shards(
                 HashKeyRange::new(start.max(shard.range.start()), end.min(shard.range.end()))
                     .ok()?;
             let whole = width(shard.range);
-            usage(
-                shard,
-                if whole > 0.0 {
-                    width(part) / whole
-                } else {
-                    1.0
-                },
-            )
+            let fraction = if whole > 0.0 {
+                width(part) / whole
+            } else {
+                1.0
+            };
+            usage(shard, fraction)
         });
-        let sum = usages.try_fold(Usage::default(), |sum, it| Some(sum.plus(it?)));
-        if sources.len() > 1 && !merging::fits(inputs, sum?) {
+        let sum = usages.try_fold(Usage::default(), |sum, usage| Some(sum.plus(usage?)));
+        if sources.len() > 1 && !fits_one_shard(inputs, sum?) {
             return None;
         }
     }
+
     let why = MoveReason::Floor(inputs.policy.minimum());
     let even = Move::to(&shards.iter().collect::<Vec<_>>(), &cuts, why);
     (even.added.len() + even.removed.len() <= CHANGED_BOUNDARIES_MAX).then_some(even)

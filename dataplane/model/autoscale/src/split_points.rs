@@ -1,9 +1,10 @@
 //! Selects the hash keys at which to split a shard, so that no part exceeds the target load.
 
-use super::hot_key;
-use super::loads::shards_for;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::{HashKey, HashKeyRange, Timestamp};
+
+use crate::hot_key;
+use crate::loads::shards_for;
 
 /// A part below this fraction of a shard's limit does not get its own shard.
 const NEGLIGIBLE: f64 = 0.03;
@@ -39,7 +40,7 @@ pub fn split_points(
 ) -> Vec<HashKey> {
     match sketch {
         _ if request.parts_max < 2 => Vec::new(),
-        Some(sketch) if hot_key::is_telling(sketch, now) => by_sketch(sketch, request, now),
+        Some(sketch) if hot_key::is_informative(sketch, now) => by_sketch(sketch, request, now),
         Some(sketch) if sketch.samples(now) < hot_key::SAMPLES_MIN => Vec::new(),
         _ => without_sketch(range, request),
     }
@@ -55,28 +56,31 @@ fn by_sketch(sketch: &LoadSketch, request: &SplitRequest, now: Timestamp) -> Vec
     if hot.is_empty() {
         return by_quantiles(sketch, request);
     }
+
+    // Cuts before and behind each hot key, unless the keys on that side have too little load for a shard.
     hot.sort_unstable();
     let mut cuts = Vec::new();
-    let mut run_start = Some(sketch.range().start());
+    let mut gap_start = Some(sketch.range().start());
     for key in hot {
-        let before = run(sketch, run_start, key.predecessor(), request);
+        let before = gap(sketch, gap_start, key.predecessor(), request);
         let leaves_no_capacity = hot_key::leaves_no_capacity(sketch, key, request.demand);
-        if before.load > 0.0 && leaves_no_capacity || !before.is_negligible() {
+        let needs_own_shard =
+            |gap: &Gap| gap.load > 0.0 && leaves_no_capacity || !gap.is_negligible();
+        if needs_own_shard(&before) {
             cuts.extend(before.cuts);
             cuts.push(key);
         }
-        run_start = key.successor();
-        let after = run(sketch, run_start, Some(sketch.range().end()), request);
-        if let Some(next) =
-            run_start.filter(|_| after.load > 0.0 && leaves_no_capacity || !after.is_negligible())
-        {
+        gap_start = key.successor();
+        let after = gap(sketch, gap_start, Some(sketch.range().end()), request);
+        if let Some(next) = gap_start.filter(|_| needs_own_shard(&after)) {
             cuts.push(next);
         }
     }
-    let last = run(sketch, run_start, Some(sketch.range().end()), request);
+    let last = gap(sketch, gap_start, Some(sketch.range().end()), request);
     if !last.is_negligible() {
         cuts.extend(last.cuts);
     }
+
     let range = sketch.range();
     cuts.retain(|cut| *cut > range.start() && *cut <= range.end());
     cuts.sort_unstable();
@@ -87,7 +91,7 @@ fn by_sketch(sketch: &LoadSketch, request: &SplitRequest, now: Timestamp) -> Vec
     cuts
 }
 
-/// Parts of equal load. Beside a heavy key there may be none, and a cut there would only add an idle shard.
+/// Split points for parts of equal load. A cut that would only add an idle shard, as beside a heavy key, is left out.
 fn by_quantiles(sketch: &LoadSketch, request: &SplitRequest) -> Vec<HashKey> {
     let mut cuts = sketch.cuts(request.parts(request.demand).max(2));
     let mut below = 0.0;
@@ -103,29 +107,30 @@ fn by_quantiles(sketch: &LoadSketch, request: &SplitRequest) -> Vec<HashKey> {
 }
 
 /// The keys between two hot keys.
-struct Run {
+struct Gap {
     /// As a fraction of the shard's limit.
     load: f64,
     cuts: Vec<HashKey>,
 }
 
-impl Run {
+impl Gap {
     fn is_negligible(&self) -> bool {
         self.load < NEGLIGIBLE
     }
 }
 
-fn run(
+/// The load and the split points of the keys from `start` to `end`. Without one of the two, the gap is empty.
+fn gap(
     sketch: &LoadSketch,
     start: Option<HashKey>,
     end: Option<HashKey>,
     request: &SplitRequest,
-) -> Run {
+) -> Gap {
     let Some(range) = start
         .zip(end)
         .and_then(|(start, end)| HashKeyRange::new(start, end).ok())
     else {
-        return Run {
+        return Gap {
             load: 0.0,
             cuts: Vec::new(),
         };
@@ -139,7 +144,7 @@ fn run(
     let parts = request.parts(load);
     let fractions = (1..parts).map(|part| low + (high - low) * f64::from(part) / f64::from(parts));
     let cuts = sketch.cuts_at(fractions).into_iter();
-    Run {
+    Gap {
         load,
         cuts: cuts
             .filter(|cut| *cut > range.start() && range.contains(*cut))
@@ -159,9 +164,12 @@ fn without_sketch(range: HashKeyRange, request: &SplitRequest) -> Vec<HashKey> {
 }
 
 /// Split points for parts of the same width.
-pub(super) fn evenly(range: HashKeyRange, parts: u32) -> Vec<HashKey> {
-    let parts = std::num::NonZeroU32::new(parts);
-    let parts = parts.and_then(|parts| range.even_split(parts));
-    let starts = parts.into_iter().flatten().skip(1);
-    starts.map(HashKeyRange::start).collect()
+pub(crate) fn evenly(range: HashKeyRange, parts: u32) -> Vec<HashKey> {
+    let ranges = std::num::NonZeroU32::new(parts).and_then(|parts| range.even_split(parts));
+    ranges
+        .into_iter()
+        .flatten()
+        .skip(1)
+        .map(HashKeyRange::start)
+        .collect()
 }

@@ -2,16 +2,18 @@
 
 use std::time::Duration;
 
-use super::history::share;
-use super::loads::{ShardLoad, count, shards_for, width};
-use super::plan::{HotKey, Limit, Plan, Split, SplitReason};
-use super::policy::{HotKeyPolicy, SelectPolicy};
-use super::room::{Room, share_out};
-use super::shard_history::{Bursts, ShardHistory};
-use super::split_points::{SplitRequest, split_points};
-use super::{Inputs, Sketches, hot_key, rebalancing};
 use anabranch_domain::load_sketch::LoadSketch;
-use anabranch_domain::{HashKey, Timestamp};
+use anabranch_domain::{HashKey, ShardId, Timestamp};
+
+use crate::history::share;
+use crate::inputs::{Inputs, Sketches};
+use crate::loads::{ShardLoad, count, shards_for, width};
+use crate::plan::{HotKey, Limit, Plan, Split, SplitReason};
+use crate::policy::{HotKeyPolicy, SelectPolicy};
+use crate::room::{Claim, Room, share_out};
+use crate::shard_history::{Bursts, ShardHistory};
+use crate::split_points::{SplitRequest, split_points};
+use crate::{hot_key, rebalancing};
 
 /// Maximum number of parts of one split. A part that is still overloaded is split again a few seconds later.
 const PARTS_MAX: u32 = 16;
@@ -29,14 +31,21 @@ const PEAK_AGE_MIN: Duration = Duration::from_millis(500);
 const PACE_MIN: f64 = 0.25;
 
 /// A shard that needs more parts.
-pub(super) struct Overload<'a> {
-    pub(super) shard: &'a ShardLoad,
+pub(crate) struct Overload<'a> {
+    pub(crate) shard: &'a ShardLoad,
     history: &'a ShardHistory,
     cause: Cause,
     /// The height of its throttled bursts, or zero.
     peak: f64,
     /// The load to distribute, in shards.
-    pub(super) demand: f64,
+    pub(crate) demand: f64,
+}
+
+/// An overloaded shard that a split would help.
+struct Candidate<'a> {
+    overload: Overload<'a>,
+    /// The number of parts that the shard gets if there is room, at least 2.
+    parts: u32,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -49,17 +58,24 @@ enum Cause {
 }
 
 /// The shards to split, most urgent first.
-pub(super) fn overloads(inputs: Inputs<'_>) -> Vec<Overload<'_>> {
-    let shards = inputs.loads.shards.iter();
-    let shards = shards.filter_map(|shard| overload(inputs, shard, inputs.measured(shard)?));
-    let mut overloads: Vec<_> = shards.collect();
-    if overloads.iter().all(|it| it.cause == Cause::NearLoad) {
+pub(crate) fn overloads(inputs: Inputs<'_>) -> Vec<Overload<'_>> {
+    let mut overloads: Vec<_> = inputs
+        .loads
+        .shards
+        .iter()
+        .filter_map(|shard| overload(inputs, shard, inputs.measured(shard)?))
+        .collect();
+    if overloads
+        .iter()
+        .all(|overload| overload.cause == Cause::NearLoad)
+    {
         overloads.clear();
     }
     overloads.sort_by(|one, other| other.demand.total_cmp(&one.demand));
     overloads
 }
 
+/// Why the shard needs more parts, and for which load. `None` if it needs none, or not yet.
 fn overload<'a>(
     inputs: Inputs<'a>,
     shard: &'a ShardLoad,
@@ -69,12 +85,13 @@ fn overload<'a>(
     let report = history.report();
     let stabilization = policy.scale_up.stabilization;
     let is_stable = |since: Timestamp| inputs.now.saturating_since(since) >= stabilization;
-    let bursts = history.bursts.filter(|it| are_serious(inputs, it));
-    let peak = bursts.map_or(0.0, |it| it.peak);
+    let bursts = history.bursts.filter(|bursts| are_serious(inputs, bursts));
+    let peak = bursts.map_or(0.0, |bursts| bursts.peak);
     let load = history.averages.demand().max(peak);
     let is_slow = history.slow_reader_since.is_some_and(is_stable)
         && inputs.history.consumers.are_helped_by_splits();
     let for_consumer = 1.0 / report.reader_pace.max(PACE_MIN) / GROWTH;
+
     let (cause, demand) = if history.over_since.is_some_and(is_stable) {
         (Cause::Load, load)
     } else if bursts.is_some() {
@@ -86,8 +103,9 @@ fn overload<'a>(
     } else {
         return None;
     };
+
     // Of a step that has just begun, only a part has arrived. The next reading shows its height.
-    let has_just_begun = history.bursts.is_some_and(|it| it.count <= 1)
+    let has_just_begun = history.bursts.is_some_and(|bursts| bursts.count <= 1)
         && report.peak_age_secs < PEAK_AGE_MIN.as_secs_f64()
         && report.peak > 2.0 * (report.load - history.averages.slow);
     (!has_just_begun).then_some(Overload {
@@ -99,6 +117,7 @@ fn overload<'a>(
     })
 }
 
+/// Whether the bursts have lasted long enough, and have throttled enough, for a split.
 fn are_serious(inputs: Inputs<'_>, bursts: &Bursts) -> bool {
     let lasted = bursts.last_at.saturating_since(bursts.first_at);
     lasted >= inputs.policy.scale_up.stabilization
@@ -106,82 +125,109 @@ fn are_serious(inputs: Inputs<'_>, bursts: &Bursts) -> bool {
 }
 
 /// Adds the splits that the load requires to the plan, as far as there is room or room can be made.
-pub(super) fn split(inputs: Inputs<'_>, sketches: &Sketches, room: &mut Room, plan: &mut Plan) {
-    let mut wanted = Vec::new();
-    for overload in overloads(inputs) {
-        let parts = count(overload.cuts(inputs, sketches, PARTS_MAX).len()) + 1;
-        plan.hot_keys
-            .extend(overload.hot_key(inputs, sketches, parts));
-        if parts > 1 {
-            wanted.push((overload, parts));
-        } else if overload.cause == Cause::Consumer && overload.is_located(inputs, sketches) {
-            plan.limited_by = Some(Limit::Consumer);
-        }
-    }
-    if is_consumer_not_helped(inputs) {
-        plan.limited_by = Some(Limit::Consumer);
-    }
-    if wanted.iter().all(|(it, _)| it.cause == Cause::NearLoad) {
+pub(crate) fn split(inputs: Inputs<'_>, sketches: &Sketches, room: &mut Room, plan: &mut Plan) {
+    let candidates = candidates(inputs, sketches, plan);
+    if !candidates.iter().any(Candidate::is_required) {
         return;
     }
-    // What is beyond this is a reserve. A limit that takes only the reserve is not reported.
-    let required = wanted.iter().filter(|(it, _)| it.cause != Cause::NearLoad);
-    let required = additional_shards(required, inputs.policy.target);
+
+    // Shards beyond the required ones are a reserve. A limit that takes only the reserve is not reported.
+    let required = additional_shards(
+        candidates
+            .iter()
+            .filter(|candidate| candidate.is_required()),
+        inputs.policy.target,
+    );
     plan.desired_shards = plan.desired_shards.saturating_add(required);
     plan.limited_by = room.limit_for_load(required).or(plan.limited_by);
     if inputs.policy.scale_up.select == SelectPolicy::Disabled {
         return;
     }
-    let urgent = wanted.iter().filter(|(it, _)| it.throttles());
-    let urgent = additional_shards(urgent, rebalancing::LOAD_MAX);
+
+    // If the throttling shards lack room, merges of idle shards make some.
+    let throttling = || {
+        candidates
+            .iter()
+            .filter(|candidate| candidate.overload.throttles())
+    };
+    let urgent = additional_shards(throttling(), rebalancing::LOAD_MAX);
     if room.limit_for_minimum(urgent).is_some() {
         let missing = urgent.saturating_sub(room.for_minimum());
-        let busy: Vec<_> = wanted.iter().map(|(it, _)| it.shard.id).collect();
+        let busy: Vec<_> = candidates.iter().map(Candidate::shard).collect();
         rebalancing::make_room(inputs, &busy, missing, room, plan);
     }
-    let claims: Vec<_> = wanted
-        .iter()
-        .map(|(it, parts)| (it.demand, *parts))
-        .collect();
-    for ((overload, _), parts) in wanted.iter().zip(share_out(&claims, room.for_load())) {
-        let at = overload.cuts(inputs, sketches, parts);
+
+    let claims: Vec<_> = candidates.iter().map(Candidate::claim).collect();
+    for (candidate, parts) in candidates.iter().zip(share_out(&claims, room.for_load())) {
+        let at = candidate.overload.cuts(inputs, sketches, parts);
         room.take(count(at.len()));
         if !at.is_empty() {
             plan.splits.push(Split {
-                shard: overload.shard.id,
+                shard: candidate.shard(),
                 at,
-                why: overload.reason(inputs, sketches),
+                why: candidate.overload.reason(inputs, sketches),
             });
         }
     }
+
+    // Without a split, the merges that made room are pointless. Moved boundaries may still help.
     if plan.splits.is_empty() {
         plan.merges.clear();
         if room.limit_for_minimum(1).is_some() {
-            let throttling = wanted.iter().filter(|(it, _)| it.throttles());
-            let throttling: Vec<_> = throttling.map(|(it, _)| it.shard.id).collect();
-            rebalancing::spread(inputs, sketches, &throttling, plan);
+            let shards: Vec<_> = throttling().map(Candidate::shard).collect();
+            rebalancing::spread(inputs, sketches, &shards, plan);
         }
     }
     plan.desired_shards = plan.desired_shards.max(plan.shards_after());
 }
 
-/// The shards to add so that no part has more than `load_max`. Each overload comes with its maximum number of parts.
-fn additional_shards<'a>(
-    overloads: impl Iterator<Item = &'a (Overload<'a>, u32)>,
-    load_max: f64,
-) -> u32 {
-    let parts = overloads.map(|(it, parts)| shards_for(it.demand / load_max).clamp(2, *parts));
-    parts.map(|parts| parts - 1).sum()
+/// The overloaded shards that a split would help. Reports in the plan what no split helps: hot keys and slow consumers.
+fn candidates<'a>(inputs: Inputs<'a>, sketches: &Sketches, plan: &mut Plan) -> Vec<Candidate<'a>> {
+    let mut candidates = Vec::new();
+    for overload in overloads(inputs) {
+        let parts = count(overload.cuts(inputs, sketches, PARTS_MAX).len()) + 1;
+        plan.hot_keys
+            .extend(overload.hot_key(inputs, sketches, parts));
+        if parts > 1 {
+            candidates.push(Candidate { overload, parts });
+        } else if overload.cause == Cause::Consumer && overload.is_located(inputs, sketches) {
+            plan.limited_by = Some(Limit::Consumer);
+        }
+    }
+    if !inputs.history.consumers.are_helped_by_splits() && inputs.has_slow_consumer() {
+        plan.limited_by = Some(Limit::Consumer);
+    }
+    candidates
 }
 
-fn is_consumer_not_helped(inputs: Inputs<'_>) -> bool {
-    let mut shards = inputs.loads.shards.iter();
-    !inputs.history.consumers.are_helped_by_splits()
-        && shards.any(|it| {
-            inputs
-                .measured(it)
-                .is_some_and(|it| it.read_capacity().is_some())
+/// The number of shards to add so that no part of a candidate has more than `load_max`.
+fn additional_shards<'a>(
+    candidates: impl Iterator<Item = &'a Candidate<'a>>,
+    load_max: f64,
+) -> u32 {
+    candidates
+        .map(|candidate| {
+            shards_for(candidate.overload.demand / load_max).clamp(2, candidate.parts) - 1
         })
+        .sum()
+}
+
+impl Candidate<'_> {
+    fn shard(&self) -> ShardId {
+        self.overload.shard.id
+    }
+
+    /// Whether the shard needs a split by itself, and is not only split along with others.
+    fn is_required(&self) -> bool {
+        self.overload.cause != Cause::NearLoad
+    }
+
+    fn claim(&self) -> Claim {
+        Claim {
+            weight: self.overload.demand,
+            parts: self.parts,
+        }
+    }
 }
 
 impl Overload<'_> {
@@ -196,14 +242,15 @@ impl Overload<'_> {
     }
 
     fn sketch<'s>(&self, sketches: &'s Sketches) -> Option<&'s LoadSketch> {
-        let sketch = sketches.get(&self.shard.id);
-        sketch.filter(|it| it.range() == self.shard.range)
+        sketches
+            .get(&self.shard.id)
+            .filter(|sketch| sketch.range() == self.shard.range)
     }
 
     /// Whether the sketch shows where the load is.
     fn is_located(&self, inputs: Inputs<'_>, sketches: &Sketches) -> bool {
-        let sketch = self.sketch(sketches);
-        sketch.is_some_and(|it| hot_key::is_telling(it, inputs.now))
+        self.sketch(sketches)
+            .is_some_and(|sketch| hot_key::is_informative(sketch, inputs.now))
     }
 
     /// Where to split the shard into at most `parts_max` parts. Empty if no split helps, or if that is not known yet.
@@ -214,7 +261,10 @@ impl Overload<'_> {
         // The next burst may have another key. Isolating each of them must not go on forever.
         let may_isolate = self.cause != Cause::Bursts
             || width(self.shard.range) > ISOLATING_WIDTH_MIN
-                && self.history.bursts.is_some_and(|it| it.count >= BURSTS_MIN);
+                && self
+                    .history
+                    .bursts
+                    .is_some_and(|bursts| bursts.count >= BURSTS_MIN);
         if self.is_indivisible() || !may_isolate && sketch.is_some_and(is_one_key) {
             return Vec::new();
         }
@@ -230,11 +280,13 @@ impl Overload<'_> {
     /// The key that fills the shard, or the shard itself if it throttles and cannot be split into several `parts`.
     fn hot_key(&self, inputs: Inputs<'_>, sketches: &Sketches, parts: u32) -> Option<HotKey> {
         let sketch = self.sketch(sketches);
-        if !self.throttles() || sketch.is_some_and(|it| !hot_key::is_telling(it, inputs.now)) {
+        if !self.throttles()
+            || sketch.is_some_and(|sketch| !hot_key::is_informative(sketch, inputs.now))
+        {
             return None;
         }
         let load = self.history.averages.fast.max(self.peak);
-        let hot = sketch.and_then(|it| hot_key::saturating_key(self.shard.id, it, load));
+        let hot = sketch.and_then(|sketch| hot_key::saturating_key(self.shard.id, sketch, load));
         hot.or_else(|| {
             (parts == 1 && !self.is_indivisible())
                 .then(|| hot_key::unsplittable_shard(self.shard.id, sketch, load))

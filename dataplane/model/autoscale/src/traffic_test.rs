@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use anabranch_domain::load_meter::{LoadMeter, LoadReport, Read};
+use anabranch_domain::load_sketch::LoadSketch;
+use anabranch_domain::quota::ShardLimits;
+use anabranch_domain::throttle::WriteThrottle;
+use anabranch_domain::{HashKey, Record};
 use bytes::Bytes;
 
 use super::fixture::*;
 use super::*;
-use anabranch_domain::load_meter::{LoadMeter, LoadReport, Read};
-use anabranch_domain::quota::ShardLimits;
-use anabranch_domain::throttle::WriteThrottle;
-use anabranch_domain::{HashKey, Record};
 
 /// Records per second of a shard.
 const RATE: u64 = 40;

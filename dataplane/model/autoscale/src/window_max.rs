@@ -4,18 +4,21 @@ use std::collections::VecDeque;
 
 use anabranch_domain::Timestamp;
 
-/// A value is kept as an earlier one that is at most this much higher. This bounds the number of entries.
+/// A new value replaces the earlier ones that are at most this much higher, and takes the highest of them. This bounds the
+/// number of entries.
 const TOLERANCE: f64 = 1.05;
 /// Lower loads count as none.
 const NEGLIGIBLE: f64 = 1e-4;
 
+/// The values of a series, each with its time, that no later value has exceeded.
+///
 /// **Invariant:** times ascend and values descend.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct WindowMax(VecDeque<(Timestamp, f64)>);
+pub(crate) struct WindowMax(VecDeque<(Timestamp, f64)>);
 
 impl WindowMax {
     /// Adds the newest value, and drops those before `oldest`.
-    pub(super) fn add(&mut self, value: f64, at: Timestamp, oldest: Timestamp) {
+    pub(crate) fn add(&mut self, value: f64, at: Timestamp, oldest: Timestamp) {
         let mut value = if value < NEGLIGIBLE { 0.0 } else { value };
         let near = value * TOLERANCE;
         while let Some((_, last)) = self.0.pop_back_if(|(_, last)| *last <= near) {
@@ -26,14 +29,14 @@ impl WindowMax {
     }
 
     /// The highest value from `start` on. The newest value lasts until there is another.
-    pub(super) fn since(&self, start: Timestamp) -> f64 {
+    pub(crate) fn since(&self, start: Timestamp) -> f64 {
         let first = self.0.partition_point(|(time, _)| *time < start);
         let highest = self.0.get(first).or(self.0.back());
         highest.map_or(0.0, |(_, value)| *value)
     }
 
     /// An upper bound for the sum of the series.
-    pub(super) fn sum<'a>(all: impl Iterator<Item = &'a Self>) -> Self {
+    pub(crate) fn sum<'a>(all: impl Iterator<Item = &'a Self>) -> Self {
         let all: Vec<_> = all.collect();
         let entries = all.iter().flat_map(|series| &series.0);
         let mut times: Vec<_> = entries.map(|(time, _)| *time).collect();

@@ -4,38 +4,47 @@
 
 use std::collections::HashMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use kube::api::{DynamicObject, Patch, PatchParams};
 use kube::core::{ApiResource, GroupVersionKind};
+use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::time::Instant;
+
+use crate::context::Context;
 
 /// Unchanged objects are applied again after this time, in case another client has changed them.
 const REAPPLY_AFTER: Duration = Duration::from_secs(30);
 
-/// A digest and the time of the last apply, by object name.
+/// The last apply of each object, by name.
 #[derive(Debug, Default)]
 pub struct ApplyCache {
-    objects: Mutex<HashMap<String, (u64, Instant)>>,
+    objects: Mutex<HashMap<String, LastApply>>,
+}
+
+#[derive(Debug)]
+struct LastApply {
+    /// A hash of the object and its generation.
+    digest: u64,
+    at: Instant,
 }
 
 impl ApplyCache {
     /// Whether the object has changed since its last apply, or the last apply is too long ago. `generation` is the
     /// object's generation on the API server: a change of it means that another client has written the object.
     pub fn is_due(&self, name: &str, object: &Value, generation: Option<i64>) -> bool {
-        let mut objects = self.objects.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut objects = self.objects.lock();
         let now = Instant::now();
-        objects.retain(|_, (_, at)| now.duration_since(*at) < REAPPLY_AFTER);
-        objects.get(name).map(|(digest, _)| *digest) != Some(digest(object, generation))
+        objects.retain(|_, last| now.duration_since(last.at) < REAPPLY_AFTER);
+        objects.get(name).map(|last| last.digest) != Some(digest(object, generation))
     }
 
     /// Writes `object` with server-side apply if that is due. `generation` is the object's last known generation, and `None`
     /// if the caller does not know it. Returns whether the object was sent.
     pub async fn apply(
         &self,
-        (client, namespace): (&kube::Client, &str),
+        context: &Context,
         field_manager: &str,
         object: &Value,
         generation: Option<i64>,
@@ -51,26 +60,30 @@ impl ApplyCache {
         let (group, version) = api_version.split_once('/').unwrap_or(("", &api_version));
         let resource = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, &kind));
         let api: kube::Api<DynamicObject> =
-            kube::Api::namespaced_with(client.clone(), namespace, &resource);
+            kube::Api::namespaced_with(context.client.clone(), &context.namespace, &resource);
         let params = PatchParams::apply(field_manager).force();
         let applied = api.patch(&name, &params, &Patch::Apply(object)).await?;
-        let applied = applied.metadata.generation.filter(|_| generation.is_some());
-        self.record(&key, object, applied);
+        // The next call can compare the generation only if the caller knows it.
+        let new_generation = applied.metadata.generation.filter(|_| generation.is_some());
+        self.record(&key, object, new_generation);
         Ok(true)
     }
 
     /// Makes the next apply of the object due.
     pub fn forget(&self, kind: &str, name: &str) {
-        let mut objects = self.objects.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut objects = self.objects.lock();
         objects.remove(&format!("{kind} {name}"));
     }
 
     /// Records that the object was applied.
     pub fn record(&self, name: &str, object: &Value, generation: Option<i64>) {
-        let mut objects = self.objects.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut objects = self.objects.lock();
         objects.insert(
             name.to_owned(),
-            (digest(object, generation), Instant::now()),
+            LastApply {
+                digest: digest(object, generation),
+                at: Instant::now(),
+            },
         );
     }
 }

@@ -1,35 +1,36 @@
-//! The lag of the consumers in the status of streams and pipes.
+//! Keeps the latest lag of each consumer, and formats it for the status of streams and pipes.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use anabranch_consumers::{ConsumerLag, Kind};
 use anabranch_domain::StreamName;
+use parking_lot::Mutex;
 
 const MINUTE: u64 = 60;
 const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
-/// An older measurement says nothing about workers.
+/// An older measurement does not show whether a worker is running.
 const MEASUREMENT_AGE_MAX: Duration = Duration::from_secs(30);
 
 /// The lag of each consumer, by stream.
 #[derive(Debug, Default)]
-pub struct ConsumerLagStatus(Mutex<BTreeMap<StreamName, Vec<Behind>>>);
+pub struct ConsumerLagStatus(Mutex<BTreeMap<StreamName, Vec<MeasuredLag>>>);
 
 #[derive(Debug)]
-struct Behind {
+struct MeasuredLag {
     consumer: String,
     kind: Kind,
-    /// In the shards in which the lag is known.
+    /// The lag in those shards in which it is known.
     seconds: u64,
+    /// Whether the lag is known in all shards.
     is_known: bool,
-    /// In how many measurements in a row no running worker had a shard.
-    unowned: u32,
+    /// For a pipe, the number of consecutive measurements in which no worker owned a shard.
+    unowned_measurements: u32,
     measured: Instant,
 }
 
-impl Behind {
+impl MeasuredLag {
     fn text(&self) -> String {
         match (self.is_known, self.seconds) {
             (true, seconds) => age_text(seconds),
@@ -40,33 +41,42 @@ impl Behind {
 }
 
 impl ConsumerLagStatus {
+    /// Replaces the previous measurement.
     pub fn replace(&self, lags: &[ConsumerLag]) {
-        let mut streams = BTreeMap::<StreamName, Vec<Behind>>::new();
+        let mut streams = BTreeMap::<StreamName, Vec<MeasuredLag>>::new();
         for lag in lags {
             if let Some(stream) = &lag.stream {
-                let is_owned = lag.shards.iter().any(|it| it.owner.is_some());
-                let before = (lag.kind == Kind::Pipe && !is_owned).then(|| {
-                    self.pipe(stream, &lag.consumer, |it| it.unowned)
-                        .unwrap_or(0)
-                });
-                streams.entry(stream.clone()).or_default().push(Behind {
-                    consumer: lag.consumer.clone(),
-                    kind: lag.kind,
-                    seconds: lag.lower_bound().map_or(0, |it| it.seconds),
-                    is_known: lag.total().is_some(),
-                    unowned: before.map_or(0, |it| it.saturating_add(1)),
-                    measured: Instant::now(),
-                });
+                let is_owned = lag.shards.iter().any(|shard| shard.owner.is_some());
+                let unowned_measurements = if lag.kind == Kind::Pipe && !is_owned {
+                    let before =
+                        self.read_pipe(stream, &lag.consumer, |last| last.unowned_measurements);
+                    before.unwrap_or(0).saturating_add(1)
+                } else {
+                    0
+                };
+                streams
+                    .entry(stream.clone())
+                    .or_default()
+                    .push(MeasuredLag {
+                        consumer: lag.consumer.clone(),
+                        kind: lag.kind,
+                        seconds: lag.lower_bound().map_or(0, |bound| bound.seconds),
+                        is_known: lag.total().is_some(),
+                        unowned_measurements,
+                        measured: Instant::now(),
+                    });
             }
         }
-        *self.lock() = streams;
+        *self.0.lock() = streams;
     }
 
-    /// `status.consumerLag` of a stream: the lag of its slowest consumer, and who it is.
+    /// `status.consumerLag` of a stream: the lag and the name of its slowest consumer.
     pub fn of(&self, stream: &StreamName) -> Option<String> {
-        let streams = self.lock();
-        let consumers = streams.get(stream)?.iter();
-        let slowest = consumers.max_by_key(|it| (it.seconds / MINUTE, !it.is_known))?;
+        let streams = self.0.lock();
+        let slowest = streams
+            .get(stream)?
+            .iter()
+            .max_by_key(|lag| (lag.seconds / MINUTE, !lag.is_known))?;
         Some(if slowest.is_known && slowest.seconds < MINUTE {
             slowest.text()
         } else {
@@ -76,33 +86,37 @@ impl ConsumerLagStatus {
 
     /// `status.lag` of a pipe.
     pub fn of_pipe(&self, stream: &str, pipe: &str) -> Option<String> {
-        self.pipe(&stream.parse().ok()?, pipe, Behind::text)
+        self.read_pipe(&stream.parse().ok()?, pipe, MeasuredLag::text)
     }
 
-    /// Whether no worker runs a pipe. One measurement can fall into a handover.
+    /// Whether no worker runs a pipe. This takes two measurements, because one can fall into a handover between
+    /// workers.
     pub fn has_lost_workers(&self, stream: &str, pipe: &str) -> bool {
-        let has_lost = |it: &Behind| it.unowned > 1 && it.measured.elapsed() < MEASUREMENT_AGE_MAX;
-        (stream.parse().ok()).and_then(|stream| self.pipe(&stream, pipe, has_lost)) == Some(true)
+        let Ok(stream) = stream.parse() else {
+            return false;
+        };
+        let has_lost = |lag: &MeasuredLag| {
+            lag.unowned_measurements > 1 && lag.measured.elapsed() < MEASUREMENT_AGE_MAX
+        };
+        self.read_pipe(&stream, pipe, has_lost) == Some(true)
     }
 
-    fn pipe<T>(
+    fn read_pipe<T>(
         &self,
         stream: &StreamName,
         pipe: &str,
-        read: impl FnOnce(&Behind) -> T,
+        read: impl FnOnce(&MeasuredLag) -> T,
     ) -> Option<T> {
-        let streams = self.lock();
-        let mut consumers = streams.get(stream)?.iter();
-        let found = consumers.find(|it| it.kind == Kind::Pipe && it.consumer == pipe);
+        let streams = self.0.lock();
+        let found = streams
+            .get(stream)?
+            .iter()
+            .find(|lag| lag.kind == Kind::Pipe && lag.consumer == pipe);
         found.map(read)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<StreamName, Vec<Behind>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Rounds down, because each new text is a write to the Kubernetes API.
+/// Formats an age, such as `3m`. It rounds down, because each new text is a write to the Kubernetes API.
 pub(crate) fn age_text(seconds: u64) -> String {
     match seconds {
         0..MINUTE => "<1m".to_owned(),

@@ -18,8 +18,10 @@ pub async fn apply(client: kube::Client) -> Result<(), kube::Error> {
     let version = env!("CARGO_PKG_VERSION");
     for definition in definitions::all() {
         let name = definition.name_any();
-        let known = api.get_opt(&name).await?;
-        let installed_version = known.as_ref().and_then(|it| it.annotations().get(VERSION));
+        let installed = api.get_opt(&name).await?;
+        let installed_version = installed
+            .as_ref()
+            .and_then(|installed| installed.annotations().get(VERSION));
         if installed_version.is_some_and(|installed_version| is_newer(installed_version, version)) {
             info!(
                 name,

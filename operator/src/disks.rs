@@ -5,19 +5,20 @@
 //! requests: the disks say nothing about a shard that was created later.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anabranch_catalog::Catalog as _;
-use anabranch_catalog_kube::KubernetesCatalog;
+use anabranch_catalog_kube::OperatorCatalog;
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::health::pods_with_replicas;
 use anabranch_domain::{PodName, ShardUid};
-use anabranch_shard_api::{Disk, KnownAddresses, RemoteShards};
+use anabranch_shard_api::{Disk, KnownAddresses, RemoteHealth, RemoteLoads, ShardPods};
 use futures_util::stream::{self, StreamExt as _};
+use parking_lot::Mutex;
 use tracing::debug;
 
-use crate::write_rates::WriteRates;
+use crate::write_rates::{PodCounters, WriteRates};
 
 const CONCURRENT_REQUESTS: usize = 16;
 /// A report that is younger is returned without new requests.
@@ -38,17 +39,28 @@ pub struct DiskReport {
 }
 
 impl DiskReport {
-    /// Whether `pod` has throttled puts for `duration` because it is full.
+    /// Whether `pod` has throttled puts for at least `duration` because it is overloaded.
     pub fn is_overloaded(&self, pod: &PodName, duration: Duration) -> bool {
         let disk = self.disks.get(pod);
-        disk.is_some_and(|it| it.overloaded_secs >= duration.as_secs())
+        disk.is_some_and(|disk| disk.overloaded_secs >= duration.as_secs())
     }
 }
 
+/// What one pod has answered.
+struct DiskAnswer {
+    pod: PodName,
+    disk: Disk,
+    /// `None` if the counters were not due, or could not be read.
+    counters: Option<PodCounters>,
+}
+
+/// Asks the shard pods for the content of their disks, and keeps the latest answers.
 pub struct DiskMonitor {
-    catalog: Arc<KubernetesCatalog>,
-    remote: Arc<RemoteShards>,
+    catalog: Arc<OperatorCatalog>,
+    health: RemoteHealth,
+    loads: RemoteLoads,
     addresses: Arc<KnownAddresses>,
+    /// Held during a refresh, so that concurrent callers share its report.
     request_lock: tokio::sync::Mutex<()>,
     latest: Mutex<Option<Arc<DiskReport>>>,
     rates: Mutex<WriteRates>,
@@ -56,13 +68,14 @@ pub struct DiskMonitor {
 
 impl DiskMonitor {
     pub fn new(
-        catalog: Arc<KubernetesCatalog>,
-        remote: Arc<RemoteShards>,
+        catalog: Arc<OperatorCatalog>,
+        pods: Arc<ShardPods>,
         addresses: Arc<KnownAddresses>,
     ) -> Self {
         Self {
             catalog,
-            remote,
+            health: RemoteHealth::new(Arc::clone(&pods)),
+            loads: RemoteLoads::new(pods),
             addresses,
             request_lock: tokio::sync::Mutex::default(),
             latest: Mutex::default(),
@@ -80,17 +93,12 @@ impl DiskMonitor {
 
     /// The last report, of any age. `None` before the first one.
     pub fn latest(&self) -> Option<Arc<DiskReport>> {
-        let latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
-        latest.clone()
+        self.latest.lock().clone()
     }
 
     /// Average bytes per second written to the shard over the last minutes. 0 if unknown.
     pub fn write_rate(&self, shard: ShardUid) -> u64 {
-        self.rates().bytes_per_second(shard)
-    }
-
-    fn rates(&self) -> MutexGuard<'_, WriteRates> {
-        self.rates.lock().unwrap_or_else(PoisonError::into_inner)
+        self.rates.lock().bytes_per_second(shard)
     }
 
     /// Reads the disks of all pods, unless the last report is recent.
@@ -102,61 +110,68 @@ impl DiskMonitor {
         {
             return latest;
         }
+
         let catalog_before = self.catalog.snapshot();
         let assigned = pods_with_replicas(&catalog_before).cloned();
         // Includes pods without assigned replicas: their disks can have leftover logs.
         let pods: BTreeSet<PodName> = assigned.chain(self.addresses.pods()).collect();
-        let age = self.rates().age(Instant::now());
-        let is_due = age.is_none_or(|age| age >= WRITE_RATE_INTERVAL);
-        let requests = stream::iter(pods.into_iter().map(|pod| async move {
-            let disk = match self.remote.disk_unless_silent(&pod).await {
-                Ok(disk) => disk,
-                Err(failure) => {
-                    debug!(%pod, failure, "pod is unreachable");
-                    return None;
-                }
-            };
-            let accepted_bytes = if is_due {
-                self.accepted_bytes(&pod).await
-            } else {
-                None
-            };
-            Some((pod, disk, accepted_bytes))
-        }));
-        let answers: Vec<_> = requests
+        let age = self.rates.lock().age(Instant::now());
+        let are_counters_due = age.is_none_or(|age| age >= WRITE_RATE_INTERVAL);
+        let answers: Vec<_> = stream::iter(pods)
+            .map(|pod| self.ask(pod, are_counters_due))
             .buffer_unordered(CONCURRENT_REQUESTS)
             .collect()
             .await;
+
         let mut disks = BTreeMap::new();
-        let mut accepted_bytes = Vec::new();
-        for (pod, disk, counts) in answers.into_iter().flatten() {
-            accepted_bytes.extend(counts.map(|counts| (pod.clone(), counts)));
-            disks.insert(pod, disk);
+        let mut counters = Vec::new();
+        for answer in answers.into_iter().flatten() {
+            counters.extend(answer.counters);
+            disks.insert(answer.pod, answer.disk);
         }
-        if is_due {
-            self.rates().update(&accepted_bytes, Instant::now());
+        if are_counters_due {
+            self.rates.lock().update(&counters, Instant::now());
         }
+
         let report = Arc::new(DiskReport {
             catalog_before,
             disks,
             finished_at: Instant::now(),
         });
-        let mut latest = self.latest.lock().unwrap_or_else(PoisonError::into_inner);
-        *latest = Some(Arc::clone(&report));
+        *self.latest.lock() = Some(Arc::clone(&report));
         report
     }
 
-    /// Bytes that the pod has accepted since it started, by shard.
-    async fn accepted_bytes(&self, pod: &PodName) -> Option<Vec<(ShardUid, u64)>> {
-        match self.remote.counters(pod).await {
-            Ok(loads) => {
-                let counts = loads.into_iter();
-                Some(
-                    counts
-                        .map(|it| (it.uid, it.counts.accepted_bytes))
-                        .collect(),
-                )
+    /// Returns `None` if the pod does not answer.
+    async fn ask(&self, pod: PodName, are_counters_due: bool) -> Option<DiskAnswer> {
+        let disk = match self.health.disk_unless_silent(&pod).await {
+            Ok(disk) => disk,
+            Err(failure) => {
+                debug!(%pod, failure, "pod is unreachable");
+                return None;
             }
+        };
+        let counters = if are_counters_due {
+            self.read_counters(&pod).await
+        } else {
+            None
+        };
+        Some(DiskAnswer {
+            pod,
+            disk,
+            counters,
+        })
+    }
+
+    async fn read_counters(&self, pod: &PodName) -> Option<PodCounters> {
+        match self.loads.counters(pod).await {
+            Ok(loads) => Some(PodCounters {
+                pod: pod.clone(),
+                accepted_bytes: loads
+                    .into_iter()
+                    .map(|load| (load.uid, load.counts.accepted_bytes))
+                    .collect(),
+            }),
             Err(failure) => {
                 debug!(%pod, %failure, "pod reports no write rates");
                 None

@@ -5,22 +5,23 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use anabranch_crds::Time;
 use anabranch_crds::condition::{Condition, ConditionUpdate, find, record};
+use parking_lot::Mutex;
 
 /// A failure is reported after it has lasted this long.
-const PERIOD: Duration = Duration::from_secs(15);
+const REPORT_AFTER: Duration = Duration::from_secs(15);
 /// A failure of work that is not tried again is forgotten after this time. One attempt can wait for several deadlines.
 const FORGET_AFTER: Duration = Duration::from_secs(90);
 
 #[derive(Debug)]
 struct Failure {
     text: String,
-    /// It lasts if it happens at this time or later.
-    lasts_from: Instant,
+    /// The failure is reported if it happens again at this time or later.
+    report_from: Instant,
+    /// When the work last failed.
     last: Instant,
 }
 
@@ -30,8 +31,42 @@ impl Failure {
     }
 }
 
-/// The stream's name, a [`pool_key`], or `None` for work on all streams, and what the work is.
-type Key = (Option<String>, &'static str);
+/// What a failure affects.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Subject {
+    AllStreams,
+    Stream(String),
+    Pool(String),
+}
+
+impl Subject {
+    fn of_stream(stream: Option<&str>) -> Self {
+        stream.map_or(Self::AllStreams, |name| Self::Stream(name.to_owned()))
+    }
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    subject: Subject,
+    /// What has failed, such as "changing replicas".
+    work: &'static str,
+}
+
+impl Key {
+    fn of_stream(stream: Option<&str>, work: &'static str) -> Self {
+        Self {
+            subject: Subject::of_stream(stream),
+            work,
+        }
+    }
+
+    fn of_pool(pool: &str, work: &'static str) -> Self {
+        Self {
+            subject: Subject::Pool(pool.to_owned()),
+            work,
+        }
+    }
+}
 
 #[derive(Debug, Default)]
 struct State {
@@ -40,11 +75,12 @@ struct State {
     pruned_at: Option<Instant>,
 }
 
+/// The current failures of one namespace.
 #[derive(Debug, Default)]
 pub struct Failures(Mutex<State>);
 
 impl Failures {
-    /// Records that `work` has failed for a stream, or for all.
+    /// Records that `work` has failed for `stream`. `None` stands for all streams.
     pub fn record(
         &self,
         stream: Option<&str>,
@@ -52,20 +88,23 @@ impl Failures {
         error: &dyn Display,
         now: Instant,
     ) {
-        let key = (stream.map(str::to_owned), work);
-        self.insert(key, error, now, now + PERIOD);
+        let key = Key::of_stream(stream, work);
+        self.insert(key, error, now, now + REPORT_AFTER);
     }
 
-    fn insert(&self, key: Key, error: &dyn Display, now: Instant, lasts_from: Instant) {
-        let mut state = self.lock();
-        if state.pruned_at.is_none_or(|at| at + PERIOD <= now) {
+    fn insert(&self, key: Key, error: &dyn Display, now: Instant, report_from: Instant) {
+        let mut state = self.0.lock();
+        if state.pruned_at.is_none_or(|at| at + REPORT_AFTER <= now) {
             state.failures.retain(|_, failure| failure.is_recent(now));
             state.pruned_at = Some(now);
         }
-        let known = state.failures.get(&key).filter(|it| it.is_recent(now));
+        let known = state
+            .failures
+            .get(&key)
+            .filter(|known| known.is_recent(now));
         let failure = Failure {
-            text: format!("{} failed: {error}", key.1),
-            lasts_from: known.map_or(lasts_from, |known| known.lasts_from.min(lasts_from)),
+            text: format!("{} failed: {error}", key.work),
+            report_from: known.map_or(report_from, |known| known.report_from.min(report_from)),
             last: now,
         };
         state.failures.insert(key, failure);
@@ -73,69 +112,69 @@ impl Failures {
 
     /// Records that `work` has failed for a pool. Its streams show the condition of the pool.
     pub fn record_pool(&self, pool: &str, work: &'static str, error: &dyn Display) {
-        self.record(Some(&pool_key(pool)), work, error, Instant::now());
+        let now = Instant::now();
+        self.insert(Key::of_pool(pool, work), error, now, now + REPORT_AFTER);
     }
 
     /// Like [`Self::record_pool`], but the failure counts as lasting at once.
     pub fn report_pool(&self, pool: &str, work: &'static str, error: &dyn Display) {
         let now = Instant::now();
-        self.insert((Some(pool_key(pool)), work), error, now, now);
+        self.insert(Key::of_pool(pool, work), error, now, now);
     }
 
     /// Records that `work` has succeeded for a pool.
     pub fn end_pool(&self, pool: &str, work: &'static str) {
-        self.end(Some(&pool_key(pool)), work);
+        self.0.lock().failures.remove(&Key::of_pool(pool, work));
     }
 
     /// Records that `work` has succeeded or made progress.
     pub fn end(&self, stream: Option<&str>, work: &'static str) {
-        self.lock()
-            .failures
-            .remove(&(stream.map(str::to_owned), work));
+        self.0.lock().failures.remove(&Key::of_stream(stream, work));
     }
 
     /// Records that `work` has succeeded for all streams for which it has not failed since `start`.
     pub fn end_round(&self, work: &'static str, start: Instant) {
-        let failures = &mut self.lock().failures;
-        failures.retain(|(_, of), failure| *of != work || failure.last >= start);
+        let failures = &mut self.0.lock().failures;
+        failures.retain(|key, failure| key.work != work || failure.last >= start);
     }
 
-    /// The text of a failure that lasts, of this stream or of all.
+    /// The text of a lasting failure that affects all streams, or else of one that affects `stream`.
     pub fn lasting(&self, stream: &str, now: Instant) -> Option<String> {
-        let of_all = self.lasting_of(None, now);
-        of_all.or_else(|| self.lasting_of(Some(stream), now))
+        self.lasting_of(Subject::AllStreams, now)
+            .or_else(|| self.lasting_of(Subject::Stream(stream.to_owned()), now))
     }
 
+    /// The text of a lasting failure that affects `pool`.
     pub fn lasting_of_pool(&self, pool: &str, now: Instant) -> Option<String> {
-        self.lasting_of(Some(&pool_key(pool)), now)
+        self.lasting_of(Subject::Pool(pool.to_owned()), now)
     }
 
     /// The texts of all failures, also of those that do not last yet.
     #[cfg(test)]
     pub(crate) fn texts(&self) -> Vec<String> {
-        let state = self.lock();
-        state.failures.values().map(|it| it.text.clone()).collect()
+        let state = self.0.lock();
+        state
+            .failures
+            .values()
+            .map(|failure| failure.text.clone())
+            .collect()
     }
 
-    fn lasting_of(&self, owner: Option<&str>, now: Instant) -> Option<String> {
-        let state = self.lock();
-        let from = state.failures.range((owner.map(str::to_owned), "")..);
-        let mut failures = from.take_while(|((it, _), _)| it.as_deref() == owner);
-        let found = failures.find(|(_, it)| it.is_recent(now) && it.lasts_from <= it.last);
-        found.map(|(_, failure)| failure.text.clone())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lasting_of(&self, subject: Subject, now: Instant) -> Option<String> {
+        let first = Key { subject, work: "" };
+        let state = self.0.lock();
+        state
+            .failures
+            .range(&first..)
+            .take_while(|(key, _)| key.subject == first.subject)
+            .map(|(_, failure)| failure)
+            .find(|failure| failure.is_recent(now) && failure.report_from <= failure.last)
+            .map(|failure| failure.text.clone())
     }
 }
 
-/// No name of a stream has a slash.
-fn pool_key(pool: &str) -> String {
-    format!("pool/{pool}")
-}
-
-/// Records `update` as if no other one of its type had been recorded since the conditions were `stored`.
+/// Records `update` in place of any other update of its type since the conditions were `stored`. Its transition time is
+/// thus based on the stored condition.
 pub fn overrule(
     conditions: &mut Vec<Condition>,
     stored: &[Condition],
@@ -143,7 +182,7 @@ pub fn overrule(
     generation: Option<i64>,
     now: Time,
 ) {
-    conditions.retain(|it| it.kind != update.kind);
+    conditions.retain(|condition| condition.kind != update.kind);
     conditions.extend(find(stored, update.kind).cloned());
     record(conditions, update, generation, now);
 }

@@ -5,7 +5,6 @@
 //!
 //! No decision compares the clocks of two nodes: a Lease expires when a candidate has seen it unchanged for its duration.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anabranch_catalog_kube::LEASE_DURATION;
@@ -14,12 +13,13 @@ use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::api::{ObjectMeta, PostParams};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tracing::{debug, info, warn};
 
 /// A holder stops if it has not renewed the Lease for this long, which is before another candidate may take it.
 const RENEW_DEADLINE: Duration = Duration::from_secs(12);
-/// For one attempt. The Kubernetes client itself waits forever.
+/// The time limit of one attempt. The Kubernetes client itself waits forever.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval at which the holder renews the Lease and the other candidates check it.
 const RENEW_INTERVAL: Duration = Duration::from_secs(3);
@@ -50,8 +50,8 @@ pub enum LeaseDecision {
     Wait,
 }
 
-/// Decides whether the candidate `identity` can acquire or renew the Lease, which it has seen `unchanged_for` so long.
-/// `now` is only written. Pure.
+/// Decides whether the candidate `identity` can acquire or renew the Lease, which has not changed for the time
+/// `unchanged_for`. `now` goes into the new spec, and does not affect the decision. Pure.
 pub fn decide(
     lease: Option<&LeaseSpec>,
     identity: &str,
@@ -59,17 +59,18 @@ pub fn decide(
     now: Timestamp,
 ) -> LeaseDecision {
     let seconds = i32::try_from(LEASE_DURATION.as_secs()).unwrap_or(i32::MAX);
-    let held_by_us = lease.and_then(|it| it.holder_identity.as_deref()) == Some(identity);
-    let duration = lease.and_then(|it| u64::try_from(it.lease_duration_seconds?).ok());
-    let duration = duration.map_or(LEASE_DURATION, Duration::from_secs);
-    let is_held = lease
-        .and_then(|it| it.holder_identity.as_deref())
-        .is_some_and(|holder| !holder.is_empty());
+    let holder = lease.and_then(|lease| lease.holder_identity.as_deref());
+    let held_by_us = holder == Some(identity);
+    let is_held = holder.is_some_and(|holder| !holder.is_empty());
+    let duration = lease
+        .and_then(|lease| u64::try_from(lease.lease_duration_seconds?).ok())
+        .map_or(LEASE_DURATION, Duration::from_secs);
     if is_held && !held_by_us && unchanged_for < duration {
         return LeaseDecision::Wait;
     }
-    let transitions = lease.and_then(|it| it.lease_transitions).unwrap_or(0);
-    let acquired = lease.and_then(|it| it.acquire_time.clone());
+
+    let transitions = lease.and_then(|lease| lease.lease_transitions).unwrap_or(0);
+    let acquired = lease.and_then(|lease| lease.acquire_time.clone());
     LeaseDecision::Acquire(LeaseSpec {
         holder_identity: Some(identity.to_owned()),
         lease_duration_seconds: Some(seconds),
@@ -98,10 +99,7 @@ impl LeaderElector {
         }
     }
 
-    fn observed(&self) -> MutexGuard<'_, Observed> {
-        self.observed.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
+    /// Returns when this candidate holds the Lease.
     pub async fn acquire(&self) {
         let mut logged = String::new();
         loop {
@@ -126,7 +124,7 @@ impl LeaderElector {
     /// Renews the Lease. Returns when it is lost.
     pub async fn hold(&self) {
         loop {
-            let deadline = self.observed().renewed_at + RENEW_DEADLINE;
+            let deadline = self.observed.lock().renewed_at + RENEW_DEADLINE;
             let renewal = async {
                 sleep(RENEW_INTERVAL).await;
                 self.attempt().await
@@ -158,19 +156,20 @@ impl LeaderElector {
         }
     }
 
-    /// Whether this candidate holds the Lease now.
+    /// Tries once to acquire or renew the Lease. Returns whether this candidate holds it now.
     async fn attempt(&self) -> anyhow::Result<bool> {
         let began = Instant::now();
         let is_held = timeout(ATTEMPT_TIMEOUT, self.try_acquire()).await??;
         if is_held {
-            self.observed().renewed_at = began;
+            self.observed.lock().renewed_at = began;
         }
         Ok(is_held)
     }
 
+    /// How long this process has seen the Lease with its current resource version.
     fn unchanged_for(&self, lease: Option<&Lease>) -> Duration {
         let version = lease.and_then(|lease| lease.metadata.resource_version.clone());
-        let mut observed = self.observed();
+        let mut observed = self.observed.lock();
         if observed.version != version {
             observed.version = version;
             observed.unchanged_since = Instant::now();
@@ -187,6 +186,7 @@ impl LeaderElector {
         else {
             return Ok(false);
         };
+
         let params = PostParams::default();
         let written = match known {
             None => {

@@ -18,8 +18,9 @@
 //! These controllers run once for each managed namespace (`namespace`): the operator's own, and those whose
 //! installation names this operator (`installations`).
 //!
-//! The files of a controller have the same names: `observe` reads, `plan` decides (pure), `apply` writes, `status`
-//! builds conditions (pure), and `reconcile` calls them in this order.
+//! The files of a controller have the same names: `controller` has its state, `observe` reads, `plan` decides (pure),
+//! `apply` writes, `status` builds conditions (pure), and `reconcile` calls them in this order. The controllers of a
+//! namespace share one [`context::Context`].
 //!
 //! **Invariants.** Only the holder of a namespace's Lease writes there. A former holder is fenced by the resource
 //! version of each object that it read. The operator never writes a `spec` that a user owns. Puts and reads of records
@@ -30,6 +31,7 @@ mod archives;
 pub mod autoscaling;
 pub mod backup;
 mod consumers;
+pub mod context;
 pub mod definitions;
 mod disks;
 pub mod events;

@@ -1,13 +1,14 @@
 //! Metrics by namespace. The series of a namespace disappear when the operator releases it.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anabranch_backup::BackupMetrics;
 use anabranch_consumers::ConsumerMetrics;
 use anabranch_crds::DataStream;
 use anabranch_crds::condition::{Condition, ConditionStatus, ConditionType, find};
 use anabranch_queues::QueueMetrics;
+use parking_lot::Mutex;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts, Registry};
@@ -48,6 +49,7 @@ impl Metrics {
         let is_leader = IntGaugeVec::new(is_leader, &["namespace"])?;
         registry.register(Box::new(is_leader.clone()))?;
         is_leader.with_label_values(&[own]).set(0);
+
         let namespaces = Arc::default();
         let metrics = Self {
             namespaces,
@@ -61,22 +63,26 @@ impl Metrics {
     pub fn for_namespace(&self, namespace: &str) -> Result<NamespaceMetrics, prometheus::Error> {
         let label = ("namespace".to_owned(), namespace.to_owned());
         let registry = Registry::new_custom(None, Some(HashMap::from([label])))?;
+
         let reconciles = IntCounter::new(
             "anabranch_operator_reconciles_total",
             "Reconciles of all streams and pools",
         )?;
         registry.register(Box::new(reconciles.clone()))?;
+
         let not_reconciled = Opts::new(
             "anabranch_operator_objects_not_reconciled",
             "Streams and pools whose condition Reconciled is False",
         );
         let not_reconciled = IntGaugeVec::new(not_reconciled, &["kind"])?;
         registry.register(Box::new(not_reconciled.clone()))?;
+
         let pipes = IntGauge::new(
             "anabranch_operator_pipes",
             "Pipes in the namespace, which need a worker",
         )?;
         registry.register(Box::new(pipes.clone()))?;
+
         let metrics = NamespaceMetrics {
             reconciles,
             not_reconciled,
@@ -90,10 +96,7 @@ impl Metrics {
             namespace: namespace.to_owned(),
             parent: self.clone(),
         };
-        let mut namespaces = self
-            .namespaces
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut namespaces = self.namespaces.lock();
         namespaces.insert(namespace.to_owned(), registry);
         self.is_leader.with_label_values(&[namespace]).set(1);
         Ok(metrics)
@@ -101,22 +104,34 @@ impl Metrics {
 }
 
 impl NamespaceMetrics {
-    /// Only with a bucket: an alert fires while these show no restore point.
+    /// Registers the metrics of the backup. Call it only if there is a bucket, because an alert fires while they show
+    /// no restore point.
     pub fn register_backup(&self) -> Result<BackupMetrics, prometheus::Error> {
         BackupMetrics::register(&self.registry)
     }
 
     /// Records the end of a reconcile. `pools` is `None` if they could not be listed.
     pub fn count_reconcile(&self, streams: &[DataStream], pools: Option<&Conditions>) {
-        let fails = |conditions: &[Condition]| {
+        let count_if_failed = |conditions: &[Condition]| {
             let reconciled = find(conditions, ConditionType::Reconciled);
-            i64::from(reconciled.is_some_and(|it| it.status == ConditionStatus::False))
+            i64::from(
+                reconciled.is_some_and(|condition| condition.status == ConditionStatus::False),
+            )
         };
         let gauge = |kind: &str| self.not_reconciled.with_label_values(&[kind]);
-        let statuses = streams.iter().filter_map(|it| it.status.as_ref());
-        gauge("DataStream").set(statuses.map(|it| fails(&it.conditions)).sum());
+        let statuses = streams.iter().filter_map(|stream| stream.status.as_ref());
+        gauge("DataStream").set(
+            statuses
+                .map(|status| count_if_failed(&status.conditions))
+                .sum(),
+        );
         if let Some(pools) = pools {
-            gauge("ShardPool").set(pools.values().map(|it| fails(it)).sum());
+            gauge("ShardPool").set(
+                pools
+                    .values()
+                    .map(|conditions| count_if_failed(conditions))
+                    .sum(),
+            );
         }
         self.reconciles.inc();
     }
@@ -124,8 +139,7 @@ impl NamespaceMetrics {
 
 impl Drop for NamespaceMetrics {
     fn drop(&mut self) {
-        let namespaces = self.parent.namespaces.lock();
-        let mut namespaces = namespaces.unwrap_or_else(PoisonError::into_inner);
+        let mut namespaces = self.parent.namespaces.lock();
         namespaces.remove(&self.namespace);
         let _ = self
             .parent
@@ -141,10 +155,7 @@ impl Collector for Metrics {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let namespaces = self
-            .namespaces
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let namespaces = self.namespaces.lock();
         namespaces.values().flat_map(Registry::gather).collect()
     }
 }

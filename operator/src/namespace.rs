@@ -1,4 +1,4 @@
-//! The controllers of one namespace.
+//! Starts the controllers of one namespace, and runs the loop that reconciles its streams and pools.
 //!
 //! The caller holds the namespace's Lease. **Invariant:** when [`Namespace::run`] returns, none of the namespace's
 //! tasks is running.
@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use anabranch_catalog::autoscaler::ConsumerLags;
 use anabranch_catalog::{Catalog, Executor, Reconciler, StreamChange, stream_changes};
+use anabranch_catalog_kube::OperatorCatalog;
 use anabranch_catalog_kube::{
     CatalogConfig, KubernetesCatalog, NewStreamDefaults, Restored, Role, follow_pod_addresses,
     with_causes,
@@ -19,30 +20,27 @@ use anabranch_net::{InternalTls, connector_for};
 use anabranch_process::{Clock, ClockRules, Entropy, GuardedClock, SystemClock, SystemEntropy};
 use anabranch_queues::{QueueMetrics, QueueMonitor, Queues};
 use anabranch_shard_api::{
-    KeyFile, KnownAddresses, PodAddresses, RemoteShards, ShardClient, ShardLogs, StateClient,
+    KeyFile, KnownAddresses, PodAddresses, RemoteBackup, RemoteLogs, RemoteShards, RemoteState,
+    ShardLogs, ShardPods,
 };
-use kube::Resource as _;
-use prometheus::IntGauge;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::warn;
 
 use crate::Options;
-use crate::apply_cache::ApplyCache;
 use crate::archives::ArchiveController;
-use crate::autoscaling::{Autoscaling, Prometheus, StatusCache};
+use crate::autoscaling::{Autoscaling, Prometheus};
 use crate::backup::{self, BackupArgs};
 use crate::consumers::ConsumerLagStatus;
-use crate::disks::DiskMonitor;
-use crate::events::{EventMessage, EventRecorder, Severity, reshard_events};
+use crate::context::Context;
+use crate::events::{EventMessage, EventRecorder, reshard_events};
 use crate::failures::Failures;
-use crate::health::{HealthMetrics, HealthMonitor, HealthPublisher};
+use crate::health::{HealthMetrics, HealthPublisher};
 use crate::installations::Settings;
 use crate::metrics::{Metrics, NamespaceMetrics};
 use crate::pipes::PipeController;
 use crate::pools::{self, Conditions, PoolController};
 use crate::queues::QueueController;
-use crate::recovery::RecoveryController;
 use crate::removal::Removal;
 use crate::replicas::ReplicaController;
 use crate::resources::ShardPodSettings;
@@ -50,13 +48,13 @@ use crate::streams::{self, StreamController};
 
 /// Interval between reconciles without a change of the custom resources. Pods change without one.
 const RECONCILE_INTERVAL: Duration = Duration::from_secs(5);
-/// The same during a rollout.
+/// Interval between reconciles during a rollout.
 const ROLLOUT_INTERVAL: Duration = Duration::from_secs(1);
 /// Changes within this time are reconciled together.
 const DEBOUNCE: Duration = Duration::from_millis(100);
 /// Interval between updates of the conditions on health while a reconcile lasts.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(2);
-/// The work of the catalog's `Reconciler`, in the text of a failure.
+/// Names the work of the catalog's `Reconciler` in the text of a failure.
 const STREAM_TASKS: &str = "creating, resharding or deleting shards";
 
 /// What the controllers of all namespaces share.
@@ -66,6 +64,7 @@ pub struct Process {
     pub metrics: Metrics,
 }
 
+/// A namespace that this operator manages.
 pub struct Namespace {
     pub process: Arc<Process>,
     pub name: String,
@@ -73,6 +72,12 @@ pub struct Namespace {
     /// Client certificate for connections to the shard pods. `None` without TLS between pods.
     pub tls: Option<InternalTls>,
     pub failures: Arc<Failures>,
+}
+
+/// Where the consumer monitor puts its latest results.
+struct LagOutputs {
+    for_status: Arc<ConsumerLagStatus>,
+    for_scaling: Arc<ConsumerLags>,
 }
 
 /// The tasks of one namespace. Dropping it cancels them.
@@ -96,91 +101,79 @@ impl Tasks {
         self.group.spawn(name, task);
     }
 
-    fn monitor_pods(
-        &self,
-        catalog: &Arc<KubernetesCatalog>,
-        pods: &Arc<RemoteShards>,
-        addresses: Arc<KnownAddresses>,
-        (metrics, failures): (HealthMetrics, &Arc<Failures>),
-    ) -> (Arc<HealthMonitor>, Arc<DiskMonitor>) {
-        let health = HealthMonitor::new(
-            Arc::clone(catalog),
-            Arc::clone(pods),
-            Arc::clone(&addresses),
-        );
-        let disks = DiskMonitor::new(Arc::clone(catalog), Arc::clone(pods), addresses);
-        let health = Arc::new(health);
-        let disks = Arc::new(disks);
+    /// Observes the health and the disks of the shard pods.
+    fn monitor_pods(&self, context: &Arc<Context>, metrics: HealthMetrics) {
         let publisher = HealthPublisher {
-            catalog: Arc::clone(catalog),
-            monitor: Arc::clone(&health),
+            context: Arc::clone(context),
             metrics,
-            failures: Arc::clone(failures),
         };
-        self.spawn("health monitor", Arc::clone(&health).run());
+        self.spawn("health monitor", Arc::clone(&context.health).run());
         self.spawn("health status", publisher.run());
-        self.spawn("disk monitor", Arc::clone(&disks).run());
-        (health, disks)
+        self.spawn("disk monitor", Arc::clone(&context.disks).run());
     }
 
-    /// Measures how far the consumers are behind. Returns the latest results for the status of the streams, and for the
-    /// autoscaler.
+    /// Measures how far the consumers are behind.
     fn monitor_consumers(
         &self,
-        catalog: &Arc<KubernetesCatalog>,
-        pods: &Arc<RemoteShards>,
-        clock: &Arc<dyn Clock>,
+        context: &Context,
+        shards: &Arc<RemoteShards>,
         metrics: ConsumerMetrics,
-    ) -> (Arc<ConsumerLagStatus>, Arc<ConsumerLags>) {
+    ) -> LagOutputs {
         let monitor = ConsumerMonitor {
-            shards: Arc::clone(pods) as Arc<dyn ShardClient>,
-            states: Arc::clone(pods) as Arc<dyn StateClient>,
-            clock: Arc::clone(clock),
+            shards: Arc::clone(shards) as _,
+            states: Arc::new(RemoteState::new(Arc::clone(&context.pods))),
+            clock: Arc::new(SystemClock),
             metrics,
         };
-        let status = Arc::new(ConsumerLagStatus::default());
-        let catalog = Arc::clone(catalog);
-        let reported = Arc::clone(&status);
+        let catalog = Arc::clone(&context.catalog);
         let snapshot = move || catalog.snapshot();
-        let for_scaling = Arc::new(ConsumerLags::default());
-        let measured = Arc::clone(&for_scaling);
-        let report = move |lags: &[ConsumerLag]| {
-            reported.replace(lags);
-            measured.replace(known_lags(lags));
+
+        let outputs = LagOutputs {
+            for_status: Arc::default(),
+            for_scaling: Arc::default(),
         };
+        let for_status = Arc::clone(&outputs.for_status);
+        let for_scaling = Arc::clone(&outputs.for_scaling);
+        let report = move |lags: &[ConsumerLag]| {
+            for_status.replace(lags);
+            for_scaling.replace(known_lags(lags));
+        };
+
         let monitoring = monitor.run(snapshot, report, self.shutdown.clone());
         self.group.spawn_graceful("consumer monitor", monitoring);
-        (status, for_scaling)
+        outputs
     }
 
     fn monitor_queues(
         &self,
-        namespace: &Namespace,
-        catalog: &Arc<KubernetesCatalog>,
-        pods: &Arc<RemoteShards>,
+        context: &Arc<Context>,
+        shards: Arc<RemoteShards>,
         metrics: QueueMetrics,
     ) {
         let queues = Queues::new(
-            Arc::clone(catalog) as _,
-            Arc::clone(pods) as _,
-            Arc::clone(pods) as _,
+            Arc::clone(&context.catalog) as _,
+            shards,
+            Arc::new(RemoteState::new(Arc::clone(&context.pods))),
             Arc::new(SystemClock),
             Arc::new(SystemEntropy::new()),
         );
         let controller = QueueController {
-            api: kube::Api::namespaced(namespace.process.client.clone(), &namespace.name),
-            catalog: Arc::clone(catalog),
+            context: Arc::clone(context),
         };
         let running = controller.run(QueueMonitor { queues, metrics }, self.shutdown.clone());
         self.spawn("queue controller", running);
     }
 
-    /// Returns when the catalog is synced.
-    async fn follow_catalog(&self, catalog: &Arc<KubernetesCatalog>, namespace: &str) {
+    /// Starts the watch of the custom resources, and returns when the catalog is synced.
+    async fn follow_catalog(&self, catalog: &Arc<OperatorCatalog>, namespace: &str) {
         let watched_catalog = Arc::clone(catalog);
-        let following = async move { watched_catalog.follow().await };
+        let following = async move { watched_catalog.reader().follow().await };
         self.spawn("catalog watch", following);
-        while !catalog.wait_until_synced(Duration::from_secs(10)).await {
+        while !catalog
+            .reader()
+            .wait_until_synced(Duration::from_secs(10))
+            .await
+        {
             warn!(
                 namespace,
                 "waiting for the Kubernetes API to list the custom resources"
@@ -188,36 +181,26 @@ impl Tasks {
         }
     }
 
-    /// Returns what creates the logs of shards: those of a restore need more than new ones.
+    /// Starts the backup, if there is a bucket. Returns the client that creates the logs of shards, because the logs
+    /// of restored shards need more steps than those of new ones.
     fn run_backup(
         &self,
+        context: &Context,
         backup: Option<backup::BackupController>,
-        pods: &Arc<RemoteShards>,
-        addresses: &Arc<KnownAddresses>,
-        clock: &Arc<dyn Clock>,
+        addresses: Arc<KnownAddresses>,
+        clock: Arc<dyn Clock>,
     ) -> Arc<dyn ShardLogs> {
-        let logs = backup.as_ref().and_then(|it| it.logs(pods));
+        let restored_logs = backup
+            .as_ref()
+            .and_then(|backup| backup.logs(&context.pods));
         if let Some(backup) = backup {
-            let running = backup.run(Arc::clone(pods), Arc::clone(addresses), Arc::clone(clock));
-            self.spawn("backup", running);
+            let pods = RemoteBackup::new(Arc::clone(&context.pods));
+            self.spawn("backup", backup.run(pods, addresses, clock));
         }
-        logs.unwrap_or_else(|| Arc::clone(pods) as _)
+        restored_logs.unwrap_or_else(|| Arc::new(RemoteLogs::new(Arc::clone(&context.pods))))
     }
 
-    fn archive_shards(
-        &self,
-        catalog: &Arc<KubernetesCatalog>,
-        pods: &Arc<RemoteShards>,
-        failures: &Arc<Failures>,
-    ) {
-        let archives = ArchiveController {
-            catalog: Arc::clone(catalog),
-            pods: Arc::clone(pods),
-            failures: Arc::clone(failures),
-        };
-        self.spawn("archive controller", archives.run());
-    }
-
+    /// Keeps the addresses of the shard pods in `known` up to date.
     fn follow_addresses(
         &self,
         client: kube::Client,
@@ -230,6 +213,7 @@ impl Tasks {
         });
     }
 
+    /// Runs the catalog's `Reconciler`, and records its failures.
     fn run_stream_tasks(&self, reconciler: Reconciler, failures: &Arc<Failures>) {
         let failures = Arc::clone(failures);
         let reconciler = reconciler.on_attempt(move |stream, error| {
@@ -271,109 +255,137 @@ impl Namespace {
         Ok(())
     }
 
+    /// Starts the background controllers, and then reconciles streams and pools until the future is dropped.
     async fn run_controllers(&self, tasks: &Tasks) -> anyhow::Result<()> {
-        let client = self.process.client.clone();
-        let options = &self.process.options;
         let settings = &self.settings;
         let metrics = self.process.metrics.for_namespace(&self.name)?;
-        let clock: Arc<dyn Clock> = Arc::new(SystemClock);
-        let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy::new());
-        let own_clock = guarded_clock();
-        let guarded: Arc<dyn Clock> = Arc::clone(&own_clock) as _;
-        let catalog = Arc::new(self.catalog(Arc::clone(&guarded))?);
+        let clock = guarded_clock();
+        let catalog = Arc::new(self.catalog(Arc::clone(&clock) as _)?);
         tasks.follow_catalog(&catalog, &self.name).await;
-        let backup = Box::pin(backup::start(self, &catalog, &metrics)).await?;
-        let (events, send_events) =
-            EventRecorder::new(client.clone(), &options.pod_name, tasks.shutdown.clone());
-        let failures = Arc::clone(&self.failures);
-        let reshards = watch_reshards(events.clone(), Arc::clone(&catalog), Arc::clone(&failures));
-        tasks.spawn("reshard events", reshards);
-        tasks.group.spawn_finite("events", send_events);
-        let known_addresses = Arc::new(KnownAddresses::new(self.name.clone(), settings.shard_port));
-        tasks.follow_addresses(client.clone(), self.name.clone(), &known_addresses);
-        let connector = connector_for(self.tls.as_ref());
-        let keys = KeyFile::none().ring();
-        let addresses = PodAddresses::Known(Arc::clone(&known_addresses));
-        let remote = Arc::new(RemoteShards::with_connector(connector, addresses, keys));
-        let reports = (metrics.health.clone(), &failures);
+
+        // A restore writes its objects before any controller runs.
+        let backup = Box::pin(self.start_backup(&catalog, &metrics)).await?;
+
+        let addresses = Arc::new(KnownAddresses::new(self.name.clone(), settings.shard_port));
+        let context = self.start_context(tasks, catalog, &addresses);
+
+        // The operator has no keys for encryption at rest.
+        let shards = Arc::new(RemoteShards::new(
+            Arc::clone(&context.pods),
+            KeyFile::none().ring(),
+        ));
+
         if let Some(backup) = &backup {
-            backup.note_restore(&own_clock).await;
-            tasks.archive_shards(&catalog, &remote, &failures);
+            backup.note_restore(&clock).await;
+            let archives = ArchiveController::new(Arc::clone(&context), Arc::clone(&shards));
+            tasks.spawn("archive controller", archives.run());
         }
-        let logs = tasks.run_backup(backup, &remote, &known_addresses, &guarded);
-        let (health, disks) = tasks.monitor_pods(&catalog, &remote, known_addresses, reports);
-        let replicas = ReplicaController::new(
-            Arc::clone(&catalog),
-            Arc::clone(&remote),
-            Arc::clone(&disks),
-            Arc::clone(&failures),
-            settings.leadership_delay(),
-        );
+
+        let logs = tasks.run_backup(&context, backup, addresses, Arc::clone(&clock) as _);
+
+        tasks.monitor_pods(&context, metrics.health.clone());
+        let replicas = ReplicaController::new(Arc::clone(&context), settings.leadership_delay());
         tasks.spawn("replica controller", replicas.run());
+
         let pools = PoolController::new(
-            client.clone(),
-            self.name.clone(),
-            Arc::clone(&catalog),
+            Arc::clone(&context),
             self.shard_pods(),
-            events.clone(),
-            (Arc::clone(&disks), Arc::clone(&health), Arc::clone(&remote)),
-            Arc::clone(&failures),
             settings.pool_timeouts(),
             metrics.pools.clone(),
         );
+        let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy::new());
         let executor = Executor {
             catalog: Arc::clone(&pools.placing_catalog) as Arc<dyn Catalog>,
             logs,
             entropy: Arc::clone(&entropy),
         };
-        tasks.run_stream_tasks(Reconciler::new(executor, guarded), &failures);
-        let (consumer_lags, lags_for_scaling) =
-            tasks.monitor_consumers(&catalog, &remote, &clock, metrics.consumers.clone());
-        let pipes = self.pipes(metrics.pipes.clone(), &consumer_lags);
+        tasks.run_stream_tasks(Reconciler::new(executor, clock), &context.failures);
+
+        let consumer_lags = tasks.monitor_consumers(&context, &shards, metrics.consumers.clone());
+        let pipes = PipeController::new(
+            Arc::clone(&context),
+            settings.shard_pods(&self.name, &self.process.options.namespace),
+            Arc::clone(&consumer_lags.for_status),
+            metrics.pipes.clone(),
+        );
         tasks.spawn("pipe controller", pipes.run());
-        tasks.monitor_queues(self, &catalog, &remote, metrics.queues.clone());
-        let autoscaling_reports = Arc::new(StatusCache::default());
+        tasks.monitor_queues(&context, shards, metrics.queues.clone());
+
+        let streams =
+            StreamController::new(Arc::clone(&context), entropy, consumer_lags.for_status);
         let autoscaling = Autoscaling::new(
-            (events.clone(), Arc::clone(&failures)),
-            Arc::clone(&catalog),
-            clock,
+            context,
+            Arc::new(SystemClock),
             self.prometheus()?,
-            Arc::clone(&remote),
-            Arc::clone(&autoscaling_reports),
-            (Arc::clone(&pools.free_capacity), Arc::clone(&disks)),
-            lags_for_scaling,
+            Arc::clone(&streams.autoscaling_reports),
+            Arc::clone(&pools.free_capacity),
+            consumer_lags.for_scaling,
             metrics.autoscaling.clone(),
         );
-        let interval = Duration::from_secs(options.autoscaling_interval);
-        let scaling = autoscaling.run(interval, tasks.shutdown.clone());
-        tasks.spawn("autoscaler", scaling);
-        let streams = StreamController {
-            recovery: RecoveryController::new(
-                (client.clone(), self.name.clone()),
-                Arc::clone(&catalog),
-                Arc::clone(&remote),
-                Arc::clone(&disks),
-                events.clone(),
-                Arc::clone(&failures),
-            ),
-            client,
-            namespace: self.name.clone(),
-            catalog: Arc::clone(&catalog),
-            pods: remote,
-            health: Arc::clone(&health),
-            entropy,
-            autoscaling_reports,
-            consumer_lags,
-            events,
-            failures,
-            apply_cache: ApplyCache::default(),
-        };
+        let interval = Duration::from_secs(self.process.options.autoscaling_interval);
+        tasks.spawn(
+            "autoscaler",
+            autoscaling.run(interval, tasks.shutdown.clone()),
+        );
+
         reconcile_streams_and_pools(&streams, &pools, &metrics).await;
         Ok(())
     }
 
-    /// `None` in another namespace than the operator's.
-    pub(crate) fn backup_args(&self) -> Option<&BackupArgs> {
+    /// Builds the context, and starts the tasks that send its events and follow the addresses of its pods.
+    fn start_context(
+        &self,
+        tasks: &Tasks,
+        catalog: Arc<OperatorCatalog>,
+        addresses: &Arc<KnownAddresses>,
+    ) -> Arc<Context> {
+        let client = &self.process.client;
+        let pod_name = &self.process.options.pod_name;
+        let (events, send_events) =
+            EventRecorder::new(client.clone(), pod_name, tasks.shutdown.clone());
+        let pods = ShardPods::with_connector(
+            connector_for(self.tls.as_ref()),
+            PodAddresses::Known(Arc::clone(addresses)),
+        );
+        let context = Arc::new(Context::new(
+            client.clone(),
+            self.name.clone(),
+            catalog,
+            pods,
+            Arc::clone(addresses),
+            events,
+            Arc::clone(&self.failures),
+        ));
+
+        tasks.spawn("reshard events", watch_reshards(Arc::clone(&context)));
+        tasks.group.spawn_finite("events", send_events);
+        tasks.follow_addresses(client.clone(), self.name.clone(), addresses);
+        context
+    }
+
+    /// Returns `None` if the namespace has no bucket.
+    async fn start_backup(
+        &self,
+        catalog: &Arc<OperatorCatalog>,
+        metrics: &NamespaceMetrics,
+    ) -> anyhow::Result<Option<backup::BackupController>> {
+        let Some(args) = self.backup_args() else {
+            return Ok(None);
+        };
+        let keys_secret = self.settings.encryption_keys_secret.clone();
+        backup::start(
+            &self.process.client,
+            &self.name,
+            args,
+            keys_secret,
+            catalog,
+            metrics,
+        )
+        .await
+    }
+
+    /// The flags for the bucket. Only the operator's own namespace has them.
+    fn backup_args(&self) -> Option<&BackupArgs> {
         let options = &self.process.options;
         (options.namespace == self.name).then_some(&options.backup)
     }
@@ -392,51 +404,41 @@ impl Namespace {
         prometheus.transpose()
     }
 
-    fn pipes(&self, count: IntGauge, lags: &Arc<ConsumerLagStatus>) -> PipeController {
-        let operator = &self.process.options.namespace;
-        PipeController {
-            client: self.process.client.clone(),
-            namespace: self.name.clone(),
-            settings: self.settings.shard_pods(&self.name, operator),
-            lags: Arc::clone(lags),
-            count,
-            apply_cache: ApplyCache::default(),
-        }
-    }
-
     /// The catalog of the namespace's streams, backed by its custom resources.
-    fn catalog(&self, clock: Arc<dyn Clock>) -> anyhow::Result<KubernetesCatalog> {
-        let place = CatalogConfig {
+    fn catalog(&self, clock: Arc<dyn Clock>) -> anyhow::Result<OperatorCatalog> {
+        let config = CatalogConfig {
             namespace: self.name.clone(),
             role: Role::Operator,
             new_streams: NewStreamDefaults::default(),
         };
-        // Quotas apply to API requests. The gateway has enforced them already.
         let client = self.process.client.clone();
+        // Quotas apply to API requests. The gateway has enforced them already.
         let limits = Limits::unlimited();
         let account = self.settings.account()?;
-        Ok(KubernetesCatalog::new(
-            client, place, clock, account, limits,
-        ))
+        let reader = KubernetesCatalog::new(client, config, clock, account, limits);
+        Ok(OperatorCatalog::new(reader))
     }
 }
 
-/// Runs until dropped.
+/// The main loop. It reconciles after each change of the catalog or of a lasting fault, and at an interval. Runs until
+/// dropped.
 async fn reconcile_streams_and_pools(
     streams: &StreamController,
     pools: &PoolController,
     metrics: &NamespaceMetrics,
 ) {
-    let catalog = &streams.catalog;
+    let context = &streams.context;
+    let catalog = &context.catalog;
     let mut versions = catalog.subscribe();
-    let mut faults = streams.health.subscribe();
+    let mut faults = context.health.subscribe();
     let mut pool_conditions = None;
     loop {
         versions.mark_unchanged();
         faults.mark_unchanged();
+
         let before = pool_conditions.as_ref();
         let changes = Box::pin(async {
-            restore_shards(catalog, streams).await;
+            restore_shards(context).await;
             let decisions = streams::reconcile(streams, before).await;
             let conditions = Box::pin(pools::reconcile(pools, &decisions.placements)).await;
             if conditions.is_none() {
@@ -446,10 +448,12 @@ async fn reconcile_streams_and_pools(
         });
         let (decisions, conditions) = reporting_health(streams, pools, before, changes).await;
         pool_conditions = conditions;
+
         let after = pool_conditions.as_ref();
         let statuses = Box::pin(streams::write_statuses(streams, decisions, after));
         reporting_health(streams, pools, after, statuses).await;
         metrics.count_reconcile(&catalog.data_streams(), after);
+
         let interval = if pools.is_rolling_out() {
             ROLLOUT_INTERVAL
         } else {
@@ -504,58 +508,49 @@ fn guarded_clock() -> Arc<GuardedClock> {
 }
 
 /// Recreates deleted `Shard` objects that their stream still needs, and reports them in an event on the `DataStream`.
-async fn restore_shards(catalog: &KubernetesCatalog, streams: &StreamController) {
+async fn restore_shards(context: &Context) {
+    let catalog = &context.catalog;
     let work = "restoring deleted Shard objects";
-    let restored = match catalog.restore_shards().await {
+    let restored = match catalog.recovery().restore_shards().await {
         Ok(restored) => restored,
         Err(failure) => {
             warn!(%failure, "restore of shards failed, retrying");
-            streams
+            context
                 .failures
                 .record(None, work, &failure, Instant::now());
             return;
         }
     };
-    streams.failures.end(None, work);
+    context.failures.end(None, work);
     for Restored { stream, shards } in restored {
-        let message = EventMessage {
-            severity: Severity::Warning,
-            reason: "ShardRestored".to_owned(),
-            action: "Restore".to_owned(),
-            text: format!(
+        let message = EventMessage::warning(
+            "ShardRestored",
+            "Restore",
+            format!(
                 "restored {}, which was deleted although the stream needs it. The operator deletes a shard after its last \
                  record has expired, or with its DataStream",
                 shards.join(", ")
             ),
-        };
+        );
         if let Some(object) = catalog.object(&stream) {
-            streams.events.emit(&object.object_ref(&()), message);
+            context.emit(&object, message);
         }
     }
 }
 
 /// Emits an event on the `Reshard` object for each step of a reshard.
-async fn watch_reshards(
-    events: EventRecorder,
-    catalog: Arc<KubernetesCatalog>,
-    failures: Arc<Failures>,
-) {
+async fn watch_reshards(context: Arc<Context>) {
+    let catalog = &context.catalog;
     let mut versions = catalog.subscribe();
     let mut reported = catalog.snapshot();
     while versions.changed().await.is_ok() {
         let current = catalog.snapshot();
-        report_reshard_steps(&events, &catalog, &failures, &reported, &current);
+        report_reshard_steps(&context, &reported, &current);
         reported = current;
     }
 }
 
-fn report_reshard_steps(
-    events: &EventRecorder,
-    catalog: &KubernetesCatalog,
-    failures: &Failures,
-    reported: &Snapshot,
-    current: &Snapshot,
-) {
+fn report_reshard_steps(context: &Context, reported: &Snapshot, current: &Snapshot) {
     for change in stream_changes(reported, current) {
         let (before, after) = match change {
             StreamChange::Created(after) => (None, after),
@@ -563,12 +558,19 @@ fn report_reshard_steps(
             StreamChange::Deleted(_) => continue,
         };
         // Each step of a reshard fails until its new shards have pods. A reshard that advances is not failing.
-        if before.is_some_and(|it| it.next_shard != after.next_shard) {
-            failures.end(Some(after.name.as_str()), STREAM_TASKS);
+        if before.is_some_and(|before| before.next_shard != after.next_shard) {
+            context
+                .failures
+                .end(Some(after.name.as_str()), STREAM_TASKS);
         }
+
         for (reshard, message) in reshard_events(before, after) {
-            if let Some(object) = catalog.reshard_reference_of(&after.name, reshard) {
-                events.emit(&object, message);
+            if let Some(object) = context
+                .catalog
+                .reshards()
+                .reshard_reference_of(&after.name, reshard)
+            {
+                context.events.emit(&object, message);
             }
         }
     }

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 
 use clap::Parser;
 
-use crate::autoscaling::PrometheusOptions;
+use crate::autoscaling::{BasicAuth, PrometheusOptions};
 use crate::backup::BackupArgs;
 use crate::installations::Settings;
 
@@ -176,18 +176,27 @@ impl Options {
                 ..PrometheusOptions::default()
             });
         }
-        let user = self.prometheus_username.clone();
+
+        let basic_auth = self
+            .prometheus_username
+            .clone()
+            .zip(self.prometheus_password_file.clone())
+            .map(|(user, password_file)| BasicAuth {
+                user,
+                password_file,
+            });
         let mut labels = self.prometheus_label.clone();
         if self.watch == Watch::AllNamespaces {
-            // It would hide the pods of all other namespaces.
+            // A filter on this label would hide the pods of all other namespaces.
             labels.retain(|(name, _)| name != NAMESPACE_LABEL);
         }
+
         Some(PrometheusOptions {
             url: self.prometheus_url.clone().filter(|url| !url.is_empty())?,
             labels,
             headers: self.prometheus_header.clone(),
             bearer_token_file: self.prometheus_bearer_token_file.clone(),
-            basic_auth: user.zip(self.prometheus_password_file.clone()),
+            basic_auth,
             ca_file: self.prometheus_ca_file.clone(),
         })
     }

@@ -19,12 +19,14 @@ use crate::installations::CONFIG_MAP_NAME;
 
 /// Kubernetes waits five seconds before it deletes the objects of a namespace, and with them the operator's permissions.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
-/// Less than the time that the process has to stop.
+/// This is less than the time that the process has to stop.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(8);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 const CONCURRENT_REQUESTS: usize = 32;
+/// Selects the Deployments of operators.
 const OPERATORS: &str = "app.kubernetes.io/component=operator,app.kubernetes.io/part-of=anabranch";
 
+/// Detects that an installation is being removed, and releases its streams.
 pub(crate) struct Removal<'a> {
     pub(crate) client: &'a kube::Client,
     /// Namespace of the streams.
@@ -68,7 +70,8 @@ impl Removal<'_> {
         }
     }
 
-    /// A request that fails is no evidence.
+    /// Whether the namespace, its installation or the operator is being deleted. A failed request does not count as
+    /// evidence.
     async fn is_removed(&self) -> bool {
         if self.is_terminating(self.namespace).await
             || self.is_terminating(self.operator_namespace).await
@@ -81,25 +84,25 @@ impl Removal<'_> {
         }
         let deployments =
             kube::Api::<Deployment>::namespaced(self.client.clone(), self.operator_namespace);
-        let operators = ListParams::default().labels(OPERATORS);
-        let operators = deployments.list_metadata(&operators).await;
-        operators.is_ok_and(|all| all.iter().all(|it| is_deleted(&it.metadata)))
+        let selector = ListParams::default().labels(OPERATORS);
+        let operators = deployments.list_metadata(&selector).await;
+        operators.is_ok_and(|all| all.iter().all(|operator| is_deleted(&operator.metadata)))
     }
 
     async fn is_terminating(&self, namespace: &str) -> bool {
         let namespaces = kube::Api::<Namespace>::all(self.client.clone());
         let found = namespaces.get_metadata(namespace).await;
-        found.is_ok_and(|it| is_deleted(&it.metadata))
+        found.is_ok_and(|namespace| is_deleted(&namespace.metadata))
     }
 
-    /// Returns how many streams still had the finalizer.
+    /// Removes the finalizer from all streams. Returns how many streams still had it.
     async fn release(&self) -> Result<usize, kube::Error> {
         let api = kube::Api::<DataStream>::namespaced(self.client.clone(), self.namespace);
         let streams = api.list_metadata(&ListParams::default()).await?;
         let mut patches = Vec::new();
         for stream in &streams {
             let mut others = stream.finalizers().to_vec();
-            others.retain(|it| it != labels::FINALIZER);
+            others.retain(|name| name != labels::FINALIZER);
             if others.len() < stream.finalizers().len() {
                 patches.push(set_finalizers(&api, &stream.metadata, others));
             }
@@ -118,7 +121,10 @@ pub(crate) async fn restore_finalizer(
 ) -> Result<(), kube::Error> {
     let status = object.status.as_ref();
     let has_records = status.is_some_and(|status| status.stream_uid.is_some());
-    let has_finalizer = object.finalizers().iter().any(|it| it == labels::FINALIZER);
+    let has_finalizer = object
+        .finalizers()
+        .iter()
+        .any(|name| name == labels::FINALIZER);
     if !has_records || has_finalizer || is_deleted(&object.metadata) {
         return Ok(());
     }

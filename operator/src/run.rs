@@ -56,14 +56,17 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
         installations: InstallationMetrics::register(&registry)?,
         namespaces: Metrics::register(&registry, &options.namespace)?,
     };
+
     let tasks = Tasks::default();
     let shutdown = tasks.stop_token();
     let tls = InternalTls::open_optional(options.settings.internal_tls.options().as_ref())?;
     if let Some(tls) = &tls {
         tasks.spawn("certificate reload", tls.follow());
     }
+
     let admin = serve_admin(&options, registry, &tasks).await?;
     let client = client().await?;
+
     let elector = LeaderElector::new(client.clone(), &options.namespace, options.pod_name.clone());
     let mut stop_requested = std::pin::pin!(stop_signal());
     tokio::select! {
@@ -74,6 +77,7 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
         failure = tasks.failure() => return Err(failure.into()),
         () = elector.acquire() => {}
     }
+
     info!(holder = options.pod_name, watch = ?options.watch, "leading");
     let mut controllers = std::pin::pin!(run_as_leader(options, client, tls, &metrics, &tasks));
     let is_lease_lost = tokio::select! {
@@ -113,7 +117,7 @@ async fn run_as_leader(
     tasks: &Tasks,
 ) -> anyhow::Result<()> {
     let shutdown = tasks.stop_token();
-    let own = options.namespace.clone();
+    let own_namespace = options.namespace.clone();
     let settings = options.settings.clone();
     let watch = options.watch;
     let process = Arc::new(Process {
@@ -121,6 +125,7 @@ async fn run_as_leader(
         options,
         metrics: metrics.namespaces.clone(),
     });
+
     let other_namespaces = async {
         match watch {
             Watch::Namespace => Ok(()),
@@ -130,28 +135,35 @@ async fn run_as_leader(
             }
         }
     };
+
     let failures = Arc::default();
     let tls = if settings.internal_tls_managed {
-        let tls =
-            installations::certificates_from_secret(&process, &own, &settings, &failures, tasks);
-        reported(&process, &own, Box::pin(tls)).await?
+        let loading = installations::certificates_from_secret(
+            &process,
+            &own_namespace,
+            &settings,
+            &failures,
+            tasks,
+        );
+        report_failure(&process, &own_namespace, Box::pin(loading)).await?
     } else {
         tls
     };
     let namespace = Namespace {
         process: Arc::clone(&process),
-        name: own.clone(),
+        name: own_namespace.clone(),
         settings,
         tls,
         failures,
     };
-    let running = reported(&process, &own, Box::pin(namespace.run(&shutdown)));
+    let running = report_failure(&process, &own_namespace, Box::pin(namespace.run(&shutdown)));
     tokio::try_join!(running, other_namespaces)?;
     Ok(())
 }
 
-/// Writes a failure of `work` to the conditions in `namespace`, before it ends the process.
-async fn reported<T>(
+/// Runs `work`. If it fails, this writes the error to the conditions in `namespace`, because the process is about to
+/// end.
+async fn report_failure<T>(
     process: &Process,
     namespace: &str,
     work: impl Future<Output = anyhow::Result<T>>,
@@ -164,6 +176,7 @@ async fn reported<T>(
     result
 }
 
+/// Starts the listener for `/healthz`, `/readyz` and `/metrics`.
 async fn serve_admin(
     options: &Options,
     registry: Registry,

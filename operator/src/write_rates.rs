@@ -14,6 +14,14 @@ const AVERAGING_PERIOD: Duration = Duration::from_mins(5);
 /// Minimum period that a rate is averaged over. A shard that is known for a shorter time counts as idle before.
 const PERIOD_MIN: Duration = Duration::from_mins(1);
 
+/// The counters of one pod.
+#[derive(Debug)]
+pub(crate) struct PodCounters {
+    pub(crate) pod: PodName,
+    /// The bytes that the pod has accepted since it started, by shard.
+    pub(crate) accepted_bytes: Vec<(ShardUid, u64)>,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct WriteRates {
     /// Last counter in bytes by pod and shard. Only the leader of a shard counts.
@@ -35,9 +43,9 @@ impl WriteRates {
         Some(now.saturating_duration_since(self.updated_at?))
     }
 
-    /// Adds the counters of all pods that answered: bytes by shard since the pod started. The next answer of a pod that
-    /// did not answer includes the bytes in between. The counters of a restarted pod start at 0.
-    pub(crate) fn update(&mut self, counters: &[(PodName, Vec<(ShardUid, u64)>)], now: Instant) {
+    /// Adds the counters of all pods that answered. If a pod did not answer, its next answer includes the bytes in
+    /// between. The counters of a restarted pod start at 0.
+    pub(crate) fn update(&mut self, counters: &[PodCounters], now: Instant) {
         let elapsed = self.age(now).unwrap_or_default().as_secs_f64();
         self.updated_at = Some(now);
         let decay = (-elapsed / AVERAGING_PERIOD.as_secs_f64()).exp();
@@ -45,8 +53,12 @@ impl WriteRates {
             average.bytes *= decay;
             average.seconds = average.seconds * decay + elapsed;
         }
-        for (pod, shards) in counters {
-            for (shard, count) in shards {
+        for PodCounters {
+            pod,
+            accepted_bytes,
+        } in counters
+        {
+            for (shard, count) in accepted_bytes {
                 let before = self.last_counters.insert((pod.clone(), *shard), *count);
                 let average = self.shards.entry(*shard).or_default();
                 // The first counter of a shard gives no rate: its period is unknown.
@@ -58,6 +70,7 @@ impl WriteRates {
                 average.bytes += written;
             }
         }
+
         // Removes shards without recent writes. A missing shard has the rate 0.
         self.shards.retain(|_, average| {
             average.bytes >= 1.0 || average.seconds < PERIOD_MIN.as_secs_f64()
@@ -99,8 +112,12 @@ mod tests {
         let start = Instant::now();
         for (step, answers) in (0_u32..).zip(updates) {
             let counters = answers.iter().zip(0..);
-            let counters = counters
-                .filter_map(|(count, ordinal)| Some((pod(ordinal), vec![(shard(1), (*count)?)])));
+            let counters = counters.filter_map(|(count, ordinal)| {
+                Some(PodCounters {
+                    pod: pod(ordinal),
+                    accepted_bytes: vec![(shard(1), (*count)?)],
+                })
+            });
             let counters: Vec<_> = counters.collect();
             rates.update(&counters, start + Duration::from_secs(10) * step);
         }

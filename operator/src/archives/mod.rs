@@ -2,7 +2,8 @@
 //!
 //! **Invariant:** it writes only what shard pods have reported. So the operator's clock decides when to ask, and expires no record.
 
+mod controller;
 mod plan;
 mod reconcile;
 
-pub(crate) use reconcile::ArchiveController;
+pub(crate) use controller::ArchiveController;

@@ -14,62 +14,81 @@ use anabranch_domain::{ShardUid, StreamUid, Timestamp};
 const EXPIRY_STEP: Duration = Duration::from_hours(6);
 /// Each archived shard is checked for missing chunks once in this time, at a moment that follows from its UID.
 const AUDIT_INTERVAL_SECS: u64 = 86_400;
-/// Questions of one round that wait for the bucket.
+/// The maximum number of questions in one round for which a pod has to list the bucket.
 const LISTINGS_MAX: usize = 256;
 
-/// The most urgent first.
+/// What to ask the pods about a shard. The most urgent question comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Question {
     /// Whether a closed shard can do without its replicas.
     Archivable,
     /// What had expired when the retention period was raised.
     ExpiredEarlier,
+    /// How far the records of an archived shard have expired.
     Expired,
+    /// Whether the bucket still has all chunks of an archived shard.
     Audit,
 }
 
+/// A question that is due for one shard.
 pub(super) struct Due {
     pub(super) stream: Arc<Stream>,
     pub(super) shard: Arc<Shard>,
     pub(super) question: Question,
 }
 
+struct LastRound {
+    at: Timestamp,
+    retention_hours: HashMap<StreamUid, u32>,
+}
+
+/// Decides in each round which questions are due.
 #[derive(Default)]
 pub(super) struct Schedule {
-    /// The time and the retention periods of the last round.
-    last: Option<(Timestamp, HashMap<StreamUid, u32>)>,
+    last: Option<LastRound>,
     /// What a round has found to be due, and no pod has answered yet.
-    owed: HashSet<(ShardUid, Question)>,
+    unanswered: HashSet<(ShardUid, Question)>,
 }
 
 impl Schedule {
     pub(super) fn round(&mut self, catalog: &Snapshot, now: Timestamp) -> Vec<Due> {
-        let (since, before) = self.last.take().unwrap_or((now, HashMap::new()));
-        let earlier = std::mem::take(&mut self.owed);
+        let last = self.last.take().unwrap_or_else(|| LastRound {
+            at: now,
+            retention_hours: HashMap::new(),
+        });
+        let earlier = std::mem::take(&mut self.unanswered);
         let mut all = Vec::new();
-        let streams = || catalog.streams.values().filter(|it| it.is_serving());
-        for stream in streams().filter(|it| !it.name.is_internal()) {
+        let streams = || {
+            catalog
+                .streams
+                .values()
+                .filter(|stream| stream.is_serving())
+        };
+        for stream in streams().filter(|stream| !stream.name.is_internal()) {
             let horizon = trim_horizon(now, stream.retention_hours);
-            let shorter = before
+            let shorter = last
+                .retention_hours
                 .get(&stream.uid)
-                .filter(|it| **it < stream.retention_hours);
+                .filter(|hours| **hours < stream.retention_hours);
             let former = shorter.map(|hours| trim_horizon(now, *hours));
             for shard in stream.shards.values() {
                 let mut question = periodic_question(shard, horizon, now);
-                let is_new = [
+                // These questions arise at one moment, so they are remembered until a pod has answered.
+                let one_time_questions = [
                     (
                         Question::ExpiredEarlier,
-                        former.is_some_and(|it| oldest(shard) < it),
+                        former.is_some_and(|former| oldest(shard) < former),
                     ),
-                    (Question::Audit, has_audit_between(shard.uid, since, now)),
+                    (Question::Audit, has_audit_between(shard.uid, last.at, now)),
                 ];
-                for (owed, is_new) in is_new {
-                    let is_owed = is_new || earlier.contains(&(shard.uid, owed));
-                    if is_owed && shard.archive.is_some_and(Archive::has_records) {
-                        self.owed.insert((shard.uid, owed));
-                        question = Some(question.map_or(owed, |it| it.min(owed)));
+                for (one_time, is_new) in one_time_questions {
+                    let is_due = is_new || earlier.contains(&(shard.uid, one_time));
+                    if is_due && shard.archive.is_some_and(Archive::has_records) {
+                        self.unanswered.insert((shard.uid, one_time));
+                        question = Some(question.map_or(one_time, |other| other.min(one_time)));
                     }
                 }
+
                 all.extend(question.map(|question| Due {
                     stream: Arc::clone(stream),
                     shard: Arc::clone(shard),
@@ -77,23 +96,31 @@ impl Schedule {
                 }));
             }
         }
-        let retentions = streams().map(|it| (it.uid, it.retention_hours));
-        self.last = Some((now, retentions.collect()));
-        all.sort_by_key(|it| it.question);
-        let from_memory = all.partition_point(|it| it.question == Question::Archivable);
+
+        let retentions = streams().map(|stream| (stream.uid, stream.retention_hours));
+        self.last = Some(LastRound {
+            at: now,
+            retention_hours: retentions.collect(),
+        });
+
+        all.sort_by_key(|due| due.question);
+        let from_memory = all.partition_point(|due| due.question == Question::Archivable);
         all.truncate(from_memory + LISTINGS_MAX);
         all
     }
 
     pub(super) fn note_answered(&mut self, due: &Due) {
-        self.owed.remove(&(due.shard.uid, due.question));
+        self.unanswered.remove(&(due.shard.uid, due.question));
     }
 }
 
 /// No unexpired record of the shard is older.
 fn oldest(shard: &Shard) -> Timestamp {
-    let expired_before = shard.archive.map(|it| it.expired_before);
-    (shard.created.minus(CLOCK_SKEW_MAX)).max(expired_before.unwrap_or_default())
+    let expired_before = shard.archive.map(|archive| archive.expired_before);
+    shard
+        .created
+        .minus(CLOCK_SKEW_MAX)
+        .max(expired_before.unwrap_or_default())
 }
 
 fn periodic_question(shard: &Shard, horizon: Timestamp, now: Timestamp) -> Option<Question> {
@@ -107,6 +134,7 @@ fn periodic_question(shard: &Shard, horizon: Timestamp, now: Timestamp) -> Optio
     (is_due && archive.has_records()).then_some(Question::Expired)
 }
 
+/// Whether the daily audit of `shard` falls between `since` and `now`.
 fn has_audit_between(shard: ShardUid, since: Timestamp, now: Timestamp) -> bool {
     let offset = u64::try_from(shard.to_bits() % u128::from(AUDIT_INTERVAL_SECS)).unwrap_or(0);
     let day = |time: Timestamp| time.as_secs().saturating_add(offset) / AUDIT_INTERVAL_SECS;
@@ -116,12 +144,14 @@ fn has_audit_between(shard: ShardUid, since: Timestamp, now: Timestamp) -> bool 
 /// The archive of a shard, if each of its replicas has reported one with the same records.
 pub(super) fn agreed(answers: &[Option<Archive>]) -> Option<Archive> {
     let (first, others) = answers.split_first()?;
-    (others.iter()).try_fold((*first)?, |all, answer| all.merge((*answer)?))
+    others
+        .iter()
+        .try_fold((*first)?, |all, answer| all.merge((*answer)?))
 }
 
 /// What to record after a pod has reported `answer` for a shard with the archive `known`.
 pub(super) fn advanced(known: Archive, answer: Archive, question: Question) -> Option<Archive> {
-    let merged = known.merge(answer).filter(|it| *it != known)?;
+    let merged = known.merge(answer).filter(|merged| *merged != known)?;
     let is_worth_a_write = match question {
         Question::ExpiredEarlier => true,
         Question::Expired => known.expired_before.plus(EXPIRY_STEP) <= merged.expired_before,

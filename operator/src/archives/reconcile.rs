@@ -1,35 +1,28 @@
 //! Asks the shard pods about closed shards, and writes their answers.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anabranch_catalog::Catalog as _;
-use anabranch_catalog_kube::{Archiving, KubernetesCatalog, with_causes};
+use anabranch_catalog_kube::{Archiving, with_causes};
 use anabranch_domain::ShardUid;
 use anabranch_domain::feature_level::{self, FeatureLevel};
 use anabranch_domain::tiering::Archive;
 use anabranch_process::{Clock as _, SystemClock};
-use anabranch_shard_api::{RemoteShards, ShardClient as _, with_serving_pods};
+use anabranch_shard_api::{ArchiveCheck, ShardClient as _, with_serving_pods};
 use futures_util::stream::{self, StreamExt as _};
 use tokio::time::sleep;
-use tracing::{debug, info, warn};
+use tracing::{debug, info, instrument, warn};
 
+use super::controller::ArchiveController;
 use super::plan::{Due, Question, Schedule, advanced, agreed};
-use crate::failures::Failures;
 
-/// In the text of a failure.
+/// Names the work in the text of a failure.
 const WORK: &str = "archiving closed shards";
 const INTERVAL: Duration = Duration::from_secs(15);
-/// A write can meet a conflict, but not in so many rounds in a row.
+/// After this many rounds in a row, a write that has no effect is not explained by conflicts.
 const ATTEMPTS_MAX: u32 = 4;
 const CONCURRENT_SHARDS: usize = 16;
-
-pub(crate) struct ArchiveController {
-    pub(crate) catalog: Arc<KubernetesCatalog>,
-    pub(crate) pods: Arc<RemoteShards>,
-    pub(crate) failures: Arc<Failures>,
-}
 
 impl ArchiveController {
     /// Runs until dropped.
@@ -40,34 +33,40 @@ impl ArchiveController {
             if let Err(failure) = self.round(&mut schedule, &mut attempts).await {
                 warn!(%failure, "archived shards not written, retrying");
                 let error = with_causes(failure.as_ref());
-                self.failures.record(None, WORK, &error, Instant::now());
+                self.context
+                    .failures
+                    .record(None, WORK, &error, Instant::now());
             } else {
-                self.failures.end(None, WORK);
+                self.context.failures.end(None, WORK);
             }
             sleep(INTERVAL).await;
         }
     }
 
-    /// `attempts` counts the rounds that have written the archive of a shard that still has none.
+    /// Asks the questions that are due, and writes the answers. For each shard that still has no archive, `attempts`
+    /// counts the rounds that have written one.
+    #[instrument(skip_all, fields(namespace = self.context.namespace))]
     async fn round(
         &self,
         schedule: &mut Schedule,
         attempts: &mut HashMap<ShardUid, u32>,
     ) -> anyhow::Result<()> {
-        let catalog = self.catalog.snapshot();
+        let catalog = self.context.catalog.snapshot();
         let mut all = schedule.round(&catalog, SystemClock.now());
         let is_new = |due: &Due| due.question == Question::Archivable;
         if all.iter().any(is_new) {
-            let levels = self.pods.feature_levels(&catalog).await;
+            let levels = self.shards.feature_levels(&catalog).await;
             if let Err(reason) = feature_level::require(FeatureLevel::ARCHIVES, &levels) {
                 debug!(%reason, "closed shards keep their replicas");
                 all.retain(|due| !is_new(due));
             }
         }
+
         let mut questions = Vec::new();
         for due in &all {
             questions.push(async move { (due, self.ask(due).await) });
         }
+
         let answers = stream::iter(questions).buffer_unordered(CONCURRENT_SHARDS);
         let mut answered = Vec::new();
         let mut writes = Vec::new();
@@ -89,26 +88,38 @@ impl ArchiveController {
                 }
             }
         }
+
         // Until records have left the volumes, a release without a bucket can still take over.
-        if !self.catalog.has_archived_records() && !writes.iter().any(|it| it.archive.has_records())
+        if !self.context.catalog.archives().has_archived_records()
+            && !writes.iter().any(|write| write.archive.has_records())
         {
-            writes.retain(|it| it.shard.archive.is_some());
+            writes.retain(|write| write.shard.archive.is_some());
         }
-        self.catalog.archive_shards(&writes).await?;
+        self.context
+            .catalog
+            .archives()
+            .archive_shards(&writes)
+            .await?;
+
         let earlier = std::mem::take(attempts);
         for due in answered {
             schedule.note_answered(due);
         }
-        for it in writes.iter().filter(|it| it.shard.archive.is_none()) {
+        for write in writes.iter().filter(|write| write.shard.archive.is_none()) {
             let count = earlier
-                .get(&it.shard.uid)
-                .map_or(1, |it| it.saturating_add(1));
-            attempts.insert(it.shard.uid, count);
+                .get(&write.shard.uid)
+                .map_or(1, |count| count.saturating_add(1));
+            attempts.insert(write.shard.uid, count);
             if count == 1 {
-                info!(stream = %it.stream, shard = %it.shard.id, "archiving closed shard");
+                info!(stream = %write.stream, shard = %write.shard.id, "archiving closed shard");
             }
         }
-        self.catalog.clear_replicas_of_archived_shards().await?;
+
+        self.context
+            .catalog
+            .archives()
+            .clear_replicas_of_archived_shards()
+            .await?;
         anyhow::ensure!(
             attempts.values().all(|it| *it < ATTEMPTS_MAX),
             "the definition of Shard lacks spec.archive: apply the CRDs of this release"
@@ -116,15 +127,22 @@ impl ArchiveController {
         Ok(())
     }
 
-    /// Returns what to record.
+    /// Returns the archive to record, if any. For a first archive, all replicas must agree. Afterwards, one answer is
+    /// enough.
     async fn ask(&self, due: &Due) -> Result<Option<Archive>, String> {
         let shard = with_serving_pods(&due.stream, &due.shard);
-        let target = (&*due.stream, &*shard);
-        let is_audit = due.question == Question::Audit;
+        let check = if due.question == Question::Audit {
+            ArchiveCheck::Audit
+        } else {
+            ArchiveCheck::Regular
+        };
         let mut answers = Vec::new();
         let mut failure = "no pod knows the shard".to_owned();
         for pod in &shard.replicas {
-            let answer = self.pods.describe_archive(target, pod, is_audit).await;
+            let answer = self
+                .archives
+                .describe_archive(&due.stream, &shard, pod, check)
+                .await;
             match (shard.archive, answer) {
                 (None, Ok(None)) => return Ok(None),
                 (None, answer) => answers.push(answer?),
@@ -135,6 +153,7 @@ impl ArchiveController {
                 (Some(_), Err(error)) => failure = error,
             }
         }
+
         match shard.archive {
             None => Ok(agreed(&answers)),
             Some(_) => Err(failure),

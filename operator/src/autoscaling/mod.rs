@@ -9,6 +9,7 @@
 //! **Invariant:** only `streams` writes the status of a `DataStream`. It reads the autoscaler's part from
 //! [`StatusCache`].
 
+mod controller;
 mod metrics;
 mod observe;
 mod pod_load;
@@ -19,7 +20,7 @@ mod samples;
 mod status;
 mod status_cache;
 
+pub use controller::Autoscaling;
 pub use metrics::AutoscalingMetrics;
-pub use prometheus::{Prometheus, PrometheusOptions};
-pub use reconcile::Autoscaling;
+pub use prometheus::{BasicAuth, Prometheus, PrometheusOptions};
 pub use status_cache::StatusCache;

@@ -3,14 +3,13 @@
 //! All pods are asked at the same time, so a silent pod costs a round one timeout, however many streams it serves.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_autoscale::Reading;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::{PodName, ShardUid, Timestamp};
 use anabranch_process::Clock;
-use anabranch_shard_api::RemoteShards;
+use anabranch_shard_api::RemoteLoads;
 use futures_util::future::join_all;
 use tokio::time::timeout;
 use tracing::{info, warn};
@@ -20,7 +19,7 @@ use super::prometheus::Prometheus;
 use super::status::Sources;
 
 const POD_TIMEOUT: Duration = Duration::from_secs(3);
-/// For a pod that did not respond to its last call.
+/// The shorter time limit for a pod that did not respond to its last call.
 const SILENT_POD_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// An open shard to measure.
@@ -31,10 +30,10 @@ pub(super) struct MeasuredShard {
     pub pods: Vec<PodName>,
 }
 
-/// The load of all pods at the last measurement, and the way to their sketches.
+/// Measures the load of the pods, keeps the last measurement, and fetches load sketches.
 pub(super) struct Observer {
     prometheus: Option<Prometheus>,
-    remote: Arc<RemoteShards>,
+    remote: RemoteLoads,
     pods: BTreeMap<PodName, PodLoad>,
     /// Pods that did not respond to their last call.
     silent: HashSet<PodName>,
@@ -43,14 +42,14 @@ pub(super) struct Observer {
     is_failing: bool,
 }
 
-/// What a measurement took.
+/// What one measurement needed, for the metrics.
 pub(super) struct Measurement {
     pub asked_pods: usize,
     pub is_prometheus_failing: bool,
 }
 
 impl Observer {
-    pub(super) fn new(prometheus: Option<Prometheus>, remote: Arc<RemoteShards>) -> Self {
+    pub(super) fn new(prometheus: Option<Prometheus>, remote: RemoteLoads) -> Self {
         Self {
             prometheus,
             remote,
@@ -75,6 +74,7 @@ impl Observer {
         }
         self.pods.retain(|pod, _| newest_shards.contains_key(pod));
         self.silent.retain(|pod| newest_shards.contains_key(pod));
+
         let queried = match &self.prometheus {
             Some(prometheus) if !shards.is_empty() => Some(prometheus.samples(clock.now()).await),
             _ => None,
@@ -84,6 +84,7 @@ impl Observer {
             Err(failure) => (None, Some(format!("{failure:#}"))),
         };
         self.query_failure = failure;
+
         let now = clock.now();
         let uncovered = newest_shards.iter().filter(|(pod, opened_at)| {
             let known = self.pods.get(**pod).zip(samples.as_ref());
@@ -95,11 +96,12 @@ impl Observer {
         for pod in newest_shards.into_keys() {
             let response = responses.remove(pod);
             if let Some(response) = &response {
-                self.note(pod, *response != Err(NoReports::NoResponse));
+                self.record_response(pod, *response != Err(NoReports::NoResponse));
             }
             let load = self.pods.entry(pod.clone()).or_default();
             load.update(samples.as_mut(), response, now);
         }
+
         self.log_failure(now);
         Measurement {
             asked_pods,
@@ -119,7 +121,7 @@ impl Observer {
         shards: impl IntoIterator<Item = &'a MeasuredShard>,
         now: Timestamp,
     ) -> Sources {
-        let names: HashSet<_> = shards.into_iter().flat_map(|it| &it.pods).collect();
+        let names: HashSet<_> = shards.into_iter().flat_map(|shard| &shard.pods).collect();
         let mut pods = self.pods.iter().filter(|(pod, _)| names.contains(pod));
         Sources {
             has_prometheus: self.prometheus.is_some(),
@@ -129,7 +131,8 @@ impl Observer {
         }
     }
 
-    /// The sketches of these shards, with one call to each pod that takes their puts and has not just been silent.
+    /// Fetches the load sketches of `shards`. It calls each pod once that receives their puts and has responded in this
+    /// round.
     pub(super) async fn sketches(
         &mut self,
         shards: &[&MeasuredShard],
@@ -146,17 +149,18 @@ impl Observer {
                 by_pod.entry(pod).or_default().push(shard.uid);
             }
         }
+
         let calls = by_pod.iter().map(|(pod, uids)| {
             let call = self.remote.sketches(pod, uids);
-            self.in_time(pod, call)
+            self.call_with_timeout(pod, call)
         });
         let responses = join_all(calls).await;
         let mut heaviest = HashMap::<ShardUid, LoadSketch>::new();
         for (pod, response) in by_pod.into_keys().zip(responses) {
-            self.note(pod, response.is_some());
+            self.record_response(pod, response.is_some());
             // After a change of the leader, two pods have a sketch.
             for (uid, sketch) in response.into_iter().flatten() {
-                let before = heaviest.get(&uid).map_or(0.0, |it| it.weight(now));
+                let before = heaviest.get(&uid).map_or(0.0, |known| known.weight(now));
                 if sketch.weight(now) > before {
                     heaviest.insert(uid, sketch);
                 }
@@ -166,7 +170,7 @@ impl Observer {
     }
 
     async fn reports_of<'a>(&self, pod: &'a PodName) -> (&'a PodName, Response) {
-        let response = match self.in_time(pod, self.remote.reports(pod)).await {
+        let response = match self.call_with_timeout(pod, self.remote.reports(pod)).await {
             Some(Some(reports)) => Ok(reports),
             Some(None) => Err(NoReports::EarlierRelease),
             None => Err(NoReports::NoResponse),
@@ -174,7 +178,7 @@ impl Observer {
         (pod, response)
     }
 
-    async fn in_time<T, E>(
+    async fn call_with_timeout<T, E>(
         &self,
         pod: &PodName,
         call: impl Future<Output = Result<T, E>>,
@@ -187,7 +191,7 @@ impl Observer {
         timeout(limit, call).await.ok()?.ok()
     }
 
-    fn note(&mut self, pod: &PodName, has_responded: bool) {
+    fn record_response(&mut self, pod: &PodName, has_responded: bool) {
         if has_responded {
             self.silent.remove(pod);
         } else {

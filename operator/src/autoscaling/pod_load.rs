@@ -35,38 +35,57 @@ impl fmt::Display for NoReports {
 
 pub(super) type Response = Result<PodReports, NoReports>;
 
+#[derive(Debug, Clone, Copy)]
+struct OngoingGap {
+    gap: Gap,
+    since: Timestamp,
+}
+
 /// What is known of the load of one pod.
 #[derive(Debug, Default)]
 pub(super) struct PodLoad {
-    /// Names the pod's series. Only the pod itself tells it.
+    /// The value of the label `reporter` in the pod's series. The operator learns it only from the pod itself.
     reporter: Option<String>,
     sample: Option<PodSample>,
     no_reports: Option<NoReports>,
     /// What Prometheus lacks although the pod responds, and since when.
-    gap: Option<(Gap, Timestamp)>,
+    gap: Option<OngoingGap>,
 }
 
 impl PodLoad {
     /// Whether Prometheus has a fresh sample that covers the pod's newest shard, which opened at `opened_at`.
-    pub(super) fn is_covered(&self, by: &Samples, opened_at: Timestamp, now: Timestamp) -> bool {
-        let sample = self.reporter.as_ref().and_then(|it| by.get(it));
+    pub(super) fn is_covered(
+        &self,
+        samples: &Samples,
+        opened_at: Timestamp,
+        now: Timestamp,
+    ) -> bool {
+        let sample = self
+            .reporter
+            .as_ref()
+            .and_then(|reporter| samples.get(reporter));
         sample
-            .and_then(|it| it.as_ref().ok())
-            .is_some_and(|it| it.at >= opened_at && now.saturating_since(it.at) <= FRESH_FOR)
+            .and_then(|sample| sample.as_ref().ok())
+            .is_some_and(|sample| {
+                sample.at >= opened_at && now.saturating_since(sample.at) <= FRESH_FOR
+            })
     }
 
-    /// Takes the results of a round. `samples` is `None` without a response from Prometheus, and `response` if the pod
-    /// was not asked.
+    /// Records the results of a round. `samples` is `None` if Prometheus has not responded. `response` is `None` if the
+    /// pod was not asked.
     pub(super) fn update(
         &mut self,
         samples: Option<&mut Samples>,
         response: Option<Response>,
         now: Timestamp,
     ) {
-        self.no_reports = response.as_ref().and_then(|it| it.as_ref().err().copied());
+        self.no_reports = response
+            .as_ref()
+            .and_then(|response| response.as_ref().err().copied());
         if self.no_reports == Some(NoReports::EarlierRelease) {
             self.reporter = None;
         }
+
         let own = response.and_then(Result::ok).map(|reports| {
             self.reporter = Some(reports.reporter);
             PodSample {
@@ -75,11 +94,17 @@ impl PodLoad {
             }
         });
         let scraped = samples.map(|samples| {
-            let sample = self.reporter.as_ref().and_then(|it| samples.remove(it));
+            let sample = self
+                .reporter
+                .as_ref()
+                .and_then(|reporter| samples.remove(reporter));
             sample.unwrap_or(Err(Gap::NoSeries))
         });
         self.gap = match (&scraped, &own) {
-            (Some(Err(gap)), Some(_)) => Some((*gap, self.gap.map_or(now, |(_, since)| since))),
+            (Some(Err(gap)), Some(_)) => Some(OngoingGap {
+                gap: *gap,
+                since: self.gap.map_or(now, |ongoing| ongoing.since),
+            }),
             _ => None,
         };
         self.sample = own.or(scraped.and_then(Result::ok));
@@ -87,15 +112,21 @@ impl PodLoad {
 
     /// The load of a shard on this pod. `None` if it is unknown.
     pub(super) fn reading(&self, shard: ShardUid, opened_at: Timestamp) -> Option<Reading> {
-        let sample = self.sample.as_ref().filter(|it| it.at >= opened_at)?;
+        let sample = self
+            .sample
+            .as_ref()
+            .filter(|sample| sample.at >= opened_at)?;
         let report = sample.by_shard.get(&shard).copied();
         Reading::new(sample.at, report.unwrap_or(LoadReport::IDLE)).ok()
     }
 
     /// Whether the pod has recently counted puts to the shard, and so has a current sketch of it.
     pub(super) fn has_writes(&self, shard: ShardUid) -> bool {
-        let report = self.sample.as_ref().and_then(|it| it.by_shard.get(&shard));
-        report.is_some_and(|it| it.peak > 0.0)
+        let report = self
+            .sample
+            .as_ref()
+            .and_then(|sample| sample.by_shard.get(&shard));
+        report.is_some_and(|report| report.peak > 0.0)
     }
 
     pub(super) fn no_reports(&self) -> Option<NoReports> {
@@ -104,7 +135,7 @@ impl PodLoad {
 
     /// What Prometheus has lacked for longer than the start of a pod explains.
     pub(super) fn lasting_gap(&self, now: Timestamp) -> Option<Gap> {
-        let (gap, since) = self.gap?;
+        let OngoingGap { gap, since } = self.gap?;
         (now.saturating_since(since) >= GAP_TOLERATED_FOR).then_some(gap)
     }
 }

@@ -18,10 +18,11 @@ pub(super) fn limits(object: &DataStream) -> WriteLimits {
     }
 }
 
-/// The children of a shard whose volumes were rolled back take records, which a restore from the bucket would lose.
+/// Whether the stream has lost records. It must then not be resharded: the children of a shard whose volumes were
+/// rolled back would accept records, and a restore from the bucket would lose them.
 pub(super) fn has_lost_data(object: &DataStream) -> bool {
     let status = object.status.as_ref();
-    status.is_some_and(|it| holds(&it.conditions, ConditionType::DataLost))
+    status.is_some_and(|status| holds(&status.conditions, ConditionType::DataLost))
 }
 
 pub(super) fn settings(object: &DataStream) -> ScalingSettings<'_> {

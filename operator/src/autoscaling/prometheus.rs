@@ -1,9 +1,10 @@
 //! Sends the query for the load reports to the HTTP API of Prometheus.
 
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anabranch_domain::Timestamp;
-use anabranch_user_files::{read_pem, read_text};
+use anabranch_user_files::{read_pem, read_text, tls};
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
@@ -33,11 +34,16 @@ pub struct PrometheusOptions {
     /// Additional request headers, such as a tenant ID.
     pub headers: Vec<(String, String)>,
     /// A file with a bearer token. It is read for each query, because tokens are rotated.
-    pub bearer_token_file: Option<std::path::PathBuf>,
-    /// The user name, and a file with the password.
-    pub basic_auth: Option<(String, std::path::PathBuf)>,
+    pub bearer_token_file: Option<PathBuf>,
+    pub basic_auth: Option<BasicAuth>,
     /// A PEM file with CA certificates that replace those of the system.
-    pub ca_file: Option<std::path::PathBuf>,
+    pub ca_file: Option<PathBuf>,
+}
+
+#[derive(Debug, Clone)]
+pub struct BasicAuth {
+    pub user: String,
+    pub password_file: PathBuf,
 }
 
 /// A client of the Prometheus HTTP API.
@@ -51,7 +57,7 @@ impl Prometheus {
     /// For the shard pods of `namespace`.
     pub fn new(options: PrometheusOptions, namespace: &str) -> anyhow::Result<Self> {
         let connector = hyper_rustls::HttpsConnectorBuilder::new()
-            .with_tls_config(tls(options.ca_file.as_deref())?)
+            .with_tls_config(tls_config(options.ca_file.as_deref())?)
             .https_or_http()
             .enable_http1()
             .build();
@@ -83,15 +89,17 @@ impl Prometheus {
             let name = HeaderName::try_from(name).context("invalid header name")?;
             request = request.header(name, HeaderValue::try_from(value)?);
         }
+
         let request = request.body(Full::new(Bytes::from(body)))?;
+
         let response = self.client.request(request).await?;
         let status = response.status();
         let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX);
         let bytes = body
             .collect()
             .await
-            .map_err(|error| anyhow::anyhow!(error))?;
-        let bytes = bytes.to_bytes();
+            .map_err(|error| anyhow::anyhow!(error))?
+            .to_bytes();
         if !status.is_success() {
             let text = String::from_utf8_lossy(&bytes[..bytes.len().min(200)]).into_owned();
             bail!("response {status}: {text}");
@@ -102,15 +110,19 @@ impl Prometheus {
     fn credentials(&self) -> anyhow::Result<Option<HeaderValue>> {
         /// The size limit of a Secret.
         const SECRET_BYTES_MAX: u64 = 1 << 20;
-        let read = |path: &std::path::Path| {
+        let read = |path: &Path| {
             read_text(path, SECRET_BYTES_MAX)
                 .map(|text| text.trim().to_owned())
                 .with_context(|| format!("read {}", path.display()))
         };
         let text = if let Some(path) = &self.options.bearer_token_file {
             format!("Bearer {}", read(path)?)
-        } else if let Some((user, path)) = &self.options.basic_auth {
-            let pair = format!("{user}:{}", read(path)?);
+        } else if let Some(BasicAuth {
+            user,
+            password_file,
+        }) = &self.options.basic_auth
+        {
+            let pair = format!("{user}:{}", read(password_file)?);
             let encoded = base64_simd::STANDARD.encode_to_string(pair);
             format!("Basic {encoded}")
         } else {
@@ -122,7 +134,7 @@ impl Prometheus {
     }
 }
 
-fn tls(ca_file: Option<&std::path::Path>) -> anyhow::Result<rustls::ClientConfig> {
+fn tls_config(ca_file: Option<&Path>) -> anyhow::Result<rustls::ClientConfig> {
     let mut roots = rustls::RootCertStore::empty();
     if let Some(path) = ca_file {
         let pem = read_pem(path).with_context(|| format!("read {}", path.display()))?;
@@ -130,15 +142,12 @@ fn tls(ca_file: Option<&std::path::Path>) -> anyhow::Result<rustls::ClientConfig
             roots.add(certificate?)?;
         }
     } else {
-        let native = rustls_native_certs::load_native_certs();
-        roots.add_parsable_certificates(native.certs);
+        roots.add_parsable_certificates(tls::system_authorities());
     }
-    Ok(rustls::ClientConfig::builder()
-        .with_root_certificates(roots)
-        .with_no_client_auth())
+    Ok(tls::client_trusting(roots))
 }
 
-/// The address of instant queries. Parameters at the end of `base` stay.
+/// The URL for instant queries. It keeps the parameters at the end of `base`.
 fn query_url(base: &str) -> String {
     let (path, parameters) = base.split_at(base.find('?').unwrap_or(base.len()));
     format!("{}/api/v1/query{parameters}", path.trim_end_matches('/'))

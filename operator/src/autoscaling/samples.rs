@@ -16,7 +16,8 @@ use anabranch_shard_api::load_reports::{SIGNALS, from_values};
 use anyhow::{Context as _, bail};
 use serde::Deserialize;
 
-/// The default scrape interval of Prometheus, the latency offset of `VictoriaMetrics`, and some slack.
+/// An older sample is not used. This covers the default scrape interval of Prometheus, the latency offset of
+/// `VictoriaMetrics`, and some slack.
 const AGE_MAX: Duration = Duration::from_mins(2);
 
 /// All reports of a pod at one time.
@@ -44,7 +45,7 @@ impl fmt::Display for Gap {
     }
 }
 
-/// By reporter.
+/// The sample of each pod, by the label `reporter`.
 pub(super) type Samples = HashMap<String, Result<PodSample, Gap>>;
 
 /// The query for the pods of `namespace` whose series have all of `labels`.
@@ -54,8 +55,10 @@ pub(super) fn query(namespace: &str, labels: &[(String, String)]) -> String {
         format!("{name}=\"{value}\"")
     });
     // The name of a namespace has no special character of a regular expression.
-    let matchers = std::iter::once(format!("reporter=~\"{namespace}/.+\"")).chain(others);
-    let matchers = matchers.collect::<Vec<_>>().join(",");
+    let matchers = std::iter::once(format!("reporter=~\"{namespace}/.+\""))
+        .chain(others)
+        .collect::<Vec<_>>()
+        .join(",");
     include_str!("query.promql").replace("$matchers", &matchers)
 }
 
@@ -91,9 +94,9 @@ struct Labels<'a> {
     signal: Cow<'a, str>,
 }
 
-/// What came back of one pod.
+/// The series of one pod in a response.
 #[derive(Default)]
-struct Parts {
+struct PodSeries {
     age: Option<Duration>,
     reports: Option<usize>,
     by_shard: HashMap<ShardUid, [f64; SIGNALS.len()]>,
@@ -107,16 +110,17 @@ pub(super) fn parse(bytes: &[u8], now: Timestamp) -> anyhow::Result<Samples> {
         Some(data) if response.status == "success" => data,
         _ => bail!("response: {}", response.error.unwrap_or(response.status)),
     };
-    let mut pods = HashMap::<&str, Parts>::new();
+    let mut pods = HashMap::<&str, PodSeries>::new();
     for series in &data.result {
         pods.entry(&series.metric.reporter).or_default().add(series);
     }
-    let samples = pods.into_iter();
-    let samples = samples.map(|(reporter, parts)| (reporter.to_owned(), parts.sample(now)));
+    let samples = pods
+        .into_iter()
+        .map(|(reporter, parts)| (reporter.to_owned(), parts.sample(now)));
     Ok(samples.collect())
 }
 
-impl Parts {
+impl PodSeries {
     fn add(&mut self, series: &Series<'_>) {
         let (evaluated_at, text) = &series.value;
         let number = text.parse().unwrap_or(f64::NAN);
@@ -138,8 +142,9 @@ impl Parts {
 
     fn sample(self, now: Timestamp) -> Result<PodSample, Gap> {
         let (age, reports) = self.age.zip(self.reports).ok_or(Gap::NoSeries)?;
-        let by_shard = self.by_shard.into_iter();
-        let by_shard: HashMap<_, _> = by_shard
+        let by_shard: HashMap<_, _> = self
+            .by_shard
+            .into_iter()
             .map(|(uid, values)| (uid, from_values(values)))
             .collect();
         if age > AGE_MAX {

@@ -19,7 +19,7 @@ const LOAD_CHANGE_MIN: f64 = 0.1;
 pub(super) struct Sources {
     pub has_prometheus: bool,
     pub prometheus_failure: Option<String>,
-    /// One of the pods that were asked in vain.
+    /// One of the pods that were asked and gave no reports, with the cause.
     pub pod_without_reports: Option<(PodName, NoReports)>,
 }
 
@@ -55,8 +55,12 @@ fn status(
     let plan = &decision.plan;
     let is_repeated = before.is_some_and(|before| {
         before.recommended_shards == plan.desired_shards
-            && (before.last_decision.as_deref()).is_some_and(|text| text.starts_with(DRY_RUN))
+            && before
+                .last_decision
+                .as_deref()
+                .is_some_and(|text| text.starts_with(DRY_RUN))
     });
+
     let mut status = before.cloned().unwrap_or_default();
     status.current_shards = plan.open_shards;
     status.recommended_shards = plan.desired_shards;
@@ -65,6 +69,7 @@ fn status(
     // Rounded down to the minute, because the exact time changes in each round.
     let minute = |at: Timestamp| Timestamp::from_secs(at.as_secs() / 60 * 60);
     status.next_merge_at = plan.next_merge_at.and_then(|at| time(minute(at)));
+
     let reported = status.load.as_deref().and_then(|text| text.parse().ok());
     let is_near =
         |reported: f64| (reported - plan.load).abs() <= LOAD_CHANGE_MIN * plan.load.max(1.0);
@@ -72,6 +77,7 @@ fn status(
         status.load = Some(format!("{:.1}", plan.load));
     }
     status.throttled = Some(format!("{:.0}%", plan.refused_share * 100.0));
+
     let last_decision = match &decision.action {
         ScalingAction::Reshard(change) => Some(change.reason.clone()),
         // A dry run repeats its decision in each round, with other numbers. The status keeps the first.
@@ -112,14 +118,15 @@ fn scaling_limited(decision: &ScalingDecision) -> ConditionUpdate {
 fn metrics(plan: &Plan, sources: &Sources) -> ConditionUpdate {
     let kind = ConditionType::MetricsAvailable;
     // Without a silent pod, only a new shard is unmeasured, and only until the next round.
-    let silent = sources.pod_without_reports.as_ref();
-    let unknown = silent.filter(|_| plan.unmeasured > 0).map(|(pod, cause)| {
+    let unknown = sources.pod_without_reports.as_ref().filter(|_| plan.unmeasured > 0).map(|(pod, cause)| {
         let unknown = plan.unmeasured;
-let open = plan.open_shards;
+        let open = plan.open_shards;
         format!("the load of {unknown} of {open} open shards is unknown, so no shards are merged: pod {pod} {cause}")
     });
-    let fallback = sources.prometheus_failure.as_ref();
-    let fallback = fallback.map(|failure| format!("asking the shard pods, because {failure}"));
+    let fallback = sources
+        .prometheus_failure
+        .as_ref()
+        .map(|failure| format!("asking the shard pods, because {failure}"));
     let problems: Vec<_> = unknown.into_iter().chain(fallback).collect();
     if !problems.is_empty() {
         return ConditionUpdate::does_not_hold(
@@ -128,6 +135,7 @@ let open = plan.open_shards;
             problems.join("; "),
         );
     }
+
     let message = if sources.has_prometheus {
         "Prometheus and the shard pods provide the load"
     } else {

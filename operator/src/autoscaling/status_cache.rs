@@ -1,10 +1,10 @@
 //! The autoscaler's part of each stream's status, for the reconciler that writes statuses.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
 
 use anabranch_crds::condition::ConditionUpdate;
 use anabranch_crds::data_stream::AutoscalingStatus;
+use parking_lot::Mutex;
 
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct StreamReport {
@@ -20,18 +20,18 @@ pub struct StatusCache(Mutex<BTreeMap<String, StreamReport>>);
 impl StatusCache {
     /// None until the autoscaler has checked the stream.
     pub fn read(&self, object: &str) -> Option<StreamReport> {
-        let reports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let reports = self.0.lock();
         reports.get(object).cloned()
     }
 
     pub fn write(&self, object: &str, report: StreamReport) {
-        let mut reports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reports = self.0.lock();
         reports.insert(object.to_owned(), report);
     }
 
     /// Drops the reports of all other objects.
     pub fn retain(&self, objects: &BTreeSet<String>) {
-        let mut reports = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reports = self.0.lock();
         reports.retain(|object, _| objects.contains(object));
     }
 }

@@ -1,61 +1,68 @@
-//! A namespace, as a round of the backup sees it.
+//! Implements [`Installation`] for a namespace, which gives a round of the backup the catalog, the manifests, the
+//! Secrets and the shard pods.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use anabranch_backup::{Installation, Resources};
 use anabranch_catalog::Catalog as _;
-use anabranch_catalog_kube::{BucketStates, KubernetesCatalog, with_causes};
+use anabranch_catalog_kube::{BucketStates, OperatorCatalog, with_causes};
 use anabranch_domain::backup::{TailError, TailReport, TailRequest};
 use anabranch_domain::catalog::{Snapshot, StreamStatus};
 use anabranch_domain::names::QUEUES_STREAM;
 use anabranch_domain::{PodName, StreamUid, Timestamp};
-use anabranch_shard_api::{KeyFile, RemoteShards};
+use anabranch_shard_api::{KeyFile, RemoteBackup};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::ResourceExt as _;
+use parking_lot::Mutex;
 use tracing::{info, warn};
 
 use super::{manifests, secrets};
 
-/// A round asks about a deleted stream within seconds, unless the bucket is down. The chunks of a forgotten one stay.
+/// How many deleted streams are remembered. A round asks about a deleted stream within seconds, unless the bucket is
+/// down. If a stream is forgotten, its chunks stay in the bucket.
 const DELETED_MAX: usize = 100_000;
 
 pub(super) struct ClusterInstallation {
     pub(super) client: kube::Client,
     pub(super) namespace: String,
-    pub(super) catalog: Arc<KubernetesCatalog>,
-    pub(super) pods: Arc<RemoteShards>,
+    pub(super) catalog: Arc<OperatorCatalog>,
+    pub(super) pods: RemoteBackup,
     pub(super) has_recovery_key: bool,
     pub(super) keys_secret: Option<String>,
     pub(super) observed: Mutex<Observed>,
 }
 
+/// What the operator has learned between rounds.
 #[derive(Default)]
 pub(super) struct Observed {
+    /// The streams whose records were deleted.
     deleted: HashSet<StreamUid>,
-    /// `None` until a pod has answered.
+    /// The fingerprints of the keys that the pods use. `None` until a pod has answered.
     pub(super) key_fingerprints: Option<BTreeSet<String>>,
     /// Why a pod has not found records in the bucket.
     pub(super) unreadable: Option<String>,
-    /// The lowest of the times that have certainly come for the pods.
+    /// Each pod reports a time that has certainly been reached. This is the earliest of them.
     pub(super) earliest: Option<Timestamp>,
     /// The last text of the key file that the pods would load.
     key_file: Option<String>,
 }
 
 impl Observed {
-    /// Makes the fingerprints those of the key file that the point gets. The pods load a changed Secret only later.
+    /// Chooses the key file for the restore point, and gives `resources` its fingerprints. The pods load a changed
+    /// Secret only later, so their fingerprints may differ.
     fn choose_keys(&mut self, name: &str, resources: &mut Resources) -> Result<(), String> {
         let text = self.key_file_in_use(name, resources.secrets.key_file.take())?;
-        let keys = KeyFile::parse(&text, name.as_ref()).map_err(|it| with_causes(&it))?;
+        let keys = KeyFile::parse(&text, name.as_ref()).map_err(|error| with_causes(&error))?;
         resources.key_fingerprints = keys.fingerprints();
         resources.secrets.key_file = Some(text);
         Ok(())
     }
 
-    /// The text with the keys in use, if the Secret `name` has `text`. Pods keep their keys after a bad edit.
+    /// The key file with the keys in use. `text` is the content of the Secret `name`. If it is invalid, the pods keep
+    /// their keys, and so the last valid text counts.
     fn key_file_in_use(&mut self, name: &str, text: Option<String>) -> Result<String, String> {
         let in_use = self.key_fingerprints.as_ref();
         let fingerprints = |text: &str| {
@@ -70,9 +77,11 @@ impl Observed {
             self.key_file = Some(valid.clone());
             return Ok(valid);
         }
+
         // The pods may have loaded a text that no round has seen.
         let has_keys_in_use = |text: &String| {
-            fingerprints(text).is_some_and(|keys| in_use.is_none_or(|it| it.is_subset(&keys)))
+            fingerprints(text)
+                .is_some_and(|keys| in_use.is_none_or(|in_use| in_use.is_subset(&keys)))
         };
         let last = self.key_file.clone().filter(has_keys_in_use);
         last.ok_or_else(|| format!("the Secret {name} has no valid key file: correct it"))
@@ -80,10 +89,6 @@ impl Observed {
 }
 
 impl ClusterInstallation {
-    pub(super) fn observed(&self) -> MutexGuard<'_, Observed> {
-        self.observed.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Notes the streams whose records are being deleted. One that retains them just leaves the catalog. Runs until dropped.
     pub(super) async fn follow_deletions(&self) {
         let mut versions = self.catalog.subscribe();
@@ -92,13 +97,13 @@ impl ClusterInstallation {
             let deleting = snapshot
                 .streams
                 .values()
-                .filter(|it| it.status == StreamStatus::Deleting);
+                .filter(|stream| stream.status == StreamStatus::Deleting);
             {
-                let deleted = &mut self.observed().deleted;
+                let deleted = &mut self.observed.lock().deleted;
                 if deleted.len() > DELETED_MAX {
                     deleted.clear();
                 }
-                deleted.extend(deleting.map(|it| it.uid));
+                deleted.extend(deleting.map(|stream| stream.uid));
             }
             if versions.changed().await.is_err() {
                 return;
@@ -110,12 +115,12 @@ impl ClusterInstallation {
         BucketStates::new(self.client.clone(), &self.namespace)
     }
 
-    /// The deletion of a namespace deletes its streams. No point may record that.
+    /// Fails if the namespace is being deleted. That deletes its streams, which no restore point may record.
     async fn check_namespace(&self) -> Result<(), String> {
         let namespaces = kube::Api::<Namespace>::all(self.client.clone());
         let found = namespaces.get_metadata(&self.namespace).await;
         match found
-            .map_err(|it| with_causes(&it))?
+            .map_err(|error| with_causes(&error))?
             .metadata
             .deletion_timestamp
         {
@@ -135,11 +140,13 @@ impl Installation for ClusterInstallation {
         let client = &self.client;
         let namespace = &self.namespace;
         let mut streams = self.catalog.data_streams();
-        streams.retain(|it| self.catalog.owns_stream_name(&it.name_any()));
+        streams.retain(|object| self.catalog.owns_stream_name(&object.name_any()));
         for object in &streams {
             let name = object.name_any();
-            let status = object.status.as_ref();
-            let has_shards = status.is_some_and(|it| it.stream_uid.is_some());
+            let has_shards = object
+                .status
+                .as_ref()
+                .is_some_and(|status| status.stream_uid.is_some());
             if has_shards
                 && object.metadata.deletion_timestamp.is_none()
                 && self.catalog.stream_of(&name).is_none()
@@ -149,17 +156,20 @@ impl Installation for ClusterInstallation {
                 ));
             }
         }
+
         // The point would have the state of queues, but not the queues.
         if self.catalog.snapshot().streams.contains_key(QUEUES_STREAM) {
-            let listed = self.catalog.check_queues_are_listed();
-            listed.map_err(|it| with_causes(&it))?;
+            let listed = self.catalog.queues().check_queues_are_listed();
+            listed.map_err(|error| with_causes(&error))?;
         }
-        let queues = self.catalog.queue_objects();
+
+        let queues = self.catalog.queues().queue_objects();
         let manifests = manifests::read(client, namespace, &streams, &queues).await;
         let mut resources = Resources {
-            manifests: manifests.map_err(|it| with_causes(&it))?,
+            manifests: manifests.map_err(|error| with_causes(&error))?,
             key_fingerprints: self
-                .observed()
+                .observed
+                .lock()
                 .key_fingerprints
                 .iter()
                 .flatten()
@@ -174,9 +184,9 @@ impl Installation for ClusterInstallation {
                 self.keys_secret.as_deref(),
                 &resources.manifests,
             );
-            resources.secrets = read.await.map_err(|it| with_causes(&it))?;
+            resources.secrets = read.await.map_err(|error| with_causes(&error))?;
             if let Some(name) = &self.keys_secret {
-                self.observed().choose_keys(name, &mut resources)?;
+                self.observed.lock().choose_keys(name, &mut resources)?;
             }
         }
         Ok(resources)
@@ -184,10 +194,14 @@ impl Installation for ClusterInstallation {
 
     /// Asks all replicas, because any may lead. It does not wait for a pod whose shards others have uploaded.
     async fn upload_tails(&self, catalog: &Snapshot, request: TailRequest) -> TailReport {
-        let asked: HashMap<_, _> = request.shards.iter().map(|it| (it.uid, it)).collect();
+        let asked: HashMap<_, _> = request
+            .shards
+            .iter()
+            .map(|shard| (shard.uid, shard))
+            .collect();
         let mut by_pod = BTreeMap::<PodName, Vec<_>>::new();
         for stream in catalog.streams.values() {
-            let voters = self.catalog.reported_voters(&stream.name);
+            let voters = self.catalog.replicas().reported_voters(&stream.name);
             for shard in stream.shards.values() {
                 let Some(&known) = asked.get(&shard.uid) else {
                     continue;
@@ -203,6 +217,7 @@ impl Installation for ClusterInstallation {
                 }
             }
         }
+
         let generation = request.generation;
         let round = request.round;
         let mut calls = FuturesUnordered::new();
@@ -218,12 +233,13 @@ impl Installation for ClusterInstallation {
                     request
                         .shards
                         .iter()
-                        .map(|it| (it.uid, Err(error.clone().into())))
+                        .map(|shard| (shard.uid, Err(error.clone().into())))
                         .collect()
                 };
                 (pod, report.unwrap_or_else(failed))
             });
         }
+
         let mut ends = BTreeMap::new();
         let mut errors = BTreeMap::<_, BTreeMap<_, _>>::new();
         while ends.len() < asked.len()
@@ -236,6 +252,7 @@ impl Installation for ClusterInstallation {
                 }
             }
         }
+
         errors.retain(|uid, _| !ends.contains_key(uid));
         let errors = errors
             .into_iter()
@@ -247,23 +264,23 @@ impl Installation for ClusterInstallation {
     }
 
     fn is_deleted(&self, stream: StreamUid) -> bool {
-        self.observed().deleted.contains(&stream)
+        self.observed.lock().deleted.contains(&stream)
     }
 
     fn unreadable(&self) -> Option<String> {
-        self.observed().unreadable.clone()
+        self.observed.lock().unreadable.clone()
     }
 
     fn earliest(&self, _own: Timestamp) -> Option<Timestamp> {
-        self.observed().earliest
+        self.observed.lock().earliest
     }
 
     fn are_keys_known(&self) -> bool {
-        self.observed().key_fingerprints.is_some()
+        self.observed.lock().key_fingerprints.is_some()
     }
 
     async fn is_loss_accepted(&self) -> bool {
-        (self.states().read().await).is_ok_and(|it| it.is_loss_accepted)
+        (self.states().read().await).is_ok_and(|stored| stored.is_loss_accepted)
     }
 
     async fn end_acceptance(&self) {

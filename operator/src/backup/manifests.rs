@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
-use anabranch_catalog_kube::{QueueObject, QueueStanding};
+use anabranch_catalog_kube::{QueueAcceptance, QueueObject};
 use anabranch_crds::{DataStream, Pipe, Queue, ShardPool, labels};
 use kube::api::{ApiResource, DynamicObject, ListParams, PostParams};
 use kube::{Resource, ResourceExt as _};
 use serde_json::{Value, json};
 
-/// Such annotations are commands, or describe one object.
+/// Annotations with this prefix are commands, or describe one particular object. A backup has only the
+/// `KEPT_ANNOTATIONS` of them.
 const OWN_PREFIX: &str = "anabranch.dev/";
 const KEPT_ANNOTATIONS: [&str; 3] = [
     labels::AUTOSCALING_PAUSED,
@@ -29,12 +30,12 @@ pub(super) fn stream_name(object: &DataStream) -> String {
     name.unwrap_or_else(|| object.name_any())
 }
 
-/// `None` for an object that is being deleted, for the pool of a stream, which the operator derives, and for a queue
-/// that the API has created, which is in the catalog.
+/// The manifest of `object`. There is none for an object that is being deleted, for the own pool of a stream, which the
+/// operator derives, and for a queue that the API has created, which is in the catalog.
 fn manifest<T: Resource<DynamicType = ()>>(object: &impl Resource, spec: &Value) -> Option<Value> {
     let metadata = object.meta();
     let mut owners = metadata.owner_references.iter().flatten();
-    if metadata.deletion_timestamp.is_some() || owners.any(|it| it.kind == "DataStream") {
+    if metadata.deletion_timestamp.is_some() || owners.any(|owner| owner.kind == "DataStream") {
         return None;
     }
     let mut annotations = object.annotations().clone();
@@ -57,11 +58,11 @@ async fn list<T: Resource<DynamicType = ()>>(
         .await?;
     let manifests = objects
         .iter()
-        .filter_map(|it| manifest::<T>(it, &it.data["spec"]));
+        .filter_map(|object| manifest::<T>(object, &object.data["spec"]));
     Ok(manifests.collect())
 }
 
-/// Pools, streams, queues and pipes, in this order.
+/// Reads the manifests of pools, streams, queues and pipes, in this order.
 pub(super) async fn read(
     client: &kube::Client,
     namespace: &str,
@@ -72,13 +73,15 @@ pub(super) async fn read(
     all.extend(
         streams
             .iter()
-            .filter_map(|it| manifest::<DataStream>(it, &json!(it.spec))),
+            .filter_map(|stream| manifest::<DataStream>(stream, &json!(stream.spec))),
     );
     // After a restore, a duplicate could be the older object.
     let queues = queues
         .iter()
-        .filter(|it| !matches!(it.standing, QueueStanding::Duplicate(_)));
-    all.extend(queues.filter_map(|it| manifest::<Queue>(&it.object, &json!(it.object.spec))));
+        .filter(|queue| !matches!(queue.acceptance, QueueAcceptance::Duplicate(_)));
+    all.extend(
+        queues.filter_map(|queue| manifest::<Queue>(&queue.object, &json!(queue.object.spec))),
+    );
     all.extend(list::<Pipe>(client, namespace).await?);
     Ok(all)
 }
@@ -123,10 +126,13 @@ pub(super) async fn create_queues(
 ) -> anyhow::Result<Vec<String>> {
     let api = api::<Queue>(client, namespace);
     let mut names = Vec::new();
-    for manifest in manifests.iter().filter(|it| it["kind"] == "Queue") {
+    for manifest in manifests
+        .iter()
+        .filter(|manifest| manifest["kind"] == "Queue")
+    {
         if streams
             .iter()
-            .any(|it| manifest["spec"]["stream"] == it.name_any())
+            .any(|stream| manifest["spec"]["stream"] == stream.name_any())
         {
             let object: DynamicObject = serde_json::from_value(manifest.clone())?;
             unless_present(api.create(&PostParams::default(), &object).await)?;
@@ -136,6 +142,7 @@ pub(super) async fn create_queues(
     Ok(names)
 }
 
+/// Treats the creation of an object that exists already as a success.
 pub(super) fn unless_present<T: Debug>(created: kube::Result<T>) -> kube::Result<()> {
     match created {
         Err(kube::Error::Api(status)) if status.code == 409 => Ok(()),

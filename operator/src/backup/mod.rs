@@ -8,6 +8,7 @@
 //! Both write the `ConfigMap` that pods and gateways watch (`state`). Other namespaces have no bucket: an installation must not
 //! make the operator connect to an address of its choice.
 
+mod controller;
 mod installation;
 mod manifests;
 mod options;
@@ -20,7 +21,7 @@ mod start;
 mod state;
 mod status;
 
+pub(crate) use controller::BackupController;
 pub use options::BackupArgs;
-pub(crate) use reconcile::BackupController;
 pub(crate) use start::start;
 pub(crate) use status::amend;

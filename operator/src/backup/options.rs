@@ -12,7 +12,7 @@ use anabranch_domain::Timestamp;
 use anabranch_domain::tiering::LOCAL_RETENTION_MIN;
 use anyhow::Context as _;
 
-use crate::resources::{Cloud, PodBucketSettings};
+use crate::resources::{Cloud, PodBucketSettings, SecretEntry};
 
 const KEY_FILE_BYTES_MAX: u64 = 4_096;
 
@@ -90,16 +90,19 @@ impl BackupArgs {
         self.recovery_key.as_ref().map(read).transpose()
     }
 
+    /// How shard pods reach the bucket. `None` without a bucket.
     pub fn shard_pods(&self) -> Option<PodBucketSettings> {
         let url = self
             .bucket
             .object_store
             .as_ref()
-            .filter(|it| !it.is_empty());
+            .filter(|url| !url.is_empty())?;
         let connection = &self.bucket.connection;
-        let retention = self.local_retention.map(|it| format!("{}s", it.as_secs()));
+        let retention = self
+            .local_retention
+            .map(|retention| format!("{}s", retention.as_secs()));
         let flags = [
-            ("object-store", Some(url?)),
+            ("object-store", Some(url)),
             (
                 "object-store-endpoint",
                 connection.object_store_endpoint.as_ref(),
@@ -110,10 +113,11 @@ impl BackupArgs {
             ),
             ("local-retention", retention.as_ref()),
         ];
-        let args = flags.into_iter();
-        let args = args.filter_map(|(flag, value)| Some(format!("--{flag}={}", value?)));
+        let args = flags
+            .into_iter()
+            .filter_map(|(flag, value)| Some(format!("--{flag}={}", value?)));
         let ca = self.object_store_ca_secret.clone();
-        let cloud = match url?.split_once("://") {
+        let cloud = match url.split_once("://") {
             Some(("gs", _)) => Cloud::Google,
             Some(("az", _)) => Cloud::Azure {
                 account: self.object_store_account.clone(),
@@ -124,26 +128,30 @@ impl BackupArgs {
             args: args.collect(),
             cloud,
             keys_secret: self.object_store_keys_secret.clone(),
-            ca: ca.map(|secret| (secret, self.object_store_ca_key.clone())),
+            ca: ca.map(|secret| SecretEntry {
+                secret,
+                key: self.object_store_ca_key.clone(),
+            }),
         })
     }
 }
 
 fn parse_duration(text: &str) -> Result<Duration, String> {
-    let duration = Some(anabranch_user_files::parse_duration(text)?).filter(|it| !it.is_zero());
+    let duration =
+        Some(anabranch_user_files::parse_duration(text)?).filter(|duration| !duration.is_zero());
     duration.ok_or_else(|| "must be more than 0".to_owned())
 }
 
 /// Shard pods would not start with less.
 fn parse_local_retention(text: &str) -> Result<Duration, String> {
-    let duration =
-        Some(anabranch_user_files::parse_duration(text)?).filter(|it| *it >= LOCAL_RETENTION_MIN);
+    let duration = Some(anabranch_user_files::parse_duration(text)?)
+        .filter(|duration| *duration >= LOCAL_RETENTION_MIN);
     duration.ok_or_else(|| "must be at least 1m".to_owned())
 }
 
 fn parse_time(text: &str) -> Result<Timestamp, &'static str> {
     let time = text.parse::<jiff::Timestamp>().ok();
-    let millis = time.and_then(|it| u64::try_from(it.as_millisecond()).ok());
+    let millis = time.and_then(|time| u64::try_from(time.as_millisecond()).ok());
     millis
         .map(Timestamp::from_millis)
         .ok_or("use a time such as 2026-01-31T12:00:00Z")

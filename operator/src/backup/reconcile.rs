@@ -4,65 +4,51 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_backup::owners::{self, Owner};
-use anabranch_backup::{Backup, BackupMetrics, BackupOptions, Claim};
-use anabranch_bucket::Bucket;
+use anabranch_backup::owners;
+use anabranch_backup::{Backup, Claim};
 use anabranch_catalog::Catalog as _;
-use anabranch_catalog_kube::{BucketState, KubernetesCatalog};
+use anabranch_catalog_kube::BucketState;
 use anabranch_domain::PodName;
-use anabranch_domain::backup::{BackupStatus, RestorePlan};
+use anabranch_domain::backup::BackupStatus;
 use anabranch_domain::catalog::StreamStatus;
 use anabranch_domain::health::pods_with_replicas;
-use anabranch_process::{Clock, GuardedClock, SystemClock};
-use anabranch_shard_api::{KnownAddresses, PodBucket, RemoteShards, ShardLogs};
+use anabranch_process::{Clock, GuardedClock};
+use anabranch_shard_api::{KnownAddresses, PodBucket, RemoteBackup, ShardLogs, ShardPods};
 use futures_util::future::join_all;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
+use super::controller::BackupController;
 use super::installation::ClusterInstallation;
 use super::restored_logs::RestoredLogs;
-use super::state::SharedState;
 
-/// Between two questions to the pods.
+/// The interval at which the pods are asked, once all of them have the bucket.
 const POD_INTERVAL: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-pub(crate) struct BackupController {
-    pub(super) client: kube::Client,
-    pub(super) namespace: String,
-    pub(super) catalog: Arc<KubernetesCatalog>,
-    pub(super) bucket: Bucket,
-    pub(super) options: BackupOptions,
-    /// The Secret with the keys for encryption at rest.
-    pub(super) keys_secret: Option<String>,
-    pub(super) state: SharedState,
-    pub(super) metrics: BackupMetrics,
-    /// If this operator has begun or continued a restore.
-    pub(super) restored: Option<Arc<RestorePlan>>,
-}
-
+/// What each pod has answered about its bucket.
 type Answers = Vec<(PodName, Result<PodBucket, String>)>;
 
 impl BackupController {
-    /// What creates the logs of new and restored shards.
-    pub(crate) fn logs(&self, pods: &Arc<RemoteShards>) -> Option<Arc<dyn ShardLogs>> {
-        let pods = Arc::clone(pods);
+    /// The client that creates the logs of both new and restored shards. `None` without a restore.
+    pub(crate) fn logs(&self, pods: &Arc<ShardPods>) -> Option<Arc<dyn ShardLogs>> {
         let plan = self.restored.clone()?;
-        Some(Arc::new(RestoredLogs { pods, plan }))
+        Some(Arc::new(RestoredLogs::new(pods, plan)))
     }
 
-    /// Keeps the collector from deleting the points before a restore because of the time since then.
+    /// Tells `clock` about the time between the restored point and the restore. Otherwise the collector would delete
+    /// the points from before the restore because of that time.
     pub(crate) async fn note_restore(&self, clock: &GuardedClock) {
-        if let Some(stop) = self.state.get().await.restore_stop() {
-            clock.note_restore(stop);
+        if let Some((stopped_at, restored_at)) = self.state.get().await.restore_stop() {
+            clock.note_restore(stopped_at, restored_at);
         }
     }
 
-    /// Runs until dropped. `clock` is guarded.
+    /// Runs until dropped. `clock` must be guarded against jumps.
     pub(crate) async fn run(
         self,
-        pods: Arc<RemoteShards>,
+        pods: RemoteBackup,
         addresses: Arc<KnownAddresses>,
         clock: Arc<dyn Clock>,
     ) {
@@ -74,8 +60,9 @@ impl BackupController {
             pods,
             has_recovery_key: self.options.recovery_key.is_some(),
             keys_secret: self.keys_secret.clone(),
-            observed: std::sync::Mutex::default(),
+            observed: parking_lot::Mutex::default(),
         });
+
         let rounds = async {
             loop {
                 let claim = self.until_ready().await;
@@ -93,17 +80,12 @@ impl BackupController {
         );
     }
 
-    pub(super) fn owner(&self) -> Owner {
-        Owner {
-            name: self.options.name.clone(),
-            claimed_at: SystemClock.now(),
-        }
-    }
-
+    /// Changes the state of the bucket, and logs a failed write. Returns the claim that a user asks to take over.
     async fn update(&self, change: impl FnOnce(&mut BucketState)) -> Option<Claim> {
-        let updated = self.state.update(change).await;
-        let updated = updated
-            .inspect_err(|failure| warn!(%failure, "state of the bucket not written, retrying"));
+        let updated =
+            self.state.update(change).await.inspect_err(
+                |failure| warn!(%failure, "state of the bucket not written, retrying"),
+            );
         updated.ok().flatten()
     }
 
@@ -112,7 +94,8 @@ impl BackupController {
             .await;
     }
 
-    /// A point of a stream that is still being restored would lack its records.
+    /// Waits until restore points may be written, and returns the claim for them. A point of a stream that is still
+    /// being restored would lack its records.
     async fn until_ready(&self) -> Claim {
         while self.holds_back_points().await {
             sleep(POD_INTERVAL).await;
@@ -123,18 +106,23 @@ impl BackupController {
             let mut restored = self
                 .restored
                 .iter()
-                .flat_map(|it| it.catalog.streams.values());
+                .flat_map(|plan| plan.catalog.streams.values());
             let creating = restored.find(|stream| {
                 let now = catalog.streams.get(&stream.name);
-                now.is_some_and(|it| it.uid == stream.uid && it.status == StreamStatus::Creating)
+                now.is_some_and(|current| {
+                    current.uid == stream.uid && current.status == StreamStatus::Creating
+                })
             });
             if let Some(stream) = creating {
                 let text = format!("the stream {} is being restored", stream.name);
                 self.report_error(Some(text)).await;
             } else if state.restore.is_some() {
                 info!("restore complete");
-                self.update(|it| (it.restore, it.report.status.last_error) = (None, None))
-                    .await;
+                self.update(|state| {
+                    state.restore = None;
+                    state.report.status.last_error = None;
+                })
+                .await;
             } else if let Some(claim) = state.claim.filter(|_| state.is_on_all_pods) {
                 return claim;
             }
@@ -142,13 +130,14 @@ impl BackupController {
         }
     }
 
+    /// Returns when the installation has another claim than `claim`.
     async fn until_replaced(&self, claim: Claim) {
         while self.state.get().await.claim == Some(claim) {
             sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// Never returns.
+    /// Runs the rounds of the backup, and stores their status. Never returns.
     async fn write_points(
         &self,
         claim: Claim,
@@ -180,6 +169,7 @@ impl BackupController {
         let _ = tokio::join!(backup.run(CancellationToken::new()), reporting);
     }
 
+    /// Keeps asking the pods about their bucket and their keys, and takes the prefix over when a user asks for that.
     async fn watch_pods(&self, installation: &ClusterInstallation, addresses: &KnownAddresses) {
         loop {
             let is_settled = self.state.get().await.is_on_all_pods;
@@ -189,6 +179,7 @@ impl BackupController {
                 POLL_INTERVAL
             })
             .await;
+
             let catalog = self.catalog.snapshot();
             let pods: BTreeSet<_> = pods_with_replicas(&catalog)
                 .cloned()
@@ -201,23 +192,31 @@ impl BackupController {
                     (pod, answer)
                 });
             }
+
             let answers = join_all(questions).await;
-            let buckets = answers.iter().filter_map(|(_, it)| it.as_ref().ok());
-            let fingerprints = buckets.flat_map(|it| it.key_fingerprints.iter().cloned());
-            let fingerprints: BTreeSet<_> = fingerprints.collect();
+
+            let buckets = answers
+                .iter()
+                .filter_map(|(_, answer)| answer.as_ref().ok());
+            let fingerprints: BTreeSet<_> = buckets
+                .flat_map(|bucket| bucket.key_fingerprints.iter().cloned())
+                .collect();
             // During a rollout, a silent pod may be the only one with keys.
-            let have_all_answered = !answers.is_empty() && answers.iter().all(|it| it.1.is_ok());
+            let have_all_answered =
+                !answers.is_empty() && answers.iter().all(|(_, answer)| answer.is_ok());
             if !fingerprints.is_empty() || have_all_answered {
-                installation.observed().key_fingerprints = Some(fingerprints);
+                installation.observed.lock().key_fingerprints = Some(fingerprints);
             }
+
             let times = answers
                 .iter()
-                .filter_map(|(_, it)| it.as_ref().ok()?.earliest);
-            installation.observed().earliest = times.min();
-            note_unreadable(&mut installation.observed().unreadable, &answers);
+                .filter_map(|(_, answer)| answer.as_ref().ok()?.earliest);
+            installation.observed.lock().earliest = times.min();
+            note_unreadable(&mut installation.observed.lock().unreadable, &answers);
+
             let note = |state: &mut BucketState| {
                 note_answers(state, &answers);
-                state.has_sole_copies |= self.catalog.has_archived_records();
+                state.has_sole_copies |= self.catalog.archives().has_archived_records();
             };
             if let Some(owner) = self.update(note).await
                 && let Err(failure) = self.take_over(owner).await
@@ -227,7 +226,8 @@ impl BackupController {
         }
     }
 
-    /// Only from the newest owner, so that the annotation has no effect afterwards.
+    /// Takes the prefix over from `owner`. That must be the newest owner, so that the annotation has no effect
+    /// afterwards.
     async fn take_over(&self, owner: Claim) -> anyhow::Result<()> {
         let state = self.state.get().await;
         let is_wanted =
@@ -239,9 +239,9 @@ impl BackupController {
             let claim = owners::take_over(&self.bucket, fastrand::u64(..), self.owner()).await?;
             info!(%owner, %claim, "took the prefix over");
             // The user has chosen these volumes instead of a restore.
-            let own = |it: &mut BucketState| {
-                it.claim = Some(claim);
-                it.report.refused_restore = None;
+            let own = |state: &mut BucketState| {
+                state.claim = Some(claim);
+                state.report.refused_restore = None;
             };
             self.state.update(own).await?;
         }
@@ -249,7 +249,8 @@ impl BackupController {
     }
 }
 
-/// An operator that has not reached the bucket yet knows no point. Those of its predecessor are still there.
+/// Merges the `status` after a round with the one `before`. An operator that has not reached the bucket yet knows no
+/// restore point, but those of its predecessor still exist.
 fn after_round(before: &BackupStatus, status: BackupStatus) -> BackupStatus {
     let unsaved_secrets = match status.newest_point {
         Some(_) => status.unsaved_secrets,
@@ -267,33 +268,38 @@ fn after_round(before: &BackupStatus, status: BackupStatus) -> BackupStatus {
     }
 }
 
-/// The pod that has reported a loss may be the one that does not answer.
+/// Updates why records are unreadable in the bucket. The reason is cleared only if all pods answer, because an
+/// unreachable pod may be the one that has reported it.
 fn note_unreadable(unreadable: &mut Option<String>, answers: &Answers) {
-    let mut buckets = answers.iter().filter_map(|(_, it)| it.as_ref().ok());
-    let found = buckets.find_map(|it| it.unreadable.clone());
-    if found.is_some() || answers.iter().all(|(_, it)| it.is_ok()) {
+    let mut buckets = answers
+        .iter()
+        .filter_map(|(_, answer)| answer.as_ref().ok());
+    let found = buckets.find_map(|bucket| bucket.unreadable.clone());
+    if found.is_some() || answers.iter().all(|(_, answer)| answer.is_ok()) {
         *unreadable = found;
     }
 }
 
-/// A pod that does not answer changes nothing.
+/// Records whether all pods have the bucket, and whether it has the only copy of some records. A pod that does not
+/// answer changes nothing.
 fn note_answers(state: &mut BucketState, answers: &Answers) {
     let buckets = || {
         answers
             .iter()
-            .filter_map(|(pod, it)| Some((pod, it.as_ref().ok()?)))
+            .filter_map(|(pod, answer)| Some((pod, answer.as_ref().ok()?)))
     };
     let silent = answers
         .iter()
-        .find(|(_, it)| it.is_err())
+        .find(|(_, answer)| answer.is_err())
         .map(|(pod, _)| pod);
     let is_unsure = silent.is_some() || state.restore.is_some();
     state.has_sole_copies =
-        buckets().any(|(_, it)| it.has_sole_copies) || (state.has_sole_copies && is_unsure);
-    let without = buckets()
-        .find(|(_, it)| it.url != state.url)
+        buckets().any(|(_, bucket)| bucket.has_sole_copies) || (state.has_sole_copies && is_unsure);
+
+    let without_bucket = buckets()
+        .find(|(_, bucket)| bucket.url != state.url)
         .map(|(pod, _)| pod);
-    let awaited = without.or(silent.filter(|_| !state.is_on_all_pods));
+    let awaited = without_bucket.or(silent.filter(|_| !state.is_on_all_pods));
     if state.restore.is_none() && (awaited.is_some() || !state.is_on_all_pods) {
         let error = awaited.map(|pod| format!("waiting until the pod {pod} runs with the bucket"));
         state.report.status.last_error = error;

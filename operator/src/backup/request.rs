@@ -13,33 +13,38 @@ use kube::ResourceExt;
 use kube::api::ListParams;
 use tracing::warn;
 
+use super::controller::BackupController;
 use super::options::BackupArgs;
-use super::reconcile::BackupController;
 
 const SHARD_PODS: &str = "app.kubernetes.io/component=shard,app.kubernetes.io/name=anabranch";
 const NAMED_MAX: usize = 5;
 
 impl BackupController {
+    /// Chooses a restore point if the flags ask for a restore and the namespace is empty. Otherwise it stores why
+    /// nothing is restored.
     pub(super) async fn answer_request(&self, args: &BackupArgs) -> anyhow::Result<()> {
         self.drop_stale_claim().await?;
         let state = self.state.get().await;
         if state.restore.is_some() {
             return Ok(());
         }
+
         let to = args.restore_to;
         let request = args.restore_if_empty.then_some(RestoreRequest { to });
-        // The value may stay in the chart after its restore.
+        // The request may stay in the chart's values after its restore is complete.
         let is_new = request != state.restore_request || state.report.refused_restore.is_some();
+
         let mut running = None;
         let mut refusal = None;
         if request.is_some() && (is_new || state.claim.is_none()) {
             match self.content().await? {
                 None => {
                     if state.report.refused_restore.is_some() {
-                        // Its cause is gone, also if no point can be chosen. The request stays new.
-                        let reopen = |it: &mut BucketState| {
-                            it.restore_request = None;
-                            it.report.refused_restore = None;
+                        // The cause of the refusal is gone, even if no point can be chosen. The request still counts
+                        // as new.
+                        let reopen = |state: &mut BucketState| {
+                            state.restore_request = None;
+                            state.report.refused_restore = None;
                         };
                         self.state.update(reopen).await?;
                     }
@@ -48,16 +53,18 @@ impl BackupController {
                 Some(content) => refusal = is_new.then(|| refusal_text(&content)),
             }
         }
+
         if let Some(refusal) = &refusal {
             warn!(refusal, "nothing is restored");
         }
-        let answer = |it: &mut BucketState| {
-            it.restore_request = request;
-            it.report.refused_restore = refusal;
+
+        let answer = |state: &mut BucketState| {
+            state.restore_request = request;
+            state.report.refused_restore = refusal;
             if running.is_some() {
-                it.restore = running;
-                it.claim = None;
-                it.report.status = BackupStatus::default();
+                state.restore = running;
+                state.claim = None;
+                state.report.status = BackupStatus::default();
             }
         };
         self.state.update(answer).await?;
@@ -73,7 +80,9 @@ impl BackupController {
         match owners::list(&self.bucket).await {
             // There is nothing to restore.
             Ok(all) if all.is_empty() => {
-                let ended = self.state.update(|it| it.report.refused_restore = None);
+                let ended = self
+                    .state
+                    .update(|state| state.report.refused_restore = None);
                 ended.await.is_err()
             }
             // The rounds of another owner's prefix write nothing, and name that owner.
@@ -85,7 +94,8 @@ impl BackupController {
         }
     }
 
-    /// The `ConfigMap` outlives the release. An installation that has lost everything must not write the newest points.
+    /// Gives up the claim of an installation that has lost everything, which must not write the newest points. The
+    /// `ConfigMap` with the claim outlives the Helm release.
     async fn drop_stale_claim(&self) -> anyhow::Result<()> {
         let state = self.state.get().await;
         let status = &state.report.status;
@@ -93,9 +103,9 @@ impl BackupController {
         let has_written = status.newest_point.is_some() && !status.is_superseded;
         if has_written && !is_restoring && self.content().await?.is_none() {
             warn!("the namespace has no shards and no volumes, so it no longer owns the prefix");
-            let forget = |it: &mut BucketState| {
-                it.claim = None;
-                it.report.status = BackupStatus::default();
+            let forget = |state: &mut BucketState| {
+                state.claim = None;
+                state.report.status = BackupStatus::default();
             };
             self.state.update(forget).await?;
         }
@@ -109,17 +119,24 @@ impl BackupController {
         let of_shard_pods = ListParams::default().labels(SHARD_PODS);
         let claims = claims.list_metadata(&of_shard_pods).await?;
         let mut streams = self.catalog.data_streams();
-        streams.retain(|it| it.status.as_ref().is_some_and(|it| it.stream_uid.is_some()));
+        streams.retain(|stream| {
+            stream
+                .status
+                .as_ref()
+                .is_some_and(|status| status.stream_uid.is_some())
+        });
         let streams: BTreeSet<_> = streams.iter().map(ResourceExt::name_any).collect();
-        let shards = self.catalog.shard_origins().into_keys();
+        let shards = self.catalog.recovery().shard_origins().into_keys();
         let mut all: Vec<_> = if streams.is_empty() {
-            shards.map(|it| format!("the Shards of {it}")).collect()
+            shards.map(|name| format!("the Shards of {name}")).collect()
         } else {
-            let streams = streams.iter();
-            streams.map(|it| format!("the DataStream {it}")).collect()
+            streams
+                .iter()
+                .map(|name| format!("the DataStream {name}"))
+                .collect()
         };
         let claims = claims.iter().map(ResourceExt::name_any);
-        all.extend(claims.map(|it| format!("the PersistentVolumeClaim {it}")));
+        all.extend(claims.map(|name| format!("the PersistentVolumeClaim {name}")));
         if all.len() > NAMED_MAX {
             let more = all.split_off(NAMED_MAX).len();
             all.push(format!("and {more} more"));

@@ -8,7 +8,7 @@ use anabranch_backup::{Backup, BackupMetrics, BackupOptions, Installation, Resou
 use anabranch_bucket::{Bucket, MemoryBackend};
 use anabranch_catalog::BackupState;
 use anabranch_catalog_kube::{
-    BucketStates, CatalogConfig, KubernetesCatalog, NewStreamDefaults, Role,
+    BucketStates, CatalogConfig, KubernetesCatalog, NewStreamDefaults, OperatorCatalog, Role,
 };
 use anabranch_domain::backup::{Claim, TailReport, TailRequest};
 use anabranch_domain::catalog::{Account, CreateStream, Snapshot, StreamMode};
@@ -144,7 +144,7 @@ impl Site {
         let bucket = self.bucket.clone();
         let catalog = Arc::new(Catalog(Arc::new(catalog)));
         let backup = Backup::new(bucket, claim, catalog, options(), Arc::new(SystemClock));
-        backup.now().await.expect("a point");
+        backup.run_round().await.expect("a point");
     }
 
     fn objects(&self) -> std::sync::MutexGuard<'_, Objects> {
@@ -192,7 +192,7 @@ impl Site {
         let streams = self.objects().streams.clone();
         let listed = json!({ "streams": streams, "shards": [], "reshards": [], "consumers": [] });
         catalog.load_cached(serde_json::from_value(listed).expect("objects"));
-        let catalog = Arc::new(catalog);
+        let catalog = Arc::new(OperatorCatalog::new(catalog));
         let api = BucketStates::new(client.clone(), &namespace);
         let state = api.read().await.expect("a state").state;
         BackupController {

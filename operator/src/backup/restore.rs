@@ -5,10 +5,10 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anabranch_backup::restore::{self, Found};
-use anabranch_backup::{BackupError, Survey, owners};
+use anabranch_backup::restore::{self, LoadedPoint};
+use anabranch_backup::{BackupError, Inventory, owners};
 use anabranch_catalog::{Catalog as _, PartialRestore};
-use anabranch_catalog_kube::{BucketState, NewStreamDefaults, RunningRestore};
+use anabranch_catalog_kube::{BucketState, KnownQueue, NewStreamDefaults, RunningRestore};
 use anabranch_crds::{DesiredStream, Time};
 use anabranch_domain::Timestamp;
 use anabranch_domain::backup::{Point, RestorePlan, plan_restore};
@@ -23,20 +23,21 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
+use super::controller::BackupController;
 use super::options::BackupArgs;
-use super::reconcile::BackupController;
 use super::{manifests, secrets};
 
 const WATCH_TIMEOUT: Duration = Duration::from_secs(10);
-/// Streams are imported side by side up to so many shards, because each needs several writes in a row. A larger one is imported alone.
+/// Streams are imported concurrently up to this total number of shards, because each needs several writes in a row. A
+/// larger stream is imported alone.
 const CONCURRENT_SHARDS: u16 = 48;
 
 fn time_text(time: Timestamp) -> String {
     Time::from_millis(time.as_millis())
-        .map_or_else(|_| "an invalid time".to_owned(), |it| it.to_string())
+        .map_or_else(|_| "an invalid time".to_owned(), |time| time.to_string())
 }
 
-/// The closed shards get no logs (ADR 31).
+/// Returns `stream` with an archive for each closed shard, so that those shards get no logs (ADR 31).
 fn with_archives(stream: &Stream, plan: &RestorePlan) -> Stream {
     let mut restored = stream.clone();
     for shard in stream.shards.values() {
@@ -50,8 +51,8 @@ fn with_archives(stream: &Stream, plan: &RestorePlan) -> Stream {
 }
 
 impl BackupController {
-    /// `None` if there is nothing to restore. The owner of the prefix notices nothing yet. `is_new` says that no earlier start has
-    /// answered the request.
+    /// Chooses and checks the point to restore, and holds it. Returns `None` if there is nothing to restore. The owner
+    /// of the prefix notices nothing yet. `is_new` says that no earlier start has answered the request.
     pub(super) async fn choose_point(
         &self,
         args: &BackupArgs,
@@ -65,9 +66,14 @@ impl BackupController {
             );
             return Ok(None);
         }
+
         let key = self.options.recovery_key.as_ref();
         let found = restore::find(bucket, args.restore_to, key).await?;
-        let has_streams = found.snapshot.streams.keys().any(|it| !it.is_internal());
+        let has_streams = found
+            .snapshot
+            .streams
+            .keys()
+            .any(|name| !name.is_internal());
         ensure!(
             has_streams || args.restore_to.is_some() || !is_new,
             "the newest point has no streams, and may be from after their deletion: choose a point with restoreTo, or remove restore"
@@ -77,6 +83,7 @@ impl BackupController {
         for stream in found.snapshot.streams.values() {
             self.check_applied(stream)?;
         }
+
         if !found.point.behind.is_empty() {
             let shards = found.point.behind.len();
             ensure!(
@@ -84,12 +91,14 @@ impl BackupController {
                 "the newest point lacks {shards} shards, and its owner has written no complete one: choose a point with restoreTo"
             );
         }
+
         info!(point = %found.point.name, "restoring");
         restore::hold(bucket, &found.point, SystemClock.now()).await?;
-        let survey = Survey::without_old_archives(bucket, &found.point, &found.snapshot).await?;
+        let inventory =
+            Inventory::without_old_archives(bucket, &found.point, &found.snapshot).await?;
         let advice = "the point is incomplete, and restoreTo chooses an earlier one";
-        survey.check(&found.snapshot).context(advice)?;
-        let damage = restore::tails_to_chunks(bucket, &found.point, &survey, &|_| {}).await?;
+        inventory.check(&found.snapshot).context(advice)?;
+        let damage = restore::tails_to_chunks(bucket, &found.point, &inventory, &|_| {}).await?;
         ensure!(damage.is_empty(), "{advice}: {}", damage.join(", "));
         Ok(Some(RunningRestore {
             point: found.point.name,
@@ -99,7 +108,8 @@ impl BackupController {
         }))
     }
 
-    /// An application may create its stream again before the restore does. The defaults would then expire the records.
+    /// Checks that an existing `DataStream` fits `stream` in the backup. An application may create its stream again
+    /// before the restore does, and the default retention would then expire the records.
     fn check_applied(&self, stream: &Stream) -> anyhow::Result<()> {
         for object in self.catalog.data_streams() {
             if stream.name.is_internal() || manifests::stream_name(&object) != stream.name.as_str()
@@ -121,17 +131,19 @@ impl BackupController {
         self.check_applied_queues(stream)
     }
 
-    /// With another ID or another stream, a queue would start afresh and skip the records that wait in it.
+    /// Checks that existing `Queue` objects fit those of `stream`. With another ID or another stream, a queue would
+    /// start afresh and skip the records that wait in it.
     fn check_applied_queues(&self, stream: &Stream) -> anyhow::Result<()> {
         for queue in stream.queues.values() {
-            self.catalog.check_queues_are_listed()?;
-            let Some((object, id)) = self.catalog.object_of_queue(queue) else {
+            self.catalog.queues().check_queues_are_listed()?;
+            let Some(KnownQueue { object, id }) = self.catalog.queues().object_of_queue(queue)
+            else {
                 continue;
             };
-            let of = self.catalog.object(&object.spec.stream);
+            let source = self.catalog.object(&object.spec.stream);
             ensure!(
                 id == queue.id
-                    && of.is_none_or(|it| manifests::stream_name(&it) == stream.name.as_str()),
+                    && source.is_none_or(|it| manifests::stream_name(&it) == stream.name.as_str()),
                 "the Queue {} has the queueId {} and the stream {} in the backup: delete the object",
                 object.name_any(),
                 queue.id,
@@ -141,7 +153,8 @@ impl BackupController {
         Ok(())
     }
 
-    /// Returns when the watch has the objects. The import would otherwise create others.
+    /// Creates the `Queue` objects of the backup, and waits until the watch has them. The import would otherwise create
+    /// others.
     async fn create_queues(&self, manifests: &[serde_json::Value]) -> anyhow::Result<()> {
         let client = &self.client;
         let streams = self.catalog.data_streams();
@@ -150,8 +163,8 @@ impl BackupController {
         let seen = async {
             while !missing.is_empty() {
                 sleep(WATCH_TIMEOUT / 100).await;
-                let known = self.catalog.queue_objects();
-                missing.retain(|name| known.iter().all(|it| it.object.name_any() != *name));
+                let known = self.catalog.queues().queue_objects();
+                missing.retain(|name| known.iter().all(|queue| queue.object.name_any() != *name));
             }
         };
         timeout(WATCH_TIMEOUT, seen)
@@ -159,8 +172,9 @@ impl BackupController {
             .context("wait for the new Queue objects")
     }
 
-    /// A restore changes no Secret, so one that exists must have the keys. Only a recovery key lets the operator read it.
-    async fn check_keys(&self, found: &Found) -> anyhow::Result<()> {
+    /// Checks that the encryption keys will be there. A restore changes no Secret, so an existing Secret must have the
+    /// keys. The operator may read it only if it has a recovery key.
+    async fn check_keys(&self, found: &LoadedPoint) -> anyhow::Result<()> {
         let (Some(name), Some(_)) = (&self.keys_secret, &self.options.recovery_key) else {
             return Ok(());
         };
@@ -168,13 +182,14 @@ impl BackupController {
             let is_restored = found
                 .secrets
                 .as_ref()
-                .is_some_and(|it| it.key_file.is_some());
+                .is_some_and(|secrets| secrets.key_file.is_some());
             ensure!(
                 is_restored,
                 "the backup has no encryption keys: create the Secret {name}"
             );
             return Ok(());
         };
+
         let known = KeyFile::parse(&text, name.as_ref())?.fingerprints();
         ensure!(
             found.encrypted_stream().is_none()
@@ -185,7 +200,7 @@ impl BackupController {
     }
 
     /// Describes a key that was removed too early, unless the Secret has it again. Only a recovery key lets the operator see that.
-    async fn missing_key(&self, found: &Found) -> anyhow::Result<Option<String>> {
+    async fn missing_key(&self, found: &LoadedPoint) -> anyhow::Result<Option<String>> {
         let mut known = Vec::new();
         if found.missing_key.is_some()
             && self.options.recovery_key.is_some()
@@ -198,7 +213,8 @@ impl BackupController {
         Ok(restore::still_missing_key(&self.bucket, found, &known).await?)
     }
 
-    fn check_settings(&self, found: &Found) -> anyhow::Result<()> {
+    /// Checks that the installation has the account, the region and the encryption that the backup needs.
+    fn check_settings(&self, found: &LoadedPoint) -> anyhow::Result<()> {
         let own = &self.catalog.snapshot().account;
         let theirs = &found.snapshot.account;
         ensure!(
@@ -224,6 +240,7 @@ impl BackupController {
         let Some(running) = self.state.get().await.restore else {
             return Ok(None);
         };
+
         let point = self.held_point(running).await?;
         let found = restore::open(&self.bucket, point, self.options.recovery_key.as_ref()).await?;
         let mut random = fastrand::Rng::with_seed(running.seed);
@@ -233,14 +250,20 @@ impl BackupController {
         if running.has_objects {
             return Ok(Some(plan));
         }
+
         // The pods need this before the shards exist. Also, the write that stored `running` may have failed.
         let stop = Some((found.point.stopped_at(), now));
-        self.state.update(|it| it.last_restore_stop = stop).await?;
+        self.state
+            .update(|state| state.last_restore_stop = stop)
+            .await?;
         let claim = owners::take_over(&self.bucket, running.seed, self.owner()).await?;
-        let own =
-            |state: &mut BucketState| (state.claim, state.has_sole_copies) = (Some(claim), true);
+        let own = |state: &mut BucketState| {
+            state.claim = Some(claim);
+            state.has_sole_copies = true;
+        };
         self.state.update(own).await?;
         restore::record_lost_shards(&self.bucket, claim, &plan.catalog).await?;
+
         let client = &self.client;
         let namespace = &self.namespace;
         if let Some(found) = &found.secrets {
@@ -250,17 +273,21 @@ impl BackupController {
         } else {
             warn!("no Secrets are restored: that needs a recovery key, during the backup and now");
         }
+
         let objects = self.catalog.data_streams();
         let applied: BTreeSet<_> = objects.iter().map(manifests::stream_name).collect();
-        let created = manifests::create(client, namespace, &found.manifests, &applied).await;
-        let created = created.context("create the objects of the backup")?;
+        let created = manifests::create(client, namespace, &found.manifests, &applied)
+            .await
+            .context("create the objects of the backup")?;
         self.wait_for_streams(&created).await?;
         self.create_queues(&found.manifests).await?;
+
         let defaults = NewStreamDefaults {
             pool: args.restore_pool.clone(),
             replication_factor: args.restore_factor,
         };
         self.import_streams(&plan, &defaults).await?;
+
         let running = RunningRestore {
             has_objects: true,
             ..running
@@ -270,10 +297,11 @@ impl BackupController {
         for missing in &missing {
             warn!(missing, "the restore is partial");
         }
+
         let partial = (!missing.is_empty()).then_some(PartialRestore { time: now, missing });
-        let note = |it: &mut BucketState| {
-            it.restore = Some(running);
-            it.report.partial_restore = partial;
+        let note = |state: &mut BucketState| {
+            state.restore = Some(running);
+            state.report.partial_restore = partial;
         };
         self.state.update(note).await?;
         info!(
@@ -292,12 +320,18 @@ impl BackupController {
         let mut imports = Vec::new();
         for stream in plan.catalog.streams.values() {
             imports.push(async move {
-                let shards = u16::try_from(stream.shards.len()).unwrap_or(u16::MAX);
-                let shards = shards.clamp(1, CONCURRENT_SHARDS);
+                let shards = u16::try_from(stream.shards.len())
+                    .unwrap_or(u16::MAX)
+                    .clamp(1, CONCURRENT_SHARDS);
                 let _permit = room.acquire_many(shards.into()).await?;
                 self.check_applied(stream)?;
                 let stream = with_archives(stream, plan);
-                anyhow::Ok(self.catalog.import_stream(&stream, defaults).await?)
+                anyhow::Ok(
+                    self.catalog
+                        .import()
+                        .import_stream(&stream, defaults)
+                        .await?,
+                )
             });
         }
         try_join_all(imports).await.map(drop)
@@ -309,7 +343,7 @@ impl BackupController {
         for (name, stream) in plan.catalog.streams.clone() {
             let mut stream = Stream::clone(&stream);
             let imported = catalog.streams.get(&name).into_iter();
-            for shard in imported.flat_map(|it| it.shards.values()) {
+            for shard in imported.flat_map(|stream| stream.shards.values()) {
                 if shard.archive.is_some() && plan.archived.remove(&shard.uid).is_some() {
                     stream.shards.remove(&shard.id);
                 }
@@ -319,28 +353,32 @@ impl BackupController {
         plan
     }
 
-    /// Until the prefix is taken over, only the hold keeps the point. If that has ended, the restore chooses again.
+    /// Reads the point of the `running` restore, and renews its hold. Until the prefix is taken over, only the hold
+    /// keeps the point. If the point has expired, the restore chooses again.
     async fn held_point(&self, running: RunningRestore) -> anyhow::Result<Point> {
         let point = restore::held_point(&self.bucket, running.point).await;
         if self.state.get().await.claim.is_some() {
             return Ok(point?);
         }
-        let renewed = async {
+        let renewal = async {
             let point = point?;
             restore::hold(&self.bucket, &point, SystemClock.now()).await?;
             Ok(point)
         };
-        let renewed = renewed.await;
+        let renewed = renewal.await;
         if let Err(BackupError::PointExpired) = renewed {
-            self.state.update(|it| it.restore = None).await?;
+            self.state.update(|state| state.restore = None).await?;
         }
         Ok(renewed?)
     }
 
-    /// Until the watch has these `DataStream` objects. The import would otherwise create others.
+    /// Waits until the watch has these `DataStream` objects. The import would otherwise create others.
     async fn wait_for_streams(&self, objects: &[String]) -> anyhow::Result<()> {
         let seen = async {
-            while objects.iter().any(|it| self.catalog.object(it).is_none()) {
+            while objects
+                .iter()
+                .any(|name| self.catalog.object(name).is_none())
+            {
                 sleep(WATCH_TIMEOUT / 100).await;
             }
         };

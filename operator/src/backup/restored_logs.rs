@@ -4,39 +4,55 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::backup::RestorePlan;
+use anabranch_domain::catalog::Stream;
 use anabranch_domain::reshard::ShardFacts;
 use anabranch_domain::{ShardId, Timestamp};
-use anabranch_shard_api::{LogsError, RemoteShards, ShardLogs, ShardTarget};
+use anabranch_shard_api::{LogsError, RemoteBackup, RemoteLogs, ShardLogs, ShardPods, ShardTarget};
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
-/// A new log has no leader at first. After an error, the creation of the whole stream would begin again.
+/// How long the opening of a new log is retried, because it has no leader at first. After an error, the creation of the
+/// whole stream would begin again.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 pub(super) struct RestoredLogs {
-    pub(super) pods: Arc<RemoteShards>,
-    pub(super) plan: Arc<RestorePlan>,
+    logs: RemoteLogs,
+    backup: RemoteBackup,
+    plan: Arc<RestorePlan>,
 }
 
 impl RestoredLogs {
+    pub(super) fn new(pods: &Arc<ShardPods>, plan: Arc<RestorePlan>) -> Self {
+        Self {
+            logs: RemoteLogs::new(Arc::clone(pods)),
+            backup: RemoteBackup::new(Arc::clone(pods)),
+            plan,
+        }
+    }
     async fn create_log(&self, target: ShardTarget<'_>) -> Result<(), LogsError> {
         let shard = target.shard;
         if let Some(end) = self.plan.archived.get(&shard.uid) {
             // Only a restore that an earlier operator has begun has closed shards without an archive. The order of their pods may
             // have changed since the last attempt.
-            if self.pods.facts(target).await?.is_some() {
+            if self.logs.facts(target).await?.is_some() {
                 return Ok(());
             }
-            return self.pods.adopt_archived(target, end).await.map_err(failed);
+            return self
+                .backup
+                .adopt_archived(target, end)
+                .await
+                .map_err(failed);
         }
+
         if shard.status.is_closed() {
             return Err(failed(format!(
                 "the restore point does not have {}",
                 shard.id
             )));
         }
-        self.pods.create(target).await?;
+
+        self.logs.create(target).await?;
         let deadline = Instant::now() + LEADER_WAIT_MAX;
         loop {
             match self.open_log(target).await {
@@ -46,26 +62,32 @@ impl RestoredLogs {
         }
     }
 
+    /// Replays the state of a restored shard, or activates its log. Does nothing for a shard that is not from the
+    /// restore.
     async fn open_log(&self, target: ShardTarget<'_>) -> Result<(), LogsError> {
         let shard = target.shard;
         let stream = self.plan.catalog.streams.get(target.stream);
-        let is_restored = |it: &&Arc<anabranch_domain::catalog::Stream>| {
-            it.shards
+        let is_restored = |stream: &&Arc<Stream>| {
+            stream
+                .shards
                 .get(&shard.id)
-                .is_some_and(|it| it.uid == shard.uid)
+                .is_some_and(|restored| restored.uid == shard.uid)
         };
         let Some(stream) = stream.filter(is_restored) else {
             return Ok(());
         };
+
         let mut states = self.plan.states.iter();
-        if let Some(replay) = states.find(|it| it.stream == stream.name && it.shard == shard.id) {
+        if let Some(replay) =
+            states.find(|replay| replay.stream == stream.name && replay.shard == shard.id)
+        {
             let replayed = self
-                .pods
+                .backup
                 .replay_state(target, replay, stream.encryption.as_ref());
             return replayed.await.map_err(failed);
         }
         let floor = shard.opened_at.unwrap_or(Timestamp::EPOCH);
-        self.pods.activate(target, shard.epoch, floor).await
+        self.logs.activate(target, shard.epoch, floor).await
     }
 }
 
@@ -82,7 +104,7 @@ impl ShardLogs for RestoredLogs {
         &'a self,
         target: ShardTarget<'a>,
     ) -> BoxFuture<'a, Result<Option<ShardFacts>, LogsError>> {
-        self.pods.facts(target)
+        self.logs.facts(target)
     }
 
     fn close<'a>(
@@ -91,7 +113,7 @@ impl ShardLogs for RestoredLogs {
         epoch: u64,
         children: &'a [ShardId],
     ) -> BoxFuture<'a, Result<(), LogsError>> {
-        self.pods.close(target, epoch, children)
+        self.logs.close(target, epoch, children)
     }
 
     fn activate<'a>(
@@ -100,17 +122,17 @@ impl ShardLogs for RestoredLogs {
         epoch: u64,
         floor: Timestamp,
     ) -> BoxFuture<'a, Result<(), LogsError>> {
-        self.pods.activate(target, epoch, floor)
+        self.logs.activate(target, epoch, floor)
     }
 
     fn has_records<'a>(
         &'a self,
         target: ShardTarget<'a>,
     ) -> BoxFuture<'a, Result<bool, LogsError>> {
-        self.pods.has_records(target)
+        self.logs.has_records(target)
     }
 
     fn destroy<'a>(&'a self, target: ShardTarget<'a>) -> BoxFuture<'a, Result<(), LogsError>> {
-        self.pods.destroy(target)
+        self.logs.destroy(target)
     }
 }

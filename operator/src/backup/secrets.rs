@@ -1,4 +1,5 @@
-//! The Secrets in a backup. It has each of them twice: as an object, and as the file that a single server reads.
+//! Reads the Secrets for a backup, and creates them in a restore. A backup has each Secret twice: as an object, and as
+//! the file that a single server reads.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -40,14 +41,18 @@ pub(super) async fn read(
         credentials: credentials_file(&keys),
         ..Secrets::default()
     };
-    let mut objects: BTreeMap<_, _> = keys.into_iter().map(|it| (it.name_any(), it)).collect();
+    let mut objects: BTreeMap<_, _> = keys.into_iter().map(|key| (key.name_any(), key)).collect();
     if let Some(name) = key_file {
         // A point without the keys could not be restored.
         secrets.key_file = texts(&api.get(name).await?).remove(KEY_FILE);
     }
-    let pipes = manifests.iter().filter(|it| it["kind"] == "Pipe");
-    let pipes = pipes.filter_map(|it| serde_json::from_value::<Pipe>(it.clone()).ok());
-    let pipes: Vec<_> = pipes.filter_map(|it| DesiredPipe::of(&it).ok()).collect();
+
+    let pipes: Vec<_> = manifests
+        .iter()
+        .filter(|manifest| manifest["kind"] == "Pipe")
+        .filter_map(|manifest| serde_json::from_value::<Pipe>(manifest.clone()).ok())
+        .filter_map(|pipe| DesiredPipe::of(&pipe).ok())
+        .collect();
     let names: BTreeSet<_> = pipes.iter().flat_map(DesiredPipe::secret_names).collect();
     for name in names {
         if let Some(secret) = api.get_opt(name).await? {
@@ -67,9 +72,10 @@ pub(super) async fn key_file(
 ) -> kube::Result<Option<String>> {
     let api = kube::Api::<Secret>::namespaced(client.clone(), namespace);
     let secret = api.get_opt(name).await?;
-    Ok(secret.map(|it| texts(&it).remove(KEY_FILE).unwrap_or_default()))
+    Ok(secret.map(|secret| texts(&secret).remove(KEY_FILE).unwrap_or_default()))
 }
 
+/// The Secret without the metadata that belongs to this cluster.
 fn portable(secret: Secret) -> Value {
     let mut kept = secret.labels().clone();
     kept.retain(|key, _| key == labels::CREDENTIALS);
@@ -81,14 +87,17 @@ fn portable(secret: Secret) -> Value {
     json!(Secret { metadata, ..secret })
 }
 
+/// The entries of `secret` that are UTF-8.
 fn texts(secret: &Secret) -> BTreeMap<String, String> {
-    let data = secret.data.iter().flatten();
     let texts =
-        data.filter_map(|(key, it)| Some((key.clone(), String::from_utf8(it.0.clone()).ok()?)));
+        secret.data.iter().flatten().filter_map(|(key, value)| {
+            Some((key.clone(), String::from_utf8(value.0.clone()).ok()?))
+        });
     texts.collect()
 }
 
-/// Leaves out roles, and keys whose permissions are invalid.
+/// The access keys as the credentials file of a single server. It leaves out roles, and keys whose permissions are
+/// invalid.
 fn credentials_file(keys: &[Secret]) -> Option<String> {
     let entry = |secret: &Secret| {
         let fields = texts(secret).into_iter().map(|(name, text)| {
@@ -101,13 +110,14 @@ fn credentials_file(keys: &[Secret]) -> Option<String> {
         });
         fields
             .collect::<Option<Map<_, _>>>()
-            .filter(|it| it.contains_key(KEY_ID))
+            .filter(|fields| fields.contains_key(KEY_ID))
     };
     let entries: Vec<_> = keys.iter().filter_map(entry).collect();
     (!entries.is_empty()).then(|| format!("{:#}\n", json!(entries)))
 }
 
-/// `key_file` is the name of the Secret for the keys for encryption at rest.
+/// The objects for the Secrets of a backup. The backup of a single server has only files, which this converts.
+/// `key_file` is the name of the Secret with the keys for encryption at rest.
 pub(super) fn to_objects(secrets: &Secrets, key_file: Option<&str>) -> anyhow::Result<Vec<Secret>> {
     let object = |name: &str, entries: BTreeMap<String, String>| {
         let data = entries
@@ -124,7 +134,7 @@ pub(super) fn to_objects(secrets: &Secrets, key_file: Option<&str>) -> anyhow::R
             secrets
                 .of_pipes
                 .iter()
-                .map(|(name, it)| object(name, it.clone())),
+                .map(|(name, entries)| object(name, entries.clone())),
         );
         let file = secrets.credentials.as_deref().unwrap_or("[]");
         let entries: Vec<Map<String, Value>> = Yaml::parse(file)
@@ -141,8 +151,11 @@ pub(super) fn to_objects(secrets: &Secrets, key_file: Option<&str>) -> anyhow::R
                     .as_str()
                     .map_or_else(|| value.to_string(), str::to_owned)
             };
-            let fields = entry.into_iter().filter(|(_, value)| !value.is_null());
-            let fields = fields.map(|(name, value)| (name, text(value))).collect();
+            let fields = entry
+                .into_iter()
+                .filter(|(_, value)| !value.is_null())
+                .map(|(name, value)| (name, text(value)))
+                .collect();
             let mut secret = object(&format!("restored-key-{number}"), fields);
             secret
                 .labels_mut()
@@ -150,13 +163,15 @@ pub(super) fn to_objects(secrets: &Secrets, key_file: Option<&str>) -> anyhow::R
             objects.push(secret);
         }
     }
+
     if let (Some(name), Some(text)) = (key_file, &secrets.key_file) {
         objects.push(object(name, [(KEY_FILE.to_owned(), text.clone())].into()));
     }
     Ok(objects)
 }
 
-/// Never changes a Secret. An access key whose name is taken gets another one, unless a Secret has its ID.
+/// Creates the `secrets` that are missing, and never changes an existing one. An access key whose name is taken gets
+/// another name, unless a Secret has its ID already.
 pub(super) async fn create(
     client: &kube::Client,
     namespace: &str,
@@ -174,11 +189,11 @@ pub(super) async fn create(
     };
     for mut secret in secrets {
         if let Some(own) = id(&secret) {
-            if present.iter().filter_map(id).any(|it| it == own) {
+            if present.iter().filter_map(id).any(|other| other == own) {
                 continue;
             }
             let name = secret.name_any();
-            if present.iter().any(|it| it.name_any() == name) {
+            if present.iter().any(|other| other.name_any() == name) {
                 secret.metadata.name = Some(format!("{name}-restored-{generation}"));
             }
         }

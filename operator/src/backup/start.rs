@@ -4,31 +4,31 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_backup::{BackupOptions, Claim};
-use anabranch_catalog_kube::{BucketState, BucketStateError, BucketStates, KubernetesCatalog};
+use anabranch_catalog_kube::{BucketState, BucketStateError, BucketStates, OperatorCatalog};
 use anyhow::ensure;
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::reconcile::BackupController;
+use super::controller::BackupController;
+use super::options::BackupArgs;
 use super::state::SharedState;
 use crate::installations::start_failure;
 use crate::metrics::NamespaceMetrics;
-use crate::namespace::Namespace;
 
 const RETRY_DELAY: Duration = Duration::from_secs(3);
 
-/// `None` without a bucket. Fails if the flags do not name the bucket that has records.
+/// Claims the prefix or restores from it, and retries until that works. Returns `None` without a bucket. Fails if some
+/// records exist only in another bucket than the flags name.
 pub(crate) async fn start(
-    namespace: &Namespace,
-    catalog: &Arc<KubernetesCatalog>,
+    client: &kube::Client,
+    namespace: &str,
+    args: &BackupArgs,
+    keys_secret: Option<String>,
+    catalog: &Arc<OperatorCatalog>,
     metrics: &NamespaceMetrics,
 ) -> anyhow::Result<Option<BackupController>> {
-    let Some(args) = namespace.backup_args() else {
-        return Ok(None);
-    };
-    let client = &namespace.process.client;
     let bucket = args.bucket.open()?;
-    let api = BucketStates::new(client.clone(), &namespace.name);
+    let api = BucketStates::new(client.clone(), namespace);
     let stored = loop {
         match api.read().await {
             Ok(stored) => break stored,
@@ -38,10 +38,15 @@ pub(crate) async fn start(
         }
         sleep(RETRY_DELAY).await;
     };
+
     let mut state = stored.state.clone();
-    // Without the endpoint. The pods check that a server at another address has their records.
-    let url = args.bucket.object_store.as_deref().unwrap_or_default();
-    let url = url.trim_end_matches('/');
+    // The endpoint is not compared. The pods check that a server at another address has their records.
+    let url = args
+        .bucket
+        .object_store
+        .as_deref()
+        .unwrap_or_default()
+        .trim_end_matches('/');
     ensure!(
         !state.has_sole_copies || state.url == url,
         "some records exist only in {}: keep objectStore.url until they have expired or their streams are deleted",
@@ -53,6 +58,7 @@ pub(crate) async fn start(
             ..BucketState::default()
         };
     }
+
     let Some(bucket) = bucket else {
         if std::mem::take(&mut state.is_on_all_pods) {
             api.write(&stored, &state).await?;
@@ -62,16 +68,16 @@ pub(crate) async fn start(
     state.report.interval_seconds = args.backup_interval.as_secs();
     let mut controller = BackupController {
         client: client.clone(),
-        namespace: namespace.name.clone(),
+        namespace: namespace.to_owned(),
         catalog: Arc::clone(catalog),
         bucket,
         options: BackupOptions {
             interval: args.backup_interval,
             window: args.restore_window,
             recovery_key: args.read_recovery_key()?,
-            name: format!("Kubernetes namespace {}", namespace.name),
+            name: format!("Kubernetes namespace {namespace}"),
         },
-        keys_secret: namespace.settings.encryption_keys_secret.clone(),
+        keys_secret,
         state: SharedState::new(api, Arc::clone(catalog), state),
         metrics: metrics.register_backup()?,
         restored: None,
@@ -95,7 +101,7 @@ pub(crate) async fn start(
                 let text = format!("{failure:#}");
                 warn!(error = text, "backup or restore not started, retrying");
                 controller.report_error(Some(text.clone())).await;
-                start_failure::report(client, &namespace.name, &text).await;
+                start_failure::report(client, namespace, &text).await;
             }
         }
         sleep(RETRY_DELAY).await;

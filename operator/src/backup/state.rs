@@ -1,25 +1,25 @@
-//! The operator's copy of the state of the bucket. It writes it to the `ConfigMap`, also after someone has deleted that.
+//! The operator's copy of the state of the bucket. Each update writes it to the `ConfigMap`, even if someone has
+//! deleted that.
 
 use std::sync::Arc;
 
 use anabranch_backup::Claim;
-use anabranch_catalog::Catalog as _;
-use anabranch_catalog_kube::{BucketState, BucketStateError, BucketStates, KubernetesCatalog};
+use anabranch_catalog_kube::{BucketState, BucketStateError, BucketStates, OperatorCatalog};
 use tokio::sync::Mutex;
 
 pub(super) struct SharedState {
     api: BucketStates,
-    catalog: Arc<KubernetesCatalog>,
+    catalog: Arc<OperatorCatalog>,
     current: Mutex<BucketState>,
 }
 
 impl SharedState {
     pub(super) fn new(
         api: BucketStates,
-        catalog: Arc<KubernetesCatalog>,
+        catalog: Arc<OperatorCatalog>,
         state: BucketState,
     ) -> Self {
-        catalog.report_backup(state.report.clone());
+        catalog.reader().report_backup(state.report.clone());
         let current = Mutex::new(state);
         Self {
             api,
@@ -32,14 +32,15 @@ impl SharedState {
         self.current.lock().await.clone()
     }
 
-    /// After an error, the next call writes the change. Returns the claim that a user asks to take over.
+    /// Applies `change`, and writes the state. If the write fails, the next call repeats it. Returns the claim that a
+    /// user asks to take over.
     pub(super) async fn update(
         &self,
         change: impl FnOnce(&mut BucketState),
     ) -> Result<Option<Claim>, BucketStateError> {
         let mut current = self.current.lock().await;
         change(&mut current);
-        self.catalog.report_backup(current.report.clone());
+        self.catalog.reader().report_backup(current.report.clone());
         let stored = self.api.read().await?;
         current.written_to.clone_from(&stored.state.written_to);
         if *current != stored.state {

@@ -7,17 +7,20 @@ use anabranch_domain::Timestamp;
 
 const KIND: ConditionType = ConditionType::BackupCurrent;
 
-/// `created` is the creation time of the stream. No message has the age of a current point: each round would rewrite all streams.
+/// Sets or removes the condition. `created` is the creation time of the stream. No message contains the age of a
+/// current restore point, because each round would then rewrite the status of all streams.
 pub(crate) fn amend(
     conditions: &mut Vec<Condition>,
     report: Option<&BackupReport>,
     created: Option<Timestamp>,
-    (generation, now): (Option<i64>, Time),
+    generation: Option<i64>,
+    now: Time,
 ) {
     let (Some(report), Some(created)) = (report, created) else {
-        conditions.retain(|it| it.kind != KIND);
+        conditions.retain(|condition| condition.kind != KIND);
         return;
     };
+
     let newest = report.status.newest_complete_point;
     let time = Timestamp::from_millis(now.as_millis());
     let mut update = match report.state(time) {
@@ -39,7 +42,7 @@ pub(crate) fn amend(
             ConditionUpdate::does_not_hold(KIND, Reason::BackupBehind, text)
         }
         BackupState::Behind(cause) => {
-            let text = match newest.and_then(|it| Time::from_millis(it.as_millis()).ok()) {
+            let text = match newest.and_then(|point| Time::from_millis(point.as_millis()).ok()) {
                 Some(time) => format!("the newest complete restore point is from {time}: {cause}"),
                 None => format!("there is no complete restore point: {cause}"),
             };
@@ -49,6 +52,7 @@ pub(crate) fn amend(
     if let Some(missing) = report.not_restored(time) {
         update.message = format!("{}. The restore lacks {missing}", update.message);
     }
+
     for problem in report.status.key_problems() {
         update.message = format!("{}. Warning: {problem}", update.message);
     }
@@ -79,7 +83,8 @@ mod tests {
                 &mut conditions,
                 report,
                 Some(Timestamp::from_secs(created)),
-                (None, now),
+                None,
+                now,
             );
             conditions.first().map(|it| it.status)
         };
@@ -110,7 +115,7 @@ mod tests {
         for (now, has_restore) in [(100, true), (90_000, false)] {
             let mut conditions = Vec::new();
             let now = Time::from_millis(now * 1_000).expect("a time");
-            amend(&mut conditions, Some(&report), Some(time), (None, now));
+            amend(&mut conditions, Some(&report), Some(time), None, now);
             assert_eq!(conditions[0].status, ConditionStatus::False);
             assert!(conditions[0].message.contains("tails/1"));
             assert!(conditions[0].message.contains("no recovery key"));

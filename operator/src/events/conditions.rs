@@ -6,20 +6,24 @@ use super::{EventMessage, Severity};
 
 /// One event for each condition whose status or reason changed. A new condition without a problem causes no event.
 pub fn condition_events(before: &[Condition], after: &[Condition]) -> Vec<EventMessage> {
-    let changed = after.iter().filter(|now| match find(before, now.kind) {
-        Some(previous) => previous.status != now.status || previous.reason != now.reason,
-        None => !matches!(now.reason, Reason::AsExpected | Reason::NotDetected),
-    });
+    let changed = after
+        .iter()
+        .filter(|current| match find(before, current.kind) {
+            Some(previous) => {
+                previous.status != current.status || previous.reason != current.reason
+            }
+            None => !matches!(current.reason, Reason::AsExpected | Reason::NotDetected),
+        });
     changed
-        .filter(|now| !is_redundant(now, find(before, now.kind)))
+        .filter(|current| !is_redundant(current, find(before, current.kind)))
         .map(message)
         .collect()
 }
 
 /// Whether the condition only says that a change has finished, or that no problem exists.
-fn is_redundant(now: &Condition, previous: Option<&Condition>) -> bool {
-    now.reason == Reason::NotDetected
-        && (now.kind == ConditionType::Progressing
+fn is_redundant(current: &Condition, previous: Option<&Condition>) -> bool {
+    current.reason == Reason::NotDetected
+        && (current.kind == ConditionType::Progressing
             || previous.is_none_or(|previous| previous.status != ConditionStatus::True))
 }
 
@@ -46,7 +50,7 @@ fn severity(condition: &Condition) -> Severity {
         condition.reason,
         Reason::Creating | Reason::Deleting | Reason::GrowingVolumes | Reason::Adopting
     );
-    let is_good = match condition.kind {
+    let healthy_status = match condition.kind {
         Type::Ready
         | Type::Valid
         | Type::MetricsAvailable
@@ -63,7 +67,7 @@ fn severity(condition: &Condition) -> Severity {
         | Type::SharedZone
         | Type::DataLost => ConditionStatus::False,
     };
-    if condition.status == is_good || is_transient {
+    if condition.status == healthy_status || is_transient {
         Severity::Normal
     } else {
         Severity::Warning

@@ -11,15 +11,35 @@ pub use conditions::condition_events;
 pub use recorder::EventRecorder;
 pub use reshards::{refused_reshard_event, reshard_events};
 
+/// The content of one event.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EventMessage {
     pub severity: Severity,
     /// A `CamelCase` word, such as `ShardRestored`.
     pub reason: String,
-    /// What the operator did or checked. Kubernetes counts events that agree in everything else and this as one.
+    /// What the operator did or checked. Kubernetes counts events as repetitions only if they also have the same
+    /// action.
     pub action: String,
     /// A sentence for users.
     pub text: String,
+}
+
+impl EventMessage {
+    pub fn normal(reason: &str, action: &str, text: String) -> Self {
+        Self {
+            severity: Severity::Normal,
+            reason: reason.to_owned(),
+            action: action.to_owned(),
+            text,
+        }
+    }
+
+    pub fn warning(reason: &str, action: &str, text: String) -> Self {
+        Self {
+            severity: Severity::Warning,
+            ..Self::normal(reason, action, text)
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

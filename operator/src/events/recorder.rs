@@ -12,15 +12,22 @@ use super::{EventMessage, Severity};
 
 /// Enough for a burst of reshards of many streams. More events are dropped.
 const QUEUE_SIZE: usize = 1024;
-/// The texts whose repetitions are counted in one event. With more, the count starts again.
+/// The number of distinct texts whose repetitions are counted. Above it, all counts start again.
 const TEXTS_MAX: usize = 1024;
 /// Limits of the API server.
 const TEXT_BYTES_MAX: usize = 1024;
 const ACTION_BYTES_MAX: usize = 128;
 
+/// Queues events without waiting for the API server.
 #[derive(Debug, Clone)]
 pub struct EventRecorder {
-    queue: mpsc::Sender<(ObjectReference, EventMessage)>,
+    queue: mpsc::Sender<QueuedEvent>,
+}
+
+#[derive(Debug)]
+struct QueuedEvent {
+    object: ObjectReference,
+    message: EventMessage,
 }
 
 impl EventRecorder {
@@ -30,15 +37,16 @@ impl EventRecorder {
         pod_name: &str,
         shutdown: CancellationToken,
     ) -> (Self, impl Future<Output = ()> + Send + 'static) {
-        let (queue, mut queued) = mpsc::channel::<(_, EventMessage)>(QUEUE_SIZE);
+        let (queue, mut queued) = mpsc::channel(QUEUE_SIZE);
         let reporter = Reporter {
             controller: "anabranch-operator".to_owned(),
             instance: Some(pod_name.to_owned()),
         };
         let send_events = async move {
-            // A recorder takes all events of an object with one reason for repetitions, and keeps only the first text.
+            // A `Recorder` treats all events with the same object and reason as repetitions, and keeps only the first
+            // text. So each text has a recorder of its own.
             let mut recorders = HashMap::new();
-            while let Some((object, message)) = queued.recv().await {
+            while let Some(QueuedEvent { object, message }) = queued.recv().await {
                 if recorders.len() >= TEXTS_MAX {
                     recorders.clear();
                 }
@@ -55,7 +63,10 @@ impl EventRecorder {
 
     /// Queues an event on `object`. Drops it if the queue is full.
     pub fn emit(&self, object: &ObjectReference, message: EventMessage) {
-        if let Err(full) = self.queue.try_send((object.clone(), message)) {
+        if let Err(full) = self.queue.try_send(QueuedEvent {
+            object: object.clone(),
+            message,
+        }) {
             debug!(%full, "event dropped: queue is full");
         }
     }

@@ -4,21 +4,21 @@ use anabranch_domain::catalog::{
     Reshard, ReshardId, ReshardKind, ReshardStatus, RunningOperation, Stream,
 };
 
-use super::{EventMessage, Severity};
+use super::EventMessage;
 
-/// Operations of one step that get an event each.
+/// Up to this number of operations in one step get an event each.
 const SEPARATE_EVENTS_MAX: usize = 4;
 
 /// Events for what changed between two versions of a stream. Operations that started and finished in between are not
 /// reported.
 pub fn reshard_events(before: Option<&Stream>, after: &Stream) -> Vec<(ReshardId, EventMessage)> {
     let mut events = Vec::new();
-    for (id, now) in &after.reshards {
+    for (id, current) in &after.reshards {
         let previous = before.and_then(|stream| stream.reshards.get(id));
-        if previous.is_some_and(|previous| previous == now) {
+        if previous.is_some_and(|previous| previous == current) {
             continue;
         }
-        let step_events = step_events(previous.map(|previous| &**previous), now);
+        let step_events = step_events(previous.map(|previous| &**previous), current);
         events.extend(step_events.into_iter().map(|event| (*id, event)));
     }
     events
@@ -26,55 +26,81 @@ pub fn reshard_events(before: Option<&Stream>, after: &Stream) -> Vec<(ReshardId
 
 /// The event for a `Reshard` that was refused.
 pub fn refused_reshard_event(refusal: &str) -> EventMessage {
-    EventMessage {
-        severity: Severity::Warning,
-        reason: "Refused".to_owned(),
-        action: "Accept".to_owned(),
-        text: refusal.to_owned(),
-    }
+    EventMessage::warning("Refused", "Accept", refusal.to_owned())
 }
 
-fn step_events(previous: Option<&Reshard>, now: &Reshard) -> Vec<EventMessage> {
+/// The events for what has happened in one reshard since its `previous` state.
+fn step_events(previous: Option<&Reshard>, current: &Reshard) -> Vec<EventMessage> {
     let mut events = Vec::new();
-    if previous.is_none() && now.status == ReshardStatus::Running {
-        events.push(normal("Accepted", "Accept", description(now)));
+    if previous.is_none() && current.status == ReshardStatus::Running {
+        events.push(EventMessage::normal(
+            "Accepted",
+            "Accept",
+            description(current),
+        ));
     }
-    let known = |epoch| {
-        previous.is_some_and(|previous| previous.running.iter().any(|it| it.epoch == epoch))
+
+    let was_running = |epoch| {
+        previous.is_some_and(|previous| {
+            previous
+                .running
+                .iter()
+                .any(|operation| operation.epoch == epoch)
+        })
     };
-    let started: Vec<_> = now.running.iter().filter(|it| !known(it.epoch)).collect();
-    let (merges, splits): (Vec<_>, Vec<_>) =
-        started.into_iter().partition(|it| it.parents.len() > 1);
-    events.extend(operation_events(&splits, "Splitting", "Begin", |it| {
-        format!("splitting {} into {}", ids(&it.parents), ids(&it.children))
+    let started: Vec<_> = current
+        .running
+        .iter()
+        .filter(|operation| !was_running(operation.epoch))
+        .collect();
+    let (merges, splits): (Vec<_>, Vec<_>) = started
+        .into_iter()
+        .partition(|operation| operation.parents.len() > 1);
+    events.extend(operation_events(&splits, "Splitting", "Begin", |split| {
+        format!(
+            "splitting {} into {}",
+            describe_shards(&split.parents),
+            describe_shards(&split.children)
+        )
     }));
-    events.extend(operation_events(&merges, "Merging", "Begin", |it| {
-        format!("merging {} into {}", ids(&it.parents), ids(&it.children))
+    events.extend(operation_events(&merges, "Merging", "Begin", |merge| {
+        format!(
+            "merging {} into {}",
+            describe_shards(&merge.parents),
+            describe_shards(&merge.children)
+        )
     }));
-    let is_running = |epoch| now.running.iter().any(|it| it.epoch == epoch);
-    let finished = previous.iter().flat_map(|previous| &previous.running);
-    let finished: Vec<_> = finished.filter(|it| !is_running(it.epoch)).collect();
+
+    let is_running = |epoch| {
+        current
+            .running
+            .iter()
+            .any(|operation| operation.epoch == epoch)
+    };
+    let finished: Vec<_> = previous
+        .iter()
+        .flat_map(|previous| &previous.running)
+        .filter(|operation| !is_running(operation.epoch))
+        .collect();
     events.extend(operation_events(
         &finished,
         "ShardsReplaced",
         "Finish",
-        |it| format!("{} replaced {}", ids(&it.children), ids(&it.parents)),
+        |operation| {
+            format!(
+                "{} replaced {}",
+                describe_shards(&operation.children),
+                describe_shards(&operation.parents)
+            )
+        },
     ));
+
     let is_done = |reshard: &Reshard| reshard.status != ReshardStatus::Running;
-    if is_done(now) && !previous.is_some_and(is_done) {
-        let text = format!("finished {} splits and merges", now.operations_done);
-        events.push(normal("Done", "Finish", text));
+    if is_done(current) && !previous.is_some_and(is_done) {
+        let text = format!("finished {} splits and merges", current.operations_done);
+        events.push(EventMessage::normal("Done", "Finish", text));
     }
     events
-}
-
-fn normal(reason: &str, action: &str, text: String) -> EventMessage {
-    EventMessage {
-        severity: Severity::Normal,
-        reason: reason.to_owned(),
-        action: action.to_owned(),
-        text,
-    }
 }
 
 fn description(reshard: &Reshard) -> String {
@@ -103,19 +129,22 @@ fn operation_events(
     action: &str,
     text: impl Fn(&RunningOperation) -> String,
 ) -> Vec<EventMessage> {
-    let event = |it: &RunningOperation, text: String| {
-        normal(reason, &format!("{action} {}", it.epoch), text)
+    let event = |operation: &RunningOperation, text: String| {
+        EventMessage::normal(reason, &format!("{action} {}", operation.epoch), text)
     };
     match operations {
         [first, others @ ..] if operations.len() > SEPARATE_EVENTS_MAX => {
             let text = format!("{}, and {} more like it", text(first), others.len());
             vec![event(first, text)]
         }
-        _ => operations.iter().map(|it| event(it, text(it))).collect(),
+        _ => operations
+            .iter()
+            .map(|operation| event(operation, text(operation)))
+            .collect(),
     }
 }
 
-fn ids(shards: &[anabranch_domain::ShardId]) -> String {
+fn describe_shards(shards: &[anabranch_domain::ShardId]) -> String {
     // The children of a split have consecutive IDs.
     if let [first, _, .., last] = shards {
         return format!("{} shards ({first} to {last})", shards.len());

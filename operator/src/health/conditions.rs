@@ -6,7 +6,7 @@ use anabranch_crds::Time;
 use anabranch_crds::condition::{Condition, ConditionType, ConditionUpdate, Reason, find, record};
 use anabranch_domain::health::{VoterState, Writes};
 
-use super::ObservedShard;
+use super::{ObservedShard, ShardWithFactor};
 
 /// Shards or pods named in a message. More are counted.
 const NAMED_MAX: usize = 20;
@@ -14,13 +14,18 @@ const NAMED_MAX: usize = 20;
 /// `Ready=False`, if one of `shards` has refused writes for a while. The message names the shards with the worst cause.
 pub(crate) fn not_ready(shards: &[&ObservedShard]) -> Option<ConditionUpdate> {
     // A closed shard takes no puts anyway, and a full disk does not keep it from being read.
-    let matters = |it: &&ObservedShard| it.is_unavailable() || it.shard.status.is_routable();
+    let matters = |observed: &&ObservedShard| {
+        observed.is_unavailable() || observed.shard.status.is_routable()
+    };
     let shards = shards.iter().copied().filter(matters);
-    let causes = shards.clone().map(|it| it.lasting_writes);
-    let worst = causes.filter(|it| *it != Writes::Accepted).max()?;
-    let affected: Vec<_> = shards.filter(|it| it.lasting_writes == worst).collect();
+    let causes = shards.clone().map(|shard| shard.lasting_writes);
+    let worst = causes.filter(|writes| *writes != Writes::Accepted).max()?;
+    let affected: Vec<_> = shards
+        .filter(|shard| shard.lasting_writes == worst)
+        .collect();
     let names = shard_names(&affected);
     let faults = faults(&affected);
+
     let (reason, text) = match worst {
         Writes::Accepted => return None,
         Writes::StorageLow => (
@@ -63,23 +68,27 @@ pub(crate) fn not_ready(shards: &[&ObservedShard]) -> Option<ConditionUpdate> {
 
 /// Sets a condition between two reconciles. Its generation stays, because a newer spec is not applied yet.
 pub(crate) fn amend(conditions: &mut Vec<Condition>, update: ConditionUpdate, now: Time) {
-    let generation = find(conditions, update.kind).and_then(|it| it.observed_generation);
+    let generation = find(conditions, update.kind).and_then(|stored| stored.observed_generation);
     record(conditions, update, generation, now);
 }
 
-/// What keeps `shards` from having all their replicas caught up. Each comes with its replication factor.
+/// Describes why `shards` do not have all their replicas caught up. `None` if they do.
 pub(crate) fn under_replication<'a>(
-    shards: impl Iterator<Item = (&'a ObservedShard, u32)>,
+    shards: impl Iterator<Item = ShardWithFactor<'a>>,
 ) -> Option<String> {
     let affected: Vec<_> = shards
-        .filter(|(it, factor)| it.is_under_replicated(*factor))
+        .filter(|ShardWithFactor { shard, factor }| shard.is_under_replicated(*factor))
         .collect();
-    let counts = affected.iter().map(|(it, factor)| {
-        let wanted = it.health.voters.len().max(*factor as usize);
-        format!("{} has {} of {wanted}", it.name(), it.health.caught_up())
+    let counts = affected.iter().map(|ShardWithFactor { shard, factor }| {
+        let wanted = shard.health.voters.len().max(*factor as usize);
+        format!(
+            "{} has {} of {wanted}",
+            shard.name(),
+            shard.health.caught_up()
+        )
     });
     let counts = list(counts);
-    let affected: Vec<_> = affected.iter().map(|(shard, _)| *shard).collect();
+    let affected: Vec<_> = affected.iter().map(|affected| affected.shard).collect();
     let cause = match faults(&affected) {
         _ if affected.is_empty() => return None,
         faults if faults.is_empty() => "more are added if the pool has enough pods".to_owned(),
@@ -90,14 +99,14 @@ pub(crate) fn under_replication<'a>(
     ))
 }
 
-/// The conditions of a `Shard` object. Without `Degraded` while the fault of a voter has not lasted.
+/// The conditions of a `Shard` object. `Degraded` is left out while a voter has a fault that has not lasted yet.
 pub(super) fn of_shard(shard: &ObservedShard, factor: u32) -> Vec<ConditionUpdate> {
     let ready = not_ready(&[shard]).unwrap_or_else(|| {
         let text = "a majority of the replicas is reachable";
         ConditionUpdate::holds(ConditionType::Ready, Reason::AsExpected, text)
     });
     let kind = ConditionType::Degraded;
-    let degraded = match under_replication([(shard, factor)].into_iter()) {
+    let degraded = match under_replication([shard.with_factor(factor)].into_iter()) {
         Some(text) => ConditionUpdate::holds(kind, Reason::ReplicasMissing, text),
         None if !shard.health.is_fully_replicated() => return vec![ready],
         None => {
@@ -108,17 +117,17 @@ pub(super) fn of_shard(shard: &ObservedShard, factor: u32) -> Vec<ConditionUpdat
 }
 
 fn shard_names(shards: &[&ObservedShard]) -> String {
-    list(shards.iter().map(|it| it.name()))
+    list(shards.iter().map(|shard| shard.name()))
 }
 
-/// Each faulty pod once.
+/// Lists each faulty voter of `shards` once.
 fn faults(shards: &[&ObservedShard]) -> String {
-    let voters = shards.iter().flat_map(|it| &it.health.voters);
+    let voters = shards.iter().flat_map(|shard| &shard.health.voters);
     let faulty = voters.filter(|voter| voter.state != VoterState::CaughtUp);
     list(faulty.map(ToString::to_string))
 }
 
-/// Sorted, without repetitions, and of bounded length.
+/// Joins `names` into a sorted list without repetitions. Above [`NAMED_MAX`], the rest is only counted.
 pub(crate) fn list(names: impl Iterator<Item = String>) -> String {
     let all: BTreeSet<String> = names.collect();
     let more = all.len().saturating_sub(NAMED_MAX);

@@ -116,6 +116,7 @@ impl Observer {
             };
             stream.shards.insert(placed.id, placed.into());
         }
+
         self.catalog = Arc::new(splitting.with_stream(stream).expect("complete"));
         for report in self.pods.values_mut() {
             let replica = report.replicas[&SHARD].clone();
@@ -150,7 +151,7 @@ impl Observer {
             self.tracker.record(pod, answer);
         }
         self.tracker
-            .report(&self.catalog, |_| BTreeMap::new(), (self.now, NOW))
+            .report(&self.catalog, |_| BTreeMap::new(), self.now, NOW)
     }
 }
 

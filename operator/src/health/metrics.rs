@@ -1,12 +1,13 @@
 //! Metrics of the health of shards, by stream.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anabranch_domain::health::Writes;
+use parking_lot::Mutex;
 use prometheus::{IntGaugeVec, Opts, Registry};
 
-use super::ObservedShard;
+use super::ShardWithFactor;
 
 #[derive(Debug, Clone)]
 pub struct HealthMetrics {
@@ -48,10 +49,10 @@ impl HealthMetrics {
         [&self.under_replicated, &self.unavailable, &self.lost]
     }
 
-    /// Each shard comes with its replication factor. The series of other streams disappear.
-    pub(super) fn update<'a>(&self, shards: impl Iterator<Item = (&'a ObservedShard, u32)>) {
+    /// Sets the gauges from `shards`. The series of all other streams are removed.
+    pub(super) fn update<'a>(&self, shards: impl Iterator<Item = ShardWithFactor<'a>>) {
         let mut counts = BTreeMap::<&str, [i64; 3]>::new();
-        for (shard, factor) in shards {
+        for ShardWithFactor { shard, factor } in shards {
             let [under_replicated, unavailable, lost] =
                 counts.entry(shard.stream.as_str()).or_default();
             *under_replicated += i64::from(shard.is_under_replicated(factor));
@@ -61,14 +62,15 @@ impl HealthMetrics {
                 Writes::RolledBack | Writes::MajorityLost | Writes::Lost
             ));
         }
-        let mut streams = self.streams.lock().unwrap_or_else(PoisonError::into_inner);
+
+        let mut streams = self.streams.lock();
         for (index, gauge) in self.gauges().into_iter().enumerate() {
             for (stream, counts) in &counts {
                 gauge.with_label_values(&[stream]).set(counts[index]);
             }
             for deleted in streams
                 .iter()
-                .filter(|it| !counts.contains_key(it.as_str()))
+                .filter(|stream| !counts.contains_key(stream.as_str()))
             {
                 let _ = gauge.remove_label_values(&[deleted]);
             }

@@ -22,4 +22,6 @@ mod tracker_test;
 pub use metrics::HealthMetrics;
 pub use monitor::HealthMonitor;
 pub use publish::HealthPublisher;
-pub use report::{HandoverState, HealthReport, ObservedShard};
+pub use report::{
+    HandoverState, HealthReport, LeaderTransfer, ObservedShard, ShardWithFactor, UnobservedShard,
+};

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anabranch_catalog::Catalog as _;
-use anabranch_catalog_kube::KubernetesCatalog;
+use anabranch_catalog_kube::OperatorCatalog;
 use anabranch_domain::PodName;
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::health::pods_with_replicas;
 use anabranch_process::{Clock as _, SystemClock};
-use anabranch_shard_api::{KnownAddresses, RemoteShards};
+use anabranch_shard_api::{KnownAddresses, RemoteHealth, ShardPods};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::watch;
 use tokio::time::{sleep, sleep_until, timeout_at};
@@ -20,7 +20,7 @@ use super::HealthReport;
 use super::tracker::{Answer, Tracker};
 
 const INTERVAL: Duration = Duration::from_secs(2);
-/// The same while there are new shards: their stream waits for the report to become ready.
+/// The interval while there are new shards, whose stream becomes ready only with a report.
 const INTERVAL_MIN: Duration = Duration::from_millis(250);
 /// A round costs time in proportion to the shards, so with hundreds of them the shorter interval grows.
 const INTERVAL_PER_SHARD: Duration = Duration::from_millis(1);
@@ -34,21 +34,21 @@ const ADDRESS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const ADDRESS_POLLS_MAX: u32 = 20;
 
 pub struct HealthMonitor {
-    catalog: Arc<KubernetesCatalog>,
-    remote: Arc<RemoteShards>,
+    catalog: Arc<OperatorCatalog>,
+    remote: RemoteHealth,
     addresses: Arc<KnownAddresses>,
     latest: watch::Sender<Option<Arc<HealthReport>>>,
 }
 
 impl HealthMonitor {
     pub fn new(
-        catalog: Arc<KubernetesCatalog>,
-        remote: Arc<RemoteShards>,
+        catalog: Arc<OperatorCatalog>,
+        pods: Arc<ShardPods>,
         addresses: Arc<KnownAddresses>,
     ) -> Self {
         Self {
             catalog,
-            remote,
+            remote: RemoteHealth::new(pods),
             addresses,
             latest: watch::Sender::new(None),
         }
@@ -88,20 +88,26 @@ impl HealthMonitor {
                 waiting.remove(&pod);
                 tracker.record(pod, answer);
             }
+
             tracker.retain(&pods);
-            let known_voters = |stream: &_| self.catalog.reported_voters(stream);
-            let now = (Instant::now(), SystemClock.now());
-            self.publish(tracker.report(&self.catalog.snapshot(), known_voters, now));
+
+            let known_voters = |stream: &_| self.catalog.replicas().reported_voters(stream);
+            let now = Instant::now();
+            let wall_clock = SystemClock.now();
+            self.publish(tracker.report(&self.catalog.snapshot(), known_voters, now, wall_clock));
+
+            // Wait for the next round, and record the answers that arrive late.
             let shards = catalog
                 .streams
                 .values()
-                .map(|it| it.shards.len())
+                .map(|stream| stream.shards.len())
                 .sum::<usize>();
-            let shortest = INTERVAL_PER_SHARD * u32::try_from(shards).unwrap_or(u32::MAX);
-            let shortest = shortest.clamp(INTERVAL_MIN, INTERVAL);
+            let round_cost = INTERVAL_PER_SHARD * u32::try_from(shards).unwrap_or(u32::MAX);
+            let shortest = round_cost.clamp(INTERVAL_MIN, INTERVAL);
             loop {
-                let now = (Instant::now(), SystemClock.now());
-                let is_urgent = tracker.has_new_shards(&self.catalog.snapshot(), now);
+                let now = Instant::now();
+                let wall_clock = SystemClock.now();
+                let is_urgent = tracker.has_new_shards(&self.catalog.snapshot(), now, wall_clock);
                 let interval = if is_urgent { shortest } else { INTERVAL };
                 tokio::select! {
                     () = sleep_until(start + interval) => break,
@@ -116,7 +122,8 @@ impl HealthMonitor {
         }
     }
 
-    /// Without this, a new operator could find pods unreachable only because it has not listed them yet.
+    /// Waits briefly for the first list of pods. Otherwise a new operator could find pods unreachable only because it
+    /// has not listed them yet.
     async fn wait_for_addresses(&self) {
         for _ in 0..ADDRESS_POLLS_MAX {
             if !self.addresses.pods().is_empty() {
@@ -126,7 +133,7 @@ impl HealthMonitor {
         }
     }
 
-    /// Includes pods without assigned replicas: they may still vote.
+    /// The pods to ask. They include pods without assigned replicas, because those may still vote.
     fn pods(&self, catalog: &Snapshot) -> BTreeSet<PodName> {
         let assigned = pods_with_replicas(catalog).cloned();
         assigned.chain(self.addresses.pods()).collect()
@@ -152,23 +159,23 @@ impl HealthMonitor {
         (pod, answer)
     }
 
+    /// Stores `report`, and wakes the subscribers if its faults differ from those of the previous report.
     fn publish(&self, report: HealthReport) {
         fn faults(report: &HealthReport) -> impl Iterator<Item = impl PartialEq> {
-            let shards = report.shards.iter();
-            shards.map(|(uid, it)| {
+            report.shards.iter().map(|(uid, shard)| {
                 (
                     *uid,
-                    it.lasting_writes,
-                    it.has_lasting_fault,
-                    it.handover,
-                    it.has_accepted_writes,
+                    shard.lasting_writes,
+                    shard.has_lasting_fault,
+                    shard.handover,
+                    shard.has_accepted_writes,
                 )
             })
         }
         self.latest.send_if_modified(|latest| {
             let is_same = latest
                 .as_ref()
-                .is_some_and(|it| faults(it).eq(faults(&report)));
+                .is_some_and(|previous| faults(previous).eq(faults(&report)));
             *latest = Some(Arc::new(report));
             !is_same
         });

@@ -3,9 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_catalog_kube::{
-    HEALTH_WRITES_MAX, KubernetesCatalog, ShardHealthUpdate, with_causes,
-};
+use anabranch_catalog_kube::{HEALTH_WRITES_MAX, ShardHealthUpdate, with_causes};
 use anabranch_crds::Time;
 use anabranch_crds::condition::{ConditionStatus, ConditionType, ConditionUpdate, find};
 use anabranch_crds::shard::ShardStatus;
@@ -17,22 +15,21 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::conditions::of_shard;
-use super::{HealthMetrics, HealthMonitor, ObservedShard};
-use crate::failures::Failures;
+use super::{HealthMetrics, ObservedShard};
+use crate::context::Context;
 
-/// In the text of a failure.
+/// Names the work in the text of a failure.
 const WORK: &str = "writing the status of a Shard";
 const INTERVAL: Duration = Duration::from_secs(1);
 /// After this time, the remaining writes are sorted again.
 const URGENT_WRITES_TIME_MAX: Duration = Duration::from_secs(5);
-/// The restart of one pod changes `Degraded` of thousands of shards twice. This leaves half the time to other work.
+/// The restart of one pod changes `Degraded` of thousands of shards twice. This limit leaves half of the time to other
+/// work.
 const OTHER_WRITES_TIME_MAX: Duration = Duration::from_secs(1);
 
 pub struct HealthPublisher {
-    pub catalog: Arc<KubernetesCatalog>,
-    pub monitor: Arc<HealthMonitor>,
+    pub context: Arc<Context>,
     pub metrics: HealthMetrics,
-    pub failures: Arc<Failures>,
 }
 
 impl HealthPublisher {
@@ -50,9 +47,11 @@ impl HealthPublisher {
                     warn!(%failure, "health not written to the status of a shard, retrying");
                     let error = with_causes(failure.as_ref());
                     let now = Instant::now();
-                    self.failures.record(None, WORK, &error, now.into_std());
+                    self.context
+                        .failures
+                        .record(None, WORK, &error, now.into_std());
                 } else {
-                    self.failures.end(None, WORK);
+                    self.context.failures.end(None, WORK);
                 }
                 sleep(INTERVAL).await;
             }
@@ -61,31 +60,42 @@ impl HealthPublisher {
     }
 
     fn update_metrics(&self) {
-        if let Some(report) = self.monitor.latest() {
-            let factors = self.catalog.replication_factors();
+        if let Some(report) = self.context.health.latest() {
+            let factors = self.context.catalog.replicas().replication_factors();
             let shards = report.shards.values();
-            self.metrics
-                .update(shards.filter_map(|it| Some((it, *factors.get(&it.stream)?))));
+            self.metrics.update(
+                shards.filter_map(|shard| Some(shard.with_factor(*factors.get(&shard.stream)?))),
+            );
         }
     }
 
-    /// The worst differences first. A failed write does not keep the others from being made.
+    /// Writes the outdated statuses, the worst differences first. A failed write does not keep the others from being
+    /// made.
     async fn write_statuses(&self) -> anyhow::Result<()> {
-        let Some(report) = self.monitor.latest() else {
+        let Some(report) = self.context.health.latest() else {
             return Ok(());
         };
+
         let updates = self.updates(report.shards.values());
         let differences = updates.into_iter().filter_map(|(uid, update)| {
             let compare = |status: &ShardStatus| difference(status, &update);
-            let found = (self.catalog).with_shard_status(&update.stream, update.shard, compare);
-            Some((found.flatten()?, uid))
+            let found = self.context.catalog.health().with_shard_status(
+                &update.stream,
+                update.shard,
+                compare,
+            );
+            Some(OutdatedStatus {
+                difference: found.flatten()?,
+                shard: uid,
+            })
         });
         let mut outdated: Vec<_> = differences.collect();
         outdated.sort_unstable();
+
         let start = Instant::now();
         let mut result = Ok(());
         for batch in outdated.chunks(HEALTH_WRITES_MAX) {
-            let time_max = match batch[0].0 {
+            let time_max = match batch[0].difference {
                 Difference::Outage | Difference::Availability => URGENT_WRITES_TIME_MAX,
                 Difference::Details => OTHER_WRITES_TIME_MAX,
             };
@@ -94,38 +104,63 @@ impl HealthPublisher {
             }
             let now = Time::from_millis(SystemClock.now().as_millis())?;
             let written = self
+                .context
                 .catalog
+                .health()
                 .report_shard_health(|| self.latest_updates(batch), now);
             result = result.and(written.await);
         }
-        result = result.and(self.catalog.clear_health_of_retained_shards().await);
-        result = result.and(self.catalog.report_sealing_shards(SystemClock.now()).await);
+
+        result = result.and(
+            self.context
+                .catalog
+                .health()
+                .clear_health_of_retained_shards()
+                .await,
+        );
+        result = result.and(
+            self.context
+                .catalog
+                .health()
+                .report_sealing_shards(SystemClock.now())
+                .await,
+        );
         Ok(result?)
     }
 
-    fn latest_updates(&self, batch: &[(Difference, ShardUid)]) -> Vec<ShardHealthUpdate> {
-        let Some(report) = self.monitor.latest() else {
+    /// The updates for `batch` by the newest report, which may be newer than the batch.
+    fn latest_updates(&self, batch: &[OutdatedStatus]) -> Vec<ShardHealthUpdate> {
+        let Some(report) = self.context.health.latest() else {
             return Vec::new();
         };
-        let shards = batch.iter().filter_map(|(_, uid)| report.shards.get(uid));
-        self.updates(shards).into_iter().map(|(_, it)| it).collect()
+        let shards = batch
+            .iter()
+            .filter_map(|outdated| report.shards.get(&outdated.shard));
+        self.updates(shards)
+            .into_iter()
+            .map(|(_, update)| update)
+            .collect()
     }
 
     fn updates<'a>(
         &self,
         shards: impl Iterator<Item = &'a ObservedShard>,
     ) -> Vec<(ShardUid, ShardHealthUpdate)> {
-        let factors = self.catalog.replication_factors();
-        let updates =
-            shards.filter_map(|it| Some((it.shard.uid, update(it, *factors.get(&it.stream)?)?)));
+        let factors = self.context.catalog.replicas().replication_factors();
+        let updates = shards.filter_map(|observed| {
+            Some((
+                observed.shard.uid,
+                update(observed, *factors.get(&observed.stream)?)?,
+            ))
+        });
         updates.collect()
     }
 }
 
-/// `None` during an election, so that a change of the leader is one write.
+/// The status for `shard`. `None` during an election, so that a change of the leader takes one write.
 fn update(shard: &ObservedShard, factor: u32) -> Option<ShardHealthUpdate> {
     let is_settled = shard.health.writes < Writes::NoLeader || shard.is_unavailable();
-    let voters = shard.health.voters.iter().map(|it| it.pod.clone());
+    let voters = shard.health.voters.iter().map(|voter| voter.pod.clone());
     let are_observed = shard.health.leader.is_some() && shard.health.is_fully_replicated();
     is_settled.then(|| ShardHealthUpdate {
         stream: shard.stream.clone(),
@@ -146,12 +181,24 @@ enum Difference {
     Details,
 }
 
+/// A shard whose status needs a write. The worst difference sorts first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct OutdatedStatus {
+    difference: Difference,
+    shard: ShardUid,
+}
+
 fn difference(status: &ShardStatus, update: &ShardHealthUpdate) -> Option<Difference> {
-    let written = |it: &ConditionUpdate| find(&status.conditions, it.kind);
-    let ready = (update.conditions.iter()).find(|it| it.kind == ConditionType::Ready)?;
-    let was_ready = written(ready).map_or(ConditionStatus::True, |it| it.status);
+    let written = |wanted: &ConditionUpdate| find(&status.conditions, wanted.kind);
+    let ready = update
+        .conditions
+        .iter()
+        .find(|condition| condition.kind == ConditionType::Ready)?;
+    let was_ready = written(ready).map_or(ConditionStatus::True, |stored| stored.status);
     let is_written = |update: &ConditionUpdate| {
-        written(update).is_some_and(|it| it.status == update.status && it.message == update.message)
+        written(update).is_some_and(|stored| {
+            stored.status == update.status && stored.message == update.message
+        })
     };
     let leader = update.leader.as_ref().map(PodName::as_str);
     if was_ready == ConditionStatus::True && ready.status != was_ready {

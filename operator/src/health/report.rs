@@ -20,19 +20,39 @@ pub struct HealthReport {
     pub low_disks: BTreeSet<PodName>,
     pub shards: BTreeMap<ShardUid, ObservedShard>,
     /// Shards that are newer than an answer of one of their pods, so that nothing is known about them yet.
-    pub unobserved: Vec<(StreamName, Arc<Shard>)>,
+    pub unobserved: Vec<UnobservedShard>,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct UnobservedShard {
+    pub stream: StreamName,
+    pub shard: Arc<Shard>,
+}
+
+/// An observed shard, and the replication factor that its stream asks for.
+#[derive(Debug, Clone, Copy)]
+pub struct ShardWithFactor<'a> {
+    pub shard: &'a ObservedShard,
+    pub factor: u32,
+}
+
+/// A transfer of leadership that prepares the restart of a pod.
+pub struct LeaderTransfer<'a> {
+    pub observed: &'a ObservedShard,
+    pub successor: ReplicaId,
+}
+
+/// The health of one shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ObservedShard {
     pub stream: StreamName,
     pub shard: Arc<Shard>,
-    /// As of the latest answers. Decisions use this.
+    /// The health by the latest answers. Decisions use this.
     pub health: ShardHealth,
     /// `health.writes`, once a fault has outlasted an election. A fault that a pod has reported stays while that pod is
     /// silent. Conditions and metrics use this.
     pub lasting_writes: Writes,
-    /// Whether a voter has not been caught up for as long.
+    /// Whether a voter has been down or behind for longer than an election takes.
     pub has_lasting_fault: bool,
     /// Set while its log is closed, and the catalog does not show that yet.
     pub handover: Option<HandoverState>,
@@ -49,9 +69,16 @@ pub enum HandoverState {
 }
 
 impl ObservedShard {
-    /// Such as `orders/shardId-000000000003`.
+    /// The name for messages, such as `orders/shardId-000000000003`.
     pub fn name(&self) -> String {
         format!("{}/{}", self.stream, self.shard.id)
+    }
+
+    pub fn with_factor(&self, factor: u32) -> ShardWithFactor<'_> {
+        ShardWithFactor {
+            shard: self,
+            factor,
+        }
     }
 
     /// Whether the shard has a voter with a lasting fault, or fewer voters than `factor`.
@@ -59,7 +86,7 @@ impl ObservedShard {
         self.has_lasting_fault || self.health.voters.len() < factor as usize
     }
 
-    /// Whether it has lasted that no majority follows a leader.
+    /// Whether the shard has lacked a leader with a majority for longer than an election takes.
     pub fn is_unavailable(&self) -> bool {
         self.lasting_writes >= Writes::NoLeader
     }
@@ -72,14 +99,17 @@ impl HealthReport {
 
     /// The shards that would be left without a caught-up majority if `pod` stopped. Empty if it may stop.
     pub fn blockers(&self, pod: &PodName) -> Vec<String> {
-        let at_risk = self.shards.values().filter(|it| !it.health.may_stop(pod));
-        let at_risk = at_risk.map(
-            |ObservedShard {
-                 stream,
-                 shard,
-                 health,
-                 ..
-             }| {
+        let at_risk = self
+            .shards
+            .values()
+            .filter(|shard| !shard.health.may_stop(pod))
+            .map(|observed| {
+                let ObservedShard {
+                    stream,
+                    shard,
+                    health,
+                    ..
+                } = observed;
                 let caught_up = health.caught_up();
                 let voters = health.voters.len().max(health.assigned);
                 let text = format!(
@@ -90,24 +120,30 @@ impl HealthReport {
                     "" => text,
                     faults => format!("{text} ({faults})"),
                 }
-            },
-        );
-        let unobserved = self.unobserved.iter();
-        let unobserved =
-            unobserved.filter(|(_, it)| it.replicas.len() > 1 && it.replicas.contains(pod));
-        let unobserved =
-            unobserved.map(|(stream, it)| format!("{stream}/{}: not observed yet", it.id));
+            });
+        let unobserved = self
+            .unobserved
+            .iter()
+            .filter(|UnobservedShard { shard, .. }| {
+                shard.replicas.len() > 1 && shard.replicas.contains(pod)
+            })
+            .map(|UnobservedShard { stream, shard }| {
+                format!("{stream}/{}: not observed yet", shard.id)
+            });
         at_risk.chain(unobserved).collect()
     }
 
     /// The shards that `pod` leads, each with a caught-up voter that can take over. They are spread over the voters.
-    pub fn handovers(&self, pod: &PodName) -> Vec<(&ObservedShard, ReplicaId)> {
+    pub fn handovers(&self, pod: &PodName) -> Vec<LeaderTransfer<'_>> {
         let mut handovers = Vec::new();
         for shard in self.shards.values() {
             let mut successors = shard.health.successors(pod);
             if !successors.is_empty() {
-                let turn = handovers.len() % successors.len();
-                handovers.push((shard, successors.swap_remove(turn)));
+                let index = handovers.len() % successors.len();
+                handovers.push(LeaderTransfer {
+                    observed: shard,
+                    successor: successors.swap_remove(index),
+                });
             }
         }
         handovers

@@ -11,7 +11,7 @@ use anabranch_domain::health::{
 };
 use anabranch_domain::{PodName, ShardId, ShardUid, StreamName, Timestamp};
 
-use super::{HandoverState, HealthReport, ObservedShard};
+use super::{HandoverState, HealthReport, ObservedShard, UnobservedShard};
 
 /// A fault reaches conditions and metrics after this time. An election or one late answer is over
 /// by then.
@@ -20,10 +20,10 @@ const LASTING: Duration = Duration::from_secs(3);
 const HANDOVER_TIME_MAX: Duration = Duration::from_secs(6);
 /// A voter has at least this long to apply a committed record.
 const LAG_ALLOWED: Duration = Duration::from_secs(1);
-/// Enough for the slowest answer.
+/// How long the ordinals of a round are kept. This is enough for the slowest answer.
 const ORDINALS_KEPT: Duration = Duration::from_secs(16);
 
-/// The end of one request to a pod.
+/// The result of one request to a pod.
 pub(super) struct Answer {
     pub(super) asked_at: Instant,
     /// The catalog from before the request. The answer says nothing about a shard that was created later.
@@ -44,8 +44,30 @@ struct Faults {
     /// Its log is closed, and the catalog still routes puts to it.
     of_handover: Option<Instant>,
     has_accepted_writes: bool,
-    /// How much was last seen to be lost, and which voters lacked their logs.
-    loss: Option<(Writes, Vec<PodName>)>,
+    /// The loss that was last seen.
+    loss: Option<Loss>,
+}
+
+/// A loss of the majority of a shard's logs.
+#[derive(Clone)]
+struct Loss {
+    /// How much is lost.
+    writes: Writes,
+    /// The voters that lacked their logs.
+    pods: Vec<PodName>,
+}
+
+/// The faults of one shard in one round.
+struct Assessment {
+    faults: Faults,
+    /// Whether the shard accepts writes. This includes the faults that pods reported before they became unreachable.
+    writes: Writes,
+}
+
+/// The highest ordinal of each shard in one round.
+struct RoundOrdinals {
+    at: Instant,
+    by_shard: HashMap<ShardUid, u64>,
 }
 
 impl Faults {
@@ -58,8 +80,8 @@ impl Faults {
 #[derive(Default)]
 pub(super) struct Tracker {
     answers: BTreeMap<PodName, Answer>,
-    /// The highest ordinal of each shard in the last rounds, oldest first.
-    ordinals: VecDeque<(Instant, HashMap<ShardUid, u64>)>,
+    /// The last rounds, oldest first.
+    ordinals: VecDeque<RoundOrdinals>,
     faults: HashMap<ShardUid, Faults>,
     low_disks: BTreeSet<PodName>,
 }
@@ -85,11 +107,15 @@ impl Tracker {
         &mut self,
         catalog: &Snapshot,
         known_voters: impl Fn(&StreamName) -> BTreeMap<ShardId, Vec<PodName>>,
-        (now, wall_clock): (Instant, Timestamp),
+        now: Instant,
+        wall_clock: Timestamp,
     ) -> HealthReport {
         let mut report = self.report_of_pods(now);
         let is_early_enough = |at: Instant| at + LAG_ALLOWED <= report.observed_since;
-        let earlier = self.ordinals.iter().rfind(|(at, _)| is_early_enough(*at));
+        let earlier = self
+            .ordinals
+            .iter()
+            .rfind(|round| is_early_enough(round.at));
         let mut ordinals = HashMap::new();
         let mut all_faults = HashMap::new();
         for stream in catalog.streams.values() {
@@ -97,14 +123,16 @@ impl Tracker {
             let handed_over = self.handed_over(stream);
             for shard in shards_with_logs(stream, wall_clock) {
                 if !self.is_observed(stream, shard) {
-                    report
-                        .unobserved
-                        .push((stream.name.clone(), Arc::clone(shard)));
+                    report.unobserved.push(UnobservedShard {
+                        stream: stream.name.clone(),
+                        shard: Arc::clone(shard),
+                    });
                     continue;
                 }
+
                 let highest = highest_ordinal(shard.uid, &report.pods);
                 ordinals.insert(shard.uid, highest);
-                let before = earlier.and_then(|(_, ordinals)| ordinals.get(&shard.uid));
+                let before = earlier.and_then(|round| round.by_shard.get(&shard.uid));
                 let question = ShardQuestion {
                     uid: shard.uid,
                     assigned: &shard.replicas,
@@ -112,9 +140,10 @@ impl Tracker {
                     committed_before: before.map_or(highest, |before| highest.min(*before)),
                 };
                 let health = assess(&question, &report.pods);
-                let (faults, writes) = self.faults_of(shard, &health, now);
+
+                let Assessment { faults, writes } = self.faults_of(shard, &health, now);
                 let is_lasting =
-                    |since: Option<Instant>| since.is_some_and(|it| it + LASTING <= now);
+                    |since: Option<Instant>| since.is_some_and(|start| start + LASTING <= now);
                 let is_stalled =
                     faults.has_lasting_handover(now) && !handed_over.contains(&shard.uid);
                 let handover = if is_stalled {
@@ -139,9 +168,13 @@ impl Tracker {
                 report.shards.insert(shard.uid, observed);
             }
         }
+
         self.faults = all_faults;
-        self.ordinals.push_back((now, ordinals));
-        self.ordinals.retain(|(at, _)| *at + ORDINALS_KEPT > now);
+        self.ordinals.push_back(RoundOrdinals {
+            at: now,
+            by_shard: ordinals,
+        });
+        self.ordinals.retain(|round| round.at + ORDINALS_KEPT > now);
         report
     }
 
@@ -149,15 +182,18 @@ impl Tracker {
     pub(super) fn has_new_shards(
         &self,
         catalog: &Snapshot,
-        (now, wall_clock): (Instant, Timestamp),
+        now: Instant,
+        wall_clock: Timestamp,
     ) -> bool {
-        let is_known = |it: &Faults| {
-            it.has_accepted_writes
-                || it.has_lasting_handover(now)
-                || it.of_writes.is_some_and(|at| at + LASTING <= now)
+        let is_known = |faults: &Faults| {
+            faults.has_accepted_writes
+                || faults.has_lasting_handover(now)
+                || faults.of_writes.is_some_and(|at| at + LASTING <= now)
         };
-        let streams = catalog.streams.values();
-        let mut shards = streams.flat_map(|it| shards_with_logs(it, wall_clock));
+        let mut shards = catalog
+            .streams
+            .values()
+            .flat_map(|stream| shards_with_logs(stream, wall_clock));
         shards.any(|shard| !self.faults.get(&shard.uid).is_some_and(is_known))
     }
 
@@ -185,9 +221,13 @@ impl Tracker {
     fn is_observed(&self, stream: &Stream, shard: &Shard) -> bool {
         let is_known = self.faults.contains_key(&shard.uid);
         let is_later = |answer: &Answer| {
-            let before = answer.catalog_before.streams.get(&stream.name);
-            let before = before.and_then(|stream| stream.shards.get(&shard.id));
-            answer.report.is_none() || before.is_some_and(|it| it.uid == shard.uid && has_logs(it))
+            let before = answer
+                .catalog_before
+                .streams
+                .get(&stream.name)
+                .and_then(|stream| stream.shards.get(&shard.id));
+            answer.report.is_none()
+                || before.is_some_and(|known| known.uid == shard.uid && has_logs(known))
         };
         let mut answers = shard.replicas.iter().map(|pod| self.answers.get(pod));
         is_known || answers.all(|answer| answer.is_some_and(is_later))
@@ -196,43 +236,58 @@ impl Tracker {
     /// The parents whose children take the puts of the gateways, although the catalog has not opened them.
     fn handed_over(&self, stream: &Stream) -> BTreeSet<ShardUid> {
         let is_active = |child: &Arc<Shard>| {
-            let mut answers = child.replicas.iter().filter_map(|it| self.answers.get(it));
+            let mut answers = child
+                .replicas
+                .iter()
+                .filter_map(|pod| self.answers.get(pod));
             answers.any(|answer| {
-                let replica = (answer.report.as_ref()).and_then(|it| it.replicas.get(&child.uid));
+                let replica = answer
+                    .report
+                    .as_ref()
+                    .and_then(|report| report.replicas.get(&child.uid));
                 replica.is_some_and(Option::is_some) && !answer.awaiting.contains(&child.uid)
             })
         };
-        let complete = Handover::running(stream).filter(|it| it.children.iter().all(is_active));
-        let parents = complete.flat_map(|it| it.parents);
+        let complete =
+            Handover::running(stream).filter(|handover| handover.children.iter().all(is_active));
+        let parents = complete.flat_map(|handover| handover.parents);
         parents.map(|parent| parent.uid).collect()
     }
 
     fn is_closed(&self, shard: &Shard) -> bool {
-        let mut answers = shard.replicas.iter().filter_map(|it| self.answers.get(it));
-        answers.any(|it| it.closed.contains(&shard.uid))
+        let mut answers = shard
+            .replicas
+            .iter()
+            .filter_map(|pod| self.answers.get(pod));
+        answers.any(|answer| answer.closed.contains(&shard.uid))
     }
 
-    /// Also returns `health.writes`, with the faults that pods reported before they fell silent.
-    fn faults_of(&self, shard: &Shard, health: &ShardHealth, now: Instant) -> (Faults, Writes) {
+    /// Combines the current `health` of `shard` with its faults in the previous round.
+    fn faults_of(&self, shard: &Shard, health: &ShardHealth, now: Instant) -> Assessment {
         // A new operator must not clear the conditions of its predecessor while it waits for a fault to last.
         let is_down = health
             .voters
             .iter()
-            .any(|it| it.state >= VoterState::Starting);
+            .any(|voter| voter.state >= VoterState::Starting);
         let is_inherited =
             self.ordinals.is_empty() && (is_down || health.writes == Writes::StorageLow);
         let start = now
             .checked_sub(LASTING)
             .filter(|_| is_inherited)
             .unwrap_or(now);
+
         let before = self.faults.get(&shard.uid).cloned().unwrap_or_default();
         let loss = loss(health, before.loss);
-        let is_full = (health.leader.as_ref()).is_some_and(|pod| self.low_disks.contains(pod));
+        let is_full = health
+            .leader
+            .as_ref()
+            .is_some_and(|pod| self.low_disks.contains(pod));
         let writes = match &loss {
-            Some((writes, _)) => *writes,
+            Some(loss) => loss.writes,
             None if is_full => Writes::StorageLow,
             None => health.writes,
         };
+
         // A log never opens again, so a silent pod changes nothing.
         let is_closed = before.of_handover.is_some() || self.is_closed(shard);
         let is_in_handover = is_closed && shard.status == ShardStatus::Sealing;
@@ -244,26 +299,31 @@ impl Tracker {
             has_accepted_writes: before.has_accepted_writes || accepts_writes,
             loss,
         };
-        (faults, writes)
+        Assessment { faults, writes }
     }
 }
 
-/// A loss ends when the shard has a majority again, or a voter that lacked its log answers with it.
-fn loss(
-    health: &ShardHealth,
-    before: Option<(Writes, Vec<PodName>)>,
-) -> Option<(Writes, Vec<PodName>)> {
+/// The current loss of a shard. A loss ends when the shard has a majority again, or when a voter that lacked its log
+/// answers with it.
+fn loss(health: &ShardHealth, before: Option<Loss>) -> Option<Loss> {
     let may_lack_log = |pod: &PodName| {
         let voter = health.voter(pod);
-        voter.is_none_or(|it| matches!(it.state, VoterState::Unreachable | VoterState::LogLost))
+        voter.is_none_or(|voter| {
+            matches!(voter.state, VoterState::Unreachable | VoterState::LogLost)
+        })
     };
-    let unrefuted = before.filter(|(writes, pods)| {
-        (Writes::NoMajority..*writes).contains(&health.writes) && pods.iter().all(may_lack_log)
+    let continuing = before.filter(|loss| {
+        (Writes::NoMajority..loss.writes).contains(&health.writes)
+            && loss.pods.iter().all(may_lack_log)
     });
-    unrefuted.or_else(|| {
-        let lost = health.voters.iter();
-        let lost = lost.filter(|it| it.state == VoterState::LogLost);
-        (health.writes >= Writes::MajorityLost)
-            .then(|| (health.writes, lost.map(|it| it.pod.clone()).collect()))
+    continuing.or_else(|| {
+        let lost = health
+            .voters
+            .iter()
+            .filter(|voter| voter.state == VoterState::LogLost);
+        (health.writes >= Writes::MajorityLost).then(|| Loss {
+            writes: health.writes,
+            pods: lost.map(|voter| voter.pod.clone()).collect(),
+        })
     })
 }

@@ -23,6 +23,7 @@ use crate::namespace::Process;
 const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 const REFRESH_TIMEOUT: Duration = Duration::from_secs(30);
+/// Names the work in the text of a failure.
 const WORK: &str = "updating TLS between pods";
 const FILES: [&str; 3] = ["ca.crt", "tls.crt", "tls.key"];
 
@@ -38,6 +39,7 @@ pub(crate) async fn from_secret(
     let Some(name) = settings.internal_tls_secret.clone() else {
         return Ok(None);
     };
+
     let root = process.options.certificates_dir.as_ref().context(
         "the installation uses TLS between pods: start this operator with --certificates-dir, \
          a directory for the certificates",
@@ -89,11 +91,13 @@ impl LocalCopy {
     }
 
     async fn refresh(&mut self) -> anyhow::Result<()> {
-        let files = timeout(REFRESH_TIMEOUT, self.files()).await;
-        let files = files.context("the Kubernetes API does not respond")??;
+        let files = timeout(REFRESH_TIMEOUT, self.files())
+            .await
+            .context("the Kubernetes API does not respond")??;
         write(&self.directory, &files).await
     }
 
+    /// The name and content of each file. If the operator manages the certificate, this first issues or renews it.
     async fn files(&mut self) -> anyhow::Result<Vec<(&'static str, Vec<u8>)>> {
         let name = self.name.as_str();
         let secrets = kube::Api::<Secret>::namespaced(self.client.clone(), &self.namespace);
@@ -103,7 +107,7 @@ impl LocalCopy {
                 issuer::reconcile(&secrets, name, self.issued.as_ref(), &self.settings).await?;
             self.issued = Some(secret.clone());
             let mode =
-                issuer::publish_mode(&self.client, (&self.namespace, name), &self.settings).await?;
+                issuer::publish_mode(&self.client, &self.namespace, name, &self.settings).await?;
             files.push((issuer::MODE, mode.into_bytes()));
             secret
         } else {
@@ -111,8 +115,11 @@ impl LocalCopy {
             secret.with_context(|| format!("read Secret {name}"))?
         };
         for name in FILES {
-            let data = secret.data.as_ref().and_then(|data| data.get(name));
-            let data = data.with_context(|| format!("the Secret has no {name}"))?;
+            let data = secret
+                .data
+                .as_ref()
+                .and_then(|data| data.get(name))
+                .with_context(|| format!("the Secret has no {name}"))?;
             files.push((name, data.0.clone()));
         }
         Ok(files)

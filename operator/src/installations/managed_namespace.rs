@@ -65,6 +65,7 @@ impl ManagedNamespace {
     }
 }
 
+/// Acquires the Lease and runs the controllers, and starts again after a failure, until `shutdown`.
 async fn manage(
     process: Arc<Process>,
     name: String,
@@ -84,6 +85,7 @@ async fn manage(
         {
             return;
         }
+
         info!(namespace = name, "reconciling namespace");
         let running = run_while_leader(&process, &name, &settings, &failures, &elector, &shutdown);
         // The next attempt builds all controllers again.
@@ -116,6 +118,7 @@ enum StopReason {
     LeaseLost,
 }
 
+/// Runs the controllers until `shutdown`, a failure, or the loss of the Lease.
 async fn run_while_leader(
     process: &Arc<Process>,
     name: &str,
@@ -135,6 +138,7 @@ async fn run_while_leader(
         tls,
         failures: Arc::clone(failures),
     };
+
     let mut controllers = std::pin::pin!(namespace.run(&shutdown));
     tokio::select! {
         result = &mut controllers => {

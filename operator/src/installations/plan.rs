@@ -49,9 +49,10 @@ pub(super) fn plan(
             }
         }
     }
+
     let is_managed = |namespace: &str| {
         let installation = installations.get(namespace);
-        installation.is_some_and(|it| is_ours(namespace, it))
+        installation.is_some_and(|installation| is_ours(namespace, installation))
     };
     let released = running.keys().filter(|namespace| !is_managed(namespace));
     plan.stop.extend(released.cloned());

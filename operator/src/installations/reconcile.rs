@@ -14,7 +14,7 @@ use super::managed_namespace::ManagedNamespace;
 use super::observe::{Installation, watch_installations};
 use super::plan::{Plan, plan};
 use super::refusal::Refusal;
-use crate::events::{EventMessage, EventRecorder, Severity};
+use crate::events::{EventMessage, EventRecorder};
 use crate::namespace::Process;
 
 #[derive(Clone)]
@@ -88,8 +88,10 @@ pub async fn run(
 
 impl ManagedNamespaces {
     fn reconcile(&mut self, installations: &BTreeMap<String, Installation>) {
-        let running = self.managed.iter();
-        let running = running.map(|(name, namespace)| (name.clone(), namespace.settings.clone()));
+        let running = self
+            .managed
+            .iter()
+            .map(|(name, namespace)| (name.clone(), namespace.settings.clone()));
         let own = &self.process.options.namespace;
         let Plan {
             start,
@@ -104,6 +106,7 @@ impl ManagedNamespaces {
                 self.stopping.insert(name, namespace.stop());
             }
         }
+
         for (name, settings) in start {
             let previous = self.stopping.remove(&name);
             let process = Arc::clone(&self.process);
@@ -115,9 +118,12 @@ impl ManagedNamespaces {
         for (name, reason) in refused {
             if !self.refused.contains_key(&name) {
                 self.emit(&name, &reason, &installations[&name]);
-                let place = (self.process.client.clone(), name.clone());
-                let running = self.managed.get(&name).map(|it| Arc::clone(&it.failures));
-                let refusal = Refusal::report(place, reason, running, &self.tasks);
+                let client = self.process.client.clone();
+                let running = self
+                    .managed
+                    .get(&name)
+                    .map(|managed| Arc::clone(&managed.failures));
+                let refusal = Refusal::report(client, name.clone(), reason, running, &self.tasks);
                 self.refused.insert(name, refusal);
             }
         }
@@ -130,17 +136,13 @@ impl ManagedNamespaces {
             namespace = name,
             refusal, is_running, "installation refused"
         );
-        let rest = if is_running {
+        let consequence = if is_running {
             "; the running configuration stays in effect"
         } else {
             ""
         };
-        let message = EventMessage {
-            severity: Severity::Warning,
-            reason: "Refused".to_owned(),
-            action: "Reconcile".to_owned(),
-            text: format!("{refusal}{rest}"),
-        };
+        let message =
+            EventMessage::warning("Refused", "Reconcile", format!("{refusal}{consequence}"));
         self.events.emit(&installation.object, message);
     }
 

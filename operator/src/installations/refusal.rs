@@ -10,11 +10,11 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::{CONFIG_MAP_NAME, start_failure};
 use crate::failures::Failures;
 
-/// In the text of a failure.
+/// Names the work in the text of a failure.
 const WORK: &str = "applying the settings";
 const REPORT_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Reports until it is dropped.
+/// Keeps reporting that the settings of an installation are rejected, until it is dropped.
 pub(super) struct Refusal {
     pub(super) reason: String,
     _reporting: DropGuard,
@@ -23,7 +23,8 @@ pub(super) struct Refusal {
 impl Refusal {
     /// `running` has the failures of the namespace's controllers, if they run with earlier settings.
     pub(super) fn report(
-        (client, namespace): (kube::Client, String),
+        client: kube::Client,
+        namespace: String,
         reason: String,
         running: Option<Arc<Failures>>,
         tasks: &Tasks,

@@ -208,6 +208,7 @@ impl Settings {
                  the operator first"
             ));
         }
+
         let arguments = data.iter().map(|(key, value)| format!("--{key}={value}"));
         let settings = declared
             .try_get_matches_from(arguments)
@@ -243,9 +244,11 @@ impl Settings {
     }
 
     fn shard_args(&self) -> Vec<String> {
-        let rate = self.catch_up_rate.iter();
-        let rate = rate.map(|rate| format!("--catch-up-rate={rate}"));
-        rate.chain(self.shard_arg.iter().cloned()).collect()
+        self.catch_up_rate
+            .iter()
+            .map(|rate| format!("--catch-up-rate={rate}"))
+            .chain(self.shard_arg.iter().cloned())
+            .collect()
     }
 
     /// The common settings of all shard pods of `namespace`. `operator` is the namespace of the operator.
@@ -278,8 +281,8 @@ impl Settings {
 
 /// Clap's message in one line, without its advice on command lines.
 fn one_line(error: &clap::Error) -> String {
-    let message = error.to_string();
-    let message = message.trim_start_matches("error: ");
+    let full_text = error.to_string();
+    let message = full_text.trim_start_matches("error: ");
     let paragraph = message.split("\n\n").next().unwrap_or(message);
     let words = paragraph.split_whitespace().collect::<Vec<_>>().join(" ");
     match error.kind() {

@@ -11,7 +11,7 @@ use serde_json::json;
 use tokio::time::timeout;
 use tracing::warn;
 
-/// The next failure continues with the objects that are left.
+/// The time limit for the objects of one kind. The report of the next failure continues with the objects that are left.
 const TIME_MAX: Duration = Duration::from_secs(5);
 
 pub(crate) async fn report(client: &kube::Client, namespace: &str, failure: &str) {

@@ -44,8 +44,12 @@ fn metadata(pipe: &Pipe) -> Value {
 pub fn deployment(pipe: &Pipe, function: &FunctionTarget, settings: &ShardPodSettings) -> Value {
     let name = pipe.name_any();
     let scale = function.scale;
-    let replicas = pipe.status.as_ref().and_then(|it| it.function_replicas);
-    let replicas = replicas.unwrap_or(scale.min).clamp(scale.min, scale.max);
+    let replicas = pipe
+        .status
+        .as_ref()
+        .and_then(|status| status.function_replicas)
+        .unwrap_or(scale.min)
+        .clamp(scale.min, scale.max);
     let sidecars: Vec<Value> = match function.port {
         Some(_) => Vec::new(),
         None => vec![sidecar(&name, function, settings)],
@@ -75,6 +79,7 @@ pub fn deployment(pipe: &Pipe, function: &FunctionTarget, settings: &ShardPodSet
     })
 }
 
+/// The container that serves the Runtime API of AWS Lambda to the function.
 fn sidecar(pipe: &str, function: &FunctionTarget, settings: &ShardPodSettings) -> Value {
     let probe = |path: &str| json!({ "path": path, "port": INVOKE_PORT });
     let mut args = vec![
@@ -88,6 +93,7 @@ fn sidecar(pipe: &str, function: &FunctionTarget, settings: &ShardPodSettings) -
             settings.defaults.listen(INVOKE_PORT)
         ));
     }
+
     json!({
         "name": SIDECAR,
         "image": settings.image,
@@ -111,6 +117,7 @@ fn sidecar(pipe: &str, function: &FunctionTarget, settings: &ShardPodSettings) -
     })
 }
 
+/// The container of the function.
 fn container(pipe: &str, function: &FunctionTarget, settings: &ShardPodSettings) -> Value {
     let mut container = json!({
         "name": FUNCTION,
@@ -124,6 +131,7 @@ fn container(pipe: &str, function: &FunctionTarget, settings: &ShardPodSettings)
             container[field] = json!(words);
         }
     }
+
     let memory = json!({ "resource": "limits.memory", "divisor": "1Mi" });
     let mut env = vec![
         json!({ "name": "AWS_REGION", "value": settings.region }),
@@ -143,6 +151,7 @@ fn container(pipe: &str, function: &FunctionTarget, settings: &ShardPodSettings)
         let own = function.env_from.iter().map(|source| json!(source));
         container["envFrom"] = std::iter::once(defaults).chain(own).collect();
     }
+
     if let Some(port) = function.port {
         container["ports"] = json!([{ "name": "invoke", "containerPort": port }]);
         container["readinessProbe"] = json!({ "tcpSocket": { "port": port }, "periodSeconds": 1 });
@@ -160,6 +169,7 @@ fn container(pipe: &str, function: &FunctionTarget, settings: &ShardPodSettings)
         let drain = json!({ "path": "/drain", "port": INVOKE_PORT });
         container["lifecycle"] = json!({ "preStop": { "httpGet": drain } });
     }
+
     // Server-side apply rejects a name that is there twice.
     env.retain(|default| {
         !function
@@ -196,8 +206,11 @@ pub fn service(pipe: &Pipe) -> Value {
 /// Allows only workers to call the function. What the function itself connects to is not limited.
 pub fn network_policy(pipe: &Pipe) -> Value {
     // Not every network plugin finds the name of a sidecar's port. The name covers old pods while the port changes.
-    let port = pipe.spec.function().and_then(|function| function.port);
-    let port = port.unwrap_or(INVOKE_PORT);
+    let port = pipe
+        .spec
+        .function()
+        .and_then(|function| function.port)
+        .unwrap_or(INVOKE_PORT);
     let worker = json!({
         "app.kubernetes.io/part-of": "anabranch",
         "app.kubernetes.io/component": "worker",

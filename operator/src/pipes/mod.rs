@@ -6,10 +6,11 @@
 //!
 //! A worker sends the records. It needs the operator only to start and stop pods.
 
+mod controller;
 mod function;
 #[cfg(test)]
 mod network_test;
 mod reconcile;
 
+pub use controller::PipeController;
 pub use function::{deployment, network_policy, service};
-pub use reconcile::PipeController;

@@ -1,7 +1,6 @@
 //! Applies the objects of each function, replaces pods whose function crashes, and writes the lag of pipes. Also
 //! reports a pipe without a worker, which cannot say so itself.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_catalog_kube::follow_all;
@@ -17,17 +16,14 @@ use kube::ResourceExt as _;
 use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use kube::core::DeserializeGuard;
 use kube::runtime::watcher::Config;
-use prometheus::IntGauge;
 use serde_json::json;
 use tokio::join;
 use tokio::sync::watch;
 use tokio::time::timeout;
-use tracing::{info, warn};
+use tracing::{info, instrument, warn};
 
+use super::controller::PipeController;
 use super::function::{FUNCTION, SIDECAR, deployment, network_policy, service};
-use crate::apply_cache::ApplyCache;
-use crate::consumers::ConsumerLagStatus;
-use crate::resources::ShardPodSettings;
 
 const FIELD_MANAGER: &str = "anabranch-operator-pipes";
 /// Interval between reconciles without a change of a pipe. The lag changes without one.
@@ -38,22 +34,12 @@ const NO_WORKER: &str = "no worker runs this pipe, so its records wait";
 /// Labels of the pods of all functions.
 const FUNCTION_PODS: &str = "app.kubernetes.io/component=function,app.kubernetes.io/name=anabranch";
 
-pub struct PipeController {
-    pub client: kube::Client,
-    pub namespace: String,
-    pub settings: ShardPodSettings,
-    pub lags: Arc<ConsumerLagStatus>,
-    pub apply_cache: ApplyCache,
-    /// The number of pipes.
-    pub count: IntGauge,
-}
-
 impl PipeController {
     /// Runs until the future is dropped.
     pub async fn run(self) {
         let (sender, pipes) = watch::channel(Vec::new());
         let following = follow_all(
-            self.api::<DeserializeGuard<Pipe>>(),
+            self.context.api::<DeserializeGuard<Pipe>>(),
             Config::default(),
             "pipes",
             kube::ResourceExt::name_any,
@@ -63,7 +49,7 @@ impl PipeController {
             },
         );
         let watching_pods = follow_all(
-            self.api::<Pod>(),
+            self.context.api::<Pod>(),
             Config::default().labels(FUNCTION_PODS),
             "pods of functions",
             kube::ResourceExt::name_any,
@@ -76,16 +62,9 @@ impl PipeController {
         join!(following, watching_pods, self.reconcile(pipes));
     }
 
-    fn api<T>(&self) -> kube::Api<T>
-    where
-        T: kube::Resource<Scope = kube::core::NamespaceResourceScope, DynamicType = ()>,
-    {
-        kube::Api::namespaced(self.client.clone(), &self.namespace)
-    }
-
     /// Deletes a pod, so that its Deployment starts another one at once.
     fn replace(&self, pod: &str) {
-        let pods = self.api::<Pod>();
+        let pods = self.context.api::<Pod>();
         let pod = pod.to_owned();
         tokio::spawn(async move {
             match pods
@@ -119,6 +98,8 @@ impl PipeController {
         }
     }
 
+    /// Applies the objects of the pipe's function, and writes the lag of the pipe.
+    #[instrument(skip_all, fields(namespace = self.context.namespace, pipe = pipe.name_any()))]
     async fn reconcile_pipe(&self, pipe: &Pipe) -> Result<(), kube::Error> {
         let function = pipe.spec.function();
         if let Some(function) = function.filter(|function| function.image.is_some()) {
@@ -126,33 +107,40 @@ impl PipeController {
             if self.settings.network_policies {
                 objects.push(network_policy(pipe));
             }
-            let place = (&self.client, self.namespace.as_str());
+
             for object in objects {
-                let applying = self.apply_cache.apply(place, FIELD_MANAGER, &object, None);
-                applying.await?;
+                self.apply_cache
+                    .apply(&self.context, FIELD_MANAGER, &object, None)
+                    .await?;
             }
         }
+
         let lag = self.lags.of_pipe(&pipe.spec.stream, &pipe.name_any());
-        if lag.is_some() && lag != pipe.status.as_ref().and_then(|it| it.lag.clone()) {
+        if lag.is_some() && lag != pipe.status.as_ref().and_then(|status| status.lag.clone()) {
             let body = Patch::Merge(json!({ "status": { "lag": lag } }));
-            let pipes = self.api::<Pipe>();
+            let pipes = self.context.api::<Pipe>();
             let params = PatchParams::default();
             pipes.patch_status(&pipe.name_any(), &params, &body).await?;
         }
-        if (self.lags).has_lost_workers(&pipe.spec.stream, &pipe.name_any()) {
+        if self
+            .lags
+            .has_lost_workers(&pipe.spec.stream, &pipe.name_any())
+        {
             self.write_no_worker(pipe).await?;
         }
         Ok(())
     }
 
-    /// Replaces only the claim that the pipe works. The next worker writes its own state.
+    /// Sets `Ready` to false if it has been true for a while. Any other state stays. The next worker writes its own
+    /// state.
     async fn write_no_worker(&self, pipe: &Pipe) -> Result<(), kube::Error> {
-        let (Some(status), Ok(now)) = (
-            &pipe.status,
-            Time::from_millis(SystemClock.now().as_millis()),
-        ) else {
+        let Some(status) = &pipe.status else {
             return Ok(());
         };
+        let Ok(now) = Time::from_millis(SystemClock.now().as_millis()) else {
+            return Ok(());
+        };
+
         let is_outdated = find(&status.conditions, ConditionType::Ready).is_some_and(|ready| {
             ready.status == ConditionStatus::True
                 && ready.last_transition_time.as_millis() + READY_MILLIS_MIN < now.as_millis()
@@ -160,6 +148,7 @@ impl PipeController {
         if !is_outdated {
             return Ok(());
         }
+
         let mut conditions = status.conditions.clone();
         let update =
             ConditionUpdate::does_not_hold(ConditionType::Ready, Reason::NotRunning, NO_WORKER);
@@ -168,7 +157,7 @@ impl PipeController {
             "metadata": { "resourceVersion": pipe.resource_version() },
             "status": { "state": NO_WORKER, "rate": null, "conditions": conditions },
         }));
-        let pipes = self.api::<Pipe>();
+        let pipes = self.context.api::<Pipe>();
         let params = PatchParams::default();
         match pipes.patch_status(&pipe.name_any(), &params, &body).await {
             // The change starts the next reconcile.
@@ -177,14 +166,18 @@ impl PipeController {
         }
     }
 
-    /// The worker writes the other conditions. A pipe gets this one with its first error.
+    /// Writes the condition `Reconciled`, which a pipe gets with its first error. The worker writes the other
+    /// conditions.
     async fn write_reconciled(
         &self,
         pipe: &Pipe,
         error: Option<&kube::Error>,
     ) -> Result<(), kube::Error> {
         let kind = ConditionType::Reconciled;
-        let previous = pipe.status.as_ref().map_or(&[][..], |it| &it.conditions);
+        let previous = pipe
+            .status
+            .as_ref()
+            .map_or(&[][..], |status| &status.conditions);
         let update = match error {
             Some(error) => {
                 ConditionUpdate::does_not_hold(kind, Reason::ReconcileFailed, error.to_string())
@@ -197,6 +190,7 @@ impl PipeController {
         let Ok(now) = Time::from_millis(SystemClock.now().as_millis()) else {
             return Ok(());
         };
+
         let mut conditions = previous.to_vec();
         record(&mut conditions, update, pipe.metadata.generation, now);
         if conditions != previous {
@@ -204,23 +198,26 @@ impl PipeController {
                 "metadata": { "resourceVersion": pipe.resource_version() },
                 "status": { "conditions": conditions },
             }));
-            let pipes = self.api::<Pipe>();
+            let pipes = self.context.api::<Pipe>();
             let params = PatchParams::default();
             pipes.patch_status(&pipe.name_any(), &params, &body).await?;
         }
         Ok(())
     }
 
-    /// Kubernetes deletes the function of a deleted pipe. This deletes that of a pipe with another target now.
+    /// Deletes the function of each pipe that has another kind of target now. Kubernetes deletes the function of a
+    /// deleted pipe.
     async fn delete_old_functions(&self, pipes: &[Pipe]) -> Result<(), kube::Error> {
-        let changed = pipes.iter().filter(|pipe| pipe.spec.function().is_none());
-        let changed: Vec<String> = changed
+        let changed: Vec<String> = pipes
+            .iter()
+            .filter(|pipe| pipe.spec.function().is_none())
             .map(|pipe| function_object_name(&pipe.name_any()))
             .collect();
         if changed.is_empty() {
             return Ok(());
         }
-        let deployments = self.api::<Deployment>();
+
+        let deployments = self.context.api::<Deployment>();
         let functions = ListParams::default().labels(FUNCTION_PODS);
         for deployment in deployments.list_metadata(&functions).await? {
             let name = deployment.name_any();
@@ -241,13 +238,15 @@ fn is_crashing(pod: &Pod) -> bool {
         return false;
     };
     let find = |all: &Option<Vec<ContainerStatus>>, name: &str| {
-        let mut all = all.iter().flatten();
-        all.find(|container| container.name == name).cloned()
+        all.iter()
+            .flatten()
+            .find(|container| container.name == name)
+            .cloned()
     };
-    let waits = find(&status.container_statuses, FUNCTION)
+    let is_backing_off = find(&status.container_statuses, FUNCTION)
         .and_then(|function| function.state?.waiting?.reason)
         .is_some_and(|reason| reason == "CrashLoopBackOff");
     let sidecar = find(&status.init_container_statuses, SIDECAR);
     let has_worked = sidecar.is_some_and(|sidecar| sidecar.ready);
-    waits && has_worked && pod.metadata.deletion_timestamp.is_none()
+    is_backing_off && has_worked && pod.metadata.deletion_timestamp.is_none()
 }

@@ -1,4 +1,4 @@
-//! Node, zone and health of a pool's pods, as placement needs them. Pure.
+//! Derives the node, zone and health of a pool's pods, as placement needs them. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -15,6 +15,7 @@ use crate::resources::set_name;
 /// Since 1.35, Kubernetes copies this label from a node to its pods.
 const ZONE: &str = "topology.kubernetes.io/zone";
 
+/// What Kubernetes and the pods themselves report about the pods of one pool.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ObservedPods<'a> {
     pub(super) pods: &'a [Pod],
@@ -31,14 +32,17 @@ impl ObservedPods<'_> {
     }
 
     fn claim(&self, name: &PodName) -> Option<&PersistentVolumeClaim> {
-        let claim = format!("data-{name}");
-        self.claims.iter().find(|it| it.name_any() == claim)
+        let claim_name = format!("data-{name}");
+        self.claims
+            .iter()
+            .find(|claim| claim.name_any() == claim_name)
     }
 
+    /// Whether the claim of the pod has a volume, or had one.
     fn had_volume(&self, name: &PodName) -> bool {
         let phase = self
             .claim(name)
-            .and_then(|it| it.status.as_ref()?.phase.as_deref());
+            .and_then(|claim| claim.status.as_ref()?.phase.as_deref());
         matches!(phase, Some("Bound" | "Lost")) || self.claim(name).is_some_and(has_volume)
     }
 
@@ -47,22 +51,32 @@ impl ObservedPods<'_> {
         if self.disks.contains_key(name) {
             return None;
         }
+
         let pod = self.pod(name);
         let claim = self.claim(name);
         let Some(claim) = claim else {
             // Without pod and claim, the pod never existed.
             return pod.map(|_| "its PersistentVolumeClaim is deleted");
         };
-        let phase = claim.status.as_ref().and_then(|it| it.phase.as_deref());
+
+        let phase = claim
+            .status
+            .as_ref()
+            .and_then(|status| status.phase.as_deref());
         if phase == Some("Lost") {
             return Some("its volume is lost");
         }
         if phase != Some("Bound") {
             return None;
         }
-        let Some(pod) = pod.filter(|_| name.ordinal() < self.current_pods) else {
-            return (name.ordinal() < self.current_pods).then_some("it is not recreated");
+        if name.ordinal() >= self.current_pods {
+            // The pool has removed this pod.
+            return None;
+        }
+        let Some(pod) = pod else {
+            return Some("it is not recreated");
         };
+
         if pod.metadata.deletion_timestamp.is_some() {
             return Some("its node is unreachable");
         }
@@ -72,17 +86,39 @@ impl ObservedPods<'_> {
     }
 }
 
+/// A pod that will not come back without help.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct LostPod {
+    pub(super) pod: PodName,
+    /// Why the pod counts as lost, for the condition `Degraded`.
+    pub(super) reason: &'static str,
+}
+
+/// The pods that placement may consider for one pool.
+pub(super) struct Candidates {
+    /// By ordinal.
+    pub(super) all: Vec<Candidate>,
+    pub(super) lost: Vec<LostPod>,
+}
+
+/// The health of a pool's pods, and since when it has been the same.
+#[derive(Debug)]
+struct SteadyHealth {
+    health: Vec<PodHealth>,
+    since: Instant,
+}
+
 /// Records since when each pod seems lost, and since when the health of a pool's pods is unchanged. It is kept in
 /// memory only: a new leader starts all timers again, so it acts later.
 #[derive(Debug, Default)]
 pub(super) struct PodHealthTracker {
     lost_since: BTreeMap<PodName, Instant>,
-    steady_since: BTreeMap<String, (Vec<PodHealth>, Instant)>,
+    steady_by_pool: BTreeMap<String, SteadyHealth>,
 }
 
 impl PodHealthTracker {
-    /// The first `pods` pods of the `StatefulSet` `set`, and the reason for each lost one. A pod is lost after it has
-    /// had a reason for `replace_after`. Without `replace_after`, no pod becomes lost.
+    /// The first `pods` pods of the `StatefulSet` `set`. A pod becomes lost when it has had a reason for that for the
+    /// time `replace_after`. Without `replace_after`, no pod becomes lost.
     pub(super) fn candidates(
         &mut self,
         set: &str,
@@ -90,7 +126,7 @@ impl PodHealthTracker {
         observed: &ObservedPods<'_>,
         replace_after: Option<Duration>,
         now: Instant,
-    ) -> (Vec<Candidate>, Vec<(PodName, &'static str)>) {
+    ) -> Candidates {
         let mut lost = Vec::new();
         let names = (0..pods).map_while(|ordinal| format!("{set}-{ordinal}").parse().ok());
         let candidates = names.map(|name: PodName| {
@@ -101,9 +137,12 @@ impl PodHealthTracker {
                 (Some(_), _) => PodHealth::Up,
                 (None, Some(reason)) => {
                     let since = *self.lost_since.entry(name.clone()).or_insert(now);
-                    let is_due = |it| now.saturating_duration_since(since) >= it;
+                    let is_due = |delay| now.saturating_duration_since(since) >= delay;
                     if replace_after.is_some_and(is_due) {
-                        lost.push((name.clone(), reason));
+                        lost.push(LostPod {
+                            pod: name.clone(),
+                            reason,
+                        });
                         PodHealth::Lost
                     } else {
                         PodHealth::Unreachable
@@ -120,8 +159,10 @@ impl PodHealthTracker {
                 may_have_logs: match health {
                     // Once the pod is gone, nothing would correct the list on its claim.
                     PodHealth::Up => {
-                        let listed = observed.claim(&name).filter(|it| has_volume(it));
-                        let listed = listed.and_then(listed_streams);
+                        let listed = observed
+                            .claim(&name)
+                            .filter(|claim| has_volume(claim))
+                            .and_then(listed_streams);
                         disk.is_some_and(|disk| !disk.shards.is_empty())
                             || listed.is_some_and(|streams| !streams.is_empty())
                     }
@@ -143,7 +184,8 @@ impl PodHealthTracker {
                 role: PodRole::Stays,
             }
         });
-        (candidates.collect(), lost)
+        let all = candidates.collect();
+        Candidates { all, lost }
     }
 
     /// Whether the health of all pods is unchanged for `period`. Never true without a period.
@@ -158,20 +200,24 @@ impl PodHealthTracker {
             .iter()
             .map(|candidate| candidate.health)
             .collect();
-        let known = self.steady_since.entry(pool.to_owned());
-        let (before, since) = known.or_insert_with(|| (health.clone(), now));
-        if *before != health {
-            *before = health;
-            *since = now;
+        let steady = self
+            .steady_by_pool
+            .entry(pool.to_owned())
+            .or_insert_with(|| SteadyHealth {
+                health: health.clone(),
+                since: now,
+            });
+        if steady.health != health {
+            *steady = SteadyHealth { health, since: now };
         }
-        period.is_some_and(|period| now.saturating_duration_since(*since) >= period)
+        period.is_some_and(|period| now.saturating_duration_since(steady.since) >= period)
     }
 
     /// Removes the pools that no longer exist, and returns their names.
     pub(super) fn retain_pools(&mut self, exists: impl Fn(&str) -> bool) -> Vec<String> {
-        let known = self.steady_since.keys().filter(|pool| !exists(pool));
+        let known = self.steady_by_pool.keys().filter(|pool| !exists(pool));
         let removed: Vec<_> = known.cloned().collect();
-        self.steady_since.retain(|pool, _| exists(pool));
+        self.steady_by_pool.retain(|pool, _| exists(pool));
         let sets: Vec<_> = removed.iter().map(|pool| set_name(pool)).collect();
         self.lost_since
             .retain(|pod, _| !sets.iter().any(|set| set == pod.stateful_set()));
@@ -185,16 +231,20 @@ pub(super) fn foreign_candidates<'a>(
     shards: &[PlacedShard],
     known: &(impl Iterator<Item = &'a Candidate> + Clone),
 ) -> Vec<Candidate> {
-    let moving = shards.iter().filter(|it| it.stage != ShardStage::Retained);
-    let pods = moving.flat_map(|it| it.replicas.iter().chain(&it.voters));
-    let pods: BTreeSet<_> = pods.filter(|pod| pod.stateful_set() != set).collect();
+    let moving = shards
+        .iter()
+        .filter(|shard| shard.stage != ShardStage::Retained);
+    let pods: BTreeSet<_> = moving
+        .flat_map(|shard| shard.replicas.iter().chain(&shard.voters))
+        .filter(|pod| pod.stateful_set() != set)
+        .collect();
     let foreign = pods.into_iter().map(|pod| {
-        let found = known.clone().find(|it| it.pod == *pod);
+        let found = known.clone().find(|candidate| candidate.pod == *pod);
         Candidate {
             pod: pod.clone(),
-            node: found.and_then(|it| it.node.clone()),
-            zone: found.and_then(|it| it.zone.clone()),
-            health: found.map_or(PodHealth::Unreachable, |it| it.health),
+            node: found.and_then(|known| known.node.clone()),
+            zone: found.and_then(|known| known.zone.clone()),
+            health: found.map_or(PodHealth::Unreachable, |known| known.health),
             may_have_logs: true,
             volume: None,
             role: PodRole::Foreign,
@@ -243,8 +293,12 @@ mod tests {
         };
         let mut pod_health = PodHealthTracker::default();
         let start = Instant::now();
-        let (before, _) = pod_health.candidates("p", 1, &observed, Some(LONG), start);
-        let (after, _) = pod_health.candidates("p", 1, &observed, Some(LONG), start + delay);
+        let before = pod_health
+            .candidates("p", 1, &observed, Some(LONG), start)
+            .all;
+        let after = pod_health
+            .candidates("p", 1, &observed, Some(LONG), start + delay)
+            .all;
         (before[0].health, after[0].health, after[0].may_have_logs)
     }
 
@@ -297,8 +351,9 @@ mod tests {
             claims: &[],
             disks: &BTreeMap::new(),
         };
-        let (candidates, _) =
-            PodHealthTracker::default().candidates("p", 2, &observed, None, Instant::now());
+        let candidates = PodHealthTracker::default()
+            .candidates("p", 2, &observed, None, Instant::now())
+            .all;
         assert_eq!(candidates[0].node.as_deref(), Some("one"));
         assert_eq!(candidates[0].zone.as_deref(), Some("west"));
         assert_eq!(
@@ -322,7 +377,7 @@ mod tests {
         };
         let mut pod_health = PodHealthTracker::default();
         let start = Instant::now();
-        let (mut candidates, _) = pod_health.candidates("p", 2, &observed, None, start);
+        let mut candidates = pod_health.candidates("p", 2, &observed, None, start).all;
         assert!(!pod_health.is_steady("p", &candidates, Some(LONG), start));
         assert!(pod_health.is_steady("p", &candidates, Some(LONG), start + LONG));
         candidates[1].health = PodHealth::Up;

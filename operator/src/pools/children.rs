@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anabranch_catalog::{Catalog, CatalogError};
-use anabranch_catalog_kube::{KubernetesCatalog, Placements};
+use anabranch_catalog_kube::{OperatorCatalog, Placements};
 use anabranch_domain::StreamUid;
 use anabranch_domain::catalog::{BeginOperations, Change, ReshardId, Snapshot, Stream};
 use anabranch_process::{Clock as _, SystemClock};
@@ -24,7 +24,7 @@ const RECONCILE_WAIT_MAX: Duration = Duration::from_secs(2);
 /// The health of the pods in an older reconcile counts as unknown.
 const RECONCILE_AGE_MAX: Duration = Duration::from_secs(10);
 
-/// What the last reconcile has seen of the running reshards.
+/// The running reshards and their pools, as the last reconcile has seen them.
 pub(super) struct ReconciledPools {
     started_at: Instant,
     reshards: HashMap<StreamUid, SeenReshard>,
@@ -54,16 +54,21 @@ impl ReconciledPools {
         }
     }
 
-    /// Takes a pool whose plan is applied.
+    /// Adds a pool whose plan was applied, if a reshard is running in it.
     pub(super) fn add(&mut self, name: &str, pool: Pool) {
-        if self.reshards.values().any(|it| it.placement.pool == name) {
+        if self
+            .reshards
+            .values()
+            .any(|reshard| reshard.placement.pool == name)
+        {
             self.pools.insert(name.to_owned(), pool);
         }
     }
 
+    /// Whether the reconcile is recent, and has made room for the reshard of `begin`.
     fn has_seen(&self, begin: &BeginOperations) -> bool {
         let seen = self.reshards.get(&begin.uid);
-        seen.is_some_and(|it| it.id == begin.reshard)
+        seen.is_some_and(|seen| seen.id == begin.reshard)
             && self.started_at.elapsed() < RECONCILE_AGE_MAX
     }
 
@@ -74,14 +79,15 @@ impl ReconciledPools {
     }
 }
 
-/// The catalog for the executor of reshards, which uses only the required methods.
+/// The catalog for the executor of reshards. It commits each new child shard together with its pods. The executor uses
+/// only the required methods of `Catalog`.
 pub struct PlacingCatalog {
-    catalog: Arc<KubernetesCatalog>,
+    catalog: Arc<OperatorCatalog>,
     reconciled: watch::Sender<Option<ReconciledPools>>,
 }
 
 impl PlacingCatalog {
-    pub(super) fn new(catalog: Arc<KubernetesCatalog>) -> Self {
+    pub(super) fn new(catalog: Arc<OperatorCatalog>) -> Self {
         let reconciled = watch::Sender::new(None);
         Self {
             catalog,
@@ -93,19 +99,26 @@ impl PlacingCatalog {
         self.reconciled.send_replace(Some(pools));
     }
 
+    /// The pods for the child shards that `change` creates. `None` if they are left to a later reconcile.
     async fn placements(&self, change: &Change) -> Option<Placements> {
         let Change::BeginOperations(begin) = change else {
             return None;
         };
+
         let mut reconciles = self.reconciled.subscribe();
-        let seen = reconciles.wait_for(|it| it.as_ref().is_some_and(|pools| pools.has_seen(begin)));
+        let seen = reconciles.wait_for(|reconciled| {
+            reconciled
+                .as_ref()
+                .is_some_and(|pools| pools.has_seen(begin))
+        });
         drop(timeout(RECONCILE_WAIT_MAX, seen).await.ok()?.ok()?);
+
         let before = self.catalog.snapshot();
         let (after, _) = before.apply(change, SystemClock.now()).ok()?;
         let stream = after.streams.get(&begin.stream)?;
         let mut placements = None;
         self.reconciled.send_if_modified(|reconciled| {
-            placements = reconciled.as_mut().and_then(|it| it.place(stream));
+            placements = reconciled.as_mut().and_then(|pools| pools.place(stream));
             false
         });
         placements
@@ -133,8 +146,12 @@ impl Catalog for PlacingCatalog {
 /// the children of the next stream go to other pods. Pure.
 fn place_children(pool: &mut Pool, stream: &Stream, factor: u32) -> Placements {
     let occupancies = occupancy(stream).shards;
-    let positions = pool.shards.iter().enumerate();
-    let positions: HashMap<_, _> = positions.map(|(index, it)| (it.shard, index)).collect();
+    let positions: HashMap<_, _> = pool
+        .shards
+        .iter()
+        .enumerate()
+        .map(|(index, placed)| (placed.shard, index))
+        .collect();
     for shard in stream.shards.values() {
         let Some(&occupancy) = occupancies.get(&shard.uid) else {
             continue;
@@ -155,14 +172,20 @@ fn place_children(pool: &mut Pool, stream: &Stream, factor: u32) -> Placements {
             });
         }
     }
+
     let mut placements: Placements = assign_new_shards(pool).into_iter().collect();
     for shard in &mut pool.shards {
         if let Some(pods) = placements.get(&shard.shard) {
             shard.replicas.clone_from(pods);
         }
     }
+
     // The claim of a pod must list the stream before the pod gets its first log. Only a reconcile writes that list.
-    let used: HashSet<_> = stream.shards.values().flat_map(|it| &it.replicas).collect();
+    let used: HashSet<_> = stream
+        .shards
+        .values()
+        .flat_map(|shard| &shard.replicas)
+        .collect();
     placements.retain(|_, pods| pods.iter().all(|pod| used.contains(pod)));
     placements
 }

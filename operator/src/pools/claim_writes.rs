@@ -7,25 +7,26 @@ use anabranch_crds::shard_pool::set_name;
 use anabranch_crds::{ShardPool, labels};
 use anabranch_domain::{PodName, ShardUid};
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use kube::ResourceExt as _;
 use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
-use kube::{Resource as _, ResourceExt as _};
 use serde_json::{Value, json};
 use tracing::{info, warn};
 
 use super::claims::{has_volume, pod_of_claim, streams_patch};
+use super::controller::PoolController;
 use super::observe::ObservedPool;
 use super::plan::Plan;
-use super::reconcile::PoolController;
 use super::replacement::{claim_of, claims_to_mark, class_of, desired_class};
 use crate::disks::DiskReport;
-use crate::events::{EventMessage, Severity};
+use crate::events::EventMessage;
 
-/// In the text of a failure.
+/// Names the work in the text of a failure.
 pub(super) const LISTING_STREAMS: &str = "listing the streams on a claim";
 
 impl PoolController {
-    /// Lists on each claim the streams that its volume has logs of, or gets logs of by the `placements`. The list outlasts the
-    /// pod and the pool, so it must not lag behind the volume: the placements on a pod whose claim fails are removed.
+    /// Lists on each claim the streams whose logs are on its volume, or will be after the `placements`. The list
+    /// outlasts the pod and the pool, so it must not lag behind the volume. If the patch of a claim fails, this
+    /// therefore removes the placements on its pod.
     pub(super) async fn list_streams(
         &self,
         observed: &ObservedPool,
@@ -34,31 +35,37 @@ impl PoolController {
     ) {
         let pool = observed.pool.name_any();
         let set = set_name(&pool);
-        let shards = self.catalog.shards_in_pool(&pool);
+        let shards = self.context.catalog.replicas().shards_in_pool(&pool);
         let planned: HashMap<_, _> = placements.iter().cloned().collect();
         let mut assigned = HashMap::<&PodName, BTreeSet<&str>>::new();
-        for it in &shards {
-            let planned = planned.get(&it.shard.uid).into_iter().flatten();
-            for pod in it.shard.replicas.iter().chain(planned) {
-                assigned.entry(pod).or_default().insert(&it.stream);
+        for member in &shards {
+            let planned_pods = planned.get(&member.shard.uid).into_iter().flatten();
+            for pod in member.shard.replicas.iter().chain(planned_pods) {
+                assigned.entry(pod).or_default().insert(&member.stream);
             }
         }
-        for claim in observed.claims.iter().filter(|it| has_volume(it)) {
+
+        for claim in observed.claims.iter().filter(|claim| has_volume(claim)) {
             let Some(pod) = pod_of_claim(claim, &set) else {
                 continue;
             };
+
             // The answer for a claim that is not bound yet is that of an earlier volume.
-            let is_bound =
-                claim.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Bound");
+            let is_bound = claim
+                .status
+                .as_ref()
+                .and_then(|status| status.phase.as_deref())
+                == Some("Bound");
             let disk = report
-                .and_then(|it| it.disks.get(&pod))
+                .and_then(|report| report.disks.get(&pod))
                 .filter(|_| is_bound);
             let assigned = assigned.remove(&pod).unwrap_or_default();
-            if let Some(patch) = streams_patch(claim, disk.map(|it| &it.streams), &assigned)
+            if let Some(patch) = streams_patch(claim, disk.map(|disk| &disk.streams), &assigned)
                 && let Err(failure) = self.patch_claim(&claim.name_any(), patch).await
             {
                 warn!(claim = claim.name_any(), %failure, "streams not listed on claim, retrying");
-                self.failures
+                self.context
+                    .failures
                     .record_pool(&pool, LISTING_STREAMS, &with_causes(&failure));
                 placements.retain(|(_, pods)| !pods.contains(&pod));
             }
@@ -80,10 +87,10 @@ impl PoolController {
     }
 
     async fn patch_claim(&self, name: &str, patch: Value) -> kube::Result<()> {
-        let claims = self.api::<PersistentVolumeClaim>();
+        let claims = self.context.api::<PersistentVolumeClaim>();
         let params = PatchParams::default();
         let patched = claims.patch(name, &params, &Patch::Merge(patch)).await;
-        is_done(patched).map(drop)
+        has_succeeded(patched).map(drop)
     }
 
     /// Deletes the emptied volumes of `plan`, and the pool if it is retired.
@@ -96,26 +103,33 @@ impl PoolController {
             let found = observed
                 .pods
                 .iter()
-                .find(|it| it.name_any() == pod.as_str());
+                .find(|candidate| candidate.name_any() == pod.as_str());
             // Kubernetes keeps a claim until its pod is gone, and then creates both again.
             if self.delete_claim(observed, pod).await?
-                && let Some(found) = found.filter(|it| it.metadata.deletion_timestamp.is_none())
+                && let Some(found) =
+                    found.filter(|found| found.metadata.deletion_timestamp.is_none())
             {
-                let params = only(found.uid(), None);
-                is_done(self.api::<Pod>().delete(pod.as_str(), &params).await)?;
+                let params = delete_only(found.uid(), None);
+                has_succeeded(
+                    self.context
+                        .api::<Pod>()
+                        .delete(pod.as_str(), &params)
+                        .await,
+                )?;
             }
         }
+
         let pool = &observed.pool;
-        let pools = self.api::<ShardPool>();
+        let pools = self.context.api::<ShardPool>();
         if let Some(pods) = &plan.retired_pods {
             for pod in pods {
                 if !self.delete_claim(observed, pod).await? {
                     return Ok(());
                 }
             }
-            is_done(
+            has_succeeded(
                 pools
-                    .delete(&pool.name_any(), &only(pool.uid(), None))
+                    .delete(&pool.name_any(), &delete_only(pool.uid(), None))
                     .await,
             )?;
             info!(
@@ -123,15 +137,16 @@ impl PoolController {
                 "deleted the pool that its stream has left"
             );
         } else if observed.has_owner_left && !observed.is_retiring() {
-            // Other streams use it, so it must outlast its owner.
+            // Other streams use the pool, so it must outlast its owner.
             let patch = Patch::Merge(json!({ "metadata": { "ownerReferences": null } }));
             let params = PatchParams::default();
-            is_done(pools.patch(&pool.name_any(), &params, &patch).await)?;
+            has_succeeded(pools.patch(&pool.name_any(), &params, &patch).await)?;
         }
         Ok(())
     }
 
-    /// Returns whether the claim is deleted. Asks the pod again, because the plan is based on an older answer.
+    /// Deletes the claim of `pod` if its volume has no logs, and returns whether the claim is deleted. It asks the pod
+    /// again, because the plan is based on an older answer.
     async fn delete_claim(&self, observed: &ObservedPool, pod: &PodName) -> kube::Result<bool> {
         let Some(claim) = claim_of(observed, pod) else {
             return Ok(false);
@@ -139,9 +154,10 @@ impl PoolController {
         if claim.metadata.deletion_timestamp.is_some() {
             return Ok(true);
         }
+
         let name = claim.name_any();
         let params = if has_volume(claim) {
-            let disk = self.remote.disk(pod).await;
+            let disk = self.pod_disks.disk(pod).await;
             if !disk.is_ok_and(|disk| disk.shards.is_empty()) {
                 return Ok(false);
             }
@@ -149,35 +165,35 @@ impl PoolController {
             if !claim.annotations().contains_key(labels::REPLACE_VOLUME) {
                 self.mark(&name, class_of(claim)).await?;
             }
-            only(claim.uid(), None)
+            delete_only(claim.uid(), None)
         } else {
-            // It may have got a volume since it was read.
-            only(claim.uid(), claim.resource_version())
+            // The claim may have been bound since it was read.
+            delete_only(claim.uid(), claim.resource_version())
         };
-        let claims = self.api::<PersistentVolumeClaim>();
-        let is_deleted = is_done(claims.delete(&name, &params).await)?;
+        let claims = self.context.api::<PersistentVolumeClaim>();
+        let is_deleted = has_succeeded(claims.delete(&name, &params).await)?;
         if is_deleted {
-            let message = EventMessage {
-                severity: Severity::Normal,
-                reason: "VolumeDeleted".to_owned(),
-                action: "Delete".to_owned(),
-                text: format!("deleted the claim {name}, which has no logs"),
-            };
-            self.events.emit(&observed.pool.object_ref(&()), message);
+            let message = EventMessage::normal(
+                "VolumeDeleted",
+                "Delete",
+                format!("deleted the claim {name}, which has no logs"),
+            );
+            self.context.emit(&observed.pool, message);
         }
         Ok(is_deleted)
     }
 }
 
-fn only(uid: Option<String>, resource_version: Option<String>) -> DeleteParams {
+/// Parameters that delete only the object with this UID and resource version.
+fn delete_only(uid: Option<String>, resource_version: Option<String>) -> DeleteParams {
     DeleteParams::default().preconditions(Preconditions {
         resource_version,
         uid,
     })
 }
 
-/// False if the object is gone or has changed. The next reconcile decides again.
-fn is_done<T>(result: kube::Result<T>) -> kube::Result<bool> {
+/// Returns false in place of an error if the object is gone or has changed. The next reconcile decides again.
+fn has_succeeded<T>(result: kube::Result<T>) -> kube::Result<bool> {
     match result {
         Ok(_) => Ok(true),
         Err(kube::Error::Api(status)) if [404, 409].contains(&status.code) => Ok(false),

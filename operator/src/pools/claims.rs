@@ -1,6 +1,7 @@
-//! Which pod a `PersistentVolumeClaim` belongs to, and what is known about its volume without that pod. Pure.
+//! Tells which pod a `PersistentVolumeClaim` belongs to, and what is known about its volume without asking that pod.
+//! Pure.
 //!
-//! Only the name ties it to a pod, as for the `StatefulSet`: a claim that was restored by hand may have no labels.
+//! Only its name ties a claim to a pod, as for the `StatefulSet`. A claim that was restored by hand may have no labels.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +11,7 @@ use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-/// Kubernetes sets it if it has chosen or provisioned the volume. A claim that names its volume lacks it.
+/// Kubernetes sets this annotation if it has chosen or provisioned the volume. A claim that names its volume lacks it.
 const BOUND_BY_CONTROLLER: &str = "pv.kubernetes.io/bound-by-controller";
 /// All annotations of an object may have 256 KiB.
 const STREAMS_BYTES_MAX: usize = 128 * 1024;
@@ -24,21 +25,25 @@ pub fn shard_pod_of(claim: &PersistentVolumeClaim) -> Option<PodName> {
     pod.stateful_set().ends_with("-shards").then_some(pod)
 }
 
-/// The same, if it is a pod of the `StatefulSet` `set`.
+/// The shard pod that mounts the claim, if that pod belongs to the `StatefulSet` `set`.
 pub fn pod_of_claim(claim: &PersistentVolumeClaim, set: &str) -> Option<PodName> {
     shard_pod_of(claim).filter(|pod| pod.stateful_set() == set)
 }
 
 /// Whether the claim may lead to logs. The volume of a restored snapshot may be created only for its first pod.
 pub fn has_volume(claim: &PersistentVolumeClaim) -> bool {
-    let volume = claim.spec.as_ref().and_then(|it| it.volume_name.as_ref());
+    let volume = claim
+        .spec
+        .as_ref()
+        .and_then(|spec| spec.volume_name.as_ref());
     (volume.is_some_and(|name| !name.is_empty()) || is_copy(claim))
         && claim.metadata.deletion_timestamp.is_none()
 }
 
+/// Whether the volume is filled from a snapshot, from another volume or from a backup.
 fn is_copy(claim: &PersistentVolumeClaim) -> bool {
-    let has_source = claim.spec.as_ref().is_some_and(|it| {
-        it.data_source.is_some() || it.data_source_ref.is_some() || it.selector.is_some()
+    let has_source = claim.spec.as_ref().is_some_and(|spec| {
+        spec.data_source.is_some() || spec.data_source_ref.is_some() || spec.selector.is_some()
     });
     has_source || (listed_streams(claim).is_some() && !is_read(claim))
 }
@@ -55,7 +60,7 @@ pub fn is_unread_restore(claim: &PersistentVolumeClaim) -> bool {
     has_volume(claim) && !is_read(claim) && !is_provisioned
 }
 
-/// `None` if no pod has reported the volume.
+/// The names of the streams on the volume, separated by commas. `None` if no pod has reported the volume.
 pub fn listed_streams(claim: &PersistentVolumeClaim) -> Option<&str> {
     claim.annotations().get(labels::STREAMS).map(String::as_str)
 }
@@ -63,7 +68,7 @@ pub fn listed_streams(claim: &PersistentVolumeClaim) -> Option<&str> {
 /// Whether the volume had logs of `stream` when its pod last answered, or may have got some since.
 pub fn lists_stream(claim: &PersistentVolumeClaim, stream: &str) -> bool {
     listed_streams(claim)
-        .is_some_and(|all| all == ANY_STREAM || all.split(',').any(|it| it == stream))
+        .is_some_and(|all| all == ANY_STREAM || all.split(',').any(|listed| listed == stream))
 }
 
 /// Whether the list is that of the claim from which this one was restored. The volume can be newer.
@@ -71,8 +76,9 @@ pub fn has_list_from_backup(claim: &PersistentVolumeClaim) -> bool {
     claim.annotations().contains_key(labels::STREAMS_READ_FROM) && !is_read(claim)
 }
 
-/// The merge patch that makes the claim list the streams that are `found` on its volume, and those that are `assigned` to its
-/// pod. `None` if it does. `found` is `None` if the pod has not answered: a list then only grows.
+/// The merge patch that makes the claim list the streams that were `found` on its volume, and those that are `assigned`
+/// to its pod. Returns `None` if the claim lists them already. `found` is `None` if the pod has not answered, and the
+/// list then only grows.
 pub(super) fn streams_patch(
     claim: &PersistentVolumeClaim,
     found: Option<&BTreeSet<String>>,
@@ -83,12 +89,16 @@ pub(super) fn streams_patch(
         Some(found) => names.extend(found.iter().map(String::as_str)),
         None => names.extend(listed_streams(claim)?.split_terminator(',')),
     }
+
     let mut text = names.iter().copied().collect::<Vec<_>>().join(",");
     if text.len() > STREAMS_BYTES_MAX || names.contains(ANY_STREAM) {
         ANY_STREAM.clone_into(&mut text);
     }
+
     let uid = &claim.metadata.uid;
-    ((found.is_some() && !is_read(claim)) || listed_streams(claim) != Some(&text)).then(|| {
+    let is_first_read = found.is_some() && !is_read(claim);
+    let has_changed = listed_streams(claim) != Some(&text);
+    (is_first_read || has_changed).then(|| {
         let mut annotations = json!({ labels::STREAMS: text });
         if found.is_some() {
             annotations[labels::STREAMS_READ_FROM] = json!(uid);

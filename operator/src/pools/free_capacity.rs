@@ -3,7 +3,8 @@
 //! Only the net change of a reshard counts: the boundaries that it adds, minus those that it removes.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 /// Free replicas by pool name.
 #[derive(Debug, Default)]
@@ -11,12 +12,10 @@ pub struct FreeCapacity(Mutex<BTreeMap<String, u32>>);
 
 impl FreeCapacity {
     pub fn all(&self) -> BTreeMap<String, u32> {
-        let replicas_by_pool = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        replicas_by_pool.clone()
+        self.0.lock().clone()
     }
 
     pub(super) fn set(&self, replicas: BTreeMap<String, u32>) {
-        let mut replicas_by_pool = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        *replicas_by_pool = replicas;
+        *self.0.lock() = replicas;
     }
 }

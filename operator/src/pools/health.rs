@@ -7,31 +7,37 @@ use anabranch_crds::condition::{
 };
 use anabranch_crds::{ShardPool, Time};
 use anabranch_process::{Clock as _, SystemClock};
+use kube::ResourceExt as _;
 use kube::api::{ListParams, Patch, PatchParams};
 use kube::core::DeserializeGuard;
-use kube::{Resource as _, ResourceExt as _};
 use serde_json::json;
 
-use super::reconcile::PoolController;
+use super::controller::PoolController;
 use super::status::with_health;
-use crate::events::condition_events;
 use crate::health::conditions::amend;
 
 impl PoolController {
     /// Updates the conditions of all pools that follow from the health of their shards, and shows a failure of the work on them.
     pub async fn write_health(&self) -> anyhow::Result<()> {
-        let api = self.api::<DeserializeGuard<ShardPool>>();
-        let factors = self.catalog.replication_factors();
+        let api = self.context.api::<DeserializeGuard<ShardPool>>();
+        let factors = self.context.catalog.replicas().replication_factors();
         let pools = api.list(&ListParams::default()).await?.items;
         for guarded in pools {
-            let (Ok(pool), Some(report)) = (guarded.0, self.health.latest()) else {
+            let (Ok(pool), Some(report)) = (guarded.0, self.context.health.latest()) else {
                 continue;
             };
+
             let name = pool.name_any();
             let previous = pool.status.clone().unwrap_or_default();
-            let shards = self.catalog.shards_in_pool(&name).into_iter();
-            let shards = shards.filter_map(|it| report.shards.get(&it.shard.uid));
-            let shards = shards.filter_map(|it| Some((it, *factors.get(&it.stream)?)));
+            let shards = self
+                .context
+                .catalog
+                .replicas()
+                .shards_in_pool(&name)
+                .into_iter()
+                .filter_map(|member| report.shards.get(&member.shard.uid))
+                .filter_map(|shard| Some(shard.with_factor(*factors.get(&shard.stream)?)));
+
             let now = Time::from_millis(SystemClock.now().as_millis())?;
             let mut conditions = with_health(&previous, &shards.collect::<Vec<_>>(), now);
             if let Some(update) = self.failure(&name, &conditions) {
@@ -40,27 +46,33 @@ impl PoolController {
             if conditions == previous.conditions {
                 continue;
             }
+
             let patch = Patch::Merge(json!({
                 "metadata": { "resourceVersion": pool.resource_version() },
                 "status": { "conditions": conditions },
             }));
             api.patch_status(&name, &PatchParams::default(), &patch)
                 .await?;
-            for message in condition_events(&previous.conditions, &conditions) {
-                self.events.emit(&pool.object_ref(&()), message);
-            }
+            self.context
+                .emit_changes(&pool, &previous.conditions, &conditions);
         }
         Ok(())
     }
 
-    /// `Reconciled` for a lasting failure of the work on `pool`, unless its `conditions` name a problem already.
+    /// The condition `Reconciled` for a lasting failure of the work on `pool`. `None` if there is no such failure, or
+    /// if its `conditions` name a problem already.
     pub(super) fn failure(&self, pool: &str, conditions: &[Condition]) -> Option<ConditionUpdate> {
         let kind = ConditionType::Reconciled;
         let reason = Reason::ReconcileFailed;
-        if find(conditions, kind).is_some_and(|it| it.status == ConditionStatus::False) {
+        if find(conditions, kind)
+            .is_some_and(|condition| condition.status == ConditionStatus::False)
+        {
             return None;
         }
-        let text = self.failures.lasting_of_pool(pool, Instant::now())?;
+        let text = self
+            .context
+            .failures
+            .lasting_of_pool(pool, Instant::now())?;
         Some(ConditionUpdate::does_not_hold(kind, reason, text))
     }
 }

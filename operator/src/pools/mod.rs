@@ -6,6 +6,8 @@ mod candidates;
 mod children;
 mod claim_writes;
 mod claims;
+mod conditions;
+mod controller;
 mod free_capacity;
 mod health;
 mod metrics;
@@ -29,6 +31,8 @@ pub use claims::{
     has_list_from_backup, has_volume, is_unread_restore, listed_streams, lists_stream,
     pod_of_claim, shard_pod_of,
 };
+pub use conditions::Conditions;
+pub use controller::{PoolController, PoolTimeouts};
 pub use free_capacity::FreeCapacity;
 pub use metrics::PoolMetrics;
-pub use reconcile::{Conditions, PoolController, PoolTimeouts, reconcile};
+pub use reconcile::reconcile;

@@ -3,10 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_catalog::Catalog as _;
-use anabranch_catalog_kube::{KubernetesCatalog, PoolShard};
+use anabranch_catalog_kube::{OperatorCatalog, PoolShard};
 use anabranch_crds::ShardPool;
 use anabranch_crds::labels::POOL;
-use anabranch_domain::ShardUid;
 use anabranch_domain::catalog::{ShardStatus, Stream, StreamStatus};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -18,22 +17,24 @@ use tracing::warn;
 use super::claims::pod_of_claim;
 use super::occupancy::{StreamOccupancy, occupancy};
 use super::placement::{Occupancy, PlacedShard, ShardStage};
+use crate::context::Context;
 use crate::resources::set_name;
 use crate::streams::{HELM_RELEASE, PlacementSpec};
 
+/// A pool with the Kubernetes objects and the shards that belong to it.
 #[derive(Debug, Clone)]
 pub(super) struct ObservedPool {
     pub(super) pool: ShardPool,
     pub(super) set: Option<StatefulSet>,
     /// Claims of its pods' volumes, including those of removed pods.
     pub(super) claims: Vec<PersistentVolumeClaim>,
-    /// Includes terminating pods.
+    /// Its pods, including those that are terminating.
     pub(super) pods: Vec<Pod>,
-    /// Includes those that move to another pool, while they have a replica here.
+    /// Its shards. A shard that moves to another pool is included while it has a replica here.
     pub(super) shards: Vec<PlacedShard>,
     /// Replicas of the open shards that running reshards will still create.
     pub(super) planned_replicas: u32,
-    /// Streams that name the pool, or still have replicas in it.
+    /// The number of streams that name the pool, or still have replicas in it.
     pub(super) streams: u32,
     /// Whether a stream names the pool.
     pub(super) is_named: bool,
@@ -48,38 +49,44 @@ impl ObservedPool {
     }
 }
 
-/// Reads all pools of the namespace. `load` returns the bytes per second written to a shard. `skip` gets the name and the error
-/// of each pool that this release cannot read.
+/// Reads all pools of the namespace. `skip` gets the name and the error of each pool that this release cannot read.
 pub(super) async fn observe(
-    pools: &kube::Api<DeserializeGuard<ShardPool>>,
-    (sets, pods): (&kube::Api<StatefulSet>, &kube::Api<Pod>),
-    claims: &kube::Api<PersistentVolumeClaim>,
-    catalog: &KubernetesCatalog,
+    context: &Context,
     placements: &BTreeMap<String, PlacementSpec>,
-    (load, skip): (impl Fn(ShardUid) -> u64, impl Fn(&str, &str)),
+    skip: impl Fn(&str, &str),
 ) -> Result<Vec<ObservedPool>, kube::Error> {
-    let all = pools.list(&ListParams::default()).await?;
+    let all = context
+        .api::<DeserializeGuard<ShardPool>>()
+        .list(&ListParams::default())
+        .await?;
     let selector = "app.kubernetes.io/component=shard,app.kubernetes.io/name=anabranch";
     let of_shard_pods = ListParams::default().labels(selector);
-    let sets = sets.list(&of_shard_pods).await?;
-    let claims = claims.list(&ListParams::default()).await?;
-    let pods = pods.list(&of_shard_pods).await?;
-    let serving = catalog.snapshot();
-    let streams = placements
+    let sets = context.api::<StatefulSet>().list(&of_shard_pods).await?;
+    let claims = context
+        .api::<PersistentVolumeClaim>()
+        .list(&ListParams::default())
+        .await?;
+    let pods = context.api::<Pod>().list(&of_shard_pods).await?;
+
+    let catalog = &context.catalog;
+    let snapshot = catalog.snapshot();
+    let streams: BTreeMap<_, _> = placements
         .iter()
-        .map(|(name, PlacementSpec { pool, factor })| {
-            let stream = serving.stream(name).map(|it| (&**it, occupancy(it)));
-            let factor = *factor;
+        .map(|(name, placement)| {
+            let created = snapshot.stream(name).map(|stream| CreatedStream {
+                stream,
+                occupancy: occupancy(stream),
+            });
             (
                 name,
                 PoolStream {
-                    pool,
-                    factor,
-                    stream,
+                    pool: &placement.pool,
+                    factor: placement.factor,
+                    created,
                 },
             )
-        });
-    let streams: BTreeMap<_, _> = streams.collect();
+        })
+        .collect();
     let observed = all.items.into_iter().filter_map(|guarded| {
         let name = guarded.name_any();
         let pool = match guarded.0 {
@@ -94,20 +101,23 @@ pub(super) async fn observe(
         let set = sets.items.iter().find(|set| set.name_any() == set_name);
         // Includes retained shards of deleted streams. Their pods must stay, so that a new stream can adopt the
         // records.
-        let shards = catalog.shards_in_pool(&name);
-        let present: BTreeSet<_> = shards.iter().map(|it| &it.stream).collect();
-        let users = streams.iter().filter(|(stream, it)| {
-            *it.pool == name || (it.stream.is_some() && present.contains(*stream))
-        });
-        let users = u32::try_from(users.count()).unwrap_or(u32::MAX);
-        let shards = shards.into_iter().filter_map(|it| {
-            let stream = streams.get(&it.stream);
-            let load = load(it.shard.uid);
-            let is_own = it.pool == name;
-            let placed = placed_shard(it, stream, load)?;
+        let shards = catalog.replicas().shards_in_pool(&name);
+        let present: BTreeSet<_> = shards.iter().map(|shard| &shard.stream).collect();
+        let stream_count = streams
+            .iter()
+            .filter(|(stream_name, stream)| {
+                *stream.pool == name || (stream.created.is_some() && present.contains(*stream_name))
+            })
+            .count();
+        let shards = shards.into_iter().filter_map(|member| {
+            let stream = streams.get(&member.stream);
+            let load = context.disks.write_rate(member.shard.uid);
+            let is_own = member.pool == name;
+            let placed = placed_shard(member, stream, load)?;
             Some(if is_own { placed } else { departing(placed) })
         });
-        let of_pool = streams.values().filter(|it| *it.pool == name);
+
+        let of_pool = streams.values().filter(|stream| *stream.pool == name);
         let planned = of_pool.clone().map(PoolStream::planned_replicas);
         let is_claim_of_pool =
             |claim: &&PersistentVolumeClaim| pod_of_claim(claim, &set_name).is_some();
@@ -123,7 +133,7 @@ pub(super) async fn observe(
             pods: pods.items.iter().filter(is_pod_of_pool).cloned().collect(),
             shards: shards.collect(),
             planned_replicas: planned.fold(0, u32::saturating_add),
-            streams: users,
+            streams: u32::try_from(stream_count).unwrap_or(u32::MAX),
             is_named: of_pool.count() > 0,
             has_owner_left: has_owner_left(&pool, catalog, placements),
             pool,
@@ -132,10 +142,11 @@ pub(super) async fn observe(
     Ok(observed.collect())
 }
 
-/// By `placements`, as `is_named` is: the object may have changed since.
+/// Whether the stream that owns `pool` names another pool now. Like `is_named`, this also consults `placements`,
+/// because the object may have changed since they were read.
 fn has_owner_left(
     pool: &ShardPool,
-    catalog: &KubernetesCatalog,
+    catalog: &OperatorCatalog,
     placements: &BTreeMap<String, PlacementSpec>,
 ) -> bool {
     let name = pool.name_any();
@@ -145,9 +156,9 @@ fn has_owner_left(
     stream.flatten().is_some_and(|stream| {
         let uid = stream.metadata.uid.as_ref();
         let placement = placements.get(stream.spec.stream_name.as_ref().unwrap_or(&name));
-        owners.iter().any(|it| Some(&it.uid) == uid)
+        owners.iter().any(|owner| Some(&owner.uid) == uid)
             && stream.spec.pool.is_some_and(|named| named != name)
-            && placement.is_some_and(|it| it.pool != name)
+            && placement.is_some_and(|placement| placement.pool != name)
     })
 }
 
@@ -162,56 +173,85 @@ fn departing(shard: PlacedShard) -> PlacedShard {
     }
 }
 
-/// A `DataStream`.
+/// What a pool needs to know about a `DataStream`.
 struct PoolStream<'a> {
     pool: &'a String,
     factor: u32,
     /// `None` until the stream is in the catalog.
-    stream: Option<(&'a Stream, StreamOccupancy)>,
+    created: Option<CreatedStream<'a>>,
+}
+
+struct CreatedStream<'a> {
+    stream: &'a Stream,
+    occupancy: StreamOccupancy,
+}
+
+/// A shard as its stream in the catalog has it.
+#[derive(Clone, Copy)]
+struct UsedShard<'a> {
+    stream: &'a Stream,
+    status: ShardStatus,
+    occupancy: Occupancy,
 }
 
 impl PoolStream<'_> {
     fn planned_replicas(&self) -> u32 {
-        let shards = self.stream.as_ref().map_or(0, |(_, it)| it.planned_shards);
+        let shards = self
+            .created
+            .as_ref()
+            .map_or(0, |created| created.occupancy.planned_shards);
         shards.saturating_mul(self.factor)
     }
 }
 
 /// Combines a shard with its stream. `None` for a child whose siblings do not all exist yet: its split has not begun.
-fn placed_shard(it: PoolShard, of: Option<&PoolStream<'_>>, load: u64) -> Option<PlacedShard> {
-    let assigned_count = u32::try_from(it.shard.replicas.len()).unwrap_or(1).max(1);
-    let stream = of.and_then(|of| of.stream.as_ref());
+fn placed_shard(
+    member: PoolShard,
+    owner: Option<&PoolStream<'_>>,
+    load: u64,
+) -> Option<PlacedShard> {
+    let shard = member.shard;
+    let created = owner.and_then(|owner| owner.created.as_ref());
     // The `Shard` object alone does not show whether its stream still uses it.
-    let known = stream.and_then(|(stream, occupancy)| {
-        let occupancy = *occupancy.shards.get(&it.shard.uid)?;
-        Some((stream, stream.shards.get(&it.shard.id)?.status, occupancy))
+    let used = created.and_then(|created| {
+        Some(UsedShard {
+            stream: created.stream,
+            occupancy: *created.occupancy.shards.get(&shard.uid)?,
+            status: created.stream.shards.get(&shard.id)?.status,
+        })
     });
-    if known.is_none() && it.shard.parent.is_some() && it.shard.replicas.is_empty() {
+    if used.is_none() && shard.parent.is_some() && shard.replicas.is_empty() {
         return None;
     }
-    // Such a child can have pods. The planned replicas of its reshard count it already.
-    let is_beginning = it.shard.parent.is_some()
-        && it.voters.is_empty()
-        && stream.is_some_and(|(stream, _)| stream.running_reshard().is_some());
+
+    let stage = match used {
+        Some(used) if used.status == ShardStatus::Creating => ShardStage::Creating,
+        // A restored stream has open and closed shards before it has logs.
+        Some(used) if used.stream.status == StreamStatus::Creating => ShardStage::Creating,
+        Some(used) if used.stream.is_serving() => ShardStage::Serving,
+        _ => ShardStage::Retained,
+    };
+
+    // A child can have pods before its split has begun. The planned replicas of its reshard count it already.
+    let is_beginning = shard.parent.is_some()
+        && member.voters.is_empty()
+        && created.is_some_and(|created| created.stream.running_reshard().is_some());
+    let occupancy = match used {
+        Some(used) => used.occupancy,
+        None if member.is_closed => Occupancy::Closed,
+        None if is_beginning => Occupancy::Temporary,
+        None => Occupancy::Open,
+    };
+
+    let assigned_count = u32::try_from(shard.replicas.len()).unwrap_or(1).max(1);
     Some(PlacedShard {
-        shard: it.shard.uid,
-        factor: of.map_or(assigned_count, |of| of.factor),
-        stage: match known {
-            Some((_, ShardStatus::Creating, _)) => ShardStage::Creating,
-            // A restored stream has open and closed shards before it has logs.
-            Some((stream, ..)) if stream.status == StreamStatus::Creating => ShardStage::Creating,
-            Some((stream, ..)) if stream.is_serving() => ShardStage::Serving,
-            _ => ShardStage::Retained,
-        },
-        occupancy: match known {
-            Some((.., occupancy)) => occupancy,
-            None if it.is_closed => Occupancy::Closed,
-            None if is_beginning => Occupancy::Temporary,
-            None => Occupancy::Open,
-        },
-        replicas: it.shard.replicas,
-        voters: it.voters,
-        leader: it.leader,
+        shard: shard.uid,
+        factor: owner.map_or(assigned_count, |owner| owner.factor),
+        stage,
+        occupancy,
+        replicas: shard.replicas,
+        voters: member.voters,
+        leader: member.leader,
         load,
     })
 }

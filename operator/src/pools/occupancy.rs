@@ -1,7 +1,8 @@
-//! Which shards of a stream count against `shardsPerPod`. Pure.
+//! Decides which shards of a stream count against `shardsPerPod`. Pure.
 //!
-//! A stream needs a place for each shard that is open after its running reshard, and for no other. So a reshard that adds
-//! no shards in the end is possible in a full pool, although it splits before it merges.
+//! A place is one of the `shardsPerPod` slots of a pod. A stream needs a place for each shard that is open after its
+//! running reshard, and for no other. So a reshard that adds no shards in the end is possible in a full pool, although
+//! it splits before it merges.
 
 use std::collections::BTreeMap;
 
@@ -21,28 +22,31 @@ pub(super) fn occupancy(stream: &Stream) -> StreamOccupancy {
     let mut places = shard_count_after_reshard(stream);
     let is_growing = places.is_none_or(|after| after > stream.open_shard_count());
     // An archived shard is in no pool.
-    let shards = stream.shards.values().filter(|it| it.archive.is_none());
-    let shards = shards.map(|shard| {
-        let occupancy = match shard.status {
-            ShardStatus::Sealing | ShardStatus::Closed { .. } => Occupancy::Closed,
-            // Merges must also work in a pool that has more shards than places.
-            ShardStatus::Creating if !is_growing => Occupancy::Temporary,
-            _ if places == Some(0) => Occupancy::Temporary,
-            _ => {
-                places = places.map(|left| left - 1);
-                Occupancy::Open
-            }
-        };
-        (shard.uid, occupancy)
-    });
-    let shards = shards.collect();
+    let shards = stream
+        .shards
+        .values()
+        .filter(|shard| shard.archive.is_none())
+        .map(|shard| {
+            let occupancy = match shard.status {
+                ShardStatus::Sealing | ShardStatus::Closed { .. } => Occupancy::Closed,
+                // Merges must also work in a pool that has more shards than places.
+                ShardStatus::Creating if !is_growing => Occupancy::Temporary,
+                _ if places == Some(0) => Occupancy::Temporary,
+                _ => {
+                    places = places.map(|left| left - 1);
+                    Occupancy::Open
+                }
+            };
+            (shard.uid, occupancy)
+        })
+        .collect();
     StreamOccupancy {
         shards,
         planned_shards: places.unwrap_or(0),
     }
 }
 
-/// `None` if no reshard is running.
+/// The number of open shards when the running reshard has finished. `None` if no reshard is running.
 fn shard_count_after_reshard(stream: &Stream) -> Option<u32> {
     let reshard = stream.running_reshard().filter(|_| stream.is_serving())?;
     let open = stream.open_shard_count();

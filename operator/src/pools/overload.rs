@@ -12,20 +12,23 @@ use anabranch_domain::{PodName, Timestamp};
 
 use crate::health::conditions::list;
 
-/// A pod must be overloaded for this long. A new pod costs copies of whole shards.
+/// A pod must be overloaded for this long before the pool grows, because a new pod costs copies of whole shards.
 pub(super) const GROW_AFTER: Duration = Duration::from_secs(30);
+/// How long the added pods stay after the load last needed them.
 const KEPT_FOR: Duration = Duration::from_hours(1);
-/// How often the time in the status moves on.
+/// How often `keptUntil` in the status is extended.
 const RENEWAL: Duration = Duration::from_mins(10);
 
 #[derive(Debug, Clone)]
 pub(super) struct PoolLoad {
-    /// For at least [`GROW_AFTER`].
+    /// The pods that have been overloaded for at least [`GROW_AFTER`].
     pub(super) overloaded: Vec<PodName>,
     pub(super) write_bytes_per_second: u64,
     pub(super) pods: u32,
-    /// The minimum and maximum of the spec.
-    pub(super) bounds: (u32, u32),
+    /// The minimum number of pods in the spec.
+    pub(super) pods_min: u32,
+    /// The maximum number of pods in the spec.
+    pub(super) pods_max: u32,
     /// Whether all pods have been up for a while, and no replica moves or is about to.
     pub(super) is_balanced: bool,
     /// Whether a pod has no replica of an open shard.
@@ -42,6 +45,7 @@ pub(super) struct LoadPlan {
     pub(super) limit: Option<String>,
 }
 
+/// Decides whether the pool grows, keeps its added pods or gives some back. `before` is the current `status.overload`.
 pub(super) fn plan_for_load(
     load: &PoolLoad,
     before: Option<PoolOverload>,
@@ -50,23 +54,28 @@ pub(super) fn plan_for_load(
     let Ok(kept_until) = Time::from_millis(now.plus(KEPT_FOR).as_millis()) else {
         return LoadPlan::default();
     };
-    let kept = before.map(|it| renewed(it, load, now, kept_until));
+
+    let kept = before.map(|before| renewed(before, load, now, kept_until));
     let mut plan = LoadPlan {
         kept,
         ..LoadPlan::default()
     };
     let rate = load.write_bytes_per_second;
-    let pods_max = load.bounds.1;
+    let pods_max = load.pods_max;
     if load.overloaded.is_empty() {
         return plan;
     }
+
+    // A growth has helped if the throughput has risen by more than 5%.
+    let has_growth_failed =
+        kept.is_some_and(|kept| kept.pods > 0 && rate <= kept.write_bytes_per_second / 20 * 21);
     let advice = if load.pods >= pods_max {
         "increase maxReplicas (or replicas) of this ShardPool, or the resources of its pods"
-    } else if !load.is_balanced || kept.is_some_and(|it| it.pods > load.pods) {
+    } else if !load.is_balanced || kept.is_some_and(|kept| kept.pods > load.pods) {
         return plan;
     } else if load.has_idle_pod {
         "there are too few shards to use more pods, so add shards or increase the resources of the pods"
-    } else if kept.is_some_and(|it| it.pods > 0 && rate <= it.write_bytes_per_second / 20 * 21) {
+    } else if has_growth_failed {
         "the last new pods have not raised the throughput, so increase the resources of the pods"
     } else {
         let added = u32::try_from(load.overloaded.len().div_ceil(2)).unwrap_or(u32::MAX);
@@ -90,7 +99,8 @@ fn cause(load: &PoolLoad) -> String {
     format!("pods are overloaded, and throttle puts that their shards have room for ({pods})")
 }
 
-/// After an hour below half of the rate, half of the pods are enough.
+/// Extends the time for which the added pods stay while the load needs them. After an hour below half of the write
+/// rate, half of the pods are enough.
 fn renewed(kept: PoolOverload, load: &PoolLoad, now: Timestamp, kept_until: Time) -> PoolOverload {
     let left = Timestamp::from_millis(kept.kept_until.as_millis()).saturating_since(now);
     let half = kept.write_bytes_per_second / 2;
@@ -102,7 +112,7 @@ fn renewed(kept: PoolOverload, load: &PoolLoad, now: Timestamp, kept_until: Time
     } else if left.is_zero() {
         let pods = kept.pods.div_ceil(2);
         PoolOverload {
-            pods: if pods > load.bounds.0.max(1) { pods } else { 0 },
+            pods: if pods > load.pods_min.max(1) { pods } else { 0 },
             write_bytes_per_second: half,
             kept_until,
         }
@@ -121,7 +131,8 @@ mod tests {
             overloaded: (0..overloaded).map(name).collect(),
             write_bytes_per_second,
             pods,
-            bounds: (3, 10),
+            pods_min: 3,
+            pods_max: 10,
             is_balanced: true,
             has_idle_pod: false,
         }

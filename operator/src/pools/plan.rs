@@ -4,6 +4,7 @@ use anabranch_crds::shard_pool::set_name;
 use anabranch_domain::{PodName, ShardUid};
 use kube::ResourceExt as _;
 
+use super::candidates::LostPod;
 use super::claims::{has_volume, is_unread_restore, pod_of_claim};
 use super::observe::ObservedPool;
 use super::placement::{
@@ -15,6 +16,7 @@ use super::replacement::{Replacement, plan_replacement, retired_pods};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Plan {
     pub(super) pods: u32,
+    /// The new list of pods for each shard whose assignment changes.
     pub(super) placements: Vec<(ShardUid, Vec<PodName>)>,
     /// Number of new shards that do not fit on the pool's pods.
     pub(super) unassigned_shards: usize,
@@ -22,10 +24,19 @@ pub(super) struct Plan {
     pub(super) free_replicas: u32,
     pub(super) moves: Moves,
     pub(super) replacement: Replacement,
-    /// Present if the pool is to be deleted, with the claims of these pods.
+    /// `Some` if the pool is to be deleted. It lists the pods whose claims are deleted with the pool.
     pub(super) retired_pods: Option<Vec<PodName>>,
     /// What the placements are based on.
     pub(super) pool: Pool,
+}
+
+/// What a plan needs to know about earlier reconciles.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct PoolHistory {
+    /// Whether the health of all pods has been unchanged for a while.
+    pub(super) is_steady: bool,
+    /// Whether the previous plan emptied pods.
+    pub(super) is_draining: bool,
 }
 
 /// Moves in a pool, for its status and metrics.
@@ -42,8 +53,8 @@ pub(super) struct Moves {
     pub(super) blocked_shards: usize,
     /// Number of replicas on lost pods.
     pub(super) lost_replicas: usize,
-    /// Lost pods, with the reason.
-    pub(super) lost_pods: Vec<(PodName, &'static str)>,
+    /// The pods whose replicas are replaced on other pods.
+    pub(super) lost_pods: Vec<LostPod>,
 }
 
 /// Number of pods in the current `StatefulSet`.
@@ -52,19 +63,26 @@ pub(super) fn current_pods(observed: &ObservedPool) -> u32 {
     current_pods.map_or(0, |replicas| u32::try_from(replicas).unwrap_or(0))
 }
 
-/// The pods that let the operator read volumes, while it has no other way to know what is on them: all in a pool that
-/// starts or retires, and in one whose streams have no shards yet, and restored ones at any time. Pods with logs then stay.
+/// The number of pods that must run so that the operator can read volumes whose content it cannot know otherwise. These
+/// are all volumes if the pool starts, retires, or has streams without shards. At any other time, they are the restored
+/// volumes. Pods that turn out to have logs then stay.
 fn pods_for_volumes(observed: &ObservedPool) -> u32 {
     let has_no_shards = observed.shards.is_empty();
     let is_starting = observed.set.is_none() && (has_no_shards || observed.pods.is_empty());
     let reads_all =
         is_starting || observed.is_retiring() || (has_no_shards && observed.streams > 0);
     let set = set_name(&observed.pool.name_any());
-    let claims = observed.claims.iter();
-    let claims = claims.filter(|it| (reads_all && has_volume(it)) || is_unread_restore(it));
+    let claims = observed
+        .claims
+        .iter()
+        .filter(|claim| (reads_all && has_volume(claim)) || is_unread_restore(claim));
+
     // A `StatefulSet` that is recreated keeps its pods.
-    let kept = observed.pods.iter().filter(|_| observed.set.is_none());
-    let kept = kept.filter_map(|pod| pod.name_any().parse().ok());
+    let kept = observed
+        .pods
+        .iter()
+        .filter(|_| observed.set.is_none())
+        .filter_map(|pod| pod.name_any().parse().ok());
     let pods = claims.filter_map(|claim| pod_of_claim(claim, &set));
     pods.chain(kept)
         .map(|pod: PodName| pod.ordinal().saturating_add(1))
@@ -72,7 +90,8 @@ fn pods_for_volumes(observed: &ObservedPool) -> u32 {
         .unwrap_or(0)
 }
 
-/// The shards with only their pods in this pool. One that arrives from another pool needs room as a new one does.
+/// The shards, each with only those of its pods that are in this pool. A shard that arrives from another pool thus
+/// needs room as a new shard does.
 fn own_part(observed: &ObservedPool) -> Vec<PlacedShard> {
     let set = set_name(&observed.pool.name_any());
     let mut shards = observed.shards.clone();
@@ -88,54 +107,60 @@ fn own_part(observed: &ObservedPool) -> Vec<PlacedShard> {
 /// Number of pods to consider: those that exist, that the pool could need, or that have replicas.
 pub(super) fn candidate_count(observed: &ObservedPool) -> u32 {
     let current_pods = current_pods(observed);
-    let sizing = sizing(observed, false);
-    let (_, pods) = placement::required_pods(&own_part(observed), &[], limits(observed), sizing);
+    let sizing = sizing(observed, PoolHistory::default());
+    let pods = placement::required_pods(&own_part(observed), &[], limits(observed), sizing).total;
     // Each pod can be lost or full, and need a replacement.
     pods.saturating_add(pods.max(current_pods))
 }
 
 fn limits(observed: &ObservedPool) -> PoolLimits {
     let (pods_min, pods_max) = observed.pool.spec.bounds();
-    let for_load = observed.pool.status.as_ref().and_then(|it| it.overload);
+    let for_load = observed
+        .pool
+        .status
+        .as_ref()
+        .and_then(|status| status.overload);
     PoolLimits {
-        pods_min: for_load.map_or(pods_min, |it| it.pods.min(pods_max).max(pods_min)),
+        pods_min: for_load.map_or(pods_min, |overload| {
+            overload.pods.min(pods_max).max(pods_min)
+        }),
         pods_max,
         shards_per_pod: observed.pool.spec.pods.shards_per_pod,
     }
 }
 
-fn sizing(observed: &ObservedPool, is_draining: bool) -> Sizing {
+fn sizing(observed: &ObservedPool, history: PoolHistory) -> Sizing {
     Sizing {
         current_pods: current_pods(observed),
         planned_replicas: observed.planned_replicas,
-        is_draining,
+        is_draining: history.is_draining,
     }
 }
 
-/// `candidates` are the pool's own pods, then the foreign ones. `is_steady` says that the health of all pods has been
-/// unchanged for a while, and `is_draining` that the previous plan emptied pods.
+/// Plans the next step for one pool. `candidates` are its own pods, followed by the foreign ones.
 pub(super) fn plan(
     observed: &ObservedPool,
     mut candidates: Vec<Candidate>,
-    lost_pods: Vec<(PodName, &'static str)>,
-    is_steady: bool,
-    is_draining: bool,
+    lost_pods: Vec<LostPod>,
+    history: PoolHistory,
 ) -> Plan {
     let limits = limits(observed);
     let current_pods = current_pods(observed);
-    let sizing = sizing(observed, is_draining);
-    let own = candidates.partition_point(|it| it.role != PodRole::Foreign);
-    let own = &mut candidates[..own];
+    let sizing = sizing(observed, history);
+
+    let own_count = candidates.partition_point(|candidate| candidate.role != PodRole::Foreign);
+    let own = &mut candidates[..own_count];
     let replacement = plan_replacement(observed, own, current_pods);
     let retired_pods = retired_pods(observed, own);
-    let (mut target_pods, pods) =
-        placement::required_pods(&own_part(observed), own, limits, sizing);
-    let pods = pods.max(replacement.pods);
+    let required = placement::required_pods(&own_part(observed), own, limits, sizing);
+    let pods = required.total.max(replacement.pods);
+    let mut target_pods = required.target;
     // New shards must not wait for a pod whose storage class may never give it a volume.
     let spare = own[..replacement.pods as usize].last();
-    if spare.is_some_and(|it| it.health == PodHealth::Up || it.may_have_logs) {
+    if spare.is_some_and(|spare| spare.health == PodHealth::Up || spare.may_have_logs) {
         target_pods = target_pods.max(replacement.pods);
     }
+
     let pool = Pool {
         shards: observed.shards.clone(),
         candidates,
@@ -143,16 +168,17 @@ pub(super) fn plan(
         shards_per_pod: limits.shards_per_pod,
     };
     let placements = placement::assign_new_shards(&pool);
-    let new_shards = pool.shards.iter().filter(|it| it.replicas.is_empty());
+    let new_shards = pool.shards.iter().filter(|shard| shard.replicas.is_empty());
     let unassigned_shards = new_shards.count() - placements.len();
     let extended = placement::add_missing_replicas(&pool);
     let changes = if placements.is_empty() && extended.is_empty() {
-        placement::plan_moves(&pool, is_steady)
+        placement::plan_moves(&pool, history.is_steady)
     } else {
         // Moves start after all shards are assigned.
         Vec::new()
     };
-    let (leaving_replicas, lost_replicas) = pool.displaced_replicas();
+
+    let displaced = pool.displaced_replicas();
     let causes = changes.iter().map(|change| change.cause).collect();
     let moved = changes
         .into_iter()
@@ -169,16 +195,16 @@ pub(super) fn plan(
         free_replicas: placement::free_replicas(&pool, limits, sizing),
         moves: Moves {
             causes,
-            leaving_replicas,
+            leaving_replicas: displaced.leaving,
             leaving_pods: pool
                 .candidates
                 .iter()
                 .filter(is_leaving)
-                .map(|it| it.pod.clone())
+                .map(|candidate| candidate.pod.clone())
                 .collect(),
             moving_shards: pool.moving_shards(),
             blocked_shards: placement::blocked_shards(&pool),
-            lost_replicas,
+            lost_replicas: displaced.lost,
             lost_pods,
         },
         placements: placements

@@ -1,11 +1,10 @@
 //! Reconciles all pools: observes them, plans, applies the plan and writes their status.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anabranch_catalog::Catalog as _;
-use anabranch_catalog_kube::{Assignment, KubernetesCatalog, with_causes};
+use anabranch_catalog_kube::{Assignment, with_causes};
 use anabranch_crds::condition::{
     Condition, ConditionStatus, ConditionType, ConditionUpdate, Reason, find,
 };
@@ -13,39 +12,35 @@ use anabranch_crds::{ShardPool, Time, labels};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::{PodName, ShardUid};
 use anabranch_process::{Clock as _, SystemClock};
-use anabranch_shard_api::RemoteShards;
 use anyhow::Context as _;
 use k8s_openapi::api::apps::v1::StatefulSet;
-use kube::core::NamespaceResourceScope;
-use kube::{Resource, ResourceExt as _};
+use kube::ResourceExt as _;
 use serde_json::Value;
-use tracing::{info, warn};
+use tracing::{info, instrument, warn};
 
-use super::candidates::{ObservedPods, PodHealthTracker, foreign_candidates};
-use super::children::{PlacingCatalog, ReconciledPools};
+use super::candidates::{Candidates, ObservedPods, foreign_candidates};
+use super::children::ReconciledPools;
 use super::claim_writes::LISTING_STREAMS;
-use super::free_capacity::FreeCapacity;
-use super::metrics::PoolMetrics;
+use super::conditions::Conditions;
+use super::controller::PoolController;
 use super::observe::{ObservedPool, observe};
 use super::overload::{GROW_AFTER, LoadPlan, PoolLoad, plan_for_load};
-use super::placement::{Candidate, Occupancy, PodHealth};
-use super::plan::{Plan, candidate_count, current_pods, plan};
+use super::placement::{Occupancy, PodHealth};
+use super::plan::{Plan, PoolHistory, candidate_count, current_pods, plan};
 use super::replacement::{desired_class, is_class_changed, is_outdated};
 use super::status::{Outcome, VolumeState};
 use super::volumes::{VolumeExpansion, volume_expansion};
 use super::{apply, status, volumes};
-use crate::apply_cache::ApplyCache;
-use crate::disks::{DiskMonitor, DiskReport};
-use crate::events::{EventMessage, EventRecorder, Severity, condition_events};
-use crate::failures::{Failures, overrule};
-use crate::health::HealthMonitor;
+use crate::disks::DiskReport;
+use crate::events::EventMessage;
+use crate::failures::overrule;
 use crate::recovery::without_used_children;
-use crate::resources::{ShardPodSettings, network_policy, service, set_name, stateful_set};
-use crate::rollouts::{RolloutTracker, stop_rolling_update};
+use crate::resources::{network_policy, service, set_name, stateful_set};
+use crate::rollouts::stop_rolling_update;
 use crate::streams::PlacementSpec;
 
-const FIELD_MANAGER: &str = "anabranch-operator-pools";
-/// In the text of a failure.
+/// These name the work in the text of a failure.
+const LISTING_POOLS: &str = "listing the pools";
 const READING: &str = "reading the ShardPool";
 const APPLYING: &str = "applying the ShardPool";
 const PLACING_CHILDREN: &str = "assigning child shards to pods";
@@ -54,76 +49,21 @@ const WRITING_STATUS: &str = "writing the status";
 /// Disks from an older report count as unknown.
 const DISK_REPORT_AGE_MAX: Duration = Duration::from_secs(15);
 
-/// Delays before replicas move.
-#[derive(Debug, Clone, Copy)]
-pub struct PoolTimeouts {
-    /// How long the health of a pool's pods must be unchanged before its shards are rebalanced. `None` disables it.
-    pub rebalance_after: Option<Duration>,
-    /// How long a pod must be lost before its replicas are replaced on other pods. `None` disables it.
-    pub replace_after: Option<Duration>,
-}
-
-pub struct PoolController {
-    pub client: kube::Client,
-    pub namespace: String,
-    pub catalog: Arc<KubernetesCatalog>,
-    pub pod_settings: ShardPodSettings,
-    pub events: EventRecorder,
-    pub apply_cache: ApplyCache,
-    pub disks: Arc<DiskMonitor>,
-    pub health: Arc<HealthMonitor>,
-    pub remote: Arc<RemoteShards>,
-    pub failures: Arc<Failures>,
-    pub timeouts: PoolTimeouts,
-    pub metrics: PoolMetrics,
-    pub free_capacity: Arc<FreeCapacity>,
-    pub placing_catalog: Arc<PlacingCatalog>,
-    pod_health: Mutex<PodHealthTracker>,
-    /// Pools whose last plan emptied pods.
-    draining: Mutex<BTreeSet<String>>,
-    pub(super) rollouts: Mutex<RolloutTracker>,
-}
-
+/// The pods of one pool at the start of a reconcile.
 struct PoolPods {
-    candidates: Vec<Candidate>,
-    lost_pods: Vec<(PodName, &'static str)>,
+    candidates: Candidates,
+    /// Whether the health of all pods has been unchanged for a while.
     is_steady: bool,
 }
 
-impl PoolController {
-    #[allow(clippy::too_many_arguments)] // One of each.
-    pub fn new(
-        client: kube::Client,
-        namespace: String,
-        catalog: Arc<KubernetesCatalog>,
-        pod_settings: ShardPodSettings,
-        events: EventRecorder,
-        (disks, health, remote): (Arc<DiskMonitor>, Arc<HealthMonitor>, Arc<RemoteShards>),
-        failures: Arc<Failures>,
-        timeouts: PoolTimeouts,
-        metrics: PoolMetrics,
-    ) -> Self {
-        Self {
-            client,
-            namespace,
-            placing_catalog: Arc::new(PlacingCatalog::new(Arc::clone(&catalog))),
-            catalog,
-            pod_settings,
-            events,
-            apply_cache: ApplyCache::default(),
-            disks,
-            health,
-            remote,
-            failures,
-            timeouts,
-            metrics,
-            free_capacity: Arc::default(),
-            pod_health: Mutex::default(),
-            draining: Mutex::default(),
-            rollouts: Mutex::default(),
-        }
-    }
+/// What [`apply_pool`] has achieved.
+struct AppliedPool {
+    volumes: VolumeState,
+    /// `None` while the `StatefulSet` is being recreated.
+    set: Option<StatefulSet>,
+}
 
+impl PoolController {
     fn observe_pods(&self, observed: &ObservedPool, disk_report: Option<&DiskReport>) -> PoolPods {
         let no_disks = BTreeMap::new();
         let name = observed.pool.name_any();
@@ -134,18 +74,15 @@ impl PoolController {
             disks: disk_report.map_or(&no_disks, |disk_report| &disk_report.disks),
         };
         let now = Instant::now();
-        let pod_health = self.pod_health.lock();
-        let mut pod_health = pod_health.unwrap_or_else(PoisonError::into_inner);
+        let mut pod_health = self.pod_health.lock();
         let replace_after = self.timeouts.replace_after;
         let pods = candidate_count(observed);
         let set = set_name(&name);
-        let (candidates, lost_pods) =
-            pod_health.candidates(&set, pods, &observed_pods, replace_after, now);
+        let candidates = pod_health.candidates(&set, pods, &observed_pods, replace_after, now);
         let period = self.timeouts.rebalance_after;
-        let is_steady = pod_health.is_steady(&name, &candidates, period, now);
+        let is_steady = pod_health.is_steady(&name, &candidates.all, period, now);
         PoolPods {
             candidates,
-            lost_pods,
             is_steady,
         }
     }
@@ -153,49 +90,38 @@ impl PoolController {
     /// `all` has the pods of every pool, because a stream can arrive from any.
     fn plan(&self, observed: &ObservedPool, own: &PoolPods, all: &[PoolPods]) -> Plan {
         let name = observed.pool.name_any();
-        let known = all.iter();
-        let known = known.flat_map(|it| &it.candidates);
-        let mut candidates = own.candidates.clone();
+        let known = all.iter().flat_map(|pods| &pods.candidates.all);
+        let mut candidates = own.candidates.all.clone();
         candidates.extend(foreign_candidates(
             &set_name(&name),
             &observed.shards,
             &known,
         ));
-        let mut draining = self.draining.lock().unwrap_or_else(PoisonError::into_inner);
-        let plan = plan(
-            observed,
-            candidates,
-            own.lost_pods.clone(),
-            own.is_steady,
-            draining.remove(&name),
-        );
+
+        let mut draining = self.draining.lock();
+        let history = PoolHistory {
+            is_steady: own.is_steady,
+            is_draining: draining.remove(&name),
+        };
+        let plan = plan(observed, candidates, own.candidates.lost.clone(), history);
         if !plan.moves.leaving_pods.is_empty() {
             draining.insert(name);
         }
         plan
     }
 
-    /// Applies an object of a pool if that is due. Returns whether it was sent.
-    pub(super) async fn apply(
-        &self,
-        object: &Value,
-        generation: Option<i64>,
-    ) -> Result<bool, kube::Error> {
-        let place = (&self.client, self.namespace.as_str());
-        let cache = &self.apply_cache;
-        cache.apply(place, FIELD_MANAGER, object, generation).await
-    }
-
-    pub(super) fn api<T>(&self) -> kube::Api<T>
-    where
-        T: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
-    {
-        kube::Api::namespaced(self.client.clone(), &self.namespace)
+    /// Drops the state and the metrics of the pools that are not among `existing`.
+    fn forget_deleted_pools(&self, existing: &Conditions) {
+        self.rollouts
+            .lock()
+            .retain_pools(|pool| existing.contains_key(pool));
+        let mut pod_health = self.pod_health.lock();
+        for deleted in pod_health.retain_pools(|pool| existing.contains_key(pool)) {
+            self.metrics.remove_pool(&deleted);
+            self.draining.lock().remove(&deleted);
+        }
     }
 }
-
-/// Conditions by pool name.
-pub type Conditions = BTreeMap<String, Vec<Condition>>;
 
 /// Reconciles all pools. A failure of one pool does not affect the others. Returns their conditions, or `None` if the
 /// list of pools fails.
@@ -203,50 +129,44 @@ pub async fn reconcile(
     pools: &PoolController,
     placements: &BTreeMap<String, PlacementSpec>,
 ) -> Option<Conditions> {
-    let snapshot = pools.catalog.snapshot();
+    let context = &pools.context;
+    let snapshot = context.catalog.snapshot();
     // The last report is recent enough. A new one would wait for unreachable pods.
-    let disk_report = pools
+    let disk_report = context
         .disks
         .latest()
         .filter(|report| report.finished_at.elapsed() < DISK_REPORT_AGE_MAX);
-    let guarded = pools.api();
-    let claims = pools.api();
-    let pods = (&pools.api(), &pools.api());
-    let load = |shard| pools.disks.write_rate(shard);
+
     let start = Instant::now();
-    let work = "listing the pools";
     let skip = |pool: &str, error: &str| {
-        for (stream, _) in placements.iter().filter(|(_, it)| it.pool == pool) {
-            let failures = &pools.failures;
-            failures.record(Some(stream), READING, &error, Instant::now());
+        for (stream, _) in placements
+            .iter()
+            .filter(|(_, placement)| placement.pool == pool)
+        {
+            context
+                .failures
+                .record(Some(stream), READING, &error, Instant::now());
         }
     };
-    let mut observed = match observe(
-        &guarded,
-        pods,
-        &claims,
-        &pools.catalog,
-        placements,
-        (load, skip),
-    )
-    .await
-    {
+    let mut observed = match observe(context, placements, skip).await {
         Ok(observed) => observed,
         Err(failure) => {
             warn!(%failure, "list of pools failed, retrying");
-            pools
+            context
                 .failures
-                .record(None, work, &with_causes(&failure), Instant::now());
+                .record(None, LISTING_POOLS, &with_causes(&failure), Instant::now());
             return None;
         }
     };
-    pools.failures.end(None, work);
+    context.failures.end(None, LISTING_POOLS);
+    observed.retain(|observed| observed.pool.metadata.deletion_timestamp.is_none());
+    let all_pods: Vec<_> = observed
+        .iter()
+        .map(|pool| pools.observe_pods(pool, disk_report.as_deref()))
+        .collect();
+
     let mut all_conditions = Conditions::new();
     let mut free_capacity = BTreeMap::new();
-    observed.retain(|it| it.pool.metadata.deletion_timestamp.is_none());
-    let all_pods = observed.iter();
-    let all_pods = all_pods.map(|it| pools.observe_pods(it, disk_report.as_deref()));
-    let all_pods: Vec<_> = all_pods.collect();
     let mut reconciled = ReconciledPools::new(&snapshot, placements);
     for (observed, own_pods) in observed.into_iter().zip(&all_pods) {
         let name = observed.pool.name_any();
@@ -261,15 +181,23 @@ pub async fn reconcile(
             pools.metrics.count(&name, &plan.moves);
             free_capacity.insert(name.clone(), plan.free_replicas);
         }
+
         let for_load = load_plan(&observed, &plan, own_pods, disk_report.as_deref());
-        let conditions = match write_status(pools, &observed, (&plan, for_load), &outcome).await {
+        let conditions = match write_status(pools, &observed, &plan, for_load, &outcome).await {
             Ok(conditions) => conditions,
             Err(failure) => {
                 warn!(pool = name, %failure, "status of pool not written, retrying");
                 let error = with_causes(failure.as_ref());
-                pools.failures.record_pool(&name, WRITING_STATUS, &error);
-                let previous = observed.pool.status.as_ref();
-                let mut conditions = previous.map(|it| it.conditions.clone()).unwrap_or_default();
+                pools
+                    .context
+                    .failures
+                    .record_pool(&name, WRITING_STATUS, &error);
+                let mut conditions = observed
+                    .pool
+                    .status
+                    .as_ref()
+                    .map(|status| status.conditions.clone())
+                    .unwrap_or_default();
                 if let Ok(now) = Time::from_millis(SystemClock.now().as_millis()) {
                     add_failure(pools, &observed.pool, &mut conditions, now);
                 }
@@ -281,48 +209,48 @@ pub async fn reconcile(
         }
         all_conditions.insert(name, conditions);
     }
+
     pools.placing_catalog.update(reconciled);
     for work in [READING, LISTING_STREAMS, PLACING_CHILDREN, WRITING_STATUS] {
-        pools.failures.end_round(work, start);
+        pools.context.failures.end_round(work, start);
     }
     pools.free_capacity.set(free_capacity);
-    pools
-        .rollouts()
-        .retain_pools(|pool| all_conditions.contains_key(pool));
-    let pod_health = pools.pod_health.lock();
-    let mut pod_health = pod_health.unwrap_or_else(PoisonError::into_inner);
-    for deleted in pod_health.retain_pools(|pool| all_conditions.contains_key(pool)) {
-        pools.metrics.remove_pool(&deleted);
-        let draining = pools.draining.lock();
-        draining
-            .unwrap_or_else(PoisonError::into_inner)
-            .remove(&deleted);
-    }
+    pools.forget_deleted_pools(&all_conditions);
     Some(all_conditions)
 }
 
+/// Applies `plan` unless the pool is paused, and takes the next step of its rollout.
+#[instrument(skip_all, fields(namespace = pools.context.namespace, pool = observed.pool.name_any()))]
 async fn reconcile_pool(
     pools: &PoolController,
     observed: &ObservedPool,
     plan: &Plan,
     snapshot: &Snapshot,
 ) -> Outcome {
-    let paused = observed.pool.annotations();
-    let paused = paused.get(labels::RECONCILIATION_PAUSED);
-    let applied = if paused.is_some_and(|it| it == "true") {
+    let is_paused = observed
+        .pool
+        .annotations()
+        .get(labels::RECONCILIATION_PAUSED)
+        .is_some_and(|value| value == "true");
+    let applied = if is_paused {
         Ok(None)
     } else {
         apply_pool(pools, observed, plan, snapshot).await.map(Some)
     };
+
     // The next requests may hang. Meanwhile, `write_health` shows the failure.
     let name = observed.pool.name_any();
-    let failures = &pools.failures;
+    let failures = &pools.context.failures;
     match &applied {
         Ok(_) => failures.end_pool(&name, APPLYING),
         Err(error) => failures.report_pool(&name, APPLYING, &with_causes(error.as_ref())),
     }
+
     // The budget follows the health of the pods also while the pool is paused or fails.
-    let applied_set = applied.as_ref().ok().and_then(|it| it.as_ref()?.1.as_ref());
+    let applied_set = match &applied {
+        Ok(Some(applied)) => applied.set.as_ref(),
+        Ok(None) | Err(_) => None,
+    };
     let set = applied_set.or(observed.set.as_ref());
     let rollout = pools
         .roll_out(observed, plan, set, applied_set.is_some())
@@ -334,7 +262,7 @@ async fn reconcile_pool(
             Outcome::Failed(failure)
         }
         (Ok(None), Ok(_)) => Outcome::Paused,
-        (Ok(Some((volumes, _))), Ok(rollout)) => Outcome::Applied {
+        (Ok(Some(AppliedPool { volumes, .. })), Ok(rollout)) => Outcome::Applied {
             volumes,
             rollout,
             image: pools.pod_settings.image.clone(),
@@ -342,27 +270,31 @@ async fn reconcile_pool(
     }
 }
 
-/// Applies the pool's objects, and assigns its shards. Returns the `StatefulSet`, unless it is being recreated.
+/// Applies the pool's objects, assigns its shards to pods, and deletes its emptied volumes.
 async fn apply_pool(
     pools: &PoolController,
     observed: &ObservedPool,
     plan: &Plan,
     snapshot: &Snapshot,
-) -> anyhow::Result<(VolumeState, Option<StatefulSet>)> {
+) -> anyhow::Result<AppliedPool> {
     let pool = &observed.pool;
     let settings = &pools.pod_settings;
-    let volumes = expand_volumes(pools, observed).await;
-    let volumes = volumes.context("expand the volumes")?;
-    // Pods lose their addresses if the Service is deleted.
+    let volumes = expand_volumes(pools, observed)
+        .await
+        .context("expand the volumes")?;
+
+    // Pods lose their addresses if the Service is deleted, so an unreachable pod is a reason to apply it again.
     let set_name = set_name(&pool.name_any());
-    let health = pools.health.latest();
-    if health.is_some_and(|it| {
-        it.unreachable
+    let has_unreachable_pod = pools.context.health.latest().is_some_and(|health| {
+        health
+            .unreachable
             .iter()
             .any(|pod| pod.stateful_set() == set_name)
-    }) {
+    });
+    if has_unreachable_pod {
         pools.apply_cache.forget("Service", &set_name);
     }
+
     // The Service comes first: pods need it for their DNS names.
     let applied = pools.apply(&service(pool, settings.port), None).await;
     applied.context("apply the Service")?;
@@ -370,35 +302,38 @@ async fn apply_pool(
         let applied = pools.apply(&network_policy(pool, settings), None).await;
         applied.context("apply the NetworkPolicy")?;
     }
+
     let mut set = None;
     if volumes != VolumeState::RecreatingStatefulSet {
-        let size = match &volumes {
+        let kept_size = match &volumes {
             VolumeState::Refused { .. } => volumes::template_size(observed.set.as_ref()),
             _ => None,
         };
-        let size = size.as_deref().unwrap_or(&pool.spec.pods.storage.size);
+        let size = kept_size.as_deref().unwrap_or(&pool.spec.pods.storage.size);
         let desired = stateful_set(pool, settings, plan.pods, size);
         let applied = apply_set(pools, observed, &desired).await;
         set = Some(applied.context("apply the StatefulSet")?);
     }
-    let (placements, held) =
-        without_used_children(&*pools.remote, snapshot, &plan.placements).await;
-    for it in held {
-        warn!(stream = %it.stream, reason = it.reason, "child shards not assigned to pods, retrying");
-        pools.failures.record(
-            Some(it.stream.as_str()),
+
+    let checked = without_used_children(&pools.logs, snapshot, &plan.placements).await;
+    for held in checked.held {
+        warn!(stream = %held.stream, reason = held.reason, "child shards not assigned to pods, retrying");
+        pools.context.failures.record(
+            Some(held.stream.as_str()),
             PLACING_CHILDREN,
-            &it.reason,
+            &held.reason,
             Instant::now(),
         );
     }
-    let assigned = assign_pods(pools, snapshot, &placements).await;
+
+    let assigned = assign_pods(pools, snapshot, &checked.allowed).await;
     assigned.context("assign shards to pods")?;
     let removed = pools.remove_volumes(observed, plan).await;
     removed.context("delete the emptied volumes")?;
-    Ok((volumes, set))
+    Ok(AppliedPool { volumes, set })
 }
 
+/// Applies the `StatefulSet`, and returns it as the API server has it afterwards.
 async fn apply_set(
     pools: &PoolController,
     observed: &ObservedPool,
@@ -406,7 +341,7 @@ async fn apply_set(
 ) -> Result<StatefulSet, kube::Error> {
     let known = observed.set.as_ref();
     if let Some(set) = known {
-        stop_rolling_update(&pools.api(), set).await?;
+        stop_rolling_update(&pools.context.api(), set).await?;
     }
     let generation = known.and_then(|set| set.metadata.generation);
     let is_sent = pools.apply(desired, generation).await?;
@@ -416,6 +351,7 @@ async fn apply_set(
     }
 }
 
+/// Decides whether the pool needs more pods because its pods are overloaded.
 fn load_plan(
     observed: &ObservedPool,
     plan: &Plan,
@@ -423,68 +359,88 @@ fn load_plan(
     report: Option<&DiskReport>,
 ) -> LoadPlan {
     let pods = current_pods(observed);
-    let current = || own.candidates.iter().take(pods as usize);
-    let open = (observed.shards.iter()).filter(|it| it.occupancy != Occupancy::Closed);
-    let used: BTreeSet<_> = open.flat_map(|it| &it.replicas).collect();
-    let is_overloaded = |pod: &PodName| report.is_some_and(|it| it.is_overloaded(pod, GROW_AFTER));
+    let current = || own.candidates.all.iter().take(pods as usize);
+    let open = observed
+        .shards
+        .iter()
+        .filter(|shard| shard.occupancy != Occupancy::Closed);
+    let used: BTreeSet<_> = open.flat_map(|shard| &shard.replicas).collect();
+    let is_overloaded =
+        |pod: &PodName| report.is_some_and(|report| report.is_overloaded(pod, GROW_AFTER));
+
+    let (pods_min, pods_max) = observed.pool.spec.bounds();
     let load = PoolLoad {
-        overloaded: (current().map(|it| it.pod.clone()).filter(is_overloaded)).collect(),
-        write_bytes_per_second: observed.shards.iter().map(|it| it.load).sum(),
+        overloaded: current()
+            .map(|candidate| candidate.pod.clone())
+            .filter(is_overloaded)
+            .collect(),
+        write_bytes_per_second: observed.shards.iter().map(|shard| shard.load).sum(),
         pods,
-        bounds: observed.pool.spec.bounds(),
+        pods_min,
+        pods_max,
         is_balanced: own.is_steady
             && plan.pods == pods
             && plan.placements.is_empty()
             && plan.moves.moving_shards == 0
-            && current().all(|it| it.health == PodHealth::Up),
-        has_idle_pod: current().any(|it| !used.contains(&it.pod)),
+            && current().all(|candidate| candidate.health == PodHealth::Up),
+        has_idle_pod: current().any(|candidate| !used.contains(&candidate.pod)),
     };
-    let before = observed.pool.status.as_ref().and_then(|it| it.overload);
+    let before = observed
+        .pool
+        .status
+        .as_ref()
+        .and_then(|status| status.overload);
     plan_for_load(&load, before, SystemClock.now())
 }
 
+/// Writes the status of a pool and emits its events. Returns its conditions.
 async fn write_status(
     pools: &PoolController,
     observed: &ObservedPool,
-    (plan, for_load): (&Plan, LoadPlan),
+    plan: &Plan,
+    for_load: LoadPlan,
     outcome: &Outcome,
 ) -> anyhow::Result<Vec<Condition>> {
     let pool = &observed.pool;
     let now = Time::from_millis(SystemClock.now().as_millis())?;
-    let health = pools.health.latest();
+    let health = pools.context.health.latest();
     let mut status = status::status(observed, plan, outcome, health.as_deref(), now);
     add_failure(pools, pool, &mut status.conditions, now);
-    let previous = pool.status.as_ref();
-    let previous = previous.map_or(&[][..], |status| &status.conditions);
+    let previous = pool
+        .status
+        .as_ref()
+        .map_or(&[][..], |status| &status.conditions);
+
     let is_applied = matches!(outcome, Outcome::Applied { .. });
     if is_applied {
         status.overload = for_load.kept;
     }
+
     let kind = ConditionType::ScalingLimited;
-    let is_limited = find(&status.conditions, kind).map(|it| it.status);
-    if let Some(text) = (for_load.limit).filter(|_| is_limited != Some(ConditionStatus::True)) {
+    let is_limited = find(&status.conditions, kind)
+        .is_some_and(|condition| condition.status == ConditionStatus::True);
+    if let Some(text) = for_load.limit
+        && !is_limited
+    {
         let update = ConditionUpdate::holds(kind, Reason::LimitReached, text);
         let generation = pool.metadata.generation;
         overrule(&mut status.conditions, previous, update, generation, now);
     }
-    apply::write_status(&pools.api(), pool, &status).await?;
+
+    apply::write_status(&pools.context.api(), pool, &status).await?;
     if let Some(text) = for_load.growth.filter(|_| is_applied) {
         info!(pool = pool.name_any(), reason = text, "adding pods");
-        let message = EventMessage {
-            severity: Severity::Normal,
-            reason: "PodsOverloaded".to_owned(),
-            action: "Autoscale".to_owned(),
-            text,
-        };
-        pools.events.emit(&pool.object_ref(&()), message);
+        let message = EventMessage::normal("PodsOverloaded", "Autoscale", text);
+        pools.context.emit(pool, message);
     }
-    for message in condition_events(previous, &status.conditions) {
-        pools.events.emit(&pool.object_ref(&()), message);
-    }
+    pools
+        .context
+        .emit_changes(pool, previous, &status.conditions);
     Ok(status.conditions)
 }
 
-/// Shows a lasting failure of the work beside the reconcile, unless that has a problem itself.
+/// Shows a lasting failure of other work on the pool in the condition `Reconciled`, unless that condition reports a
+/// problem already.
 fn add_failure(
     pools: &PoolController,
     pool: &ShardPool,
@@ -492,7 +448,10 @@ fn add_failure(
     now: Time,
 ) {
     if let Some(update) = pools.failure(&pool.name_any(), conditions) {
-        let stored = pool.status.as_ref().map_or(&[][..], |it| &it.conditions);
+        let stored = pool
+            .status
+            .as_ref()
+            .map_or(&[][..], |status| &status.conditions);
         overrule(conditions, stored, update, pool.metadata.generation, now);
     }
 }
@@ -506,24 +465,28 @@ async fn expand_volumes(
     if let Some(set) = observed.set.as_ref().filter(|_| is_class_changed(observed)) {
         pools.mark_claims(observed).await?;
         if set.metadata.deletion_timestamp.is_none() {
-            apply::delete_without_pods(&pools.api(), set).await?;
+            apply::delete_without_pods(&pools.context.api(), set).await?;
         }
         return Ok(VolumeState::RecreatingStatefulSet);
     }
+
     let class = desired_class(observed);
-    let kept = observed.claims.iter().filter(|it| !is_outdated(it, class));
+    let kept = observed
+        .claims
+        .iter()
+        .filter(|claim| !is_outdated(claim, class));
     let VolumeExpansion {
         to_expand,
         expanding,
         is_template_outdated,
     } = volume_expansion(size, observed.set.as_ref(), kept);
-    if let Some(refusal) = apply::expand_volumes(&pools.api(), &to_expand, size).await? {
+    if let Some(refusal) = apply::expand_volumes(&pools.context.api(), &to_expand, size).await? {
         return Ok(VolumeState::Refused { refusal });
     }
     if let Some(set) = &observed.set {
         let is_terminating = set.metadata.deletion_timestamp.is_some();
         if is_template_outdated && !is_terminating {
-            apply::delete_without_pods(&pools.api(), set).await?;
+            apply::delete_without_pods(&pools.context.api(), set).await?;
         }
         if is_template_outdated || is_terminating {
             return Ok(VolumeState::RecreatingStatefulSet);
@@ -551,10 +514,16 @@ async fn assign_pods(
             })
         }));
     }
-    pools.catalog.assign_replicas(&assignments).await?;
-    for it in assignments {
-        let pods: Vec<_> = it.to.iter().map(PodName::as_str).collect();
-        info!(stream = %it.stream, shard = %it.shard, ?pods, "assigned shard to pods");
+
+    pools
+        .context
+        .catalog
+        .replicas()
+        .assign_replicas(&assignments)
+        .await?;
+    for assignment in assignments {
+        let pods: Vec<_> = assignment.to.iter().map(PodName::as_str).collect();
+        info!(stream = %assignment.stream, shard = %assignment.shard, ?pods, "assigned shard to pods");
     }
     Ok(())
 }

@@ -15,7 +15,7 @@ use super::claims::fixture::{made_by_hand, provisioned};
 use super::observe::ObservedPool;
 use super::placement::moves_test::shard_on;
 use super::placement::{Candidate, PlacedShard, PodHealth, PodRole, ShardStage, Volume};
-use super::plan::{Plan, candidate_count, current_pods, plan};
+use super::plan::{Plan, PoolHistory, candidate_count, current_pods, plan};
 use super::replacement::{claim_of, claims_to_mark, class_of, desired_class};
 
 /// No volume of this class is ever provisioned.
@@ -135,8 +135,7 @@ impl Model {
             observed,
             own.chain(foreign).collect(),
             Vec::new(),
-            false,
-            false,
+            PoolHistory::default(),
         )
     }
 

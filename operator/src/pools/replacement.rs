@@ -21,29 +21,35 @@ use super::placement::{Candidate, PodHealth, PodRole, ShardStage};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Replacement {
-    /// The pods that the pool needs meanwhile, with the one that takes the first replicas.
+    /// The number of pods that the pool needs during the replacement. It includes a spare pod for the first replicas.
     pub(super) pods: u32,
     /// Pods to delete with their claims now.
     pub(super) discarded: Vec<PodName>,
-    /// For the status. `None` if no volume is left to replace.
+    /// The text for the status. `None` if no volume is left to replace.
     pub(super) progress: Option<String>,
 }
 
-/// Empty for the cluster's default class, whose name the operator cannot read.
+/// The storage class in the pool's spec. It is empty for the cluster's default class, whose name the operator cannot
+/// read.
 pub(super) fn desired_class(observed: &ObservedPool) -> &str {
     let storage = &observed.pool.spec.pods.storage;
     storage.storage_class_name.as_deref().unwrap_or_default()
 }
 
 pub(super) fn class_of(claim: &PersistentVolumeClaim) -> &str {
-    let spec = claim.spec.as_ref();
-    let class = spec.and_then(|it| it.storage_class_name.as_deref());
+    let class = claim
+        .spec
+        .as_ref()
+        .and_then(|spec| spec.storage_class_name.as_deref());
     class.unwrap_or_default()
 }
 
 fn template_class(set: &StatefulSet) -> &str {
-    let templates = set.spec.volume_claim_templates.as_ref();
-    templates.and_then(|it| it.first()).map_or("", class_of)
+    set.spec
+        .volume_claim_templates
+        .as_ref()
+        .and_then(|templates| templates.first())
+        .map_or("", class_of)
 }
 
 /// Whether new pods would get another class than the desired one.
@@ -55,8 +61,7 @@ pub(super) fn is_class_changed(observed: &ObservedPool) -> bool {
 /// The claims that a change of the class affects. Without a change, a claim may have any class: a restore chooses its own.
 pub(super) fn claims_to_mark(observed: &ObservedPool) -> Vec<String> {
     let class = desired_class(observed);
-    let set = observed.set.as_ref();
-    let previous = set.map_or(class, template_class);
+    let previous = observed.set.as_ref().map_or(class, template_class);
     let is_affected = |claim: &&PersistentVolumeClaim| {
         let is_other = match class {
             "" => class_of(claim) == previous,
@@ -83,24 +88,30 @@ pub(super) fn claim_of<'a>(
     pod: &PodName,
 ) -> Option<&'a PersistentVolumeClaim> {
     let name = format!("data-{pod}");
-    let mut claims = observed.claims.iter();
-    claims.find(|it| it.metadata.name.as_ref() == Some(&name))
+    observed
+        .claims
+        .iter()
+        .find(|claim| claim.metadata.name.as_ref() == Some(&name))
 }
 
+/// The stage of each shard that has a replica or a voter on `pod`.
 fn replicas_on<'a>(
     observed: &'a ObservedPool,
     pod: &'a PodName,
 ) -> impl Iterator<Item = ShardStage> + 'a {
-    let shards = observed.shards.iter();
-    let held = shards.filter(|it| it.replicas.contains(pod) || it.voters.contains(pod));
-    held.map(|it| it.stage)
+    let held = observed
+        .shards
+        .iter()
+        .filter(|shard| shard.replicas.contains(pod) || shard.voters.contains(pod));
+    held.map(|shard| shard.stage)
 }
 
 fn is_empty(observed: &ObservedPool, candidate: &Candidate) -> bool {
     !candidate.may_have_logs && replicas_on(observed, &candidate.pod).next().is_none()
 }
 
-/// Sets the role of the pool's `candidates`, of which `current_pods` exist.
+/// Plans the next step of the replacement, and sets the role of each of the pool's `candidates`. The first
+/// `current_pods` of them exist.
 pub(super) fn plan_replacement(
     observed: &ObservedPool,
     candidates: &mut [Candidate],
@@ -111,7 +122,7 @@ pub(super) fn plan_replacement(
     let mut outdated = Vec::new();
     let mut last_with_logs = None;
     for (index, candidate) in candidates.iter_mut().enumerate() {
-        let claim = claim_of(observed, &candidate.pod).filter(|it| is_outdated(it, class));
+        let claim = claim_of(observed, &candidate.pod).filter(|claim| is_outdated(claim, class));
         let Some(claim) = claim else {
             continue;
         };
@@ -125,6 +136,7 @@ pub(super) fn plan_replacement(
         if is_unbound || (is_deleted(claim) && is_drained) {
             plan.discarded.push(candidate.pod.clone());
         }
+
         // The replicas of a lost pod are replaced anyway, and nothing can show that its volume is empty.
         if !is_unbound && candidate.health != PodHealth::Lost && index < current_pods as usize {
             outdated.push(index);
@@ -133,20 +145,27 @@ pub(super) fn plan_replacement(
             }
         }
     }
+
     if let Some(last) = last_with_logs {
-        let mut later = candidates[last + 1..].iter();
-        let spare = later.find(|it| it.health != PodHealth::Lost);
-        plan.pods = spare.map_or(0, |it| it.pod.ordinal() + 1);
+        let spare = candidates[last + 1..]
+            .iter()
+            .find(|candidate| candidate.health != PodHealth::Lost);
+        plan.pods = spare.map_or(0, |spare| spare.pod.ordinal() + 1);
     }
     if observed.set.is_none() || is_class_changed(observed) {
         // The new claim would get the old class.
         plan.discarded.clear();
         let is_started = is_class_changed(observed)
-            || (!observed.pods.is_empty() && candidates.iter().any(|it| it.role != PodRole::Stays));
+            || (!observed.pods.is_empty()
+                && candidates
+                    .iter()
+                    .any(|candidate| candidate.role != PodRole::Stays));
         plan.progress =
             is_started.then(|| "recreating the StatefulSet for another storage class".into());
         return plan;
     }
+
+    // A deleted claim comes first, then an empty volume, then the lowest ordinal.
     let next = outdated.iter().copied().min_by_key(|index| {
         let candidate = &candidates[*index];
         let is_deleted = candidate.role == PodRole::Leaving;
@@ -155,9 +174,10 @@ pub(super) fn plan_replacement(
     let Some(next) = next else {
         return plan;
     };
+
     // A class that provides no volumes must stop the replacement at its first pod.
     let mut pods = candidates.iter().take(current_pods.max(plan.pods) as usize);
-    let awaited = pods.find(|it| it.health == PodHealth::Unreachable);
+    let awaited = pods.find(|candidate| candidate.health == PodHealth::Unreachable);
     let step = if let Some(Candidate { pod, .. }) = awaited {
         format!("waiting for pod {pod}: kubectl describe pod/{pod} pvc/data-{pod}")
     } else {
@@ -177,7 +197,7 @@ pub(super) fn plan_replacement(
 
 fn describe_step(observed: &ObservedPool, leaving: &Candidate) -> String {
     let pod = &leaving.pod;
-    let movable = replicas_on(observed, pod).filter(|it| *it != ShardStage::Retained);
+    let movable = replicas_on(observed, pod).filter(|stage| *stage != ShardStage::Retained);
     match movable.count() {
         0 if is_empty(observed, leaving) => format!("replacing the volume of {pod}"),
         0 => format!(
@@ -193,20 +213,22 @@ pub(super) fn retired_pods(
     observed: &ObservedPool,
     candidates: &[Candidate],
 ) -> Option<Vec<PodName>> {
-    // The admission policy reads the status.
+    // The admission policy denies the deletion while the status counts streams.
     let is_in_use = observed
         .pool
         .status
         .as_ref()
-        .is_some_and(|it| it.streams > 0);
+        .is_some_and(|status| status.streams > 0);
     if !observed.is_retiring() || !observed.shards.is_empty() || is_in_use {
         return None;
     }
     let set = set_name(&observed.pool.name_any());
-    let claims = observed.claims.iter().filter(|it| has_volume(it));
-    let pods = claims.filter_map(|it| pod_of_claim(it, &set)).map(|pod| {
-        let candidate = candidates.iter().find(|it| it.pod == pod)?;
-        (candidate.health == PodHealth::Up && !candidate.may_have_logs).then_some(pod)
-    });
+    let claims = observed.claims.iter().filter(|claim| has_volume(claim));
+    let pods = claims
+        .filter_map(|claim| pod_of_claim(claim, &set))
+        .map(|pod| {
+            let candidate = candidates.iter().find(|candidate| candidate.pod == pod)?;
+            (candidate.health == PodHealth::Up && !candidate.may_have_logs).then_some(pod)
+        });
     pods.collect()
 }

@@ -1,6 +1,6 @@
-//! Takes the next step of a pool's rollout, and keeps its disruption budget to the same rule.
+//! Takes the next step of a pool's rollout. It also applies the pool's disruption budget, which allows an eviction only
+//! if a restart would be safe.
 
-use std::sync::{MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use anabranch_crds::condition::{ConditionType, Reason, find};
@@ -9,13 +9,12 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt as _;
 use tokio::time::sleep;
 
+use super::controller::PoolController;
 use super::observe::ObservedPool;
 use super::plan::Plan;
-use super::reconcile::PoolController;
 use crate::resources::pod_disruption_budget;
 use crate::rollouts::{
-    Rollout, RolloutTracker, Step, is_observed, next_step, restart, rollout_pods,
-    tolerates_eviction,
+    Rollout, Step, is_observed, next_step, restart, rollout_pods, tolerates_eviction,
 };
 
 /// Kubernetes usually computes the revision of a new template within milliseconds.
@@ -23,18 +22,15 @@ const OBSERVE_ATTEMPTS: u32 = 10;
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(50);
 
 impl PoolController {
-    pub(super) fn rollouts(&self) -> MutexGuard<'_, RolloutTracker> {
-        self.rollouts.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Whether a rollout may soon be able to restart its next pod.
     pub fn is_rolling_out(&self) -> bool {
-        self.rollouts().is_busy(Instant::now())
+        self.rollouts.lock().is_busy(Instant::now())
     }
 
-    /// Reads the set `name` after it was applied.
+    /// Reads the `StatefulSet` `name` after it was applied. It waits briefly until the status describes the new
+    /// template.
     pub(super) async fn read_set(&self, name: &str) -> Result<StatefulSet, kube::Error> {
-        let sets = self.api::<StatefulSet>();
+        let sets = self.context.api::<StatefulSet>();
         let mut set = sets.get(name).await?;
         for _ in 0..OBSERVE_ATTEMPTS {
             if is_observed(&set) {
@@ -57,32 +53,40 @@ impl PoolController {
     ) -> Result<Option<Rollout>, kube::Error> {
         let pool = observed.pool.name_any();
         let now = Instant::now();
-        let unchanged_since = self.rollouts().unchanged_since(&pool, &observed.pods, now);
+        let unchanged_since = self
+            .rollouts
+            .lock()
+            .unchanged_since(&pool, &observed.pods, now);
         let is_replicated = observed.shards.iter().any(|shard| shard.factor > 1);
-        let (Some(set), Some(health)) = (set, self.health.latest()) else {
+        let (Some(set), Some(health)) = (set, self.context.health.latest()) else {
             self.apply_budget(observed, !is_replicated).await?;
             return Ok(None);
         };
-        let is_lost = |pod: &PodName| plan.moves.lost_pods.iter().any(|(lost, _)| lost == pod);
+
+        let is_lost = |pod: &PodName| plan.moves.lost_pods.iter().any(|lost| lost.pod == *pod);
         let pods = rollout_pods(set, &observed.pods, &health, is_lost);
         let is_current = health.observed_since > unchanged_since;
         let step = (may_restart && is_observed(set))
             .then(|| next_step(&pods, is_in_progress(observed), is_current));
+
         // The budget closes before a restart, so that a drain cannot take a second pod.
         let is_restarting = matches!(step, Some(Step::Restart(_)));
         let is_settled = !is_replicated || (is_current && !is_restarting);
         self.apply_budget(observed, is_settled && tolerates_eviction(&pods))
             .await?;
+
         let Some(mut step) = step else {
             return Ok(None);
         };
         if let Step::Restart(pod) = &step {
-            let clients = (&self.api(), &*self.remote);
-            if !restart(clients, &pool, &observed.pods, pod, &health).await? {
+            let api = self.context.api();
+            let is_deleted =
+                restart(&api, &self.replicas, &pool, &observed.pods, pod, &health).await?;
+            if !is_deleted {
                 step = Step::Wait("the pods are changing".to_owned());
             }
         }
-        Ok(Some(self.rollouts().record(&pool, step, now)))
+        Ok(Some(self.rollouts.lock().record(&pool, step, now)))
     }
 
     async fn apply_budget(
@@ -96,9 +100,10 @@ impl PoolController {
     }
 }
 
-/// From the status, so that the next leader knows it too.
+/// Whether a rollout has begun. This is read from the status, so that the next leader knows it too.
 fn is_in_progress(observed: &ObservedPool) -> bool {
     let status = observed.pool.status.as_ref();
-    let progressing = status.and_then(|it| find(&it.conditions, ConditionType::Progressing));
-    progressing.is_some_and(|it| it.reason == Reason::RollingOut)
+    let progressing =
+        status.and_then(|status| find(&status.conditions, ConditionType::Progressing));
+    progressing.is_some_and(|condition| condition.reason == Reason::RollingOut)
 }

@@ -11,17 +11,18 @@ use anabranch_domain::PodName;
 use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
+use super::candidates::LostPod;
 use super::observe::ObservedPool;
 use super::placement::ShardStage;
 use super::plan::{Moves, Plan};
 use crate::health::conditions::{amend, list, not_ready, under_replication};
-use crate::health::{HealthReport, ObservedShard};
+use crate::health::{HealthReport, ShardWithFactor};
 use crate::resources::{selector_text, set_name};
 use crate::rollouts::{Rollout, is_ready};
 
 const ZONE: &str = "topology.kubernetes.io/zone";
 
-/// From the pods: they keep running while their `StatefulSet` is recreated.
+/// Counts the ready pods themselves, because they keep running while their `StatefulSet` is recreated.
 pub(super) fn ready_pods(observed: &ObservedPool) -> u32 {
     let ready = observed.pods.iter().filter(|pod| is_ready(pod));
     u32::try_from(ready.count()).unwrap_or(u32::MAX)
@@ -52,11 +53,11 @@ pub(super) enum Outcome {
         image: String,
     },
     Paused,
-    /// With the error.
+    /// The reconcile has failed with this error.
     Failed(String),
 }
 
-/// `None` leaves the condition as it is.
+/// The condition `Reconciled`. `None` leaves it as it is.
 fn reconciled(observed: &ObservedPool, outcome: &Outcome) -> Option<ConditionUpdate> {
     let kind = ConditionType::Reconciled;
     let pool = observed.pool.name_any();
@@ -91,7 +92,8 @@ fn reconciled(observed: &ObservedPool, outcome: &Outcome) -> Option<ConditionUpd
     Some(ConditionUpdate::does_not_hold(kind, reason, text))
 }
 
-/// `None` leaves the condition as it is, so that nobody takes an unknown rollout for a complete one.
+/// The condition `Progressing`. `None` leaves it as it is, so that nobody mistakes an unknown rollout for a complete
+/// one.
 fn progressing(observed: &ObservedPool, outcome: &Outcome, plan: &Plan) -> Option<ConditionUpdate> {
     let Outcome::Applied {
         volumes, rollout, ..
@@ -99,9 +101,10 @@ fn progressing(observed: &ObservedPool, outcome: &Outcome, plan: &Plan) -> Optio
     else {
         return None;
     };
+
     let status = observed.pool.status.as_ref();
-    let previous = status.and_then(|it| find(&it.conditions, ConditionType::Progressing));
-    let was_rolling_out = previous.is_some_and(|it| it.reason == Reason::RollingOut);
+    let previous = status.and_then(|status| find(&status.conditions, ConditionType::Progressing));
+    let was_rolling_out = previous.is_some_and(|condition| condition.reason == Reason::RollingOut);
     match rollout {
         Some(Rollout::Running(text) | Rollout::Blocked(text)) => Some(ConditionUpdate::holds(
             ConditionType::Progressing,
@@ -121,7 +124,8 @@ fn progressing(observed: &ObservedPool, outcome: &Outcome, plan: &Plan) -> Optio
     }
 }
 
-/// `progress`, unless it names moves and each shard that is to move lacks the leader that changes its replicas.
+/// Returns `progress`, unless it reports moves that cannot advance. Only its leader can change the replicas of a shard,
+/// so moves are blocked if none of the moving shards has a leader.
 fn unless_stalled(
     progress: ConditionUpdate,
     observed: &ObservedPool,
@@ -131,17 +135,24 @@ fn unless_stalled(
     let Some(report) = health.filter(|_| progress.reason == Reason::MovingReplicas) else {
         return progress;
     };
-    let moving = observed.shards.iter().filter(|it| {
-        let is_leaving = (it.replicas.iter()).any(|pod| plan.moves.leaving_pods.contains(pod));
-        it.stage == ShardStage::Serving && (is_leaving || !it.is_stable())
-    });
-    let moving: Vec<_> = moving
-        .filter_map(|it| report.shards.get(&it.shard))
+
+    let moving: Vec<_> = observed
+        .shards
+        .iter()
+        .filter(|shard| {
+            let is_leaving = shard
+                .replicas
+                .iter()
+                .any(|pod| plan.moves.leaving_pods.contains(pod));
+            shard.stage == ShardStage::Serving && (is_leaving || !shard.is_stable())
+        })
+        .filter_map(|placed| report.shards.get(&placed.shard))
         .collect();
-    let is_stalled = moving.iter().all(|it| it.is_unavailable());
+    let is_stalled = moving.iter().all(|shard| shard.is_unavailable());
     let Some(cause) = not_ready(&moving).filter(|_| is_stalled) else {
         return progress;
     };
+
     let kind = progress.kind;
     let text = format!("no replica can move, because {}", cause.message);
     match &plan.replacement.progress {
@@ -151,6 +162,7 @@ fn unless_stalled(
     }
 }
 
+/// The condition `Progressing` while no rollout is running.
 fn other_progress(volumes: &VolumeState, plan: &Plan) -> ConditionUpdate {
     let kind = ConditionType::Progressing;
     let moves = &plan.moves;
@@ -169,8 +181,7 @@ fn other_progress(volumes: &VolumeState, plan: &Plan) -> ConditionUpdate {
             "recreating the StatefulSet for another volume size; its pods keep running",
         ),
         _ if !moves.leaving_pods.is_empty() => {
-            let pods = moves.leaving_pods.iter().map(PodName::as_str);
-            let pods: Vec<_> = pods.collect();
+            let pods: Vec<_> = moves.leaving_pods.iter().map(PodName::as_str).collect();
             ConditionUpdate::holds(
                 kind,
                 Reason::MovingReplicas,
@@ -194,8 +205,11 @@ fn degraded(size: &str, volumes: Option<&VolumeState>, moves: &Moves) -> Conditi
     let kind = ConditionType::Degraded;
     match volumes {
         _ if !moves.lost_pods.is_empty() => {
-            let pods = moves.lost_pods.iter();
-            let pods: Vec<_> = pods.map(|(pod, why)| format!("{pod} ({why})")).collect();
+            let pods: Vec<_> = moves
+                .lost_pods
+                .iter()
+                .map(|LostPod { pod, reason }| format!("{pod} ({reason})"))
+                .collect();
             let replicas = match moves.lost_replicas {
                 0 => "They have no replicas.".to_owned(),
                 lost => format!(
@@ -203,11 +217,11 @@ fn degraded(size: &str, volumes: Option<&VolumeState>, moves: &Moves) -> Conditi
                      shard answers. If no pod has capacity, increase maxReplicas (or replicas)."
                 ),
             };
-            let objects = moves
+            let objects: Vec<_> = moves
                 .lost_pods
                 .iter()
-                .map(|(pod, _)| format!("pvc/data-{pod} pod/{pod}"));
-            let objects: Vec<_> = objects.collect();
+                .map(|LostPod { pod, .. }| format!("pvc/data-{pod} pod/{pod}"))
+                .collect();
             ConditionUpdate::holds(
                 kind,
                 Reason::ReplicasMissing,
@@ -236,51 +250,60 @@ fn not_degraded() -> ConditionUpdate {
     ConditionUpdate::does_not_hold(ConditionType::Degraded, Reason::NotDetected, text)
 }
 
-/// `Ready` if shards lack a leader, which Kubernetes notices late or never, and `Degraded` if they lack replicas. Without a
-/// report, the faults in the status remain.
-fn shard_faults(
-    observed: &ObservedPool,
-    health: Option<&HealthReport>,
-) -> (Option<ConditionUpdate>, Option<ConditionUpdate>) {
+/// The conditions of a pool that follow from faults of its shards.
+struct ShardFaults {
+    /// `Ready=False`, if shards have no leader. Kubernetes notices that late or never.
+    not_ready: Option<ConditionUpdate>,
+    /// `Degraded=True`, if shards lack replicas.
+    degraded: Option<ConditionUpdate>,
+}
+
+/// Without a report, the faults in the status remain.
+fn shard_faults(observed: &ObservedPool, health: Option<&HealthReport>) -> ShardFaults {
     let Some(report) = health else {
         let kept = |reason| {
             let conditions = &observed.pool.status.as_ref()?.conditions;
-            let it = (conditions.iter())
-                .find(|it| it.reason == reason && it.kind != ConditionType::Progressing)?;
-            let kind = it.kind;
-            let status = it.status;
-            let message = it.message.clone();
+            let stored = conditions.iter().find(|condition| {
+                condition.reason == reason && condition.kind != ConditionType::Progressing
+            })?;
             Some(ConditionUpdate {
-                kind,
-                status,
+                kind: stored.kind,
+                status: stored.status,
                 reason,
-                message,
+                message: stored.message.clone(),
             })
         };
-        let not_ready = kept(Reason::NoLeader).or_else(|| kept(Reason::DiskLost));
-        return (not_ready, kept(Reason::UnderReplicated));
+        return ShardFaults {
+            not_ready: kept(Reason::NoLeader).or_else(|| kept(Reason::DiskLost)),
+            degraded: kept(Reason::UnderReplicated),
+        };
     };
-    let shards = observed.shards.iter();
-    let shards = shards.filter_map(|it| Some((report.shards.get(&it.shard)?, it.factor)));
+
+    let shards = observed
+        .shards
+        .iter()
+        .filter_map(|placed| Some(report.shards.get(&placed.shard)?.with_factor(placed.factor)));
     faults_of(shards)
 }
 
-/// Each shard comes with its replication factor.
-fn faults_of<'a>(
-    shards: impl Iterator<Item = (&'a ObservedShard, u32)> + Clone,
-) -> (Option<ConditionUpdate>, Option<ConditionUpdate>) {
+fn faults_of<'a>(shards: impl Iterator<Item = ShardWithFactor<'a>> + Clone) -> ShardFaults {
     // Full disks are a condition of the streams.
-    let leaderless = shards.clone().map(|(shard, _)| shard);
-    let leaderless = leaderless.filter(|it| it.is_unavailable());
+    let leaderless = shards
+        .clone()
+        .map(|observed| observed.shard)
+        .filter(|shard| shard.is_unavailable());
     let degraded = under_replication(shards)
         .map(|text| ConditionUpdate::holds(ConditionType::Degraded, Reason::UnderReplicated, text));
-    (not_ready(&leaderless.collect::<Vec<_>>()), degraded)
+    ShardFaults {
+        not_ready: not_ready(&leaderless.collect::<Vec<_>>()),
+        degraded,
+    }
 }
 
-/// The text for a pool that may not have a pod for each replica of a shard.
+/// Describes the problem if the pool's maximum number of pods is below a replication factor.
 fn lack_of_pods(observed: &ObservedPool) -> Option<String> {
     let (_, pods_max) = observed.pool.spec.bounds();
-    let factor = observed.shards.iter().map(|it| it.factor).max()?;
+    let factor = observed.shards.iter().map(|shard| shard.factor).max()?;
     (factor > pods_max).then(|| {
         format!(
             "the replication factor {factor} needs {factor} pods, but the limit is {pods_max}: increase maxReplicas (or replicas) of this ShardPool"
@@ -296,76 +319,95 @@ fn pods_are_ready(ready: u32, pods: u32) -> ConditionUpdate {
 /// The conditions of `status` with the current health of `shards`. Faults of pods and volumes take precedence, and stay.
 pub(super) fn with_health(
     status: &ShardPoolStatus,
-    shards: &[(&ObservedShard, u32)],
+    shards: &[ShardWithFactor<'_>],
     now: Time,
 ) -> Vec<Condition> {
-    let (without_leader, under_replicated) = faults_of(shards.iter().copied());
-    let reason = |kind| find(&status.conditions, kind).map(|it| it.reason);
+    let faults = faults_of(shards.iter().copied());
+    let reason = |kind| find(&status.conditions, kind).map(|condition| condition.reason);
     let mut conditions = status.conditions.clone();
     if let Some(Reason::AsExpected | Reason::NoLeader | Reason::DiskLost) =
         reason(ConditionType::Ready)
     {
-        let ready =
-            without_leader.unwrap_or_else(|| pods_are_ready(status.ready_pods, status.pods));
+        let ready = faults
+            .not_ready
+            .unwrap_or_else(|| pods_are_ready(status.ready_pods, status.pods));
         amend(&mut conditions, ready, now);
     }
+
     if let Some(Reason::NotDetected | Reason::UnderReplicated) = reason(ConditionType::Degraded) {
         amend(
             &mut conditions,
-            under_replicated.unwrap_or_else(not_degraded),
+            faults.degraded.unwrap_or_else(not_degraded),
             now,
         );
     }
     conditions
 }
 
-/// For each replicated shard: the node or zone without which it has no majority, and whether that of each replica is known.
-fn single_points(
-    observed: &ObservedPool,
-    place_of: fn(&Pod) -> Option<&String>,
-) -> Vec<(Option<&String>, bool)> {
-    let pods = observed.pods.iter();
-    let places: BTreeMap<_, _> = pods
-        .filter_map(|pod| Some((pod.name_any(), place_of(pod)?)))
+/// How the replicas of one shard are spread over failure domains, which are nodes or zones.
+struct Spread<'a> {
+    /// A domain without which the shard has no majority.
+    single_point_of_failure: Option<&'a String>,
+    /// Whether the domain of each replica is known.
+    is_known: bool,
+}
+
+/// The spread of each replicated shard. `domain_of` returns the node or the zone of a pod.
+fn spreads(observed: &ObservedPool, domain_of: fn(&Pod) -> Option<&String>) -> Vec<Spread<'_>> {
+    let domain_by_pod: BTreeMap<_, _> = observed
+        .pods
+        .iter()
+        .filter_map(|pod| Some((pod.name_any(), domain_of(pod)?)))
         .collect();
-    let replicated = observed.shards.iter().filter(|it| it.replicas.len() > 1);
-    let points = replicated.map(|shard| {
-        let pods = shard.replicas.iter();
-        let own: Vec<&String> = pods
-            .filter_map(|pod| places.get(pod.as_str()).copied())
-            .collect();
-        let count = |place: &String| own.iter().filter(|it| **it == place).count();
-        let point = own
-            .iter()
-            .copied()
-            .find(|it| count(it) * 2 >= shard.replicas.len());
-        (point, own.len() == shard.replicas.len())
-    });
-    points.collect()
+    observed
+        .shards
+        .iter()
+        .filter(|shard| shard.replicas.len() > 1)
+        .map(|shard| {
+            let domains: Vec<&String> = shard
+                .replicas
+                .iter()
+                .filter_map(|pod| domain_by_pod.get(pod.as_str()).copied())
+                .collect();
+            let replicas_in =
+                |domain: &String| domains.iter().filter(|other| **other == domain).count();
+            Spread {
+                single_point_of_failure: domains
+                    .iter()
+                    .copied()
+                    .find(|domain| replicas_in(domain) * 2 >= shard.replicas.len()),
+                is_known: domains.len() == shard.replicas.len(),
+            }
+        })
+        .collect()
 }
 
 /// Sets the condition `SharedZone`. Pods on one node share a zone, also without labels.
 fn record_zones(conditions: &mut Vec<Condition>, observed: &ObservedPool, now: Time) {
     let kind = ConditionType::SharedZone;
-    let nodes = single_points(observed, |pod| pod.spec.as_ref()?.node_name.as_ref());
-    let zones = single_points(observed, |pod| pod.labels().get(ZONE));
-    let at_risk = |points: &[(Option<&String>, bool)], place: &str, advice: &str| {
-        let names: Vec<_> = points.iter().filter_map(|(it, _)| it.cloned()).collect();
+    let nodes = spreads(observed, |pod| pod.spec.as_ref()?.node_name.as_ref());
+    let zones = spreads(observed, |pod| pod.labels().get(ZONE));
+    let at_risk = |shards: &[Spread<'_>], place: &str, advice: &str| {
+        let names: Vec<_> = shards
+            .iter()
+            .filter_map(|spread| spread.single_point_of_failure.cloned())
+            .collect();
         let count = names.len();
-        let all = points.len();
+        let all = shards.len();
         let names = list(names.into_iter());
         (count > 0).then(|| format!("{count} of {all} replicated shards lose their majority with one {place} ({names}): {advice}"))
     };
+
     let advice = "if another node has room, evict one of the pods on that node";
-    let text = at_risk(&nodes, "node", advice);
-    let text = text.or_else(|| at_risk(&zones, "zone", "give the pool pods in three zones"));
+    let text = at_risk(&nodes, "node", advice)
+        .or_else(|| at_risk(&zones, "zone", "give the pool pods in three zones"));
     let update = if let Some(text) = text {
         ConditionUpdate::holds(kind, Reason::ZoneNotRedundant, text)
-    } else if !zones.is_empty() && zones.iter().all(|(_, is_known)| *is_known) {
+    } else if !zones.is_empty() && zones.iter().all(|spread| spread.is_known) {
         let text = "every replicated shard keeps a majority without any one zone";
         ConditionUpdate::does_not_hold(kind, Reason::NotDetected, text)
-    } else if nodes.iter().all(|(_, is_known)| *is_known) {
-        return conditions.retain(|it| it.kind != kind);
+    } else if nodes.iter().all(|spread| spread.is_known) {
+        return conditions.retain(|condition| condition.kind != kind);
     } else {
         // A pod is restarting.
         return;
@@ -394,6 +436,7 @@ fn scaling_limited(observed: &ObservedPool, plan: &Plan) -> ConditionUpdate {
     ConditionUpdate::holds(kind, Reason::LimitReached, text)
 }
 
+/// The whole status of a pool after a reconcile.
 pub(super) fn status(
     observed: &ObservedPool,
     plan: &Plan,
@@ -404,17 +447,20 @@ pub(super) fn status(
     let ready = ready_pods(observed);
     let generation = observed.pool.metadata.generation;
     let known = observed.pool.status.clone().unwrap_or_default();
-    let previous = find(&known.conditions, ConditionType::Ready).map(|it| it.reason);
+    let previous = find(&known.conditions, ConditionType::Ready).map(|condition| condition.reason);
     // A new pool is `Creating` until its pods are ready for the first time.
     let without_pods = match previous {
         None | Some(Reason::Creating) => Reason::Creating,
         Some(_) => Reason::PodsNotReady,
     };
+
     let mut conditions = known.conditions;
     let mut set_condition = |update| record(&mut conditions, update, generation, now);
-    let (without_leader, under_replicated) = shard_faults(observed, health);
+    let faults = shard_faults(observed, health);
     set_condition(if ready >= plan.pods {
-        without_leader.unwrap_or_else(|| pods_are_ready(ready, plan.pods))
+        faults
+            .not_ready
+            .unwrap_or_else(|| pods_are_ready(ready, plan.pods))
     } else {
         ConditionUpdate::does_not_hold(
             ConditionType::Ready,
@@ -427,11 +473,12 @@ pub(super) fn status(
         )
     });
     set_condition(scaling_limited(observed, plan));
-    let progressing = progressing(observed, outcome, plan);
-    let progressing = progressing.map(|it| unless_stalled(it, observed, plan, health));
+    let progressing = progressing(observed, outcome, plan)
+        .map(|progress| unless_stalled(progress, observed, plan, health));
     for update in progressing.into_iter().chain(reconciled(observed, outcome)) {
         set_condition(update);
     }
+
     let (volumes, image) = match outcome {
         Outcome::Applied {
             volumes,
@@ -445,16 +492,19 @@ pub(super) fn status(
     };
     let size = &observed.pool.spec.pods.storage.size;
     let of_pods = degraded(size, volumes, &plan.moves);
-    let of_shards = under_replicated.filter(|_| of_pods.status != ConditionStatus::True);
+    let of_shards = faults
+        .degraded
+        .filter(|_| of_pods.status != ConditionStatus::True);
     set_condition(of_shards.unwrap_or(of_pods));
     record_zones(&mut conditions, observed, now);
+
     ShardPoolStatus {
         // The recovery controller writes it.
         orphaned_logs: observed
             .pool
             .status
             .as_ref()
-            .and_then(|it| it.orphaned_logs.clone()),
+            .and_then(|status| status.orphaned_logs.clone()),
         observed_generation: generation,
         overload: known.overload,
         conditions,

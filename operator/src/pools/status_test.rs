@@ -2,14 +2,14 @@ use anabranch_crds::{ShardPool, ShardPoolSpec};
 use serde_json::json;
 
 use super::super::placement::{Occupancy, PlacedShard, ShardStage};
-use super::super::plan::plan;
+use super::super::plan::{PoolHistory, plan};
 use super::*;
 use crate::health::fixture::{Observer, SHARD, pod};
 
 /// The status of an empty pool after reconciles with these outcomes.
 fn status_after(name: &str, outcomes: &[Outcome]) -> ShardPoolStatus {
     let mut observed = empty_pool(name);
-    let plan = plan(&observed, Vec::new(), Vec::new(), false, false);
+    let plan = plan(&observed, Vec::new(), Vec::new(), PoolHistory::default());
     for outcome in outcomes {
         observed.pool.status = Some(status(&observed, &plan, outcome, None, now()));
     }
@@ -61,7 +61,12 @@ fn pool_in(zones: &[&str]) -> ObservedPool {
 }
 
 fn status_of(observed: &ObservedPool, health: &HealthReport) -> ShardPoolStatus {
-    let mut plan = plan(&empty_pool("p"), Vec::new(), Vec::new(), false, false);
+    let mut plan = plan(
+        &empty_pool("p"),
+        Vec::new(),
+        Vec::new(),
+        PoolHistory::default(),
+    );
     plan.pods = 3;
     let outcome = applied(Some(Rollout::Complete), "image");
     status(observed, &plan, &outcome, Some(health), now())
@@ -80,8 +85,9 @@ fn a_pool_with_ready_pods_is_ready_unless_a_shard_has_lost_its_majority() {
     let after = status_of(&observed, &lost);
     assert_eq!(reason(&after, ConditionType::Ready), Reason::DiskLost);
 
-    let amended =
-        |status, report: &HealthReport| with_health(status, &[(&report.shards[&SHARD], 3)], now());
+    let amended = |status, report: &HealthReport| {
+        with_health(status, &[report.shards[&SHARD].with_factor(3)], now())
+    };
     assert_eq!(amended(&before, &lost), after.conditions);
     assert_eq!(amended(&after, &healthy), before.conditions);
 }
@@ -91,7 +97,12 @@ fn replicas_do_not_move_without_a_majority() {
     let mut observed = pool_in(&["a", "b", "c"]);
     let mut monitor = Observer::new();
     observed.shards[0].voters.pop();
-    let mut plan = plan(&empty_pool("p"), Vec::new(), Vec::new(), false, false);
+    let mut plan = plan(
+        &empty_pool("p"),
+        Vec::new(),
+        Vec::new(),
+        PoolHistory::default(),
+    );
     plan.moves.moving_shards = 1;
     let outcome = applied(Some(Rollout::Complete), "image");
     for (emptied, expected, reason) in [

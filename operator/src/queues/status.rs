@@ -1,7 +1,7 @@
 //! The status of a `Queue`. Pure.
 
 use anabranch_access::ResourcePolicy;
-use anabranch_catalog_kube::QueueStanding;
+use anabranch_catalog_kube::QueueAcceptance;
 use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason, record};
 use anabranch_crds::queue::{QueueLimits, QueuePhase};
 use anabranch_crds::{Queue, QueueStatus, Time};
@@ -32,9 +32,10 @@ fn not_ready(reason: Reason, message: impl Into<String>) -> ConditionUpdate {
     ConditionUpdate::does_not_hold(ConditionType::Ready, reason, message)
 }
 
+/// The whole status of `object`. `observed` is `None` without a recent measurement.
 pub(super) fn of(
     object: &Queue,
-    standing: &QueueStanding,
+    acceptance: &QueueAcceptance,
     observed: Option<&Observed>,
     account: &Account,
     now: Time,
@@ -47,26 +48,26 @@ pub(super) fn of(
         ..QueueStatus::default()
     };
     let stream = &object.spec.stream;
-    let ready = match standing {
-        QueueStanding::Invalid(problem) => not_ready(Reason::InvalidSpec, problem),
-        QueueStanding::Duplicate(older) => not_ready(
+    let ready = match acceptance {
+        QueueAcceptance::Invalid(problem) => not_ready(Reason::InvalidSpec, problem),
+        QueueAcceptance::Duplicate(older) => not_ready(
             Reason::DuplicateQueue,
             format!(
                 "the older Queue {older} has the same queueName or queueId: delete one of them"
             ),
         ),
-        QueueStanding::NoStream => not_ready(
+        QueueAcceptance::NoStream => not_ready(
             Reason::ReferenceNotFound,
             format!("the DataStream {stream} does not exist, is being deleted, or is a duplicate"),
         ),
-        QueueStanding::AwaitsStream => {
+        QueueAcceptance::AwaitsStream => {
             status.phase = Some(QueuePhase::Creating);
             not_ready(
                 Reason::Creating,
                 format!("waiting for the DataStream {stream}"),
             )
         }
-        QueueStanding::Accepted { id, .. } => {
+        QueueAcceptance::Accepted { id, .. } => {
             status.queue_arn = Some(account.queue_arn(*id).to_string());
             status.limits = Some(QueueLimits {
                 in_flight: IN_FLIGHT_MAX,
@@ -76,7 +77,7 @@ pub(super) fn of(
             status.phase = before.phase.or(Some(QueuePhase::Creating));
             status.starting_timestamp = before.starting_timestamp;
             let ready = record_measurement(&mut status, observed);
-            policy_problem(object).map_or(ready, |it| not_ready(Reason::InvalidSpec, it))
+            policy_problem(object).map_or(ready, |problem| not_ready(Reason::InvalidSpec, problem))
         }
     };
     record(&mut status.conditions, ready, generation, now);
@@ -89,7 +90,7 @@ fn policy_problem(object: &Queue) -> Option<String> {
     Some(format!("spec.resourcePolicy: {problem}"))
 }
 
-/// Returns the condition `Ready`.
+/// Puts the figures of `observed` into `status`, and returns the condition `Ready`.
 fn record_measurement(status: &mut QueueStatus, observed: Option<&Observed>) -> ConditionUpdate {
     let unknown = |message: &str| {
         ConditionUpdate::unknown(ConditionType::Ready, Reason::NotMeasured, message)
@@ -144,9 +145,9 @@ mod tests {
         let spec = serde_json::from_value(json!({ "stream": "orders" })).expect("a spec");
         let mut object = Queue::new("work", spec);
         let mut millis = 0..;
-        let mut observe = |standing: &QueueStanding, observed: Option<Observed>| {
+        let mut observe = |acceptance: &QueueAcceptance, observed: Option<Observed>| {
             let now = Time::from_millis(millis.next().expect("endless")).expect("a time");
-            let status = of(&object, standing, observed.as_ref(), &account, now);
+            let status = of(&object, acceptance, observed.as_ref(), &account, now);
             let is_written = object.status.replace(status.clone()).as_ref() != Some(&status);
             let ready = &status.conditions[0];
             (
@@ -174,7 +175,7 @@ mod tests {
         };
         let id = QueueId::from_bits(1);
         let uid = QueueUid::from_bits(2);
-        let accepted = QueueStanding::Accepted { id, uid };
+        let accepted = QueueAcceptance::Accepted { id, uid };
         let yes = ConditionStatus::True;
         let no = ConditionStatus::False;
         let unknown = ConditionStatus::Unknown;
@@ -203,7 +204,7 @@ mod tests {
             assert_eq!(observe(&accepted, observed), expected);
         }
         assert_eq!(
-            observe(&QueueStanding::NoStream, None),
+            observe(&QueueAcceptance::NoStream, None),
             (no, Reason::ReferenceNotFound, None, None, true)
         );
     }

@@ -7,11 +7,11 @@ use anabranch_domain::{ShardId, ShardUid, StreamUid, Timestamp};
 use anabranch_shard_api::StoredLog;
 use futures_util::future::try_join_all;
 
-use super::observe::Volumes;
-use super::reconcile::RecoveryController;
+use super::controller::RecoveryController;
+use super::volumes::Volumes;
 
 impl RecoveryController {
-    /// `objects`, with the archived shards that any of the `volumes` remembers.
+    /// Returns `objects` together with the archived shards that any of the `volumes` has stored.
     pub(super) async fn with_archived(
         &self,
         objects: &[Shard],
@@ -19,21 +19,28 @@ impl RecoveryController {
         volumes: &Volumes,
     ) -> anyhow::Result<Vec<Shard>> {
         let pods = volumes.by_pod.keys();
-        let stored = try_join_all(pods.map(|pod| self.remote.stored_archives(pod, stream))).await;
-        let stored = stored.map_err(anyhow::Error::msg)?.into_iter().flatten();
+        let stored = try_join_all(pods.map(|pod| self.archives.stored_archives(pod, stream)))
+            .await
+            .map_err(anyhow::Error::msg)?
+            .into_iter()
+            .flatten();
         Ok(combine(objects, stored, &volumes.deleted))
     }
 }
 
-/// A stored shard replaces its object, which can be from before it closed, or lack its status. Pure.
+/// Combines the shards in `objects` with those that are `stored` on volumes. A stored shard replaces its object,
+/// because the object can be from before the shard closed, or lack its status. Pure.
 pub(super) fn combine(
     objects: &[Shard],
     stored: impl Iterator<Item = Shard>,
     deleted: &HashSet<ShardUid>,
 ) -> Vec<Shard> {
-    let mut all: BTreeMap<_, _> = objects.iter().map(|it| (it.uid, it.clone())).collect();
-    for mut shard in stored.filter(|it| !deleted.contains(&it.uid)) {
-        let known = all.get(&shard.uid).and_then(|it| it.archive);
+    let mut all: BTreeMap<_, _> = objects
+        .iter()
+        .map(|shard| (shard.uid, shard.clone()))
+        .collect();
+    for mut shard in stored.filter(|shard| !deleted.contains(&shard.uid)) {
+        let known = all.get(&shard.uid).and_then(|object| object.archive);
         if let (Some(known), Some(archive)) = (known, shard.archive) {
             shard.archive = known.merge(archive).or(Some(known));
         }
@@ -50,18 +57,19 @@ pub(super) fn may_lack_archive(objects: &[Shard], logs: &[&StoredLog]) -> bool {
     }
     let mut placed = objects
         .iter()
-        .filter(|it| it.opened_at.is_some() && !it.replicas.is_empty());
-    placed.any(|it| found.get(&it.uid).unwrap_or(&0) * 2 <= it.replicas.len())
+        .filter(|shard| shard.opened_at.is_some() && !shard.replicas.is_empty());
+    placed.any(|shard| found.get(&shard.uid).unwrap_or(&0) * 2 <= shard.replicas.len())
 }
 
-/// The parents that `shards` lack although they closed after `horizon`. They have expired only if the retention period was shorter
-/// then. The object of an archived one may have been deleted, and no log shows that. Pure.
+/// The parents that are missing from `shards` although they closed after `horizon`. They can have expired only if the
+/// retention period was shorter then. Otherwise the object of an archived parent may have been deleted, which no log
+/// shows. Pure.
 pub(super) fn missing_parents<'a>(
     shards: impl Iterator<Item = &'a Shard> + Clone,
     horizon: Timestamp,
 ) -> BTreeSet<ShardId> {
-    let known: HashSet<_> = shards.clone().map(|it| it.id).collect();
-    let recent = shards.filter(|it| it.opened_at.is_some_and(|at| at >= horizon));
+    let known: HashSet<_> = shards.clone().map(|shard| shard.id).collect();
+    let recent = shards.filter(|shard| shard.opened_at.is_some_and(|at| at >= horizon));
     recent
         .flat_map(Shard::parents)
         .filter(|id| !known.contains(id))
@@ -70,6 +78,6 @@ pub(super) fn missing_parents<'a>(
 
 /// The number of closed shards with an archive.
 pub(super) fn count(shards: &[Shard]) -> usize {
-    let archived = shards.iter().filter(|it| it.archive.is_some());
-    archived.filter(|it| it.status.is_closed()).count()
+    let archived = shards.iter().filter(|shard| shard.archive.is_some());
+    archived.filter(|shard| shard.status.is_closed()).count()
 }

@@ -3,29 +3,14 @@
 use anabranch_catalog::Catalog as _;
 use anabranch_crds::{DataStream, labels};
 use anabranch_domain::catalog::{SetShardBoundaries, Stream};
-use kube::ResourceExt as _;
 use tracing::error;
 
-use super::majority::{Step, TRIGGER, describe, next_step};
-use super::observe::Volumes;
-use super::reconcile::RecoveryController;
-
-pub(super) fn is_forced(object: &DataStream) -> bool {
-    let value = object.annotations().get(labels::FORCE_RECOVERY);
-    value.is_some_and(|value| value == labels::ACCEPT_DATA_LOSS)
-}
-
-pub(super) fn force_command(object: &DataStream) -> String {
-    format!(
-        "kubectl annotate --overwrite datastream {} {}={}",
-        object.name_any(),
-        labels::FORCE_RECOVERY,
-        labels::ACCEPT_DATA_LOSS
-    )
-}
+use super::controller::RecoveryController;
+use super::majority::{ForcedShard, Step, TRIGGER, describe, next_step};
+use super::volumes::Volumes;
 
 impl RecoveryController {
-    /// Takes the next step. Each is safe to repeat.
+    /// Takes the next step of the forced recovery. Each step is safe to repeat.
     pub(super) async fn force(
         &self,
         object: &DataStream,
@@ -36,9 +21,9 @@ impl RecoveryController {
             Step::Force(shards) => {
                 let mut forced = Vec::new();
                 let mut outcome = Ok(());
-                for (lost, closing) in &shards {
+                for ForcedShard { lost, closing } in &shards {
                     match self
-                        .remote
+                        .volumes
                         .force_leader(lost.survivor, closing.as_ref())
                         .await
                     {
@@ -65,10 +50,10 @@ impl RecoveryController {
                         "{TRIGGER}: new shards replace those that may have lost records"
                     ),
                 };
-                self.catalog.commit(change.into()).await?;
+                self.context.catalog.commit(change.into()).await?;
             }
             Step::Wait => {}
-            // It must not stay as a permission for the next loss.
+            // The annotation must not stay, because it would also accept the next loss.
             Step::Done => {
                 self.remove_annotation(object, labels::FORCE_RECOVERY)
                     .await?;

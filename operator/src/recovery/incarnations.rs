@@ -9,7 +9,7 @@ use anabranch_shard_api::{CatalogEntry, StoredLog};
 /// The logs of one stream, from its creation to its deletion.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Incarnation<'a> {
-    /// The UID of its oldest shard, if neither a volume nor an object knows that of the stream.
+    /// The UID of the stream. If neither a volume nor an object knows it, this is the UID of the oldest shard.
     pub(super) uid: StreamUid,
     pub(super) logs: Vec<&'a StoredLog>,
 }
@@ -21,11 +21,11 @@ impl Incarnation<'_> {
 
     /// `None` if no log ever had a record.
     pub(super) fn last_write(&self) -> Option<Timestamp> {
-        let written = self.logs.iter().filter(|it| it.summary.next_ordinal > 0);
+        let written = self.logs.iter().filter(|log| log.summary.next_ordinal > 0);
         written.map(|log| log.summary.last_arrival).max()
     }
 
-    /// False for what an interrupted creation has left.
+    /// Whether the stream was ever active. False for the logs that an interrupted creation has left.
     pub(super) fn was_used(&self) -> bool {
         self.entries().next().is_some() || self.last_write().is_some()
     }
@@ -48,6 +48,8 @@ pub(super) fn incarnations<'a>(
             created: log.created,
         })
     });
+
+    // First, find the stream of each shard whose volume or object names it, and when each stream began.
     let mut stream_of = HashMap::new();
     let mut starts = BTreeMap::<StreamUid, Timestamp>::new();
     for origin in stored.chain(origins.iter().copied()) {
@@ -55,6 +57,8 @@ pub(super) fn incarnations<'a>(
         let start = starts.entry(origin.stream).or_insert(origin.created);
         *start = origin.created.min(*start);
     }
+
+    // Any other log belongs to the latest stream that fits its creation time, or else to a stream of its own.
     let mut groups = BTreeMap::<StreamUid, Vec<&StoredLog>>::new();
     for log in logs {
         let uid = *stream_of.entry(log.uid).or_insert_with(|| {
@@ -67,10 +71,11 @@ pub(super) fn incarnations<'a>(
         starts.entry(uid).or_insert(log.created);
         groups.entry(uid).or_default().push(log);
     }
-    let groups = groups.into_iter();
+
     let mut all: Vec<_> = groups
+        .into_iter()
         .map(|(uid, logs)| Incarnation { uid, logs })
         .collect();
-    all.sort_by_key(|it| starts.get(&it.uid).copied());
+    all.sort_by_key(|incarnation| starts.get(&incarnation.uid).copied());
     all
 }

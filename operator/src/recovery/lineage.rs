@@ -13,11 +13,11 @@ use anabranch_domain::retention::CLOCK_SKEW_MAX;
 use anabranch_domain::{
     HashKeyRange, PodName, SequenceNumber, ShardId, ShardPhase, ShardUid, Timestamp,
 };
-use anabranch_shard_api::{CatalogEntry, StoredLog};
+use anabranch_shard_api::{CatalogEntry, EntryId, StoredLog};
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Sources<'a> {
-    /// `Closed` or `Creating`, as their status says.
+    /// The shards of the `Shard` objects. Each is `Closed` or `Creating`, as its status says.
     pub(super) objects: &'a [Shard],
     /// All replicas that were found, without those of deleted shards.
     pub(super) logs: &'a [&'a StoredLog],
@@ -26,7 +26,7 @@ pub(super) struct Sources<'a> {
     pub(super) horizon: Timestamp,
     /// Whether a shard without an object may come back from less than a majority of its replicas.
     pub(super) accepts_minority: bool,
-    /// Sequence numbers from before, which the user has given. Each has the creation time of its shard.
+    /// Earlier sequence numbers that the user has supplied. Each contains the creation time of its shard.
     pub(super) numbers: &'a [SequenceNumber],
     /// Whether records may get sequence numbers with an estimated creation time.
     pub(super) accepts_estimates: bool,
@@ -40,15 +40,17 @@ pub(super) struct Lineage {
     pub(super) estimated: Vec<ShardId>,
 }
 
-/// Why the logs are no complete stream.
+/// Why the logs do not make a complete stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Gap {
+    /// Two different logs have this shard ID.
     Ambiguous(ShardId),
-    /// These may be replicas that were away when their stream was deleted.
+    /// Only a minority of the replicas of this shard exists. They may have been offline when their stream was deleted.
     Minority(ShardId),
     MissingChildren(ShardId),
     MissingHashKeys,
-    /// The first of so many child shards that may have records, and whose creation time is not known.
+    /// Child shards may have records, but their creation time is unknown. The fields are the first such shard and their
+    /// number.
     UnknownTime(ShardId, usize),
 }
 
@@ -78,7 +80,7 @@ struct Member<'a> {
     has_majority: bool,
     is_child: bool,
     is_opened: bool,
-    /// Whether the logs show that it never had a record.
+    /// Whether the logs show that the shard never had a record.
     is_empty: bool,
     /// Whether the creation time never changed, or is from a source that was written after the shard opened.
     is_created_final: bool,
@@ -105,39 +107,55 @@ impl Member<'_> {
     }
 }
 
+/// Derives all shards of a stream, with their parents, status and times.
 pub(super) fn rebuild(sources: Sources<'_>) -> Result<Lineage, Gap> {
     let mut members = members(sources)?;
     link_parents(&mut members);
     // An interrupted split leaves empty children that nothing refers to.
-    let closed = members.values().filter(|it| it.is_log_closed());
-    let closed: BTreeSet<_> = closed.map(|it| it.shard.id).collect();
-    members.retain(|_, it| {
-        it.is_opened || it.has_object || it.shard.parents().any(|id| closed.contains(&id))
+    let closed: BTreeSet<_> = members
+        .values()
+        .filter(|member| member.is_log_closed())
+        .map(|member| member.shard.id)
+        .collect();
+    members.retain(|_, member| {
+        member.is_opened
+            || member.has_object
+            || member.shard.parents().any(|id| closed.contains(&id))
     });
+
     let estimated = set_creation_times(&mut members, sources.numbers);
     close_parents(&mut members)?;
-    let is_leftover =
-        |it: &Member<'_>| !(it.has_object || it.has_majority || sources.accepts_minority);
-    members.retain(|_, it| {
-        let Some(closed_at) = it.shard.closed_at() else {
+
+    let is_leftover = |member: &Member<'_>| {
+        !(member.has_object || member.has_majority || sources.accepts_minority)
+    };
+    members.retain(|_, member| {
+        let Some(closed_at) = member.shard.closed_at() else {
             return true;
         };
         // Only the pods let the records of an archived shard expire.
-        let is_old = closed_at < sources.horizon && it.shard.archive.is_none();
-        let has_expired = is_old || sources.deleted.contains(&it.shard.uid);
-        !(is_leftover(it) || (it.log.is_none() && has_expired))
+        let is_old = closed_at < sources.horizon && member.shard.archive.is_none();
+        let has_expired = is_old || sources.deleted.contains(&member.shard.uid);
+        !(is_leftover(member) || (member.log.is_none() && has_expired))
     });
-    if let Some(member) = members.values().find(|it| is_leftover(it)) {
+    if let Some(member) = members.values().find(|member| is_leftover(member)) {
         return Err(Gap::Minority(member.shard.id));
     }
+
     check_coverage(&members)?;
-    let estimated = estimated.into_iter().filter(|id| members.contains_key(id));
-    let estimated: Vec<_> = estimated.collect();
-    let renumbered = estimated.iter().filter(|id| !members[*id].is_empty);
-    let renumbered: Vec<_> = renumbered.collect();
+
+    let estimated: Vec<_> = estimated
+        .into_iter()
+        .filter(|id| members.contains_key(id))
+        .collect();
+    let renumbered: Vec<_> = estimated
+        .iter()
+        .filter(|id| !members[*id].is_empty)
+        .collect();
     if let Some(first) = renumbered.first().filter(|_| !sources.accepts_estimates) {
         return Err(Gap::UnknownTime(**first, renumbered.len()));
     }
+
     let shards = members.into_values().map(
         |Member {
              mut shard,
@@ -164,24 +182,35 @@ fn second_before(created: Timestamp) -> Timestamp {
     created.minus(Duration::from_secs(1))
 }
 
+/// The object and the logs with one shard UID.
+#[derive(Default)]
+struct ShardSources<'a> {
+    object: Option<&'a Shard>,
+    logs: Vec<&'a StoredLog>,
+}
+
+/// Chooses one member for each shard ID. An interrupted reshard can leave several UIDs with the same ID.
 fn members(sources: Sources<'_>) -> Result<Members<'_>, Gap> {
-    let mut by_uid = BTreeMap::<ShardUid, (Option<&Shard>, Vec<&StoredLog>)>::new();
+    let mut by_uid = BTreeMap::<ShardUid, ShardSources<'_>>::new();
     for object in sources.objects {
-        by_uid.entry(object.uid).or_default().0 = Some(object);
+        by_uid.entry(object.uid).or_default().object = Some(object);
     }
     for log in sources.logs {
-        let (object, logs) = by_uid.entry(log.uid).or_default();
+        let ShardSources { object, logs } = by_uid.entry(log.uid).or_default();
         // What is left of the logs of an archived shard is about to be deleted.
-        if object.is_none_or(|it| it.archive.is_none()) {
+        if object.is_none_or(|object| object.archive.is_none()) {
             logs.push(log);
         }
     }
+
     let mut members = Members::new();
     for new in by_uid
         .values()
-        .filter_map(|(object, logs)| member(*object, logs))
+        .filter_map(|found| member(found.object, &found.logs))
     {
-        let rank = |it: &Member<'_>| (it.is_opened, it.has_object, it.shard.created);
+        // An opened shard wins, then one with an object, then the newer one.
+        let rank =
+            |member: &Member<'_>| (member.is_opened, member.has_object, member.shard.created);
         match members.get(&new.shard.id) {
             Some(other) if other.is_opened && new.is_opened => {
                 return Err(Gap::Ambiguous(new.shard.id));
@@ -195,8 +224,9 @@ fn members(sources: Sources<'_>) -> Result<Members<'_>, Gap> {
     Ok(members)
 }
 
+/// Combines what the object and the logs of one shard say about it.
 fn member<'a>(object: Option<&Shard>, logs: &[&'a StoredLog]) -> Option<Member<'a>> {
-    let progress = |it: &&StoredLog| (it.summary.phase.code(), it.summary.next_ordinal);
+    let progress = |log: &&StoredLog| (log.summary.phase.code(), log.summary.next_ordinal);
     let log = logs.iter().copied().max_by_key(progress);
     let entries = logs.iter().filter_map(|log| log.entry.as_ref());
     // Releases differ in what they know of expired parents.
@@ -205,29 +235,39 @@ fn member<'a>(object: Option<&Shard>, logs: &[&'a StoredLog]) -> Option<Member<'
         Some(object) => object.clone(),
         None => shard_of(log?, entry),
     };
+
     // Replicas are added only to shards that have opened.
     let joined = logs.iter().filter(|log| log.has_joined);
     let closed = shard.status.is_closed().then_some(shard.created);
-    let recorded = closed.or(entry.map(|entry| entry.created));
-    let recorded = recorded.or(joined.map(|log| log.created).max());
+    let recorded = closed
+        .or(entry.map(|entry| entry.created))
+        .or(joined.map(|log| log.created).max());
     shard.created = recorded.unwrap_or(shard.created);
     let was_always_final = Shard::is_final_time_of_child(shard.created)
         && logs.iter().all(|log| log.created == shard.created);
     shard.opened_at = shard.opened_at.or(entry.map(|entry| entry.opened_at));
+
     let with_voters = logs.iter().filter(|log| !log.voters.is_empty());
     let newest = with_voters.max_by_key(|log| log.last_entry);
     let has_majority = match newest {
         Some(newest) => {
-            let present = logs.iter().filter(|it| newest.voters.contains(&it.holder));
+            let present = logs
+                .iter()
+                .filter(|log| newest.voters.contains(&log.holder));
             present.count() * 2 > newest.voters.len()
         }
-        // Release 31664f8 does not store the pod of an only voter.
+        // Release 0.1 does not store the pod of an only voter.
         None => logs.iter().any(|log| !log.has_joined),
     };
+
     let is_held = |pod: &PodName| logs.iter().any(|log| log.holder.pod == *pod);
     if !logs.is_empty() && !shard.replicas.iter().any(is_held) {
         shard.replicas = match newest {
-            Some(newest) => newest.voters.iter().map(|it| it.pod.clone()).collect(),
+            Some(newest) => newest
+                .voters
+                .iter()
+                .map(|voter| voter.pod.clone())
+                .collect(),
             None => logs.iter().map(|log| log.holder.pod.clone()).collect(),
         };
         shard.replicas.sort_by_key(PodName::ordinal);
@@ -236,10 +276,12 @@ fn member<'a>(object: Option<&Shard>, logs: &[&'a StoredLog]) -> Option<Member<'
         let first = shard.id.index() as usize % shard.replicas.len();
         shard.replicas.rotate_left(first);
     }
+
     let is_child = shard.parent.is_some() || logs.iter().any(|log| log.is_child);
-    let is_active = log.is_some_and(|it| it.summary.phase != ShardPhase::AwaitingActivation);
+    let is_active = log.is_some_and(|log| log.summary.phase != ShardPhase::AwaitingActivation);
     // A damaged log has no last entry.
-    let is_empty = |log: &&StoredLog| log.summary.next_ordinal == 0 && log.last_entry != (0, 0);
+    let is_empty =
+        |log: &&StoredLog| log.summary.next_ordinal == 0 && log.last_entry != EntryId::default();
     Some(Member {
         has_object: object.is_some(),
         is_empty: has_majority && logs.iter().all(is_empty),
@@ -254,6 +296,7 @@ fn member<'a>(object: Option<&Shard>, logs: &[&'a StoredLog]) -> Option<Member<'
     })
 }
 
+/// The shard for a log that has no object.
 fn shard_of(log: &StoredLog, entry: Option<&CatalogEntry>) -> Shard {
     let parents = entry.map_or(&[][..], |entry| &entry.parents);
     Shard {
@@ -274,28 +317,31 @@ fn shard_of(log: &StoredLog, entry: Option<&CatalogEntry>) -> Shard {
 /// Finds the parents that no source names: a closed log lists its children.
 fn link_parents(members: &mut Members<'_>) {
     let mut listed_by = BTreeMap::new();
-    for parent in members.values().filter(|it| it.is_log_closed()) {
+    for parent in members.values().filter(|member| member.is_log_closed()) {
         if let Some(log) = parent.log {
             let named = (parent.shard.id, parent.shard.range, log.summary.epoch);
             listed_by.extend(log.summary.children.iter().map(|child| (*child, named)));
         }
     }
     for (id, (parent, range, epoch)) in listed_by {
-        let unlinked = |it: &&Member<'_>| !it.has_object && it.shard.parent.is_none();
+        let unlinked = |member: &&Member<'_>| !member.has_object && member.shard.parent.is_none();
         let Some(child) = members.get(&id).filter(unlinked) else {
             continue;
         };
+
         let whole = child.shard.range;
         let parents = if range.contains(whole.start()) && range.contains(whole.end()) {
             Some((parent, None))
         } else {
-            // A merge. Its other parent may not be closed yet.
-            members.range(..id).rev().find_map(|(other, it)| {
-                let before =
-                    (it.shard.range.join(range) == Some(whole)).then_some((*other, Some(parent)));
-                before
-                    .or((range.join(it.shard.range) == Some(whole))
-                        .then_some((parent, Some(*other))))
+            // The child is from a merge. Its other parent may not be closed yet.
+            members.range(..id).rev().find_map(|(other, candidate)| {
+                if candidate.shard.range.join(range) == Some(whole) {
+                    Some((*other, Some(parent)))
+                } else if range.join(candidate.shard.range) == Some(whole) {
+                    Some((parent, Some(*other)))
+                } else {
+                    None
+                }
             })
         };
         if let (Some(child), Some((first, second))) = (members.get_mut(&id), parents) {
@@ -309,12 +355,13 @@ fn link_parents(members: &mut Members<'_>) {
 /// Release 0.3 sets the creation time of a child again when it opens. Returns the shards for which that time is unknown.
 fn set_creation_times(members: &mut Members<'_>, numbers: &[SequenceNumber]) -> Vec<ShardId> {
     // The catalog opens siblings together, after the last of them is activated, and gives them one time.
-    let operation = |it: &Shard| it.parent.unwrap_or(it.id);
+    let operation = |shard: &Shard| shard.parent.unwrap_or(shard.id);
+    // These maps are by group of siblings: the latest activation, an exact creation time, and a likely one.
     let mut activations = BTreeMap::new();
     let mut known = BTreeMap::new();
     let mut likely = BTreeMap::new();
     let mut unknown = Vec::new();
-    for member in members.values().filter(|it| it.is_child) {
+    for member in members.values().filter(|member| member.is_child) {
         let shard = &member.shard;
         let siblings = member.shard.parent.ok_or(member.shard.id);
         let last = activations.entry(operation(shard)).or_insert(None);
@@ -331,11 +378,15 @@ fn set_creation_times(members: &mut Members<'_>, numbers: &[SequenceNumber]) -> 
             likely.entry(siblings).or_insert(shard.created);
         }
     }
+
+    // A child without an exact or a likely time gets the second after its parents closed and its siblings were
+    // activated.
     let mut estimated = Vec::new();
     for id in unknown {
         let shard = &members[&id].shard;
         let parents = shard.parents().filter_map(|id| members.get(&id));
-        let ends = parents.flat_map(|it| it.log_end().into_iter().chain([it.shard.created]));
+        let ends =
+            parents.flat_map(|parent| parent.log_end().into_iter().chain([parent.shard.created]));
         let end = ends.chain(activations[&operation(shard)]).max();
         let after = end.map(|end| Timestamp::from_secs(end.as_secs() + 1));
         let earliest = after.map_or(shard.created, |after| after.max(shard.created));
@@ -349,47 +400,56 @@ fn set_creation_times(members: &mut Members<'_>, numbers: &[SequenceNumber]) -> 
     estimated
 }
 
-/// The catalog closes the parents last. Until then, the time in a child's object can change, whatever its status says.
+/// Whether the objects show that `child` has opened. The catalog closes the parents last. Until then, the time in the
+/// child's object can change, whatever its status says.
 fn is_open_by_status(members: &Members<'_>, child: &Member<'_>) -> bool {
     let mut parents = child.shard.parents().filter_map(|id| members.get(&id));
-    let has_expired = |it: &Member<'_>| !it.has_object && !it.has_majority;
-    child.shard.opened_at.is_some() && parents.all(|it| it.is_closed() || has_expired(it))
+    let has_expired = |parent: &Member<'_>| !parent.has_object && !parent.has_majority;
+    child.shard.opened_at.is_some()
+        && parents.all(|parent| parent.is_closed() || has_expired(parent))
 }
 
 /// The children that the objects show as part of a running split or merge, although the logs are further.
 pub(super) fn outdated_children(objects: &[Shard], logs: &[&StoredLog]) -> Vec<ShardId> {
-    let by_id: BTreeMap<_, _> = objects.iter().map(|it| (it.id, it)).collect();
+    let by_id: BTreeMap<_, _> = objects.iter().map(|object| (object.id, object)).collect();
     let uids = |is_chosen: fn(&StoredLog) -> bool| -> HashSet<_> {
         let chosen = logs.iter().filter(|log| is_chosen(log));
         chosen.map(|log| log.uid).collect()
     };
     let found = uids(|_| true);
-    let closed = uids(|it| it.summary.phase == ShardPhase::Closed);
+    let closed = uids(|log| log.summary.phase == ShardPhase::Closed);
+
     // Records alone prove nothing about a child that gateways may open. Only the catalog gives a log its entry.
-    let used = uids(|it| {
-        it.entry.is_some()
-            || (it.summary.next_ordinal > 0 && !Shard::is_final_time_of_child(it.created))
+    let used = uids(|log| {
+        log.entry.is_some()
+            || (log.summary.next_ordinal > 0 && !Shard::is_final_time_of_child(log.created))
     });
+
     let is_outdated = |child: &&Shard| {
         let parents = || child.parents().filter_map(|id| by_id.get(&id));
         // A parent is closed only when its children have pods and logs.
         let has_lost_pods = child.replicas.is_empty()
             && found.contains(&child.uid)
-            && parents().any(|it| closed.contains(&it.uid));
-        parents().any(|it| !it.status.is_closed())
+            && parents().any(|parent| closed.contains(&parent.uid));
+        parents().any(|parent| !parent.status.is_closed())
             && (used.contains(&child.uid) || closed.contains(&child.uid) || has_lost_pods)
     };
-    objects.iter().filter(is_outdated).map(|it| it.id).collect()
+    objects
+        .iter()
+        .filter(is_outdated)
+        .map(|child| child.id)
+        .collect()
 }
 
-/// The creation time in a number of this shard. A number of another stream usually has one that the log rules out.
+/// The creation time in one of the supplied sequence `numbers` of this shard. A number from another stream usually has
+/// a time that the log rules out.
 fn given_time(member: &Member<'_>, numbers: &[SequenceNumber]) -> Option<Timestamp> {
     let shard = &member.shard;
     let log = member.log?;
     let latest = shard.created.max(log.summary.last_arrival);
     let possible = shard.created..=latest.plus(CLOCK_SKEW_MAX);
-    let own = numbers.iter().filter(|it| it.shard() == shard.id);
-    let mut times = own.map(|it| Timestamp::from_secs(it.shard_created_secs()));
+    let own = numbers.iter().filter(|number| number.shard() == shard.id);
+    let mut times = own.map(|number| Timestamp::from_secs(number.shard_created_secs()));
     times.find(|time| possible.contains(time))
 }
 
@@ -407,28 +467,29 @@ fn children_by_parent<'a>(members: &'a Members<'a>) -> BTreeMap<ShardId, Vec<&'a
 fn close_parents(members: &mut Members<'_>) -> Result<(), Gap> {
     let children = children_by_parent(members);
     let mut closings = Vec::new();
-    for (id, member) in members.iter().filter(|(_, it)| !it.is_closed()) {
+    for (id, member) in members.iter().filter(|(_, member)| !member.is_closed()) {
         if member.has_majority && !member.is_log_closed() {
             continue;
         }
+
         let successors: Vec<&Member<'_>> = match children.get(id) {
-            Some(children) if children.iter().all(|it| it.is_opened) => children.clone(),
+            Some(children) if children.iter().all(|child| child.is_opened) => children.clone(),
             Some(_) => continue,
             // Its children have expired too.
             None => {
                 let own = member.shard.range;
                 let later = members.range(*id..).skip(1);
                 let overlaps =
-                    |it: HashKeyRange| it.start() <= own.end() && own.start() <= it.end();
-                let later = later.map(|(_, it)| it);
+                    |range: HashKeyRange| range.start() <= own.end() && own.start() <= range.end();
+                let later = later.map(|(_, later)| later);
                 later
-                    .filter(|it| it.is_opened && overlaps(it.shard.range))
+                    .filter(|later| later.is_opened && overlaps(later.shard.range))
                     .collect()
             }
         };
-        let openings = successors.iter().map(|it| {
-            let recorded = it.shard.opened_at.or(member.log_end());
-            recorded.unwrap_or(second_before(it.shard.created))
+        let openings = successors.iter().map(|successor| {
+            let recorded = successor.shard.opened_at.or(member.log_end());
+            recorded.unwrap_or(second_before(successor.shard.created))
         });
         match openings.min() {
             Some(closed_at) => closings.push((*id, closed_at)),
@@ -436,6 +497,7 @@ fn close_parents(members: &mut Members<'_>) -> Result<(), Gap> {
             None => {}
         }
     }
+
     for (id, closed_at) in closings {
         if let Some(Member { shard, .. }) = members.get_mut(&id) {
             let ending = SequenceNumber::ending(shard.created, id, closed_at);
@@ -445,11 +507,12 @@ fn close_parents(members: &mut Members<'_>) -> Result<(), Gap> {
     Ok(())
 }
 
-/// The catalog rejects a stream with a gap, and deletes children whose siblings are missing.
+/// Checks that children cover their parents, and that the open shards cover all hash keys. The catalog would reject a
+/// stream with a gap, and delete children whose siblings are missing.
 fn check_coverage(members: &Members<'_>) -> Result<(), Gap> {
     let children = children_by_parent(members);
-    let awaits_parents = |it: &Member<'_>| {
-        let mut parents = it.shard.parents().filter_map(|id| members.get(&id));
+    let awaits_parents = |member: &Member<'_>| {
+        let mut parents = member.shard.parents().filter_map(|id| members.get(&id));
         parents.any(|parent| !parent.is_closed())
     };
     let mut routable = Vec::new();
@@ -462,11 +525,12 @@ fn check_coverage(members: &Members<'_>) -> Result<(), Gap> {
             .and_then(|first| ranges.try_fold(first, HashKeyRange::join));
         let own = member.shard.range;
         let is_covered =
-            joined.is_some_and(|it| it.contains(own.start()) && it.contains(own.end()));
+            joined.is_some_and(|joined| joined.contains(own.start()) && joined.contains(own.end()));
         let has_begun = member.is_log_closed() || children.iter().any(|child| child.is_opened);
         if has_begun && !children.is_empty() && !is_covered {
             return Err(Gap::MissingChildren(*id));
         }
+
         let is_routable = if member.is_closed() {
             children.iter().any(|child| awaits_parents(child))
         } else {
@@ -474,6 +538,7 @@ fn check_coverage(members: &Members<'_>) -> Result<(), Gap> {
         };
         routable.extend(is_routable.then_some(own));
     }
+
     routable.sort_by_key(|range| range.start());
     if HashKeyRange::cover_all_keys(routable) {
         Ok(())

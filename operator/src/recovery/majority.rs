@@ -9,10 +9,11 @@ use anabranch_domain::quota::CHANGED_BOUNDARIES_MAX;
 use anabranch_domain::{HashKey, ReplicaId, ShardPhase, ShardUid};
 use anabranch_shard_api::{Closing, StoredLog};
 
-use super::observe::Volumes;
+use super::volumes::Volumes;
 
 /// The trigger of the reshards that replace recovered shards.
 pub(super) const TRIGGER: &str = "ForcedRecovery";
+/// A message names this many shards, and counts the others.
 const NAMED_MAX: usize = 4;
 const TWO: NonZeroU32 = NonZeroU32::new(2).expect("not zero");
 
@@ -24,9 +25,17 @@ pub(super) struct LostMajority<'a> {
     pub(super) survivor: &'a StoredLog,
 }
 
+/// A shard whose survivor is made the leader without a majority.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct ForcedShard<'a> {
+    pub(super) lost: LostMajority<'a>,
+    /// `Some` if the same write closes the log.
+    pub(super) closing: Option<Closing>,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Step<'a> {
-    Force(Vec<(LostMajority<'a>, Option<Closing>)>),
+    Force(Vec<ForcedShard<'a>>),
     /// Start a reshard that adds and removes these boundaries.
     Reshard {
         added: Vec<HashKey>,
@@ -37,8 +46,8 @@ pub(super) enum Step<'a> {
     Done,
 }
 
-/// A voter is lost only if its pod answers without its log. Nothing is decided while the pod of a voter is silent: it may
-/// have records that the others lack.
+/// The shards of `stream` that have lost their majority. A voter is lost only if its pod answers without its log.
+/// Nothing is decided while the pod of a voter does not answer, because it may have records that the others lack.
 pub(super) fn lost_majorities<'a>(
     stream: &'a Stream,
     volumes: &'a Volumes,
@@ -47,6 +56,7 @@ pub(super) fn lost_majorities<'a>(
     for log in volumes.logs_of(&stream.name) {
         replicas.entry(log.uid).or_default().push(log);
     }
+
     let lost = stream.shards.values().filter_map(|shard| {
         let logs = replicas
             .get(&shard.uid)
@@ -56,7 +66,7 @@ pub(super) fn lost_majorities<'a>(
         let answers = |voter: &ReplicaId| volumes.by_pod.contains_key(&voter.pod);
         let left = logs
             .iter()
-            .filter(|it| survivor.voters.contains(&it.holder));
+            .filter(|log| survivor.voters.contains(&log.holder));
         // The reshard creates such a log again by itself.
         let is_unused = shard.status == ShardStatus::Creating
             && survivor.summary.phase == ShardPhase::AwaitingActivation;
@@ -67,25 +77,34 @@ pub(super) fn lost_majorities<'a>(
     lost.collect()
 }
 
-/// An open shard is split first, so that its log can be closed in the same write that lets it lead. Its children are then
-/// merged again.
+/// The next step of a forced recovery. An open shard is split first, so that its log can be closed in the same write
+/// that makes its survivor the leader. Its children are then merged again.
 pub(super) fn next_step<'a>(stream: &'a Stream, volumes: &'a Volumes) -> Step<'a> {
     let mut forced = Vec::new();
     let mut open = Vec::new();
     for lost in lost_majorities(stream, volumes) {
         match lost.shard.status {
-            // No client has a position in these.
-            _ if stream.name.is_internal() => forced.push((lost, None)),
-            // Gateways may have issued positions in it. It is split like any open shard, once the catalog has opened it.
+            // No client has a position in the shards of an internal stream.
+            _ if stream.name.is_internal() => forced.push(ForcedShard {
+                lost,
+                closing: None,
+            }),
+            // Gateways may have issued positions in this shard. It is split like any open shard, once the catalog has
+            // opened it.
             ShardStatus::Creating if lost.shard.has_final_creation_time() => {}
-            ShardStatus::Creating => forced.push((lost, None)),
+            ShardStatus::Creating => forced.push(ForcedShard {
+                lost,
+                closing: None,
+            }),
             ShardStatus::Sealing if awaits_child_logs(stream, lost.shard, volumes) => {}
             ShardStatus::Open => open.push(lost.shard),
             ShardStatus::Sealing | ShardStatus::Closed { .. } => {
-                forced.push((lost, Some(closing(stream, lost.shard))));
+                let closing = Some(closing(stream, lost.shard));
+                forced.push(ForcedShard { lost, closing });
             }
         }
     }
+
     if !forced.is_empty() {
         return Step::Force(forced);
     }
@@ -97,9 +116,13 @@ pub(super) fn next_step<'a>(stream: &'a Stream, volumes: &'a Volumes) -> Step<'a
         && last.trigger() == Some(TRIGGER)
         && !added.is_empty()
     {
-        let (added, removed) = (Vec::new(), added.clone());
-        return Step::Reshard { added, removed };
+        // Merge the halves again.
+        return Step::Reshard {
+            added: Vec::new(),
+            removed: added.clone(),
+        };
     }
+
     let mut added = Vec::new();
     let mut removed = Vec::new();
     for shard in open.iter().take(CHANGED_BOUNDARIES_MAX) {
@@ -109,6 +132,7 @@ pub(super) fn next_step<'a>(stream: &'a Stream, volumes: &'a Volumes) -> Step<'a
             None => removed.push(shard.range.end().successor().unwrap_or(shard.range.start())),
         }
     }
+
     let mut pods = stream.shards.values().flat_map(|shard| &shard.replicas);
     if !open.is_empty() {
         Step::Reshard { added, removed }
@@ -119,10 +143,13 @@ pub(super) fn next_step<'a>(stream: &'a Stream, volumes: &'a Volumes) -> Step<'a
     }
 }
 
-/// Whether the reshard has yet to create a log. After the close, a missing one would count as lost.
+/// Whether the reshard has yet to create the log of a child. After `parent` is closed, a missing log would count as
+/// lost.
 fn awaits_child_logs(stream: &Stream, parent: &Shard, volumes: &Volumes) -> bool {
-    let all = stream.shards.values();
-    let mut children = all.filter(|it| it.parents().any(|id| id == parent.id));
+    let mut children = stream
+        .shards
+        .values()
+        .filter(|shard| shard.parents().any(|id| id == parent.id));
     children.any(|child| {
         let mut logs = volumes.logs_of(&stream.name);
         child.has_final_creation_time() && !logs.any(|log| log.uid == child.uid)
@@ -130,9 +157,10 @@ fn awaits_child_logs(stream: &Stream, parent: &Shard, volumes: &Volumes) -> bool
 }
 
 fn closing(stream: &Stream, parent: &Shard) -> Closing {
-    let all = stream.shards.values();
-    let children: Vec<_> = all
-        .filter(|it| it.parents().any(|id| id == parent.id))
+    let children: Vec<_> = stream
+        .shards
+        .values()
+        .filter(|shard| shard.parents().any(|id| id == parent.id))
         .collect();
     Closing {
         epoch: children.first().map_or(stream.epoch, |child| child.epoch),
@@ -140,19 +168,21 @@ fn closing(stream: &Stream, parent: &Shard) -> Closing {
     }
 }
 
-/// What a forced recovery keeps. A log that has its end lacks no record, so the others come first, the oldest one first.
+/// Describes what a forced recovery keeps. A closed log lacks no record, so the other logs come first, starting with
+/// the one that ends earliest.
 pub(super) fn describe(lost: &[LostMajority<'_>]) -> String {
-    let is_complete = |it: &LostMajority<'_>| it.survivor.summary.phase == ShardPhase::Closed;
-    let end = |it: &LostMajority<'_>| match it.survivor.summary.next_ordinal {
-        0 => it.shard.opened_at.unwrap_or(it.shard.created),
-        _ => it.survivor.summary.last_arrival,
+    let is_complete = |lost: &LostMajority<'_>| lost.survivor.summary.phase == ShardPhase::Closed;
+    let end = |lost: &LostMajority<'_>| match lost.survivor.summary.next_ordinal {
+        0 => lost.shard.opened_at.unwrap_or(lost.shard.created),
+        _ => lost.survivor.summary.last_arrival,
     };
+
     let mut sorted = lost.to_vec();
-    sorted.sort_by_key(|it| (is_complete(it), end(it)));
-    let named = sorted.iter().take(NAMED_MAX).map(|it| {
-        let id = it.shard.id;
-        let pod = &it.survivor.holder.pod;
-        let summary = &it.survivor.summary;
+    sorted.sort_by_key(|lost| (is_complete(lost), end(lost)));
+    let named = sorted.iter().take(NAMED_MAX).map(|lost| {
+        let id = lost.shard.id;
+        let pod = &lost.survivor.holder.pod;
+        let summary = &lost.survivor.summary;
         let count = summary.next_ordinal;
         match Time::from_millis(summary.last_arrival.as_millis()) {
             Ok(time) if count > 0 => {
@@ -165,8 +195,9 @@ pub(super) fn describe(lost: &[LostMajority<'_>]) -> String {
     if lost.len() > NAMED_MAX {
         parts.push(format!("{} more shards", lost.len() - NAMED_MAX));
     }
-    let earliest = sorted.first().filter(|it| !is_complete(it)).map(end);
-    let warning = match earliest.and_then(|it| Time::from_millis(it.as_millis()).ok()) {
+
+    let earliest = sorted.first().filter(|first| !is_complete(first)).map(end);
+    let warning = match earliest.and_then(|end| Time::from_millis(end.as_millis()).ok()) {
         Some(time) => format!("Records from {time} on may be lost, also acknowledged ones"),
         None => "These logs are closed and complete".to_owned(),
     };

@@ -9,6 +9,8 @@
 //! **Invariant:** nothing here deletes a log or discards a record without an annotation that asks for it.
 
 mod archived;
+mod controller;
+mod force_request;
 mod forced;
 mod incarnations;
 mod lineage;
@@ -20,12 +22,13 @@ mod rebuild;
 mod reconcile;
 mod unread;
 mod used_children;
+mod volumes;
 
 #[cfg(test)]
 mod reconcile_test;
 #[cfg(test)]
 mod recovery_test;
 
+pub use controller::RecoveryController;
 pub use rebuild::Start;
-pub use reconcile::RecoveryController;
 pub use used_children::without_used_children;

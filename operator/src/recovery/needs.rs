@@ -12,9 +12,9 @@ use anabranch_domain::{PodName, ShardId, ShardPhase};
 use anabranch_shard_api::Disk;
 use kube::ResourceExt as _;
 
-use super::forced::is_forced;
-use super::observe::Volumes;
+use super::force_request::is_forced;
 use super::unread::never_read_text;
+use super::volumes::Volumes;
 use crate::failures::overrule;
 use crate::health::conditions::list;
 
@@ -25,7 +25,7 @@ const KIND: ConditionType = ConditionType::RecoveryNeeded;
 pub(super) struct Need {
     pub(super) reason: Reason,
     pub(super) text: String,
-    /// Shards that get puts, and take none until then.
+    /// The shards to which puts are routed, but whose logs are closed. Those puts fail until the need is met.
     pub(super) closed: Vec<ShardId>,
 }
 
@@ -39,12 +39,12 @@ impl Need {
     }
 }
 
-/// The result of the last round. Streams have the name of their `DataStream` object.
+/// The result of the last round. Streams are identified by the name of their `DataStream` object.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
     pub(super) at: Option<Instant>,
     pub(super) needs: BTreeMap<String, Need>,
-    /// Streams with a volume that could not be read. What they needed before may still be so.
+    /// The streams with a volume that could not be read. Their earlier need may still exist.
     pub(super) unobserved: HashSet<String>,
     /// Claims of which nothing is known. `None` before the first list.
     pub(super) never_read: Option<Vec<String>>,
@@ -56,58 +56,74 @@ impl Findings {
         has_started_empty(object) && self.never_read.as_ref().is_some_and(Vec::is_empty)
     }
 
-    /// `conditions` are the next ones of `object`.
+    /// Sets or removes `RecoveryNeeded` in `conditions`, which are about to be written for `object`.
     pub(super) fn amend(&self, object: &DataStream, conditions: &mut Vec<Condition>, now: Time) {
         let (Some(never_read), Some(_)) = (&self.never_read, self.at) else {
             return;
         };
+
         let name = object.name_any();
         let generation = object.metadata.generation;
         let before = find(conditions, KIND).cloned();
         let unread = never_read_text(never_read).filter(|_| has_started_empty(object));
-        let may_last = before.is_some_and(|it| {
-            it.status == ConditionStatus::True
-                && (it.reason != Reason::DiskLost || holds(conditions, ConditionType::DataLost))
+        let may_last = before.is_some_and(|before| {
+            before.status == ConditionStatus::True
+                && (before.reason != Reason::DiskLost || holds(conditions, ConditionType::DataLost))
         });
+
         let need = self.needs.get(&name);
         match (need, unread) {
             (Some(need), unread) => {
-                let text = unread.map_or(need.text.clone(), |it| format!("{it}\n{}", need.text));
+                let text = unread.map_or(need.text.clone(), |unread| {
+                    format!("{unread}\n{}", need.text)
+                });
                 let update = ConditionUpdate::holds(KIND, need.reason, text);
                 record(conditions, update, generation, now);
             }
             (None, _) if may_last && self.unobserved.contains(&name) => {}
             (None, Some(text)) => record(conditions, unknown_need(text), generation, now),
-            (None, None) => conditions.retain(|it| it.kind != KIND),
+            (None, None) => conditions.retain(|condition| condition.kind != KIND),
         }
-        if let Some(need) = need.filter(|it| !it.closed.is_empty()) {
+        if let Some(need) = need.filter(|need| !need.closed.is_empty()) {
             let text = format!(
                 "puts to {} fail, because their logs are closed: see the condition RecoveryNeeded",
                 list(need.closed.iter().map(ToString::to_string))
             );
             let update = ConditionUpdate::does_not_hold(ConditionType::Ready, Reason::Unsafe, text);
-            let stored = object.status.as_ref().map_or(&[][..], |it| &it.conditions);
+            let stored = object
+                .status
+                .as_ref()
+                .map_or(&[][..], |status| &status.conditions);
             overrule(conditions, stored, update, generation, now);
         }
     }
 }
 
 fn has_started_empty(object: &DataStream) -> bool {
-    object.status.as_ref().and_then(|it| it.started_empty) == Some(true)
+    object
+        .status
+        .as_ref()
+        .and_then(|status| status.started_empty)
+        == Some(true)
 }
 
 pub(super) fn unknown_need(text: String) -> ConditionUpdate {
     ConditionUpdate::unknown(KIND, Reason::ReferenceNotFound, text)
 }
 
-/// The shards that get puts although their logs are closed.
+/// The shards to which puts are routed although their logs are closed.
 pub(super) fn closed_logs(stream: &Stream, volumes: &Volumes) -> Vec<ShardId> {
     let logs = volumes.logs_of(&stream.name);
-    let closed = logs.filter(|it| it.summary.phase == ShardPhase::Closed);
-    let closed: HashSet<_> = closed.map(|it| it.uid).collect();
-    let routable = stream.shards.values().filter(|it| it.status.is_routable());
-    let stuck = routable.filter(|it| closed.contains(&it.uid));
-    stuck.map(|it| it.id).collect()
+    let closed: HashSet<_> = logs
+        .filter(|log| log.summary.phase == ShardPhase::Closed)
+        .map(|log| log.uid)
+        .collect();
+    let routable = stream
+        .shards
+        .values()
+        .filter(|shard| shard.status.is_routable());
+    let stuck = routable.filter(|shard| closed.contains(&shard.uid));
+    stuck.map(|shard| shard.id).collect()
 }
 
 /// Whether the volumes of a stream are worth reading. `stream` is from before the pods have reported `disks`.
@@ -118,17 +134,19 @@ pub(super) fn may_need_recovery(
 ) -> bool {
     // A new disk can have an empty log of the shard, which the last voter has asked it to create.
     let status = object.status.as_ref();
-    let has_lost_data = status.is_some_and(|it| holds(&it.conditions, ConditionType::DataLost));
-    // That lasts a moment in any reshard, and for good if the objects are from a backup.
-    let awaits_opening = |it: &Shard| {
-        it.status == ShardStatus::Creating
-            && it.parent.is_some()
-            && disks.values().any(|disk| disk.shards.contains(&it.uid))
+    let has_lost_data =
+        status.is_some_and(|status| holds(&status.conditions, ConditionType::DataLost));
+    // A child has a log before it opens. That lasts a moment in any reshard, and forever if the objects are from a
+    // backup.
+    let awaits_opening = |shard: &Shard| {
+        shard.status == ShardStatus::Creating
+            && shard.parent.is_some()
+            && disks.values().any(|disk| disk.shards.contains(&shard.uid))
     };
-    let mut shards = stream.iter().flat_map(|it| it.shards.values());
+    let mut shards = stream.iter().flat_map(|stream| stream.shards.values());
     is_forced(object)
         || has_lost_data
-        || shards.any(|it| lacks_majority(it, disks) || awaits_opening(it))
+        || shards.any(|shard| lacks_majority(shard, disks) || awaits_opening(shard))
 }
 
 /// Whether half of the assigned pods answer without the log. That is also so while replicas are added.

@@ -11,18 +11,26 @@ use kube::ResourceExt as _;
 use kube::api::{Patch, PatchParams};
 use serde_json::json;
 
+use super::controller::RecoveryController;
 use super::incarnations::{Incarnation, incarnations};
-use super::observe::Volumes;
-use super::reconcile::RecoveryController;
+use super::volumes::Volumes;
 
+/// The number of entries in `status.orphanedLogs`.
 const LISTED_MAX: usize = 100;
+
+/// The logs of one stream that no `DataStream` uses.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Orphan<'a> {
+    pub(super) stream: &'a StreamName,
+    pub(super) incarnation: Incarnation<'a>,
+}
 
 /// The logs that are not `in_use`, by stream. Pure.
 pub(super) fn orphans<'a>(
     volumes: &'a Volumes,
     in_use: &HashSet<ShardUid>,
     origins: &BTreeMap<String, Vec<ShardOrigin>>,
-) -> Vec<(&'a StreamName, Incarnation<'a>)> {
+) -> Vec<Orphan<'a>> {
     let mut by_name = BTreeMap::<&StreamName, Vec<&StoredLog>>::new();
     for log in volumes.logs().filter(|log| !in_use.contains(&log.uid)) {
         by_name.entry(&log.stream).or_default().push(log);
@@ -30,30 +38,43 @@ pub(super) fn orphans<'a>(
     let mut all = Vec::new();
     for (name, logs) in by_name {
         let origins = origins.get(name.as_str()).map_or(&[][..], Vec::as_slice);
-        all.extend(incarnations(logs, origins).into_iter().map(|it| (name, it)));
+        all.extend(
+            incarnations(logs, origins)
+                .into_iter()
+                .map(|incarnation| Orphan {
+                    stream: name,
+                    incarnation,
+                }),
+        );
     }
     all
 }
 
-/// Keeps the `previous` entries of pods that do not answer. A full list prefers the names of existing `streams`, whose conditions
-/// ask for a deletion. Pure.
+/// Builds `status.orphanedLogs`. It keeps the `previous` entries of pods that do not answer. If the list is full, it
+/// prefers the names of existing `streams`, because their conditions ask for a deletion. Pure.
 pub(super) fn listing(
-    orphans: &[(&StreamName, Incarnation<'_>)],
+    orphans: &[Orphan<'_>],
     previous: &[OrphanedLogs],
     silent: &BTreeSet<PodName>,
     streams: &BTreeSet<String>,
 ) -> Vec<OrphanedLogs> {
-    let is_silent = |pod: &String| silent.iter().any(|it| it.as_str() == pod);
-    let kept = previous.iter().filter(|it| it.pods.iter().any(is_silent));
+    let is_silent = |pod: &String| silent.iter().any(|silent_pod| silent_pod.as_str() == pod);
+    let kept = previous
+        .iter()
+        .filter(|entry| entry.pods.iter().any(is_silent));
     let mut all: Vec<_> = kept.cloned().collect();
-    for (name, found) in orphans {
+    for Orphan {
+        stream,
+        incarnation: found,
+    } in orphans
+    {
         let id = found.uid.to_string();
         let shards: BTreeSet<_> = found.logs.iter().map(|log| log.uid).collect();
         let pods: BTreeSet<_> = found.logs.iter().map(|log| &log.holder.pod).collect();
-        if all.iter().all(|it| it.id != id) {
+        if all.iter().all(|entry| entry.id != id) {
             all.push(OrphanedLogs {
                 id,
-                stream_name: name.to_string(),
+                stream_name: stream.to_string(),
                 shards: u32::try_from(shards.len()).unwrap_or(u32::MAX),
                 pods: pods.into_iter().map(ToString::to_string).collect(),
                 checksums: checksums(found),
@@ -61,15 +82,17 @@ pub(super) fn listing(
             });
         }
     }
+
     all.sort_by(|one, other| (&one.stream_name, &one.id).cmp(&(&other.stream_name, &other.id)));
     if all.len() > LISTED_MAX {
-        all.sort_by_key(|it| !streams.contains(&it.stream_name));
+        all.sort_by_key(|entry| !streams.contains(&entry.stream_name));
         all.truncate(LISTED_MAX);
     }
     all
 }
 
-/// By pod, so that they can be compared while some pods do not answer. Shard UIDs are random.
+/// The sum of the shard UIDs on each pod. The UIDs are random, so a sum identifies a set of logs. The sums are by pod,
+/// so that they can be compared while some pods do not answer.
 fn checksums(found: &Incarnation<'_>) -> BTreeMap<String, String> {
     let mut sums = BTreeMap::<String, u128>::new();
     for log in &found.logs {
@@ -85,10 +108,13 @@ fn last_write(found: &Incarnation<'_>) -> Option<Time> {
     Time::from_millis(found.last_write()?.as_millis()).ok()
 }
 
-/// Whether the status shows all logs and writes of `found`. The annotation can be older than they are: it waits for silent pods, and
-/// backups have it. The stream can have lost its `DataStream` meanwhile, so that all its logs are orphaned now. Pure.
+/// Whether the status shows all logs and writes of `found`. The annotation that asks for a deletion can be older than
+/// they are, because it waits for unreachable pods and is part of backups. The stream can have lost its `DataStream`
+/// meanwhile, so that all its logs are orphaned now. Pure.
 pub(super) fn is_shown(found: &Incarnation<'_>, listed: &[OrphanedLogs]) -> bool {
-    let entry = listed.iter().find(|it| it.id == found.uid.to_string());
+    let entry = listed
+        .iter()
+        .find(|entry| entry.id == found.uid.to_string());
     entry.is_some_and(|entry| {
         let is_listed = |(pod, sum)| entry.checksums.get(&pod) == Some(&sum);
         last_write(found) <= entry.last_write && checksums(found).into_iter().all(is_listed)
@@ -96,27 +122,32 @@ pub(super) fn is_shown(found: &Incarnation<'_>, listed: &[OrphanedLogs]) -> bool
 }
 
 impl RecoveryController {
-    /// `silent` are the pods with a volume whose logs `orphans` lacks.
+    /// Writes `status.orphanedLogs` of `pool`. `silent` are the pods whose volumes could not be read for `orphans`.
     pub(super) async fn list_orphans(
         &self,
         pool: &ShardPool,
-        orphans: &[(&StreamName, Incarnation<'_>)],
+        orphans: &[Orphan<'_>],
         silent: &BTreeSet<PodName>,
     ) -> anyhow::Result<()> {
         let previous = pool
             .status
             .as_ref()
-            .and_then(|it| it.orphaned_logs.as_ref());
+            .and_then(|status| status.orphaned_logs.as_ref());
         if previous.is_none() && !silent.is_empty() {
             return Ok(());
         }
-        let streams = self.catalog.data_streams().into_iter();
-        let streams = streams.filter_map(|it| it.spec.stream_name.or(it.metadata.name));
+
+        let streams = self
+            .context
+            .catalog
+            .data_streams()
+            .into_iter()
+            .filter_map(|object| object.spec.stream_name.or(object.metadata.name));
         let listed = previous.map_or(&[][..], Vec::as_slice);
         let current = listing(orphans, listed, silent, &streams.collect());
         if previous != Some(&current) {
             let patch = Patch::Merge(json!({ "status": { "orphanedLogs": current } }));
-            let pools = self.api::<ShardPool>();
+            let pools = self.context.api::<ShardPool>();
             let params = PatchParams::default();
             pools
                 .patch_status(&pool.name_any(), &params, &patch)
@@ -125,40 +156,55 @@ impl RecoveryController {
         Ok(())
     }
 
-    /// The annotation stays until the pods of all listed logs have answered.
+    /// Deletes the orphaned logs with the ID `id`. The annotation that asks for it stays until the pods of all listed
+    /// logs have answered.
     pub(super) async fn delete_orphans(
         &self,
         pool: &ShardPool,
         id: &str,
-        orphans: &[(&StreamName, Incarnation<'_>)],
+        orphans: &[Orphan<'_>],
         silent: &BTreeSet<PodName>,
     ) -> anyhow::Result<()> {
-        let status = pool.status.as_ref();
-        let listed = status.and_then(|it| it.orphaned_logs.as_deref());
-        let listed = listed.unwrap_or_default();
-        let named = orphans.iter().find(|(_, it)| it.uid.to_string() == id);
-        if named.is_some_and(|(_, found)| !is_shown(found, listed)) {
+        let listed = pool
+            .status
+            .as_ref()
+            .and_then(|status| status.orphaned_logs.as_deref())
+            .unwrap_or_default();
+        let named = orphans
+            .iter()
+            .find(|orphan| orphan.incarnation.uid.to_string() == id);
+        if named.is_some_and(|orphan| !is_shown(&orphan.incarnation, listed)) {
             let text = format!(
                 "nothing deleted: the logs of {id} are not those that status.orphanedLogs showed. Read it again, and repeat the command"
             );
             self.report(pool, "LogsNotFound", text);
             return Ok(self.remove_annotation(pool, labels::DELETE_LOGS).await?);
         }
-        if let Some((stream, found)) = named {
+
+        if let Some(Orphan {
+            stream,
+            incarnation: found,
+        }) = named
+        {
             for log in &found.logs {
-                self.remote.delete_log(log).await?;
+                self.volumes.delete_log(log).await?;
             }
-            self.catalog.delete_retained_shards(found.uid).await?;
+            self.context
+                .catalog
+                .recovery()
+                .delete_retained_shards(found.uid)
+                .await?;
             let text = format!(
                 "deleted {} orphaned logs of stream {stream}",
                 found.logs.len()
             );
             self.report(pool, "LogsDeleted", text);
         }
+
         let pods: Vec<_> = listed
             .iter()
-            .filter(|it| it.id == id)
-            .flat_map(|it| &it.pods)
+            .filter(|entry| entry.id == id)
+            .flat_map(|entry| &entry.pods)
             .collect();
         if named.is_none() && pods.is_empty() {
             let text = format!("nothing deleted: {id} is no id of status.orphanedLogs");
@@ -166,7 +212,7 @@ impl RecoveryController {
         }
         if !silent
             .iter()
-            .any(|pod| pods.iter().any(|it| *it == pod.as_str()))
+            .any(|pod| pods.iter().any(|listed| *listed == pod.as_str()))
         {
             self.remove_annotation(pool, labels::DELETE_LOGS).await?;
         }

@@ -19,36 +19,37 @@ use serde_json::json;
 use tokio::sync::OnceCell;
 
 use super::archived::{self, may_lack_archive, missing_parents};
-use super::forced::{force_command, is_forced};
+use super::controller::{RecoveryController, VolumeScan};
+use super::force_request::{force_command, is_forced};
 use super::incarnations::{Incarnation, incarnations};
 use super::lineage::{Gap, Lineage, Sources, outdated_children, rebuild};
 use super::needs::unknown_need;
-use super::observe::Volumes;
-use super::reconcile::RecoveryController;
 use super::unread::{Inventory, NewStream, never_read_text};
-use crate::disks::DiskReport;
+use super::volumes::Volumes;
 use crate::pools::has_volume;
 
 /// Whether a `DataStream` without a stream UID can start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Start {
-    /// Its `Shard` objects, if it has any, are those of the volumes. With the creation time of the stream, if known.
+    /// The stream can start. Its `Shard` objects, if it has any, match the volumes. The value is its creation time, if
+    /// that is known.
     Ready(Option<Timestamp>),
-    /// With the text for the condition.
+    /// The stream has to wait. The text is for the condition.
     Waiting(String),
-    /// The stream names a pool, and claims of its own pool are left. With their size.
+    /// The stream names another pool, but claims of its own pool are left. The value is their size.
     NeedsOwnPool(String),
-    /// With a text that says what to do.
+    /// The stream cannot start. The text says what to do.
     Refused(String),
 }
 
-/// The volumes of the namespace, read once for all new streams.
-#[derive(Debug)]
-pub(super) struct Survey {
-    inventory: Arc<Inventory>,
-    report: Option<Arc<DiskReport>>,
-    /// The logs, once a disk has the name of a new stream.
-    volumes: OnceCell<Volumes>,
+/// What exists of a stream that has not started.
+#[derive(Clone, Copy)]
+struct Remains<'a> {
+    stream: &'a StreamName,
+    objects: &'a ShardObjects,
+    volumes: &'a Volumes,
+    /// The pods that do not answer, and may have more records.
+    silent: &'a BTreeSet<PodName>,
 }
 
 impl RecoveryController {
@@ -58,34 +59,44 @@ impl RecoveryController {
         let name = object.name_any();
         let spec = DesiredStream::of(object)?;
         let stream: StreamName = spec.stream_name.parse()?;
-        // The adoption reports objects of another stream. Own ones are from an interrupted creation.
-        let retained = self.catalog.retained_shards(&name)?;
+        // The adoption reports `Shard` objects that belong to another stream. Objects that the stream owns already are
+        // from an interrupted creation.
+        let retained = self.context.catalog.recovery().retained_shards(&name)?;
         let is_foreign = retained
             .iter()
-            .any(|it| it.object != name || it.stream != stream);
-        let objects = self.catalog.shard_objects(object);
-        let Some(objects) = objects.filter(|it| !it.are_own && !is_foreign) else {
+            .any(|shard| shard.object != name || shard.stream != stream);
+        let objects = self.context.catalog.recovery().shard_objects(object);
+        let Some(objects) = objects.filter(|objects| !objects.are_own && !is_foreign) else {
             return Ok(Start::Ready(None));
         };
-        let survey = self.survey().await?;
+
+        let scan = self.scan().await?;
         let no_disks = BTreeMap::new();
         let no_volumes = Volumes::default();
-        let disks = survey.report.as_ref().map_or(&no_disks, |it| &it.disks);
+        let disks = scan
+            .report
+            .as_ref()
+            .map_or(&no_disks, |report| &report.disks);
         let holds = |disk: &Disk| disk.streams.contains(stream.as_str());
         let volumes = if disks.values().any(holds) {
-            // Any of them may know that a log is that of a deleted shard.
+            // Read all pods, because any of them may know that a log belongs to a deleted shard.
             let read = || self.read_volumes(disks.keys().cloned().collect());
-            survey.volumes.get_or_init(read).await
+            scan.volumes.get_or_init(read).await
         } else {
             &no_volumes
         };
+
         let new = NewStream {
             object: &name,
             stream: stream.as_str(),
             pool,
         };
-        let assigned = objects.shards.iter().flat_map(|it| &it.replicas).collect();
-        let mut unread = survey
+        let assigned = objects
+            .shards
+            .iter()
+            .flat_map(|shard| &shard.replicas)
+            .collect();
+        let mut unread = scan
             .inventory
             .unread(new, &assigned, |pod| disks.contains_key(pod));
         let unlisted = disks
@@ -95,6 +106,7 @@ impl RecoveryController {
         if let Some(size) = unread.own_size {
             return Ok(Start::NeedsOwnPool(size));
         }
+
         if let Some((pool, claims)) = unread.without_pool.first_key_value() {
             return Ok(Start::Refused(format!(
                 "the volumes of ShardPool {pool} have records of this stream, but that pool does not exist. Create it, and the \
@@ -102,13 +114,23 @@ impl RecoveryController {
                 claims.join(" ")
             )));
         }
-        let found = (&stream, &objects, volumes);
-        let start = self.start_from(object, found, &unread.silent, &survey.inventory);
-        let start = start.await?;
-        let never_read = survey.inventory.never_read(|pod| disks.contains_key(pod));
+
+        let remains = Remains {
+            stream: &stream,
+            objects: &objects,
+            volumes,
+            silent: &unread.silent,
+        };
+        let start = self.start_from(object, remains, &scan.inventory).await?;
+        let never_read = scan.inventory.never_read(|pod| disks.contains_key(pod));
         if let Some(text) = never_read_text(&never_read)
             && start == Start::Ready(None)
-            && self.catalog.retained_shards(&name)?.is_empty()
+            && self
+                .context
+                .catalog
+                .recovery()
+                .retained_shards(&name)?
+                .is_empty()
             && !self.warn_of_empty_start(object, text).await?
         {
             return Ok(Start::Waiting("the DataStream is changing".to_owned()));
@@ -119,36 +141,49 @@ impl RecoveryController {
     /// Writes the condition before the stream starts, so that no restart loses it. Returns false if the object has changed.
     async fn warn_of_empty_start(&self, object: &DataStream, text: String) -> anyhow::Result<bool> {
         let status = object.status.as_ref();
-        let mut conditions = status.map(|it| it.conditions.clone()).unwrap_or_default();
+        let mut conditions = status
+            .map(|status| status.conditions.clone())
+            .unwrap_or_default();
         let update = unknown_need(text.clone());
         let generation = object.metadata.generation;
         let now = Time::from_millis(SystemClock.now().as_millis())?;
         record(&mut conditions, update, generation, now);
         let status = json!({ "conditions": conditions, "startedEmpty": true });
-        let is_written = self.catalog.try_write_status(object, status).await?;
+        let is_written = self
+            .context
+            .catalog
+            .streams()
+            .try_write_status(object, status)
+            .await?;
         if is_written {
             self.report(object, "VolumesNotRead", text);
         }
         Ok(is_written)
     }
 
-    /// `silent` are the pods that may have more records.
+    /// Decides whether the stream can start from its `remains`, and writes the `Shard` objects for that.
     async fn start_from(
         &self,
         object: &DataStream,
-        (stream, objects, volumes): (&StreamName, &ShardObjects, &Volumes),
-        silent: &BTreeSet<PodName>,
+        remains: Remains<'_>,
         inventory: &Inventory,
     ) -> anyhow::Result<Start> {
+        let Remains {
+            stream,
+            objects,
+            volumes,
+            silent,
+        } = remains;
         let spec = DesiredStream::of(object)?;
         let found = self.incarnation(volumes, stream, objects.stream_uid);
         let waiting = || {
-            let pods: Vec<_> = silent.iter().map(PodName::as_str).collect();
-            let pods = pods.join(", ");
+            let names: Vec<_> = silent.iter().map(PodName::as_str).collect();
+            let pods = names.join(", ");
             Start::Waiting(format!(
                 "waiting for {pods}: their volumes may have records of this stream"
             ))
         };
+
         // With objects, a majority of each shard is enough.
         if !silent.is_empty() && (objects.shards.is_empty() || found.is_none()) {
             return Ok(waiting());
@@ -157,8 +192,12 @@ impl RecoveryController {
             let known: HashSet<_> = objects.shards.iter().map(|shard| shard.uid).collect();
             let is_known = volumes.logs_of(stream).all(|log| known.contains(&log.uid));
             // Only the logs tell whether a split or merge is still running.
-            let open = objects.shards.iter().filter(|it| !it.status.is_closed());
-            let open: HashSet<_> = open.map(|it| it.id).collect();
+            let open: HashSet<_> = objects
+                .shards
+                .iter()
+                .filter(|shard| !shard.status.is_closed())
+                .map(|shard| shard.id)
+                .collect();
             let mut parents = objects.shards.iter().flat_map(Shard::parents);
             let is_complete = !parents.any(|id| open.contains(&id));
             let text = format!(
@@ -170,6 +209,7 @@ impl RecoveryController {
                 Start::Waiting(text)
             });
         }
+
         let Some(found) = found else {
             return Ok(Start::Ready(None));
         };
@@ -179,14 +219,16 @@ impl RecoveryController {
                 "the volumes have records of this stream, but {problem}. To start empty: {command}"
             ))
         };
+
         let retention = found.entries().map(|entry| entry.retention_hours).max();
         if let Some(hours) =
-            retention.filter(|it| objects.shards.is_empty() && *it > spec.retention_hours)
+            retention.filter(|hours| objects.shards.is_empty() && *hours > spec.retention_hours)
         {
             return Ok(refused(&format!(
                 "their retention is {hours}h. Set retention to that, and lower it later"
             )));
         }
+
         let shards = self
             .with_archived(&objects.shards, found.uid, volumes)
             .await?;
@@ -196,31 +238,33 @@ impl RecoveryController {
             Err(gap) => return Ok(refused(&advice(gap, object))),
         };
         if !self
-            .write(object, objects, (stream, found.uid), &lineage)
+            .write_shards(object, objects, stream, found.uid, &lineage)
             .await?
         {
             return Ok(Start::Waiting("the Shard objects are changing".to_owned()));
         }
         Ok(Start::Ready(
-            found.entries().map(|it| it.stream_created).min(),
+            found.entries().map(|entry| entry.stream_created).min(),
         ))
     }
 
-    /// Adds what the objects of a running stream lack. Returns the text for the condition if the volumes do not allow it.
-    /// With `is_broken`, also corrects objects without adding one.
+    /// Adds the `Shard` objects that a running stream lacks. If the stream `is_broken`, this also corrects objects when
+    /// none is missing. Returns the text for the condition if the volumes do not allow a repair.
     pub(super) async fn repair(
         &self,
         object: &DataStream,
-        (stream, uid): (&StreamName, StreamUid),
+        stream: &StreamName,
+        uid: StreamUid,
         volumes: &Volumes,
         is_broken: bool,
     ) -> anyhow::Result<Option<String>> {
         let (Some(objects), Some(found)) = (
-            self.catalog.shard_objects(object),
+            self.context.catalog.recovery().shard_objects(object),
             self.incarnation(volumes, stream, Some(uid)),
         ) else {
             return Ok(None);
         };
+
         let known: HashSet<_> = objects.shards.iter().map(|shard| shard.uid).collect();
         let outdated = |shards: &[Shard]| outdated_children(shards, &found.logs).len();
         let outdated_before = outdated(&objects.shards);
@@ -234,11 +278,13 @@ impl RecoveryController {
         {
             return Ok(None);
         }
+
         let shards = self.with_archived(&objects.shards, uid, volumes).await?;
         let lacks_archives = archived::count(&shards) > archived::count(&objects.shards);
         if is_current && !lacks_archives {
             return Ok(None);
         }
+
         let lineage = match lineage(object, &shards, &found, volumes, retention) {
             Ok(lineage) => lineage,
             Err(gap) => {
@@ -251,19 +297,24 @@ impl RecoveryController {
         let is_needed = is_broken
             || lacks_archives
             || outdated(&lineage.shards) < outdated_before
-            || lineage.shards.iter().any(|it| !known.contains(&it.uid));
+            || lineage
+                .shards
+                .iter()
+                .any(|shard| !known.contains(&shard.uid));
         if is_needed
             && self
-                .write(object, &objects, (stream, uid), &lineage)
+                .write_shards(object, &objects, stream, uid, &lineage)
                 .await?
         {
             let shards: BTreeSet<_> = lineage.shards.iter().map(|shard| shard.uid).collect();
             let created = object
                 .status
                 .as_ref()
-                .and_then(|it| it.stream_creation_timestamp);
-            let created = created.map(|time| Timestamp::from_millis(time.as_millis()));
-            self.catalog
+                .and_then(|status| status.stream_creation_timestamp)
+                .map(|time| Timestamp::from_millis(time.as_millis()));
+            self.context
+                .catalog
+                .recovery()
                 .adopt(&object.name_any(), &shards, created)
                 .await?;
         }
@@ -278,32 +329,49 @@ impl RecoveryController {
         uid: Option<StreamUid>,
     ) -> Option<Incarnation<'a>> {
         volumes.logs_of(stream).next()?;
-        let origins = self.catalog.shard_origins().remove(stream.as_str());
+        let origins = self
+            .context
+            .catalog
+            .recovery()
+            .shard_origins()
+            .remove(stream.as_str());
         let all = incarnations(volumes.logs_of(stream), &origins.unwrap_or_default());
-        let mut all = all.into_iter();
-        all.rfind(|it| uid.map_or_else(|| it.was_used(), |uid| it.uid == uid))
+        all.into_iter()
+            .rfind(|found| uid.map_or_else(|| found.was_used(), |uid| found.uid == uid))
     }
 
-    /// Returns whether the objects are those of `lineage` now.
-    async fn write(
+    /// Writes the `Shard` objects of `lineage`, and reports the difference in an event. Returns whether they were
+    /// written.
+    async fn write_shards(
         &self,
         object: &DataStream,
         before: &ShardObjects,
-        stream: (&StreamName, StreamUid),
+        stream: &StreamName,
+        uid: StreamUid,
         lineage: &Lineage,
     ) -> anyhow::Result<bool> {
         let is_written = self
+            .context
             .catalog
-            .recover_shards(object, before, stream, &lineage.shards);
-        if !is_written.await? {
+            .recovery()
+            .recover_shards(object, before, stream, uid, &lineage.shards)
+            .await?;
+        if !is_written {
             return Ok(false);
         }
-        let closed = |shards: &[Shard]| shards.iter().filter(|it| it.status.is_closed()).count();
+
+        let closed = |shards: &[Shard]| {
+            shards
+                .iter()
+                .filter(|shard| shard.status.is_closed())
+                .count()
+        };
         let all = lineage.shards.len();
         let closed_now = closed(&lineage.shards);
         if (all, closed_now) == (before.shards.len(), closed(&before.shards)) {
             return Ok(true);
         }
+
         let mut text = format!(
             "the volumes have {all} shards, of which {closed_now} are closed. The Shard objects had {} and {}",
             before.shards.len(),
@@ -320,26 +388,28 @@ impl RecoveryController {
         Ok(true)
     }
 
-    async fn survey(&self) -> anyhow::Result<Arc<Survey>> {
-        let mut known = self.survey.lock().await;
-        if let Some(survey) = &*known {
-            return Ok(Arc::clone(survey));
+    /// Reads the claims and the disks, once for each reconcile.
+    async fn scan(&self) -> anyhow::Result<Arc<VolumeScan>> {
+        let mut known = self.scan.lock().await;
+        if let Some(scan) = &*known {
+            return Ok(Arc::clone(scan));
         }
         let inventory = self.inventory().await?;
         let report = if inventory.claims.iter().any(has_volume) {
-            Some(self.disks.refresh().await)
+            Some(self.context.disks.refresh().await)
         } else {
             None
         };
-        let survey = Arc::new(Survey {
+        let scan = Arc::new(VolumeScan {
             inventory,
             report,
             volumes: OnceCell::new(),
         });
-        Ok(Arc::clone(known.insert(survey)))
+        Ok(Arc::clone(known.insert(scan)))
     }
 }
 
+/// Rebuilds the shards of `found`, with what the annotations of `object` supply and accept.
 fn lineage(
     object: &DataStream,
     objects: &[Shard],
@@ -347,17 +417,18 @@ fn lineage(
     volumes: &Volumes,
     retention_hours: u32,
 ) -> Result<Lineage, Gap> {
-    let given = object.annotations().get(labels::SEQUENCE_NUMBERS);
-    let given = given
+    let given = object
+        .annotations()
+        .get(labels::SEQUENCE_NUMBERS)
         .into_iter()
-        .flat_map(|it| it.split(','))
+        .flat_map(|list| list.split(','))
         .map(str::trim);
     let numbers = given
         .clone()
-        .filter_map(|it| it.parse::<ClientSequenceNumber>().ok()?.number());
+        .filter_map(|text| text.parse::<ClientSequenceNumber>().ok()?.number());
     rebuild(Sources {
         numbers: &numbers.collect::<Vec<_>>(),
-        accepts_estimates: given.into_iter().any(|it| it == labels::ESTIMATE),
+        accepts_estimates: given.into_iter().any(|word| word == labels::ESTIMATE),
         objects,
         logs: &found.logs,
         deleted: &volumes.deleted,
@@ -366,6 +437,7 @@ fn lineage(
     })
 }
 
+/// Describes `gap`, and what the user can do about it.
 fn advice(gap: Gap, object: &DataStream) -> String {
     let advice = format!("{gap}. Restore the other volumes, and let the pool have a pod for each");
     match gap {
@@ -383,16 +455,17 @@ fn advice(gap: Gap, object: &DataStream) -> String {
     }
 }
 
-/// Deletes the logs of `found` in each of the `pools` that has some.
+/// The command that deletes the logs of `found` in each of the `pools` that has some.
 pub(super) fn delete_command(found: &Incarnation<'_>, pools: &[ShardPool]) -> String {
     let sets: HashSet<_> = found
         .logs
         .iter()
-        .map(|it| it.holder.pod.stateful_set())
+        .map(|log| log.holder.pod.stateful_set())
         .collect();
-    let pools = pools.iter().map(ShardPool::name_any);
     let pools: Vec<_> = pools
-        .filter(|it| sets.contains(set_name(it).as_str()))
+        .iter()
+        .map(ShardPool::name_any)
+        .filter(|pool| sets.contains(set_name(pool).as_str()))
         .collect();
     format!(
         "kubectl annotate shardpool {} {}={}",

@@ -2,20 +2,22 @@
 
 use std::sync::{Arc, Mutex};
 
-use anabranch_catalog_kube::{CatalogConfig, KubernetesCatalog, NewStreamDefaults, Role};
+use anabranch_catalog_kube::{
+    CatalogConfig, KubernetesCatalog, NewStreamDefaults, OperatorCatalog, Role,
+};
 use anabranch_crds::{DataStream, DataStreamSpec, ShardPool, ShardPoolSpec};
 use anabranch_domain::catalog::Account;
 use anabranch_domain::quota::Limits;
 use anabranch_net::connector_for;
 use anabranch_process::SystemClock;
-use anabranch_shard_api::{KeyFile, KnownAddresses, PodAddresses, RemoteShards};
+use anabranch_shard_api::{KnownAddresses, PodAddresses, ShardPods};
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::sync::CancellationToken;
 
 use super::{RecoveryController, Start};
-use crate::disks::DiskMonitor;
+use crate::context::Context;
 use crate::events::EventRecorder;
 use crate::failures::Failures;
 use crate::pools::claim_fixture::made_by_hand;
@@ -99,33 +101,29 @@ async fn controller() -> (RecoveryController, Arc<Mutex<Server>>, Arc<Failures>)
     let account = Account::new(id.expect("an account"), region.expect("a region"));
     let clock = Arc::new(SystemClock);
     let limits = Limits::unlimited();
-    let catalog = Arc::new(KubernetesCatalog::new(
+    let catalog = Arc::new(OperatorCatalog::new(KubernetesCatalog::new(
         client.clone(),
         config,
         clock,
         account,
         limits,
-    ));
+    )));
     let known = Arc::new(KnownAddresses::new(namespace.clone(), 1));
     let addresses = PodAddresses::Known(Arc::clone(&known));
-    let keys = KeyFile::none().ring();
-    let remote = Arc::new(RemoteShards::with_connector(
-        connector_for(None),
-        addresses,
-        keys,
-    ));
-    let disks = Arc::new(DiskMonitor::new(
-        Arc::clone(&catalog),
-        Arc::clone(&remote),
-        known,
-    ));
-    disks.refresh().await;
+    let pods = ShardPods::with_connector(connector_for(None), addresses);
     let (events, _) = EventRecorder::new(client.clone(), "operator", CancellationToken::new());
     let failures = Arc::new(Failures::default());
-    let place = (client, namespace);
-    let controller =
-        RecoveryController::new(place, catalog, remote, disks, events, Arc::clone(&failures));
-    (controller, server, failures)
+    let context = Context::new(
+        client,
+        namespace,
+        catalog,
+        pods,
+        known,
+        events,
+        Arc::clone(&failures),
+    );
+    context.disks.refresh().await;
+    (RecoveryController::new(Arc::new(context)), server, failures)
 }
 
 #[tokio::test]

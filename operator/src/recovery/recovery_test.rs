@@ -16,7 +16,7 @@ use anabranch_domain::{
     StreamUid, Timestamp,
 };
 use anabranch_shard_api::{
-    CatalogEntry, LogsError, ShardLogs, ShardSummary, ShardTarget, StoredLog, StoredLogs,
+    CatalogEntry, EntryId, LogsError, ShardLogs, ShardSummary, ShardTarget, StoredLog, StoredLogs,
 };
 use futures_util::future::BoxFuture;
 use proptest::prelude::*;
@@ -26,8 +26,9 @@ use super::incarnations::{Incarnation, incarnations};
 use super::lineage::outdated_children;
 use super::lineage::{Gap, Lineage, Sources, rebuild};
 use super::majority::{Step, TRIGGER, describe, lost_majorities, next_step};
-use super::observe::Volumes;
-use super::orphans::{is_shown, listing, orphans};
+use super::orphans::{Orphan, is_shown, listing, orphans};
+use super::used_children::CheckedPlacements;
+use super::volumes::Volumes;
 use super::without_used_children;
 
 const MIDDLE: u128 = 1 << 127;
@@ -191,7 +192,7 @@ impl History {
                     children: children.map(|child| child.id).collect(),
                 },
                 voters: (0..3).map(replica).collect(),
-                last_entry: (1, 5),
+                last_entry: EntryId { term: 1, index: 5 },
             }
         };
         let shards = stream.shards.values();
@@ -516,7 +517,7 @@ fn only_a_majority_of_intact_logs_shows_that_a_child_has_no_record() {
     assert!(rebuilt_exactly(&backup, &logs, &[]).is_ok());
     let unknown = Err(Gap::UnknownTime(id(2), 1));
     assert_eq!(rebuilt_exactly(&backup, &logs[..7], &[]), unknown);
-    (logs[8].voters, logs[8].last_entry) = (Vec::new(), (0, 0));
+    (logs[8].voters, logs[8].last_entry) = (Vec::new(), EntryId::default());
     assert_eq!(rebuilt_exactly(&[], &logs, &[]), unknown, "damaged");
 }
 
@@ -565,7 +566,7 @@ fn a_forced_recovery_neither_closes_before_the_children_exist_nor_continues_an_a
     let step = |logs: &[StoredLog]| {
         let left = volumes(logs, &[0, 1, 2], &[1, 2]);
         match next_step(history.stream(), &left) {
-            Step::Force(forced) => forced.iter().map(|it| it.0.shard.id).collect(),
+            Step::Force(forced) => forced.iter().map(|it| it.lost.shard.id).collect(),
             _ => Vec::new(),
         }
     };
@@ -655,7 +656,10 @@ async fn children_get_their_first_pods_only_while_the_log_of_their_parent_is_ope
         (Some(ShardPhase::Closed), 1, Some("is closed")),
         (None, 1, Some("does not answer")),
     ] {
-        let (placed, held) = without_used_children(&InPhase(phase), &history.snapshot, &all).await;
+        let CheckedPlacements {
+            allowed: placed,
+            held,
+        } = without_used_children(&InPhase(phase), &history.snapshot, &all).await;
         assert_eq!(placed, all[..count]);
         assert_eq!(held.len(), usize::from(problem.is_some()));
         for (held, problem) in held.iter().zip(problem) {
@@ -678,17 +682,26 @@ fn a_command_deletes_no_more_logs_than_its_author_could_see() {
     let in_use = logs.iter().filter(|it| it.is_child).map(|it| it.uid);
     let leftover = orphans(&volumes, &in_use.collect(), &no_origins);
     let shown = listing(&leftover, &[], &BTreeSet::new(), &BTreeSet::new());
-    assert!(is_shown(&leftover[0].1, &shown));
+    assert!(is_shown(&leftover[0].incarnation, &shown));
     let all = orphans(&volumes, &HashSet::new(), &no_origins);
-    assert!(!is_shown(&all[0].1, &shown), "the DataStream is lost since");
     assert!(
-        !is_shown(&all[0].1, &[]),
+        !is_shown(&all[0].incarnation, &shown),
+        "the DataStream is lost since"
+    );
+    assert!(
+        !is_shown(&all[0].incarnation, &[]),
         "the pool is restored with the annotation"
     );
     let changed = |change: fn(&mut StoredLog)| {
-        let mut logs: Vec<_> = leftover[0].1.logs.iter().copied().cloned().collect();
+        let mut logs: Vec<_> = leftover[0]
+            .incarnation
+            .logs
+            .iter()
+            .copied()
+            .cloned()
+            .collect();
         logs.iter_mut().for_each(change);
-        let uid = leftover[0].1.uid;
+        let uid = leftover[0].incarnation.uid;
         let logs = logs.iter().collect();
         is_shown(&Incarnation { uid, logs }, &shown)
     };
@@ -702,7 +715,7 @@ fn a_command_deletes_no_more_logs_than_its_author_could_see() {
         log.summary.last_arrival = Timestamp::from_secs(4_000_000_000);
     };
     assert!(!changed(write), "a stream has used them since");
-    let mut one_answers = leftover[0].1.clone();
+    let mut one_answers = leftover[0].incarnation.clone();
     one_answers.logs.truncate(1);
     assert!(is_shown(&one_answers, &shown));
 }
@@ -716,11 +729,19 @@ fn a_full_list_has_the_logs_that_a_stream_waits_for_and_allows_no_others_to_be_d
         uid: StreamUid::from_bits(number),
         logs: logs.iter().collect(),
     };
-    let mut all: Vec<_> = (0..100).map(|number| (&name, found(number))).collect();
-    all.push((&wanted, found(100)));
+    let mut all: Vec<_> = (0..100)
+        .map(|number| Orphan {
+            stream: &name,
+            incarnation: found(number),
+        })
+        .collect();
+    all.push(Orphan {
+        stream: &wanted,
+        incarnation: found(100),
+    });
     let listed = listing(&all, &[], &BTreeSet::new(), &["zulu".to_owned()].into());
-    let hidden = all.iter().filter(|(_, it)| !is_shown(it, &listed));
-    assert_eq!(hidden.map(|it| it.0).collect::<Vec<_>>(), [&name]);
+    let hidden = all.iter().filter(|it| !is_shown(&it.incarnation, &listed));
+    assert_eq!(hidden.map(|it| it.stream).collect::<Vec<_>>(), [&name]);
 }
 
 #[test]
@@ -901,7 +922,7 @@ fn an_open_shard_is_closed_when_it_is_forced_and_its_range_gets_a_new_shard() {
     let Step::Force(forced) = next_step(history.stream(), &left) else {
         panic!("the parent is closing");
     };
-    let closing = forced[0].1.as_ref().expect("no record may follow");
+    let closing = forced[0].closing.as_ref().expect("no record may follow");
     assert_eq!(
         (closing.epoch, &closing.children[..]),
         (1, &[id(1), id(2)][..])

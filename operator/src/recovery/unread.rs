@@ -16,7 +16,7 @@ use crate::pools::{
 
 const NAMED_MAX: usize = 10;
 
-/// The storage of a namespace.
+/// The claims, pools and `StatefulSet`s of a namespace.
 #[derive(Debug, Default)]
 pub(super) struct Inventory {
     pub(super) claims: Vec<PersistentVolumeClaim>,
@@ -33,6 +33,7 @@ pub(super) struct NewStream<'a> {
     pub(super) pool: &'a str,
 }
 
+/// The volumes that may have records of a new stream, by the reason why they are not read.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Unread {
     /// Pods of existing pools that do not answer.
@@ -45,11 +46,12 @@ pub(super) struct Unread {
 
 impl Inventory {
     pub(super) fn pool_of(&self, pod: &PodName) -> Option<&ShardPool> {
-        let mut pools = self.pools.iter();
-        pools.find(|pool| set_name(&pool.name_any()) == pod.stateful_set())
+        self.pools
+            .iter()
+            .find(|pool| set_name(&pool.name_any()) == pod.stateful_set())
     }
 
-    /// `assigned` are the pods in the stream's `Shard` objects.
+    /// Finds the unread volumes for the stream `new`. `assigned` are the pods in its `Shard` objects.
     pub(super) fn unread(
         &self,
         new: NewStream<'_>,
@@ -62,6 +64,7 @@ impl Inventory {
             let Some(pod) = shard_pod_of(claim).filter(|pod| !has_answered(pod)) else {
                 continue;
             };
+
             let is_known = lists_stream(claim, new.stream) || assigned.contains(&pod);
             let set = pod.stateful_set();
             if let Some(pool) = self.pool_of(&pod) {
@@ -84,8 +87,8 @@ impl Inventory {
         unread
     }
 
-    /// Claims without a list of their own, and whose pool does not exist or has not read them yet. Each deleted stream of an
-    /// earlier release has left some, so they do not keep a stream from starting.
+    /// The claims that have no list of streams of their own, and whose pool does not exist or has not read them yet.
+    /// They do not keep a stream from starting, because each deleted stream of an earlier release has left some.
     pub(super) fn never_read(&self, has_answered: impl Fn(&PodName) -> bool) -> Vec<String> {
         let is_unread = |claim: &&PersistentVolumeClaim| {
             let pod = shard_pod_of(claim).filter(|pod| !has_answered(pod));
@@ -105,8 +108,11 @@ impl Inventory {
     ) -> impl Iterator<Item = (PodName, &PersistentVolumeClaim)> {
         let set = set_name(&pool.name_any());
         let pods = self.sets.get(&set).copied().unwrap_or(u32::MAX);
-        let claims = self.claims.iter().filter(|claim| has_volume(claim));
-        let claims = claims.filter_map(move |it| Some((pod_of_claim(it, &set)?, it)));
+        let claims = self
+            .claims
+            .iter()
+            .filter(|claim| has_volume(claim))
+            .filter_map(move |claim| Some((pod_of_claim(claim, &set)?, claim)));
         claims.filter(move |(pod, _)| pod.ordinal() < pods)
     }
 
@@ -141,10 +147,12 @@ impl Inventory {
 
 /// Whether the pool has yet to read all its volumes.
 fn is_new(pool: &ShardPool) -> bool {
-    let status = pool.status.as_ref();
-    status.is_none_or(|it| it.orphaned_logs.is_none())
+    pool.status
+        .as_ref()
+        .is_none_or(|status| status.orphaned_logs.is_none())
 }
 
+/// Whether the claim is older than the pool.
 fn is_reused(claim: &PersistentVolumeClaim, pool: &ShardPool) -> bool {
     claim.creation_timestamp() < pool.creation_timestamp()
 }
@@ -170,7 +178,7 @@ pub(super) fn late_claim(
     stream: &str,
 ) -> Option<String> {
     let claim = restored.iter().find(|claim| {
-        let is_own = shard_pod_of(claim).is_some_and(|it| it.stateful_set() == set_name(object));
+        let is_own = shard_pod_of(claim).is_some_and(|pod| pod.stateful_set() == set_name(object));
         lists_stream(claim, stream) || (is_own && listed_streams(claim).is_none())
     })?;
     Some(format!(

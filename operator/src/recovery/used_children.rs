@@ -22,36 +22,57 @@ pub struct Held {
     pub reason: String,
 }
 
-/// The `placements`, without those that would recreate a child whose parent may have a closed log. A log is closed only after
-/// the children have their pods. The recovery then finds these pods.
+/// The placements that may be applied, and why the others have to wait.
+#[derive(Debug)]
+pub struct CheckedPlacements {
+    pub allowed: Vec<(ShardUid, Vec<PodName>)>,
+    pub held: Vec<Held>,
+}
+
+/// A parent, and those of its children that would get new logs.
+struct Family<'a> {
+    parent: ShardTarget<'a>,
+    children: Vec<ShardUid>,
+}
+
+/// Holds back the `placements` that would recreate a child whose parent may have a closed log. A log is closed only
+/// after the children have their pods, so the recovery will find those pods.
 pub async fn without_used_children(
     logs: &dyn ShardLogs,
     catalog: &Snapshot,
     placements: &[(ShardUid, Vec<PodName>)],
-) -> (Vec<(ShardUid, Vec<PodName>)>, Vec<Held>) {
+) -> CheckedPlacements {
     let placed: HashMap<_, _> = placements.iter().map(|(uid, pods)| (*uid, pods)).collect();
     let is_recreated = |shard: &Shard| {
         let may_be_replaced = shard.replicas.is_empty() || shard.status == ShardStatus::Creating;
         let pods = placed.get(&shard.uid).filter(|_| may_be_replaced);
         pods.is_some_and(|pods| !keeps_majority(&shard.replicas, pods))
     };
-    let mut parents = BTreeMap::new();
+    let mut families = BTreeMap::new();
+
     // The parents in a stream that is being restored are closed, and their children have no logs.
-    let serving = catalog.streams.values().filter(|it| it.is_serving());
+    let serving = catalog
+        .streams
+        .values()
+        .filter(|stream| stream.is_serving());
     for stream in serving.filter(|_| !placed.is_empty()) {
         let shards = stream.shards.values();
-        for child in shards.filter(|it| is_recreated(it)) {
+        for child in shards.filter(|shard| is_recreated(shard)) {
             for parent in child.parents().filter_map(|id| stream.shards.get(&id)) {
-                let empty = (ShardTarget::of(stream, parent), Vec::new());
-                parents.entry(parent.uid).or_insert(empty).1.push(child.uid);
+                let family = families.entry(parent.uid).or_insert_with(|| Family {
+                    parent: ShardTarget::of(stream, parent),
+                    children: Vec::new(),
+                });
+                family.children.push(child.uid);
             }
         }
     }
+
     let mut checks = Vec::new();
-    for (parent, children) in parents.into_values() {
+    for Family { parent, children } in families.into_values() {
         checks.push(async move {
             let problem = match timeout(ANSWER_TIMEOUT, logs.facts(parent)).await {
-                Ok(Ok(facts)) if facts.is_none_or(|it| it.phase != ShardPhase::Closed) => {
+                Ok(Ok(facts)) if facts.is_none_or(|facts| facts.phase != ShardPhase::Closed) => {
                     return None;
                 }
                 Ok(Ok(_)) => "is closed already, so their logs may be on other pods".to_owned(),
@@ -65,10 +86,14 @@ pub async fn without_used_children(
             Some((children, held))
         });
     }
+
     let (children, held): (Vec<_>, Vec<_>) = join_all(checks).await.into_iter().flatten().unzip();
     let children: HashSet<_> = children.into_iter().flatten().collect();
     let allowed = placements.iter().filter(|(uid, _)| !children.contains(uid));
-    (allowed.cloned().collect(), held)
+    CheckedPlacements {
+        allowed: allowed.cloned().collect(),
+        held,
+    }
 }
 
 fn keeps_majority(before: &[PodName], after: &[PodName]) -> bool {

@@ -9,10 +9,11 @@ use anabranch_shard_api::{Disk, LogsError, ShardTarget};
 use tokio::sync::mpsc;
 use tracing::{info, warn};
 
+use super::controller::{ReplicaController, WORK};
 use super::plan::ReplicaAction;
-use super::reconcile::{ReplicaController, WORK};
 
 impl ReplicaController {
+    /// Carries out `action`. Returns whether the replicas of the shard are changing.
     pub(super) async fn apply(
         &self,
         target: ShardTarget<'_>,
@@ -41,10 +42,11 @@ impl ReplicaController {
                 Ok(true)
             }
             ReplicaAction::TransferLeadership(transfer_target) => {
-                if !self
-                    .transfer_cooldown()
-                    .start_transfer(target.shard.uid, Instant::now())
-                {
+                let may_transfer = self
+                    .transfer_cooldown
+                    .lock()
+                    .start_transfer(target.shard.uid, Instant::now());
+                if !may_transfer {
                     return Ok(true);
                 }
                 self.remote
@@ -56,17 +58,20 @@ impl ReplicaController {
         }
     }
 
-    /// Writes the voters to the status, and the first leader. Later ones follow from the health of the shard.
+    /// Writes the voters of shards to their status, together with the first leader. The health publisher writes later
+    /// leaders.
     pub(super) async fn write_voters(&self, mut reports: mpsc::Receiver<VoterReport>) {
         let mut batch = Vec::new();
         while reports.recv_many(&mut batch, HEALTH_WRITES_MAX).await > 0 {
             for reports in batch.chunk_by(|left, right| left.stream == right.stream) {
-                if let Err(failure) = self.catalog.report_voters(reports).await {
+                if let Err(failure) = self.context.catalog.replicas().report_voters(reports).await {
                     let stream = &reports[0].stream;
                     warn!(%stream, %failure, "voters not written to status, retrying");
                     let stream = Some(stream.as_str());
                     let error = with_causes(&failure);
-                    self.failures.record(stream, WORK, &error, Instant::now());
+                    self.context
+                        .failures
+                        .record(stream, WORK, &error, Instant::now());
                 }
             }
             batch.clear();
@@ -79,9 +84,9 @@ pub(super) fn voters_with_disk(
     voters: &[ReplicaId],
     disks: &BTreeMap<PodName, Disk>,
 ) -> Vec<PodName> {
-    let has_disk = |it: &&ReplicaId| {
-        let disk = disks.get(&it.pod);
-        disk.is_none_or(|disk| disk.node == it.node) && !ReplicaId::is_placeholder(it.node)
+    let has_disk = |voter: &&ReplicaId| {
+        let disk = disks.get(&voter.pod);
+        disk.is_none_or(|disk| disk.node == voter.node) && !ReplicaId::is_placeholder(voter.node)
     };
     let present = voters.iter().filter(has_disk);
     let mut pods: Vec<_> = present.map(|replica| replica.pod.clone()).collect();

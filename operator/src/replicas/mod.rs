@@ -6,8 +6,9 @@
 //! step at a time.
 
 mod apply;
+mod controller;
 mod plan;
 mod reconcile;
 mod transfer_cooldown;
 
-pub use reconcile::ReplicaController;
+pub use controller::ReplicaController;

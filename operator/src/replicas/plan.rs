@@ -32,7 +32,8 @@ pub(super) enum ReplicaAction {
 pub(super) fn next_action(
     uid: ShardUid,
     pods: &[PodName],
-    (leader, voters): (&PodName, &[ReplicaId]),
+    leader: &PodName,
+    voters: &[ReplicaId],
     disks: &BTreeMap<PodName, Disk>,
     may_lead: impl Fn(&PodName) -> bool,
 ) -> ReplicaAction {
@@ -49,6 +50,7 @@ pub(super) fn next_action(
     let Some(desired) = desired.filter(|desired| !desired.is_empty()) else {
         return replace_placeholders(uid, pods, voters, disks);
     };
+
     let has_log = |pod: &PodName| {
         disks
             .get(pod)
@@ -59,7 +61,9 @@ pub(super) fn next_action(
     if voter_nodes.is_empty() {
         return ReplicaAction::None;
     }
-    let is_voter_without_log = |it: &ReplicaId| voter_nodes.contains(&it.node) && !has_log(&it.pod);
+
+    let is_voter_without_log =
+        |replica: &ReplicaId| voter_nodes.contains(&replica.node) && !has_log(&replica.pod);
     let (without_log, others): (Vec<_>, Vec<_>) =
         desired.iter().cloned().partition(is_voter_without_log);
     if !without_log.is_empty() && !others.is_empty() {
@@ -72,10 +76,14 @@ pub(super) fn next_action(
         let join = pods.iter().filter(|pod| !has_log(pod)).cloned().collect();
         return ReplicaAction::ChangeReplicas { join, desired };
     }
-    let leftover_logs = disks.iter().filter(|(pod, disk)| {
-        !pods.contains(pod) && !voter_nodes.contains(&disk.node) && disk.shards.contains(&uid)
-    });
-    let leftover_logs: Vec<_> = leftover_logs.map(|(pod, _)| pod.clone()).collect();
+
+    let leftover_logs: Vec<_> = disks
+        .iter()
+        .filter(|(pod, disk)| {
+            !pods.contains(pod) && !voter_nodes.contains(&disk.node) && disk.shards.contains(&uid)
+        })
+        .map(|(pod, _)| pod.clone())
+        .collect();
     if !leftover_logs.is_empty() {
         return ReplicaAction::RemoveLogs(leftover_logs);
     }
@@ -157,7 +165,7 @@ mod tests {
         voters: &[ReplicaId],
         disks: &BTreeMap<PodName, Disk>,
     ) -> ReplicaAction {
-        super::next_action(uid, pods, (&pod(0), voters), disks, |_| true)
+        super::next_action(uid, pods, &pod(0), voters, disks, |_| true)
     }
 
     #[test]
@@ -170,7 +178,7 @@ mod tests {
             led,
             ReplicaAction::TransferLeadership(replicas(&[(2, 12)]).remove(0))
         );
-        let not_yet = super::next_action(SHARD, &desired, (&pod(0), &voters), &current, |_| false);
+        let not_yet = super::next_action(SHARD, &desired, &pod(0), &voters, &current, |_| false);
         assert_eq!(not_yet, ReplicaAction::None);
         let joining = next_action(SHARD, &desired, &voters[..2], &current);
         assert!(

@@ -1,79 +1,50 @@
 //! Reconciles the replicas of all shards.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anabranch_catalog::Catalog as _;
-use anabranch_catalog_kube::{KubernetesCatalog, VoterReport, with_causes};
+use anabranch_catalog_kube::{VoterReport, with_causes};
 use anabranch_domain::PodName;
 use anabranch_domain::catalog::ShardStatus;
 use anabranch_net::LogLimit;
-use anabranch_shard_api::{Disk, RemoteShards, ShardTarget};
+use anabranch_shard_api::{Disk, Roles, ShardTarget};
 use futures_util::stream::{self, StreamExt as _};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
-use tracing::warn;
+use tracing::{instrument, warn};
 
 use super::apply::voters_with_disk;
+use super::controller::{ReplicaController, WORK};
 use super::plan::next_action;
-use super::transfer_cooldown::TransferCooldown;
-use crate::disks::DiskMonitor;
-use crate::failures::Failures;
-
-/// In the text of a failure.
-pub(super) const WORK: &str = "changing replicas";
 const CONCURRENT_SHARDS: usize = 8;
 const RECONCILE_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval between reconciles while replicas are changing.
 const BUSY_INTERVAL: Duration = Duration::from_millis(300);
 /// Changes within this time are reconciled together.
 const DEBOUNCE: Duration = Duration::from_millis(250);
-/// A reconcile asks the leader of every shard. While no replica is changing, that time grows with their number.
+/// A reconcile asks the leader of every shard. So while no replica is changing, the debounce grows with the number of
+/// shards.
 const DEBOUNCE_PER_SHARD: Duration = Duration::from_millis(3);
 
-pub struct ReplicaController {
-    pub(super) catalog: Arc<KubernetesCatalog>,
-    pub(super) remote: Arc<RemoteShards>,
-    disks: Arc<DiskMonitor>,
-    pub(super) failures: Arc<Failures>,
-    transfer_cooldown: Mutex<TransferCooldown>,
-}
-
 impl ReplicaController {
-    /// A pod receives leaderships after it has been reachable for `lead_after`.
-    pub fn new(
-        catalog: Arc<KubernetesCatalog>,
-        remote: Arc<RemoteShards>,
-        disks: Arc<DiskMonitor>,
-        failures: Arc<Failures>,
-        lead_after: Duration,
-    ) -> Self {
-        Self {
-            catalog,
-            remote,
-            disks,
-            failures,
-            transfer_cooldown: Mutex::new(TransferCooldown::new(lead_after)),
-        }
-    }
-
     /// Runs until dropped. A change of the catalog starts a reconcile at once.
     pub async fn run(self) {
-        let mut versions = self.catalog.subscribe();
+        let mut versions = self.context.catalog.subscribe();
         loop {
             versions.mark_unchanged();
             let (interval, debounce) = if self.reconcile_all().await {
                 (BUSY_INTERVAL, DEBOUNCE)
             } else {
-                let snapshot = self.catalog.snapshot();
+                let snapshot = self.context.catalog.snapshot();
                 let shards = snapshot
                     .streams
                     .values()
-                    .map(|it| it.shards.len())
+                    .map(|stream| stream.shards.len())
                     .sum::<usize>();
-                let debounce = DEBOUNCE_PER_SHARD * u32::try_from(shards).unwrap_or(u32::MAX);
-                let debounce = debounce.clamp(DEBOUNCE, RECONCILE_INTERVAL);
+                let round_cost = DEBOUNCE_PER_SHARD * u32::try_from(shards).unwrap_or(u32::MAX);
+                let debounce = round_cost.clamp(DEBOUNCE, RECONCILE_INTERVAL);
                 (RECONCILE_INTERVAL.saturating_sub(debounce), debounce)
             };
             let _ = timeout(interval, versions.changed()).await;
@@ -85,16 +56,22 @@ impl ReplicaController {
     /// Returns whether any replica is changing.
     async fn reconcile_all(&self) -> bool {
         let start = Instant::now();
-        let disk_report = self.disks.refresh().await;
-        let snapshot = self.catalog.snapshot();
-        self.transfer_cooldown()
+        let disk_report = self.context.disks.refresh().await;
+        let snapshot = self.context.catalog.snapshot();
+        self.transfer_cooldown
+            .lock()
             .start_round(&disk_report.disks, Instant::now());
+
         let mut members = Vec::new();
         for stream in snapshot.streams.values() {
             if !stream.is_serving() {
                 continue;
             }
-            let known_voters = self.catalog.reported_voters(&stream.name);
+            let known_voters = self
+                .context
+                .catalog
+                .replicas()
+                .reported_voters(&stream.name);
             for shard in stream.shards.values() {
                 // The catalog's `Reconciler` creates the replicas of new shards.
                 if shard.status != ShardStatus::Creating && !shard.replicas.is_empty() {
@@ -103,6 +80,7 @@ impl ReplicaController {
                 }
             }
         }
+
         let disks = &disk_report.disks;
         // The writes run beside the changes, so the repair of hundreds of shards does not wait for each of them.
         let (reports, to_write) = mpsc::channel(members.len().max(1));
@@ -121,16 +99,12 @@ impl ReplicaController {
                 .await
         };
         let (has_changed, ()) = tokio::join!(change_all, self.write_voters(to_write));
-        self.failures.end_round(WORK, start);
+        self.context.failures.end_round(WORK, start);
         has_changed.into_iter().any(|has_changed| has_changed)
     }
 
-    pub(super) fn transfer_cooldown(&self) -> MutexGuard<'_, TransferCooldown> {
-        self.transfer_cooldown
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
+    /// Takes the next step for one shard, and sends its voters to `reports`. Returns whether its replicas are changing.
+    #[instrument(skip_all, fields(namespace = self.context.namespace, stream = %target.stream, shard = %target.shard.id))]
     async fn reconcile_shard(
         &self,
         target: ShardTarget<'_>,
@@ -146,17 +120,20 @@ impl ReplicaController {
                 leader: leader.cloned(),
                 voters,
             };
-            if self.catalog.has_new_voters(&report) {
+            if self.context.catalog.replicas().has_new_voters(&report) {
                 // The channel has a place for each shard of the round.
                 let _ = reports.try_send(report);
             }
         };
+
         // The only replica is on its assigned pod and no other pod has a log: no request to the leader is needed. If
         // its disk is lost, the stream's condition `DataLost` reports it.
         let is_single_and_in_place = match shard.replicas.as_slice() {
             [pod] => {
-                let other_disks = disks.iter().filter(|(other, _)| *other != pod);
-                let mut other_disks = other_disks.map(|(_, disk)| disk);
+                let mut other_disks = disks
+                    .iter()
+                    .filter(|(other, _)| *other != pod)
+                    .map(|(_, disk)| disk);
                 known_voters.iter().all(|voter| voter == pod)
                     && !other_disks.any(|disk| disk.shards.contains(&shard.uid))
             }
@@ -167,19 +144,30 @@ impl ReplicaController {
             let has_log = |pod: &&PodName| {
                 disks
                     .get(*pod)
-                    .is_some_and(|it| it.shards.contains(&shard.uid))
+                    .is_some_and(|disk| disk.shards.contains(&shard.uid))
             };
             report(pods.iter().find(has_log), pods.clone());
             return false;
         }
-        let holders = disks.iter();
-        let holders = holders.filter(|(_, disk)| disk.shards.contains(&shard.uid));
-        let holders: Vec<_> = holders.map(|(pod, _)| pod.clone()).collect();
+
+        let holders: Vec<_> = disks
+            .iter()
+            .filter(|(_, disk)| disk.shards.contains(&shard.uid))
+            .map(|(pod, _)| pod.clone())
+            .collect();
         let has_changed = match self.remote.roles(target, &holders).await {
-            Ok(Some((leader, voters))) => {
-                let may_lead = |pod: &PodName| self.transfer_cooldown().may_lead(shard.uid, pod);
-                let roles = (&leader, voters.as_slice());
-                let action = next_action(shard.uid, &shard.replicas, roles, disks, may_lead);
+            Ok(Some(Roles { leader, voters })) => {
+                let may_lead =
+                    |pod: &PodName| self.transfer_cooldown.lock().may_lead(shard.uid, pod);
+
+                let action = next_action(
+                    shard.uid,
+                    &shard.replicas,
+                    &leader,
+                    &voters,
+                    disks,
+                    may_lead,
+                );
                 report(Some(&leader), voters_with_disk(&voters, disks));
                 self.apply(target, action).await
             }
@@ -193,7 +181,7 @@ impl ReplicaController {
                 warn!(stream = %target.stream, shard = %shard.id, %failure, unlogged, "reconcile of replicas failed, retrying");
             }
             let stream = Some(target.stream.as_str());
-            self.failures.record(stream, WORK, &with_causes(&failure), Instant::now());
+            self.context.failures.record(stream, WORK, &with_causes(&failure), Instant::now());
             false
         })
     }

@@ -10,11 +10,19 @@ use anabranch_shard_api::Disk;
 /// Minimum time between two transfers of the same shard, in multiples of `lead_after`.
 const COOLDOWN_FACTOR: u32 = 3;
 
-/// Kept in memory only: a new operator leader starts all timers again.
+/// Since when a pod has been reachable with the same disk.
+#[derive(Debug)]
+struct Reachable {
+    /// The Raft node ID of the disk.
+    node: u64,
+    since: Instant,
+}
+
+/// The timers for transfers. They are kept in memory only, so a new operator leader starts all of them again.
 #[derive(Debug)]
 pub(super) struct TransferCooldown {
     lead_after: Duration,
-    reachable_since: BTreeMap<PodName, (u64, Instant)>,
+    reachable_since: BTreeMap<PodName, Reachable>,
     transferred_at: HashMap<ShardUid, Instant>,
     now: Instant,
     has_transferred: bool,
@@ -35,19 +43,29 @@ impl TransferCooldown {
     pub(super) fn start_round(&mut self, disks: &BTreeMap<PodName, Disk>, now: Instant) {
         self.now = now;
         self.has_transferred = false;
-        self.reachable_since
-            .retain(|pod, (node, _)| disks.get(pod).is_some_and(|disk| disk.node == *node));
+        self.reachable_since.retain(|pod, reachable| {
+            disks
+                .get(pod)
+                .is_some_and(|disk| disk.node == reachable.node)
+        });
         for (pod, disk) in disks {
             let reachable_since = self.reachable_since.entry(pod.clone());
-            reachable_since.or_insert((disk.node, now));
+            reachable_since.or_insert(Reachable {
+                node: disk.node,
+                since: now,
+            });
         }
         let cooldown = self.lead_after * COOLDOWN_FACTOR;
         self.transferred_at
             .retain(|_, at| now.saturating_duration_since(*at) < cooldown);
     }
 
+    /// Whether `pod` has been reachable for long enough, and `shard` has had no recent transfer.
     pub(super) fn may_lead(&self, shard: ShardUid, pod: &PodName) -> bool {
-        let since = self.reachable_since.get(pod).map(|(_, since)| *since);
+        let since = self
+            .reachable_since
+            .get(pod)
+            .map(|reachable| reachable.since);
         let has_been_reachable =
             since.is_some_and(|since| self.now.saturating_duration_since(since) >= self.lead_after);
         has_been_reachable && !self.transferred_at.contains_key(&shard)

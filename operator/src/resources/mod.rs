@@ -7,17 +7,21 @@ mod network_policy;
 mod pod;
 mod pod_disruption_budget;
 mod service;
+mod settings;
 mod stateful_set;
 
 pub use anabranch_crds::shard_pool::set_name;
 use anabranch_crds::{ShardPool, labels};
 use kube::ResourceExt as _;
 pub use network_policy::network_policy;
-pub use pod::{PodDefaults, customize, resources_or};
+pub use pod::{customize, resources_or};
 pub use pod_disruption_budget::pod_disruption_budget;
 use serde_json::{Value, json};
 pub use service::service;
-pub use stateful_set::{Cloud, MountedTls, PodBucketSettings, ShardPodSettings, stateful_set};
+pub use settings::{
+    Cloud, MountedTls, PodBucketSettings, PodDefaults, SecretEntry, ShardPodSettings,
+};
+pub use stateful_set::stateful_set;
 
 /// Labels that select a pool's pods.
 pub fn selector(pool: &str) -> Value {

@@ -26,6 +26,7 @@ pub fn network_policy(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
             "podSelector": { "matchLabels": operator },
         }));
     }
+
     json!({
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",

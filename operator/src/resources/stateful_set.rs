@@ -3,84 +3,12 @@
 use anabranch_crds::ShardPool;
 use anabranch_crds::pod_template::TopologySpread;
 use anabranch_net::InternalTlsMode;
-use anabranch_process::LogFormat;
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
 use super::pod::add;
-use super::{PodDefaults, customize, metadata, pod_labels, resources_or, selector, set_name};
-
-/// Settings that all shard pods of a namespace share.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ShardPodSettings {
-    pub image: String,
-    pub image_pull_policy: String,
-    pub image_pull_secrets: Vec<String>,
-    /// Whether to create a `NetworkPolicy`.
-    pub network_policies: bool,
-    pub service_account: String,
-    pub port: u16,
-    pub namespace: String,
-    /// Can differ from `namespace`.
-    pub operator_namespace: String,
-    /// 12 digits.
-    pub account_id: String,
-    pub region: String,
-    /// Secret with the key file for encryption at rest.
-    pub encryption_keys_secret: Option<String>,
-    pub log_format: LogFormat,
-    /// `None` without TLS between pods.
-    pub internal_tls: Option<MountedTls>,
-    pub bucket: Option<PodBucketSettings>,
-    pub defaults: PodDefaults,
-    /// Additional flags.
-    pub args: Vec<String>,
-}
-
-/// How shard pods reach the bucket.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PodBucketSettings {
-    pub args: Vec<String>,
-    pub cloud: Cloud,
-    /// Secret with the [entries](Cloud::keys) of the cloud. Without it, a pod uses its workload identity.
-    pub keys_secret: Option<String>,
-    /// The Secret and the entry with the CA.
-    pub ca: Option<(String, String)>,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Cloud {
-    S3,
-    Google,
-    Azure { account: Option<String> },
-}
-
-impl Cloud {
-    /// The variables with credentials, each with its entry of the Secret. The chart gives the same to the operator.
-    fn keys(&self) -> &'static [(&'static str, &'static str)] {
-        match self {
-            Self::S3 => &[
-                ("ANABRANCH_OBJECT_STORE_ACCESS_KEY_ID", "accessKeyId"),
-                (
-                    "ANABRANCH_OBJECT_STORE_SECRET_ACCESS_KEY",
-                    "secretAccessKey",
-                ),
-            ],
-            Self::Google => &[("GOOGLE_SERVICE_ACCOUNT_KEY", "serviceAccountKey")],
-            Self::Azure { .. } => &[("AZURE_STORAGE_ACCOUNT_KEY", "accountKey")],
-        }
-    }
-}
-
-/// Certificates for TLS between pods.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MountedTls {
-    /// Secret with `tls.crt`, `tls.key` and `ca.crt`.
-    pub secret: String,
-    pub mode: InternalTlsMode,
-    /// DNS name in the certificates.
-    pub name: String,
-}
+use super::settings::{Cloud, MountedTls, PodBucketSettings, SecretEntry, ShardPodSettings};
+use super::{customize, metadata, pod_labels, resources_or, selector, set_name};
 
 const NODE: &str = "kubernetes.io/hostname";
 const ZONE: &str = "topology.kubernetes.io/zone";
@@ -160,6 +88,7 @@ fn pod(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
     if let Some(tls) = &settings.internal_tls {
         volumes.push(tls_volume(tls));
     }
+
     let ids = ["runAsUser", "runAsGroup", "fsGroup"];
     let mut security = settings.defaults.security_context(&ids);
     security["fsGroupChangePolicy"] = Value::from("OnRootMismatch");
@@ -176,6 +105,7 @@ fn pod(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
     pod
 }
 
+/// Adds the flags, credentials and CA with which the pod reaches the bucket.
 fn add_bucket(pod: &mut Value, bucket: &PodBucketSettings) {
     let container = &mut pod["containers"][0];
     for arg in &bucket.args {
@@ -188,6 +118,7 @@ fn add_bucket(pod: &mut Value, bucket: &PodBucketSettings) {
         let variable = json!({ "name": "AZURE_STORAGE_ACCOUNT_NAME", "value": account });
         add(&mut container["env"], variable);
     }
+
     if let Some(secret) = &bucket.keys_secret {
         for (name, key) in bucket.cloud.keys() {
             let from = json!({ "secretKeyRef": { "name": secret, "key": key } });
@@ -197,7 +128,7 @@ fn add_bucket(pod: &mut Value, bucket: &PodBucketSettings) {
             );
         }
     }
-    if let Some((secret, key)) = &bucket.ca {
+    if let Some(SecretEntry { secret, key }) = &bucket.ca {
         let name = "object-store-ca";
         add(
             &mut container["args"],
@@ -235,12 +166,14 @@ fn spread(pod: &mut Value, pool: &ShardPool) {
             "labelSelector": pods,
         })
     };
+
     let mut constraints = Vec::new();
     match template.topology_spread {
         TopologySpread::Preferred => constraints.push(constraint(NODE, "ScheduleAnyway")),
         TopologySpread::Required => constraints.push(constraint(NODE, "DoNotSchedule")),
         TopologySpread::Disabled => {}
     }
+
     // A spread constraint allows a second pod as soon as each node has one.
     if template.one_pod_per_node == Some(true) {
         let rules = member(member(pod, "affinity"), "podAntiAffinity");
@@ -290,6 +223,7 @@ fn container(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
         args.push(format!("--encryption-keys={KEYS_DIR}/encryption-keys.yaml"));
         mounts.push(json!({ "name": "encryption-keys", "mountPath": KEYS_DIR, "readOnly": true }));
     }
+
     if let Some(tls) = &settings.internal_tls {
         args.push(format!("--internal-tls-dir={CERTIFICATES_DIR}"));
         args.push(format!("--internal-tls-mode={}", tls.mode));
@@ -299,6 +233,7 @@ fn container(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
         );
     }
     args.extend(settings.args.iter().cloned());
+
     let probe = |path: &str| json!({ "path": path, "port": "admin" });
     json!({
         "name": "shard",

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anabranch_domain::PodName;
-use anabranch_shard_api::{RemoteShards, ShardTarget};
+use anabranch_shard_api::{RemoteReplicas, ShardTarget};
 use futures_util::stream::{self, StreamExt as _};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
@@ -14,36 +14,33 @@ use tokio::time::timeout;
 use tracing::{debug, info};
 
 use super::tracker::Processes;
-use crate::health::HealthReport;
+use crate::health::{HealthReport, LeaderTransfer};
 use crate::resources::selector_text;
 
 const CONCURRENT_TRANSFERS: usize = 16;
-/// For all transfers of a pod. The pod transfers the rest itself when it is told to stop.
+/// The time limit for all transfers from one pod. The pod transfers the rest itself when it is told to stop.
 const TRANSFERS_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Deletes the pod `name`, unless the pods of `pool` have changed since they were `seen`: a drain may have taken one.
 /// Returns whether it was deleted.
 pub(crate) async fn restart(
-    (api, remote): (&kube::Api<Pod>, &RemoteShards),
+    api: &kube::Api<Pod>,
+    remote: &RemoteReplicas,
     pool: &str,
     seen: &[Pod],
     name: &PodName,
     health: &HealthReport,
 ) -> Result<bool, kube::Error> {
-    let transfers = health.handovers(name).into_iter();
-    let transfers = transfers.map(|(it, successor)| async move {
-        let target = ShardTarget {
-            stream: &it.stream,
-            shard: &it.shard,
-        };
-        if let Err(failure) = remote.transfer_leadership(target, &successor).await {
-            debug!(stream = %it.stream, shard = %it.shard.id, %failure, "leadership not transferred");
+    let transfers = health.handovers(name).into_iter().map(|transfer| async move {
+let LeaderTransfer { observed, successor } = transfer; let target = ShardTarget { stream: &observed.stream, shard: &observed.shard };
+if let Err(failure) = remote.transfer_leadership(target, &successor).await {
+debug!(stream = %observed.stream, shard = %observed.shard.id, %failure, "leadership not transferred");
         }
     });
     // Collected first: the future would not be `Send` with a closure inside the stream.
     let transfers = stream::iter(transfers.collect::<Vec<_>>());
-    let transfers = transfers.buffer_unordered(CONCURRENT_TRANSFERS).count();
-    let _ = timeout(TRANSFERS_TIMEOUT, transfers).await;
+    let all_ended = transfers.buffer_unordered(CONCURRENT_TRANSFERS).count();
+    let _ = timeout(TRANSFERS_TIMEOUT, all_ended).await;
 
     let of_pool = ListParams::default().labels(&selector_text(pool));
     let current = api.list(&of_pool).await?.items;
@@ -51,6 +48,7 @@ pub(crate) async fn restart(
     let Some(pod) = pod.filter(|_| Processes::of(&current) == Processes::of(seen)) else {
         return Ok(false);
     };
+
     let params = DeleteParams {
         preconditions: Some(Preconditions {
             uid: pod.uid(),
@@ -75,7 +73,7 @@ pub(crate) async fn stop_rolling_update(
     set: &StatefulSet,
 ) -> Result<(), kube::Error> {
     let strategy = set.spec.update_strategy.as_ref();
-    if strategy.is_some_and(|it| it.rolling_update.is_some()) {
+    if strategy.is_some_and(|strategy| strategy.rolling_update.is_some()) {
         let strategy = json!({ "type": "OnDelete", "rollingUpdate": null });
         let body = Patch::Merge(json!({ "spec": { "updateStrategy": strategy } }));
         sets.patch(&set.name_any(), &PatchParams::default(), &body)

@@ -13,7 +13,10 @@ const REVISION: &str = "controller-revision-hash";
 
 /// Whether the status of the set describes its current template.
 pub(crate) fn is_observed(set: &StatefulSet) -> bool {
-    let observed = set.status.as_ref().and_then(|it| it.observed_generation);
+    let observed = set
+        .status
+        .as_ref()
+        .and_then(|status| status.observed_generation);
     observed >= set.metadata.generation
 }
 
@@ -24,8 +27,10 @@ pub(crate) fn rollout_pods(
     health: &HealthReport,
     is_lost: impl Fn(&PodName) -> bool,
 ) -> Vec<RolloutPod> {
-    let current = set.status.as_ref();
-    let current = current.and_then(|it| it.update_revision.as_ref());
+    let current = set
+        .status
+        .as_ref()
+        .and_then(|status| status.update_revision.as_ref());
     let ordinals = 0..set.spec.replicas.unwrap_or(0);
     let names = ordinals.map_while(|ordinal| format!("{}-{ordinal}", set.name_any()).parse().ok());
     let observe = |name: PodName| {
@@ -33,7 +38,7 @@ pub(crate) fn rollout_pods(
         let is_outdated = |pod: &Pod| current.is_some() && pod.labels().get(REVISION) != current;
         RolloutPod {
             state: match pod.map_or(PodState::Missing, state) {
-                // It has restarted earlier, and is catching up now.
+                // The pod has restarted earlier, and is catching up now.
                 PodState::Stuck(_)
                     if health.is_reachable(&name) && pod.is_some_and(has_started) =>
                 {
@@ -44,7 +49,7 @@ pub(crate) fn rollout_pods(
             is_outdated: pod.is_some_and(is_outdated),
             is_reachable: health.is_reachable(&name),
             is_incompatible: is_incompatible(
-                pod.and_then(|it| it.spec.as_ref()),
+                pod.and_then(|pod| pod.spec.as_ref()),
                 set.spec.template.spec.as_ref(),
             ),
             is_lost: is_lost(&name),
@@ -58,8 +63,11 @@ pub(crate) fn rollout_pods(
 /// Whether one side requires TLS between pods, and the other has none. A pod with `auto` may require it.
 fn is_incompatible(pod: Option<&PodSpec>, template: Option<&PodSpec>) -> bool {
     fn mode(spec: &PodSpec) -> Option<&str> {
-        let mut args = spec.containers.iter().flat_map(|it| &it.args).flatten();
-        args.find_map(|arg| arg.strip_prefix("--internal-tls-mode="))
+        spec.containers
+            .iter()
+            .flat_map(|container| &container.args)
+            .flatten()
+            .find_map(|arg| arg.strip_prefix("--internal-tls-mode="))
     }
     let modes = pod.map(mode).zip(template.map(mode));
     matches!(
@@ -80,7 +88,7 @@ pub(super) fn state(pod: &Pod) -> PodState {
         return PodState::NotReady;
     };
     let mut conditions = status.conditions.iter().flatten();
-    if conditions.any(|it| it.type_ == "Ready" && it.status == "True") {
+    if conditions.any(|condition| condition.type_ == "Ready" && condition.status == "True") {
         return PodState::Ready;
     }
     failure(status).map_or(PodState::NotReady, PodState::Stuck)
@@ -91,8 +99,8 @@ fn has_started(pod: &Pod) -> bool {
     let containers = pod
         .status
         .as_ref()
-        .and_then(|it| it.container_statuses.as_ref());
-    containers.is_some_and(|all| all.iter().all(|it| it.started == Some(true)))
+        .and_then(|status| status.container_statuses.as_ref());
+    containers.is_some_and(|all| all.iter().all(|container| container.started == Some(true)))
 }
 
 /// Why a pod that is not ready cannot start.
@@ -101,21 +109,30 @@ fn failure(status: &PodStatus) -> Option<String> {
         message.map_or_else(|| reason.clone(), |message| format!("{reason}: {message}"))
     };
     let mut conditions = status.conditions.iter().flatten();
-    if let Some(it) = conditions.find(|it| it.type_ == "PodScheduled" && it.status == "False") {
-        return Some(describe(it.reason.as_ref()?, it.message.as_ref()));
+    if let Some(unscheduled) = conditions
+        .find(|condition| condition.type_ == "PodScheduled" && condition.status == "False")
+    {
+        return Some(describe(
+            unscheduled.reason.as_ref()?,
+            unscheduled.message.as_ref(),
+        ));
     }
-    let containers = status.init_container_statuses.iter();
-    let mut containers = containers.chain(&status.container_statuses).flatten();
-    containers.find_map(|container| {
-        // Between two backoffs, the container runs or has just ended.
-        if container.restart_count >= 2 && !container.ready {
-            return Some(format!("container {} keeps exiting", container.name));
-        }
-        let waiting = container.state.as_ref()?.waiting.as_ref()?;
-        let reason = waiting.reason.as_ref()?;
-        let is_starting = ["ContainerCreating", "PodInitializing"].contains(&reason.as_str());
-        (!is_starting).then(|| describe(reason, waiting.message.as_ref()))
-    })
+
+    status
+        .init_container_statuses
+        .iter()
+        .chain(&status.container_statuses)
+        .flatten()
+        .find_map(|container| {
+            // Between two backoffs, the container runs or has just ended.
+            if container.restart_count >= 2 && !container.ready {
+                return Some(format!("container {} keeps exiting", container.name));
+            }
+            let waiting = container.state.as_ref()?.waiting.as_ref()?;
+            let reason = waiting.reason.as_ref()?;
+            let is_starting = ["ContainerCreating", "PodInitializing"].contains(&reason.as_str());
+            (!is_starting).then(|| describe(reason, waiting.message.as_ref()))
+        })
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use anabranch_domain::PodName;
 pub(crate) enum PodState {
     Missing,
     Terminating,
-    /// It cannot start, for this reason.
+    /// The pod cannot start, for this reason.
     Stuck(String),
     NotReady,
     Ready,
@@ -20,15 +20,15 @@ pub(crate) enum PodState {
 pub(crate) struct RolloutPod {
     pub(crate) name: PodName,
     pub(crate) state: PodState,
-    /// It has an earlier template than its `StatefulSet`.
+    /// The pod has an earlier template than its `StatefulSet`.
     pub(crate) is_outdated: bool,
-    /// It answers the operator.
+    /// The pod answers the operator.
     pub(crate) is_reachable: bool,
-    /// It requires TLS and the template has none, or the reverse. Gateways cannot reach it either.
+    /// The pod requires TLS and the template has none, or the reverse. Gateways cannot reach such a pod either.
     pub(crate) is_incompatible: bool,
     /// Its replicas are replaced on other pods.
     pub(crate) is_lost: bool,
-    /// The shards that have no caught-up majority without it.
+    /// The shards that have no caught-up majority without the pod.
     pub(crate) blockers: Vec<String>,
 }
 
@@ -37,7 +37,7 @@ impl RolloutPod {
         self.state == PodState::Ready && self.is_reachable
     }
 
-    /// Whether it still needs a restart.
+    /// Whether the pod still needs a restart.
     fn is_due(&self) -> bool {
         self.is_outdated && self.state != PodState::Terminating
     }
@@ -47,6 +47,7 @@ impl RolloutPod {
         !self.is_reachable && (self.state != PodState::Ready || self.is_incompatible)
     }
 
+    /// The step of a rollout that has to wait for this pod.
     fn wait(&self) -> Step {
         let pod = &self.name;
         let text = match &self.state {
@@ -69,11 +70,11 @@ pub(crate) enum Step {
     /// All pods have the current template.
     Complete,
     Restart(PodName),
-    /// With what the rollout waits for.
+    /// The text says what the rollout waits for.
     Wait(String),
     /// The `StatefulSet` has not created the pod yet.
     AwaitCreation(PodName),
-    /// Waiting is unlikely to help. With the reason.
+    /// Waiting is unlikely to help, for this reason.
     Blocked(String),
 }
 
@@ -87,7 +88,8 @@ pub(crate) fn next_step(
     if !is_in_progress && !pods.iter().any(|pod| pod.is_outdated) {
         return Step::Complete;
     }
-    let is_template_proven = pods.iter().any(|it| !it.is_outdated && it.is_healthy());
+
+    let is_template_proven = pods.iter().any(|pod| !pod.is_outdated && pod.is_healthy());
     // A template that cannot be scheduled makes its first pod seem lost, so that pod is still awaited.
     let is_skipped = |pod: &RolloutPod| {
         pod.is_lost && (is_template_proven || pod.state == PodState::Terminating)
@@ -96,15 +98,17 @@ pub(crate) fn next_step(
         .iter()
         .filter(|pod| !pod.is_due() && !pod.is_healthy() && !is_skipped(pod))
         .min_by_key(|pod| !matches!(pod.state, PodState::Stuck(_)));
+
     let mut due: Vec<_> = pods.iter().filter(|pod| pod.is_due()).collect();
     due.sort_by_key(|pod| (pod.is_healthy(), Reverse(pod.name.ordinal())));
-    // A pod that is down for a moment must not get a template that may be bad: it would not come back.
-    // One that cannot start gets a template that runs: a pod with that template may need it to become ready.
-    let does_template_run = pods.iter().any(|it| !it.is_outdated && it.is_reachable);
+    // A pod that is down for a moment must not get a template that may be bad, because it would not come back. A pod
+    // that cannot start does get a template that runs, because a pod with that template may need it to become ready.
+    let does_template_run = pods.iter().any(|pod| !pod.is_outdated && pod.is_reachable);
     let may_restart = |pod: &RolloutPod| {
         let is_stuck = matches!(pod.state, PodState::Stuck(_));
         is_template_proven || awaited.is_none() || (is_stuck && does_template_run)
     };
+
     if let Some(broken) = due.iter().find(|pod| pod.is_broken() && may_restart(pod)) {
         return Step::Restart(broken.name.clone());
     }
@@ -117,6 +121,7 @@ pub(crate) fn next_step(
     if !is_health_current {
         return Step::Wait("the replicas are being checked".to_owned());
     }
+
     if let Some(pod) = due.iter().find(|pod| pod.blockers.is_empty()) {
         return Step::Restart(pod.name.clone());
     }

@@ -26,22 +26,48 @@ pub(crate) enum Rollout {
 
 /// The UID, readiness and container restarts of each pod. While they are the same, no process has stopped.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Processes(BTreeMap<Option<String>, (bool, i32)>);
+pub(super) struct Processes(BTreeMap<Option<String>, Process>);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Process {
+    is_ready: bool,
+    restarts: i32,
+}
 
 impl Processes {
     pub(super) fn of(pods: &[Pod]) -> Self {
         let process = |pod: &Pod| {
-            let containers = pod.status.iter().flat_map(|it| &it.container_statuses);
-            let restarts = containers.flatten().map(|it| it.restart_count).sum();
-            (pod.uid(), (state(pod) == PodState::Ready, restarts))
+            let containers = pod
+                .status
+                .iter()
+                .flat_map(|status| &status.container_statuses);
+            let restarts = containers
+                .flatten()
+                .map(|container| container.restart_count)
+                .sum();
+            (
+                pod.uid(),
+                Process {
+                    is_ready: state(pod) == PodState::Ready,
+                    restarts,
+                },
+            )
         };
         Self(pods.iter().map(process).collect())
     }
 }
 
+/// The processes of a pool, and since when they have been the same.
+#[derive(Debug)]
+struct SeenProcesses {
+    processes: Processes,
+    since: Instant,
+}
+
+/// All maps are by pool name.
 #[derive(Debug, Default)]
 pub(crate) struct RolloutTracker {
-    unchanged_since: BTreeMap<String, (Processes, Instant)>,
+    unchanged_since: BTreeMap<String, SeenProcesses>,
     /// The start of each rollout, or its last restart of a pod.
     progressed_at: BTreeMap<String, Instant>,
     /// Since when a rollout has waited for the creation of a pod.
@@ -53,10 +79,15 @@ impl RolloutTracker {
     pub(crate) fn unchanged_since(&mut self, pool: &str, pods: &[Pod], now: Instant) -> Instant {
         let processes = Processes::of(pods);
         match self.unchanged_since.get(pool) {
-            Some((known, since)) if *known == processes => *since,
+            Some(seen) if seen.processes == processes => seen.since,
             _ => {
-                self.unchanged_since
-                    .insert(pool.to_owned(), (processes, now));
+                self.unchanged_since.insert(
+                    pool.to_owned(),
+                    SeenProcesses {
+                        processes,
+                        since: now,
+                    },
+                );
                 now
             }
         }
@@ -95,8 +126,9 @@ impl RolloutTracker {
 
     /// Whether a rollout has begun or restarted a pod recently.
     pub(crate) fn is_busy(&self, now: Instant) -> bool {
-        let mut times = self.progressed_at.values();
-        times.any(|at| now.saturating_duration_since(*at) < WAIT_MAX)
+        self.progressed_at
+            .values()
+            .any(|at| now.saturating_duration_since(*at) < WAIT_MAX)
     }
 
     pub(crate) fn retain_pools(&mut self, exists: impl Fn(&str) -> bool) {

@@ -13,32 +13,38 @@ pub(super) enum LogPresence {
     Unknown,
 }
 
+/// A retained shard, and what its pods have answered about its log.
+pub(super) struct CheckedShard {
+    pub(super) retained: RetainedShard,
+    pub(super) log: LogPresence,
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Adoption {
     /// The stream can adopt the shards.
     Ready,
-    /// Some pods have not answered yet. With the text for the status.
+    /// Some pods have not answered yet. The text is for the status.
     Waiting(String),
-    /// The shards do not match the stream. With a text that says what to do.
+    /// The shards do not match the stream. The text says what to do.
     Refused(String),
 }
 
 /// Checks the retained shards for the `DataStream` object `object`, which describes the stream `stream`. They may be in
 /// any pool.
-pub(super) fn check_adoption(
-    object: &str,
-    stream: &str,
-    retained: &[(RetainedShard, LogPresence)],
-) -> Adoption {
-    let Some((first, _)) = retained.first() else {
+pub(super) fn check_adoption(object: &str, stream: &str, retained: &[CheckedShard]) -> Adoption {
+    let Some(first) = retained.first() else {
         return Adoption::Ready;
     };
+
     let discard = format!(
         "or discard the records: kubectl delete shards -l {}={}",
         labels::STREAM,
-        first.object
+        first.retained.object
     );
-    for (shard, _) in retained {
+    for CheckedShard {
+        retained: shard, ..
+    } in retained
+    {
         let problem = if shard.object != object {
             format!(
                 "the records of stream {stream} belong to a deleted DataStream with the name {}: use that name",
@@ -54,6 +60,7 @@ pub(super) fn check_adoption(
         };
         return Adoption::Refused(format!("{problem}, {discard}"));
     }
+
     let missing: Vec<_> = describe_shards(retained, LogPresence::Missing);
     if !missing.is_empty() {
         return Adoption::Refused(format!(
@@ -61,6 +68,7 @@ pub(super) fn check_adoption(
             missing.join(", ")
         ));
     }
+
     let unknown = describe_shards(retained, LogPresence::Unknown);
     if unknown.is_empty() {
         Adoption::Ready
@@ -72,16 +80,13 @@ pub(super) fn check_adoption(
     }
 }
 
-fn describe_shards(
-    retained: &[(RetainedShard, LogPresence)],
-    presence: LogPresence,
-) -> Vec<String> {
-    let matching = retained.iter().filter(|(_, it)| *it == presence);
+/// The ID, hash key range and first pod of each shard whose log has this `presence`.
+fn describe_shards(retained: &[CheckedShard], presence: LogPresence) -> Vec<String> {
+    let matching = retained.iter().filter(|checked| checked.log == presence);
     matching
-        .map(|(it, _)| {
-            let shard = &it.shard;
-            let pod = shard.replicas.first();
-            let pod = pod.map_or("no pod", |pod| pod.as_str());
+        .map(|checked| {
+            let shard = &checked.retained.shard;
+            let pod = shard.replicas.first().map_or("no pod", |pod| pod.as_str());
             format!(
                 "{} ({}…{}, {pod})",
                 shard.id,
@@ -93,10 +98,17 @@ fn describe_shards(
 }
 
 /// Text of the event after an adoption.
-pub(super) fn adoption_message(retained: &[(RetainedShard, LogPresence)]) -> String {
+pub(super) fn adoption_message(retained: &[CheckedShard]) -> String {
     let mut pods: Vec<_> = retained
         .iter()
-        .flat_map(|(it, _)| it.shard.replicas.iter().map(ToString::to_string))
+        .flat_map(|checked| {
+            checked
+                .retained
+                .shard
+                .replicas
+                .iter()
+                .map(ToString::to_string)
+        })
         .collect();
     pods.sort();
     pods.dedup();
@@ -114,7 +126,7 @@ mod tests {
 
     use super::*;
 
-    fn retained(object: &str, stream: &str, presence: LogPresence) -> (RetainedShard, LogPresence) {
+    fn retained(object: &str, stream: &str, presence: LogPresence) -> CheckedShard {
         let shard = Shard {
             id: ShardId::new(0).expect("small"),
             uid: ShardUid::from_bits(1),
@@ -133,7 +145,10 @@ mod tests {
             stream: stream.parse().expect("a name"),
             shard,
         };
-        (retained, presence)
+        CheckedShard {
+            retained,
+            log: presence,
+        }
     }
 
     #[test]

@@ -1,9 +1,9 @@
-//! Creates streams and their pools, and writes their status.
+//! Creates a stream or adopts its retained records, and writes its status.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anabranch_catalog::Catalog as _;
+use anabranch_catalog::StatusSource as _;
 use anabranch_catalog_kube::RetainedShard;
 use anabranch_crds::condition::{ConditionStatus, ConditionType, Reason, find, record};
 use anabranch_crds::data_stream::{AutoscalingStatus, DataStreamStatus, StreamCounts, StreamPhase};
@@ -15,18 +15,21 @@ use futures_util::stream::{self, StreamExt as _};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::{Resource as _, ResourceExt as _};
+use kube::ResourceExt as _;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use super::adoption::{Adoption, LogPresence, adoption_message, check_adoption};
+use super::adoption::{Adoption, CheckedShard, LogPresence, adoption_message, check_adoption};
+use super::controller::StreamController;
 use super::moving::observe_move;
 use super::observe::stream_health;
 use super::own_pool::reopen_own_pool;
+use super::placement::{PlacementSpec, desired_pool};
 use super::plan::Decision;
-use super::reconcile::{PlacementSpec, StreamController, pool};
-use super::status::{ObservedHealth, conditions, has_unaccepted_loss, with_health, without_stream};
-use crate::events::{EventMessage, Severity, condition_events};
+use super::status::{
+    ObservedHealth, PoolProblem, conditions, has_unaccepted_loss, with_health, without_stream,
+};
+use crate::events::EventMessage;
 use crate::health::HealthReport;
 use crate::pools::Conditions;
 use crate::recovery::Start;
@@ -41,9 +44,13 @@ pub(super) async fn create_or_adopt(
     streams: &StreamController,
     object: &DataStream,
 ) -> anyhow::Result<Decision> {
-    let catalog = &streams.catalog;
+    let catalog = &streams.context.catalog;
     let name = object.name_any();
-    let created = match streams.recovery.prepare(object, &pool(object)).await? {
+    let created = match streams
+        .recovery
+        .prepare(object, &desired_pool(object))
+        .await?
+    {
         Start::Ready(created) => created,
         Start::Waiting(text) => return Ok(Decision::AwaitAdoption(text)),
         Start::NeedsOwnPool(size) => {
@@ -54,35 +61,16 @@ pub(super) async fn create_or_adopt(
         }
         Start::Refused(text) => return Ok(Decision::CannotAdopt(text)),
     };
-    let retained = catalog.retained_shards(&name)?;
+    let retained = catalog.recovery().retained_shards(&name)?;
     if retained.is_empty() {
-        catalog.initialize_stream(&name, &*streams.entropy).await?;
+        catalog
+            .streams()
+            .initialize_stream(&name, &*streams.entropy)
+            .await?;
         return Ok(Decision::Create);
     }
-    let open = retained.iter().filter(|it| !it.shard.status.is_closed());
-    let open: &BTreeSet<_> = &open.map(|it| it.shard.id).collect();
-    let checks = retained.into_iter().map(|retained| async move {
-        // The interrupted reshard creates the log of this child if it is missing.
-        let shard = &retained.shard;
-        if shard.opened_at.is_none() && shard.parents().any(|id| open.contains(&id)) {
-            return (retained, LogPresence::Present);
-        }
-        let target = ShardTarget {
-            stream: &retained.stream,
-            shard: &retained.shard,
-        };
-        let answer = timeout(ANSWER_TIMEOUT, streams.pods.facts(target)).await;
-        let presence = match answer {
-            Ok(Ok(Some(_))) => LogPresence::Present,
-            Ok(Ok(None)) => LogPresence::Missing,
-            Ok(Err(_)) | Err(_) => LogPresence::Unknown,
-        };
-        (retained, presence)
-    });
-    let retained: Vec<_> = stream::iter(checks)
-        .buffered(CONCURRENT_REQUESTS)
-        .collect()
-        .await;
+
+    let retained = check_logs(streams, retained).await;
     let stream = object.spec.stream_name.as_deref().unwrap_or(&name);
     match check_adoption(&name, stream, &retained) {
         Adoption::Waiting(text) => Ok(Decision::AwaitAdoption(text)),
@@ -92,16 +80,15 @@ pub(super) async fn create_or_adopt(
         }
         Adoption::Refused(text) => Ok(Decision::CannotAdopt(text)),
         Adoption::Ready => {
-            let shards = retained.iter().map(|(it, _)| it.shard.uid).collect();
-            match catalog.adopt(&name, &shards, created).await {
+            let shards = retained
+                .iter()
+                .map(|checked| checked.retained.shard.uid)
+                .collect();
+            match catalog.recovery().adopt(&name, &shards, created).await {
                 Ok(()) => {
-                    let message = EventMessage {
-                        severity: Severity::Normal,
-                        reason: "Adopted".to_owned(),
-                        action: "Adopt".to_owned(),
-                        text: adoption_message(&retained),
-                    };
-                    streams.events.emit(&object.object_ref(&()), message);
+                    let message =
+                        EventMessage::normal("Adopted", "Adopt", adoption_message(&retained));
+                    streams.context.emit(object, message);
                     Ok(Decision::None)
                 }
                 Err(failure) => Ok(Decision::AwaitAdoption(failure.to_string())),
@@ -110,19 +97,53 @@ pub(super) async fn create_or_adopt(
     }
 }
 
+/// Asks the pods whether they have the logs of the retained shards.
+async fn check_logs(streams: &StreamController, all: Vec<RetainedShard>) -> Vec<CheckedShard> {
+    let open: &BTreeSet<_> = &all
+        .iter()
+        .filter(|retained| !retained.shard.status.is_closed())
+        .map(|retained| retained.shard.id)
+        .collect();
+    let checks = all.into_iter().map(|retained| async move {
+        // An interrupted reshard creates the log of its child if the log is missing.
+        let shard = &retained.shard;
+        if shard.opened_at.is_none() && shard.parents().any(|id| open.contains(&id)) {
+            return CheckedShard {
+                retained,
+                log: LogPresence::Present,
+            };
+        }
+
+        let target = ShardTarget {
+            stream: &retained.stream,
+            shard,
+        };
+        let log = match timeout(ANSWER_TIMEOUT, streams.logs.facts(target)).await {
+            Ok(Ok(Some(_))) => LogPresence::Present,
+            Ok(Ok(None)) => LogPresence::Missing,
+            Ok(Err(_)) | Err(_) => LogPresence::Unknown,
+        };
+        CheckedShard { retained, log }
+    });
+    stream::iter(checks)
+        .buffered(CONCURRENT_REQUESTS)
+        .collect()
+        .await
+}
+
 /// Whether the pods with the shards belong to the current objects. Otherwise Kubernetes is about to remove them, because their
 /// stream was deleted a moment ago.
 async fn has_current_pods(
     streams: &StreamController,
     object: &DataStream,
-    retained: &[(RetainedShard, LogPresence)],
+    retained: &[CheckedShard],
 ) -> anyhow::Result<bool> {
-    let client = &streams.client;
-    let namespace = &streams.namespace;
-    let pools = kube::Api::<ShardPool>::namespaced(client.clone(), namespace);
-    let sets = kube::Api::<StatefulSet>::namespaced(client.clone(), namespace);
-    let pods = kube::Api::<Pod>::namespaced(client.clone(), namespace);
-    let replicas = retained.iter().flat_map(|(it, _)| &it.shard.replicas);
+    let pools = streams.context.api::<ShardPool>();
+    let sets = streams.context.api::<StatefulSet>();
+    let pods = streams.context.api::<Pod>();
+    let replicas = retained
+        .iter()
+        .flat_map(|checked| &checked.retained.shard.replicas);
     let mut checked_sets = BTreeSet::new();
     for replica in replicas.collect::<BTreeSet<_>>() {
         let (Some(pod), Some(set)) = (
@@ -137,6 +158,7 @@ async fn has_current_pods(
         if !checked_sets.insert(replica.stateful_set()) {
             continue;
         }
+
         let Some(name) = set.labels().get(labels::POOL) else {
             return Ok(false);
         };
@@ -156,31 +178,42 @@ async fn has_current_pods(
 /// Whether `object` belongs to `owner` and will stay.
 fn is_owned(object: &ObjectMeta, owner: &ObjectMeta) -> bool {
     let mut owners = object.owner_references.iter().flatten();
-    object.deletion_timestamp.is_none() && owners.any(|it| Some(&it.uid) == owner.uid.as_ref())
+    object.deletion_timestamp.is_none()
+        && owners.any(|reference| Some(&reference.uid) == owner.uid.as_ref())
 }
 
-/// `generation` is that of the spec that `decision` and `pools` follow from.
+/// Writes the status of the object `name`. `generation` is that of the spec on which `decision` and `pools` are based.
 pub(super) async fn write_status(
     streams: &StreamController,
-    (name, generation): (&str, Option<i64>),
+    name: &str,
+    generation: Option<i64>,
     decision: &Decision,
     pools: Option<&Conditions>,
 ) -> anyhow::Result<()> {
     // The reconcile may have changed the object, and may have taken long. So the status is based on the current state.
-    let (Some(object), Some(report)) = (&streams.catalog.object(name), streams.health.latest())
-    else {
+    let Some(object) = &streams.context.catalog.object(name) else {
         return Ok(());
     };
-    // `kubectl wait` would take the conditions for those of the newer spec.
+    let Some(report) = streams.context.health.latest() else {
+        return Ok(());
+    };
+
+    // Otherwise `kubectl wait` would mistake the conditions for those of the newer spec.
     if object.metadata.generation != generation {
         return Ok(());
     }
-    let stream = streams.catalog.stream_of(name);
+
+    let stream = streams.context.catalog.stream_of(name);
     let mut health = observed_health(streams, object, stream.as_deref(), pools, &report);
+
     let desired = PlacementSpec::of(object);
     let no_pools = Conditions::new();
     let moving = stream.as_ref().and_then(|stream| {
-        let voters = streams.catalog.reported_voters(&stream.name);
+        let voters = streams
+            .context
+            .catalog
+            .replicas()
+            .reported_voters(&stream.name);
         let is_unreachable = |pod: &_| report.unreachable.contains(pod);
         observe_move(
             stream,
@@ -190,14 +223,16 @@ pub(super) async fn write_status(
             is_unreachable,
         )
     });
-    let pool = match moving {
+
+    // While a stream moves, its status names the pool that it leaves.
+    let source_pool = match moving {
         Some(moving) => {
             health.moves = Some(moving.progress);
             moving.from.or_else(|| object.status.as_ref()?.pool.clone())
         }
         None => None,
     };
-    let pool = pool.unwrap_or(desired.pool);
+    let pool = source_pool.unwrap_or(desired.pool);
     patch_status(streams, object, stream.as_deref(), decision, &health, pool).await
 }
 
@@ -207,27 +242,36 @@ pub(super) async fn write_health(
     name: &str,
     pools: Option<&Conditions>,
 ) -> anyhow::Result<()> {
-    let catalog = &streams.catalog;
-    let (Some(object), Some(report)) = (catalog.object(name), streams.health.latest()) else {
+    let catalog = &streams.context.catalog;
+    let (Some(object), Some(report)) = (catalog.object(name), streams.context.health.latest())
+    else {
         return Ok(());
     };
+
     let stream = catalog.stream_of(name);
     let health = observed_health(streams, &object, stream.as_deref(), pools, &report);
-    let previous = object.status.as_ref();
-    let previous = previous.map_or(&[][..], |status| &status.conditions);
+    let previous = object
+        .status
+        .as_ref()
+        .map_or(&[][..], |status| &status.conditions);
     let now = Time::from_millis(SystemClock.now().as_millis())?;
+
     let conditions = match &stream {
         Some(stream) => with_health(previous, stream, &health, now),
         None => without_stream(&object, previous, now),
     };
-    if conditions != previous && catalog.write_conditions(&object, &conditions).await? {
-        for message in condition_events(previous, &conditions) {
-            streams.events.emit(&object.object_ref(&()), message);
-        }
+    if conditions != previous
+        && catalog
+            .streams()
+            .write_conditions(&object, &conditions)
+            .await?
+    {
+        streams.context.emit_changes(&object, previous, &conditions);
     }
     Ok(())
 }
 
+/// Combines the health of the stream's shards with the state of the backup and the conditions of its pool.
 fn observed_health(
     streams: &StreamController,
     object: &DataStream,
@@ -236,40 +280,49 @@ fn observed_health(
     report: &HealthReport,
 ) -> ObservedHealth {
     let factor = object.spec.replication.factor;
-    let health = stream.map(|it| stream_health(it, factor, report));
-    let mut health = health.unwrap_or_default();
-    let backup = streams.catalog.backup().zip(stream);
-    let before = object.status.as_ref().map_or(&[][..], |it| &it.conditions);
-    health.has_unaccepted_loss =
-        backup.is_some_and(|(it, stream)| has_unaccepted_loss(&it.status, stream.uid, before));
-    let of_pool = pools.and_then(|all| all.get(&pool(object)));
-    let problem = of_pool.and_then(|it| find(it, ConditionType::Degraded));
+    let mut health = stream
+        .map(|stream| stream_health(stream, factor, report))
+        .unwrap_or_default();
+
+    let backup = streams.context.catalog.reader().backup().zip(stream);
+    let before = object
+        .status
+        .as_ref()
+        .map_or(&[][..], |status| &status.conditions);
+    health.has_unaccepted_loss = backup
+        .is_some_and(|(backup, stream)| has_unaccepted_loss(&backup.status, stream.uid, before));
+
+    let of_pool = pools.and_then(|all| all.get(&desired_pool(object)));
+    let problem = of_pool.and_then(|conditions| find(conditions, ConditionType::Degraded));
     health.pool_problem = problem
         // The stream reports its own shards, and not those of its neighbours.
-        .filter(|it| it.status == ConditionStatus::True && it.reason != Reason::UnderReplicated)
-        .map(|it| {
-            (
-                it.reason,
-                format!("ShardPool {}: {}", pool(object), it.message),
-            )
+        .filter(|condition| {
+            condition.status == ConditionStatus::True && condition.reason != Reason::UnderReplicated
+        })
+        .map(|condition| PoolProblem {
+            reason: condition.reason,
+            message: format!("ShardPool {}: {}", desired_pool(object), condition.message),
         });
-    let moves = of_pool.and_then(|it| find(it, ConditionType::Progressing));
-    let moves = moves.filter(|it| {
-        it.status == ConditionStatus::True
-            && it.reason == Reason::MovingReplicas
-            && object.spec.pool.is_none()
-    });
-    health.moves = moves.map(|it| it.message.clone());
+
+    let moves = of_pool
+        .and_then(|conditions| find(conditions, ConditionType::Progressing))
+        .filter(|condition| {
+            condition.status == ConditionStatus::True
+                && condition.reason == Reason::MovingReplicas
+                && object.spec.pool.is_none()
+        });
+    health.moves = moves.map(|condition| condition.message.clone());
     health
 }
 
+/// These conditions are removed when autoscaling is turned off.
 const AUTOSCALER_CONDITIONS: [ConditionType; 3] = [
     ConditionType::ScalingLimited,
     ConditionType::MetricsAvailable,
     ConditionType::HotKey,
 ];
 
-/// `pool` is the one that a moving stream leaves.
+/// Writes the fields of the status that have changed. `pool` is the value for `status.pool`.
 async fn patch_status(
     streams: &StreamController,
     object: &DataStream,
@@ -280,31 +333,44 @@ async fn patch_status(
 ) -> anyhow::Result<()> {
     let now = Time::from_millis(SystemClock.now().as_millis())?;
     let mut conditions = conditions(object, stream, decision, health, now);
+
     let report = streams.autoscaling_reports.read(&object.name_any());
-    let is_autoscaling_off = report.as_ref().is_some_and(|it| it.status.is_none());
+    let is_autoscaling_off = report
+        .as_ref()
+        .is_some_and(|report| report.status.is_none());
     if is_autoscaling_off {
-        conditions.retain(|it| !AUTOSCALER_CONDITIONS.contains(&it.kind));
+        conditions.retain(|condition| !AUTOSCALER_CONDITIONS.contains(&condition.kind));
     }
+
     let report = report.unwrap_or_default();
     for update in report.conditions {
         record(&mut conditions, update, object.metadata.generation, now);
     }
     streams.recovery.amend(object, &mut conditions, now);
-    let backup = streams.catalog.backup();
-    let created = stream.map(|it| it.created);
-    let at = (object.metadata.generation, now);
-    crate::backup::amend(&mut conditions, backup.as_deref(), created, at);
+    let backup = streams.context.catalog.reader().backup();
+    let created = stream.map(|stream| stream.created);
+
+    crate::backup::amend(
+        &mut conditions,
+        backup.as_deref(),
+        created,
+        object.metadata.generation,
+        now,
+    );
+
     let previous = object.status.clone().unwrap_or_default();
     let mut status = json!({});
     if streams.recovery.ends_empty_start(object) {
         status["startedEmpty"] = Value::Null;
     }
-    if let Some((phase, shards)) = stream.and_then(|it| missed_summary(it, &previous)) {
-        (status["phase"], status["shards"]) = (json!(phase), json!(shards));
+    if let Some(summary) = stream.and_then(|stream| missed_summary(stream, &previous)) {
+        status["phase"] = json!(summary.phase);
+        status["shards"] = json!(summary.shards);
     }
     if conditions != previous.conditions {
         status["conditions"] = json!(conditions);
     }
+
     if previous.observed_generation != object.metadata.generation {
         status["observedGeneration"] = json!(object.metadata.generation);
     }
@@ -323,10 +389,12 @@ async fn patch_status(
     } else if is_autoscaling_off && previous.autoscaling.is_some() {
         status["autoscaling"] = Value::Null;
     }
+
     let consumer_lag = stream.and_then(|stream| streams.consumer_lags.of(&stream.name));
     if consumer_lag != previous.consumer_lag {
         status["consumerLag"] = json!(consumer_lag);
     }
+
     let applied = match decision {
         Decision::Create => object.spec.shards,
         Decision::RecordShardCount(shards) | Decision::Reshard(shards) => Some(*shards),
@@ -335,28 +403,39 @@ async fn patch_status(
     if applied.is_some() && applied != previous.applied_shards {
         status["appliedShards"] = json!(applied);
     }
+
     if status.as_object().is_some_and(|fields| !fields.is_empty()) {
-        streams.catalog.write_status(object, status).await?;
-        let reference = object.object_ref(&());
-        for message in condition_events(&previous.conditions, &conditions) {
-            streams.events.emit(&reference, message);
-        }
+        streams
+            .context
+            .catalog
+            .streams()
+            .write_status(object, status)
+            .await?;
+        streams
+            .context
+            .emit_changes(object, &previous.conditions, &conditions);
     }
     Ok(())
 }
 
-/// The phase and the numbers of shards, if `status` has others. They are the last write of a change of the catalog, which a
-/// conflict or a restart can lose: the change is complete without it, and is not repeated.
-fn missed_summary(
-    stream: &Stream,
-    status: &DataStreamStatus,
-) -> Option<(StreamPhase, StreamCounts)> {
+/// The fields of the status that summarize the stream's entry in the catalog.
+struct Summary {
+    phase: StreamPhase,
+    shards: StreamCounts,
+}
+
+/// The summary of `stream`, if `status` has a different one. The summary is the last write of a change of the catalog.
+/// A conflict or a restart can lose that write, because the change is complete without it and is not repeated.
+fn missed_summary(stream: &Stream, status: &DataStreamStatus) -> Option<Summary> {
     let phase = match stream.status {
         StreamStatus::Active => StreamPhase::Active,
         StreamStatus::Updating => StreamPhase::Updating,
         StreamStatus::Creating | StreamStatus::Deleting => return None,
     };
-    let closed = stream.shards.values().filter(|it| it.status.is_closed());
+    let closed = stream
+        .shards
+        .values()
+        .filter(|shard| shard.status.is_closed());
     let shards = StreamCounts {
         open: stream.open_shard_count(),
         closed: u32::try_from(closed.count()).unwrap_or(u32::MAX),
@@ -364,7 +443,7 @@ fn missed_summary(
     // The catalog reads `Creating` from the status, so only its own change ends that phase.
     let is_missed =
         status.phase != StreamPhase::Creating && (status.phase, status.shards) != (phase, shards);
-    is_missed.then_some((phase, shards))
+    is_missed.then_some(Summary { phase, shards })
 }
 
 /// `status.autoscaling` as a merge patch that removes absent fields.
@@ -393,7 +472,7 @@ mod tests {
                 shards: StreamCounts { open, closed: 0 },
                 ..DataStreamStatus::default()
             };
-            missed_summary(observer.stream(), &status).map(|(phase, shards)| (phase, shards.open))
+            missed_summary(observer.stream(), &status).map(|it| (it.phase, it.shards.open))
         };
         assert_eq!(
             missed(StreamPhase::Updating, 2),

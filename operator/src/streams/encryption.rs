@@ -1,5 +1,5 @@
-//! Notes in `status.recentUses` when `spec.encryption` is added or removed, as the actions of the API do. That tells a restore
-//! that records may need keys.
+//! Records in `status.recentUses` when `spec.encryption` is added or removed, as the actions of the API do. A restore
+//! learns from this that records may need keys.
 
 use anabranch_crds::{DataStream, Time};
 use anabranch_process::{Clock as _, SystemClock};
@@ -7,7 +7,7 @@ use kube::ResourceExt as _;
 use kube::api::{Patch, PatchParams};
 use serde_json::{Value, json};
 
-/// The daily quota of AWS.
+/// AWS allows this many starts and stops of encryption in a day.
 const USES_MAX: usize = 25;
 
 /// Does nothing if the object has changed since it was read. The next reconcile sees it again.
@@ -15,19 +15,24 @@ pub(super) async fn note_encryption(
     api: &kube::Api<DataStream>,
     object: &DataStream,
 ) -> kube::Result<()> {
-    let status = object.status.as_ref().filter(|it| it.stream_uid.is_some());
-    let Some(uses) = status.map(|it| &it.recent_uses) else {
+    let status = object
+        .status
+        .as_ref()
+        .filter(|status| status.stream_uid.is_some());
+    let Some(uses) = status.map(|status| &status.recent_uses) else {
         return Ok(());
     };
+
     let starts = &uses.encryption_starts;
     let stops = &uses.encryption_stops;
     let now = SystemClock.now().as_millis();
-    let Some(uses) = missing_use(object.spec.encryption.is_some(), starts, stops, now) else {
+    let Some(patch) = missing_use(object.spec.encryption.is_some(), starts, stops, now) else {
         return Ok(());
     };
+
     let body = Patch::Merge(json!({
         "metadata": { "resourceVersion": object.resource_version() },
-        "status": { "recentUses": uses },
+        "status": { "recentUses": patch },
     }));
     let name = object.name_any();
     let params = PatchParams::default();
@@ -37,24 +42,27 @@ pub(super) async fn note_encryption(
     }
 }
 
-/// The list that lacks the last change, with it.
+/// The patch for `status.recentUses` if the latest start or stop of encryption is not recorded yet.
 fn missing_use(
     is_encrypted: bool,
     starts: &[Time],
     stops: &[Time],
     now_millis: u64,
 ) -> Option<Value> {
-    let start = starts.iter().max();
-    let stop = stops.iter().max();
-    let (name, uses) = match (is_encrypted, start > stop) {
+    let last_start = starts.iter().max();
+    let last_stop = stops.iter().max();
+    let is_recorded_as_encrypted = last_start > last_stop;
+    let (name, uses) = match (is_encrypted, is_recorded_as_encrypted) {
         (true, false) => ("encryptionStarts", starts),
         (false, true) => ("encryptionStops", stops),
         _ => return None,
     };
-    // Another clock may have given the last time.
-    let after = start.max(stop).map_or(0, |it| it.as_millis() + 1);
+    // The last entry may come from a clock that is ahead, and the new entry must be later.
+    let earliest = last_start
+        .max(last_stop)
+        .map_or(0, |last| last.as_millis() + 1);
     let mut uses = uses[uses.len().saturating_sub(USES_MAX - 1)..].to_vec();
-    uses.push(Time::from_millis(now_millis.max(after)).ok()?);
+    uses.push(Time::from_millis(now_millis.max(earliest)).ok()?);
     Some(json!({ name: uses }))
 }
 

@@ -8,7 +8,7 @@ use kube::api::{Patch, PatchParams};
 use serde_json::json;
 use tracing::info;
 
-use super::reconcile::StreamController;
+use super::controller::StreamController;
 
 /// The factor that `object` must get. `None` for the streams of users. It is never lowered: the checkpoints of a deleted
 /// stream may be needed again. Pure.
@@ -17,12 +17,18 @@ fn raised_factor(object: &DataStream, highest_in_use: u32) -> Option<u32> {
     (is_internal(object) && is_live(object) && is_lower).then_some(highest_in_use)
 }
 
-/// Among the streams that were created. A manifest that cannot be applied does not count. Pure.
+/// The highest replication factor among the streams of users. A manifest that cannot be applied does not count. Pure.
 pub(super) fn highest_factor<'a>(objects: impl Iterator<Item = &'a DataStream>) -> u32 {
-    let is_created = |it: &DataStream| it.status.as_ref().is_some_and(|it| it.stream_uid.is_some());
-    let in_use = objects.filter(|it| is_live(it) && is_created(it) && !is_internal(it));
+    let is_created = |object: &DataStream| {
+        object
+            .status
+            .as_ref()
+            .is_some_and(|status| status.stream_uid.is_some())
+    };
+    let in_use =
+        objects.filter(|object| is_live(object) && is_created(object) && !is_internal(object));
     in_use
-        .map(|it| it.spec.replication.factor)
+        .map(|object| object.spec.replication.factor)
         .max()
         .unwrap_or(1)
 }
@@ -36,6 +42,7 @@ fn is_live(object: &DataStream) -> bool {
     object.metadata.deletion_timestamp.is_none()
 }
 
+/// Raises the replication factor of `object` to `highest_in_use`, if it is an internal stream.
 pub(super) async fn follow_factor(
     streams: &StreamController,
     object: &DataStream,
@@ -44,12 +51,13 @@ pub(super) async fn follow_factor(
     let Some(factor) = raised_factor(object, highest_in_use) else {
         return Ok(());
     };
+
     // The version keeps an outdated view from lowering the factor.
     let patch = json!({
         "metadata": { "resourceVersion": object.resource_version() },
         "spec": { "replication": { "factor": factor } },
     });
-    let api = kube::Api::<DataStream>::namespaced(streams.client.clone(), &streams.namespace);
+    let api = streams.context.api::<DataStream>();
     let name = object.name_any();
     let params = PatchParams::default();
     match api.patch(&name, &params, &Patch::Merge(patch)).await {

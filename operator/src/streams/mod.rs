@@ -6,17 +6,19 @@
 
 mod adoption;
 mod apply;
+mod controller;
 mod encryption;
 mod internal_state;
 mod moving;
 mod observe;
 mod own_pool;
+mod placement;
 mod plan;
 mod reconcile;
 mod reconciled;
 mod status;
 
+pub use controller::StreamController;
 pub use own_pool::HELM_RELEASE;
-pub use reconcile::{
-    PlacementSpec, ReconciledStreams, StreamController, reconcile, write_statuses,
-};
+pub use placement::PlacementSpec;
+pub use reconcile::{ReconciledStreams, reconcile, write_statuses};

@@ -7,18 +7,18 @@ use anabranch_crds::shard_pool::set_name;
 use anabranch_domain::catalog::Stream;
 use anabranch_domain::{PodName, ShardId};
 
-use super::reconcile::PlacementSpec;
+use super::placement::PlacementSpec;
 use crate::pools::Conditions;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Move {
     /// A pool that still has replicas. `None` if it does not exist.
     pub(super) from: Option<String>,
-    /// For the condition `Progressing`.
+    /// The text for the condition `Progressing`.
     pub(super) progress: String,
 }
 
-/// `None` if all replicas and `voters` are in the desired pool.
+/// Describes the move of `stream`. Returns `None` if all its replicas and `voters` are in the desired pool.
 pub(super) fn observe_move(
     stream: &Stream,
     voters: &BTreeMap<ShardId, Vec<PodName>>,
@@ -32,15 +32,23 @@ pub(super) fn observe_move(
     let mut pods = assigned().chain(voters.values().flatten());
     let source = pods.find(|pod| pod.stateful_set() != set)?.stateful_set();
     let from = pools.keys().find(|name| set_name(name) == source);
-    let arrived = voters.values().map(|voters| {
-        let arrived = voters.iter().filter(|pod| pod.stateful_set() == set);
-        arrived.count().min(factor)
-    });
-    let moving = stream.shards.values().filter(|it| it.archive.is_none());
-    let arrived = arrived.sum::<usize>();
-    let all = moving.count() * factor;
+
+    let arrived: usize = voters
+        .values()
+        .map(|voters| {
+            let in_new_pool = voters.iter().filter(|pod| pod.stateful_set() == set);
+            in_new_pool.count().min(factor)
+        })
+        .sum();
+    // An archived shard has no replicas.
+    let moving_shards = stream
+        .shards
+        .values()
+        .filter(|shard| shard.archive.is_none())
+        .count();
+    let all = moving_shards * factor;
     let problem = |pool: &String, kind, status| {
-        let found = find(pools.get(pool)?, kind).filter(|it| it.status == status)?;
+        let found = find(pools.get(pool)?, kind).filter(|condition| condition.status == status)?;
         Some(format!("ShardPool {pool}: {}", found.message))
     };
     let silent = assigned().find(|pod| is_unreachable(pod));
@@ -51,6 +59,7 @@ pub(super) fn observe_move(
         .or_else(|| problem(pool, ConditionType::ScalingLimited, ConditionStatus::True))
         .or_else(|| problem(pool, ConditionType::Ready, ConditionStatus::False))
         .or_else(|| silent.map(|pod| format!("Pod {pod} does not answer")));
+
     let progress = format!("moving to ShardPool {pool}: {arrived} of {all} replicas are there");
     Some(Move {
         from: from.cloned(),

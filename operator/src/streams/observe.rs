@@ -16,51 +16,73 @@ pub(super) fn stream_health(stream: &Stream, factor: u32, report: &HealthReport)
             ..ObservedHealth::default()
         };
     }
-    let shards = stream.shards.values();
-    let shards: Vec<_> = shards.filter_map(|it| report.shards.get(&it.uid)).collect();
-    let with = |writes| {
-        let affected = shards.iter().filter(|it| it.lasting_writes == writes);
-        list(affected.map(|it| describe_shard(&it.shard)))
+
+    let shards: Vec<_> = stream
+        .shards
+        .values()
+        .filter_map(|shard| report.shards.get(&shard.uid))
+        .collect();
+    let shards_with = |writes| {
+        let affected = shards
+            .iter()
+            .filter(|observed| observed.lasting_writes == writes);
+        list(affected.map(|observed| describe_shard(&observed.shard)))
     };
-    let pods = shards.iter().flat_map(|it| &it.shard.replicas);
+    let pods = shards.iter().flat_map(|observed| &observed.shard.replicas);
     let low_disks = pods.filter(|pod| report.low_disks.contains(*pod));
-    let open = stream.shards.values().filter(|it| it.status.is_routable());
-    let observed: Vec<_> = open.map(|it| report.shards.get(&it.uid)).collect();
-    let is_observed =
-        |it: &ObservedShard| it.has_accepted_writes && lacking_key(stream, it, report).is_some();
-    let closed = observed.iter().flatten();
-    let closed = closed.filter(|it| it.handover.is_some() && is_observed(it));
-    let unobserved = observed.iter().filter(|it| !it.is_some_and(is_observed));
+
+    let open = stream
+        .shards
+        .values()
+        .filter(|shard| shard.status.is_routable());
+    let observed: Vec<_> = open.map(|shard| report.shards.get(&shard.uid)).collect();
+    // A shard counts as observed once it has accepted writes, and it is known whether its pods have the key.
+    let is_observed = |shard: &ObservedShard| {
+        shard.has_accepted_writes && pods_without_key(stream, shard, report).is_some()
+    };
+    let closed_parents = observed
+        .iter()
+        .flatten()
+        .filter(|shard| shard.handover.is_some() && is_observed(shard));
+    let unobserved = observed
+        .iter()
+        .filter(|shard| !shard.is_some_and(is_observed));
+
     ObservedHealth {
         unobserved: u32::try_from(unobserved.count()).unwrap_or(u32::MAX),
-        closed_parents: u32::try_from(closed.count()).unwrap_or(u32::MAX),
+        closed_parents: u32::try_from(closed_parents.count()).unwrap_or(u32::MAX),
         not_ready: not_ready(&shards)
             .or_else(|| stalled_handover(stream, report))
             .or_else(|| unknown_key(stream, report)),
         awaited_pods: awaited_pods(stream, report),
-        lost: with(Writes::Lost),
-        majority_lost: with(Writes::MajorityLost),
-        rolled_back: with(Writes::RolledBack),
+        lost: shards_with(Writes::Lost),
+        majority_lost: shards_with(Writes::MajorityLost),
+        rolled_back: shards_with(Writes::RolledBack),
         low_disks: list(low_disks.map(ToString::to_string)),
-        under_replication: under_replication(shards.iter().map(|it| (*it, factor))),
+        under_replication: under_replication(shards.iter().map(|shard| shard.with_factor(factor))),
         ..ObservedHealth::default()
     }
 }
 
 /// The unreachable pods of new shards. The creation of a shard needs an answer of each of its pods.
 fn awaited_pods(stream: &Stream, report: &HealthReport) -> String {
-    let shards = stream.shards.values();
-    let new = shards.filter(|it| it.status == ShardStatus::Creating);
-    let pods = new.flat_map(|it| &it.replicas);
+    let new = stream
+        .shards
+        .values()
+        .filter(|shard| shard.status == ShardStatus::Creating);
+    let pods = new.flat_map(|shard| &shard.replicas);
     let awaited = pods.filter(|pod| report.unreachable.contains(*pod));
     list(awaited.map(ToString::to_string))
 }
 
 /// `Ready=False`, if a reshard has closed parents and does not open their children.
 fn stalled_handover(stream: &Stream, report: &HealthReport) -> Option<ConditionUpdate> {
-    let open = stream.shards.values().filter(|it| it.status.is_routable());
-    let observed = open.filter_map(|it| report.shards.get(&it.uid));
-    let stalled = observed.filter(|it| it.handover == Some(HandoverState::Stalled));
+    let open = stream
+        .shards
+        .values()
+        .filter(|shard| shard.status.is_routable());
+    let observed = open.filter_map(|shard| report.shards.get(&shard.uid));
+    let stalled = observed.filter(|shard| shard.handover == Some(HandoverState::Stalled));
     let parents = list(stalled.map(ObservedShard::name));
     (!parents.is_empty()).then(|| {
         let text = format!(
@@ -71,8 +93,9 @@ fn stalled_handover(stream: &Stream, report: &HealthReport) -> Option<ConditionU
     })
 }
 
-/// The pods that take the puts of `shard`, and have no key for the key ID of the stream. `None` if that is unknown.
-fn lacking_key<'a>(
+/// The pods that may receive the puts of `shard`, and have no key for the key ID of the stream. `None` if that is
+/// unknown.
+fn pods_without_key<'a>(
     stream: &Stream,
     shard: &'a ObservedShard,
     report: &HealthReport,
@@ -80,17 +103,21 @@ fn lacking_key<'a>(
     let Some(id) = &stream.encryption else {
         return Some(Vec::new());
     };
+
     let mut pods = match &shard.health.leader {
         Some(leader) => vec![report.is_reachable(leader).then_some(leader)?],
-        // The first put elects one of them.
+        // Without a leader, the first put makes the voters elect one of themselves.
         None if shard.health.writes == Writes::Accepted => {
-            shard.health.voters.iter().map(|it| &it.pod).collect()
+            shard.health.voters.iter().map(|voter| &voter.pod).collect()
         }
         None => return None,
     };
     pods.retain(|pod| {
-        let ids = report.pods.get(*pod).and_then(|it| it.key_ids.as_ref());
-        ids.is_some_and(|ids| !ids.iter().any(|it| it == id.as_str()))
+        let ids = report
+            .pods
+            .get(*pod)
+            .and_then(|answer| answer.key_ids.as_ref());
+        ids.is_some_and(|ids| !ids.iter().any(|known| known == id.as_str()))
     });
     Some(pods)
 }
@@ -98,8 +125,12 @@ fn lacking_key<'a>(
 /// `Ready=False`, if a pod that leads an open shard has no key for the key id of the stream.
 fn unknown_key(stream: &Stream, report: &HealthReport) -> Option<ConditionUpdate> {
     let id = stream.encryption.as_ref()?;
-    let open = stream.shards.values().filter(|it| it.status.is_routable());
-    let lacking = open.filter_map(|it| lacking_key(stream, report.shards.get(&it.uid)?, report));
+    let open = stream
+        .shards
+        .values()
+        .filter(|shard| shard.status.is_routable());
+    let lacking =
+        open.filter_map(|shard| pods_without_key(stream, report.shards.get(&shard.uid)?, report));
     let pods = list(lacking.flatten().map(ToString::to_string));
     (!pods.is_empty()).then(|| {
         let text = format!(

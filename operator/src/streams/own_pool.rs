@@ -9,10 +9,11 @@ use kube::api::{ObjectMeta, Patch, PatchParams};
 use kube::{Resource as _, ResourceExt as _};
 use serde_json::{Value, json};
 
-use super::reconcile::StreamController;
+use super::controller::StreamController;
 
 const FIELD_MANAGER: &str = "anabranch-operator-streams";
-/// Earlier releases took over any pool with the stream's name, also that of the chart. It still has this annotation.
+/// Helm sets this annotation on the pool of the chart. Earlier releases took over that pool if it had the stream's
+/// name.
 pub const HELM_RELEASE: &str = "meta.helm.sh/release-name";
 
 /// Why the pool was not applied.
@@ -20,30 +21,40 @@ pub const HELM_RELEASE: &str = "meta.helm.sh/release-name";
 pub(super) enum Refusal {
     /// Another pool has the name.
     NameTaken,
-    /// With the message of the API server.
+    /// The API server has rejected the pool with this message.
     Rejected(String),
 }
 
-/// Applies the pool. `is_shared` says that other streams name it.
+/// Who uses a stream's own pool.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum PoolUse {
+    /// Only the stream uses the pool, so Kubernetes deletes the pool with the stream.
+    Exclusive,
+    /// Other streams name the pool, so it gets no owner reference.
+    Shared,
+}
+
+/// Applies the own pool of `object`. `exists` says that the last reconcile has listed the pool.
 pub(super) async fn apply_own_pool(
     streams: &StreamController,
     object: &DataStream,
     exists: bool,
-    is_shared: bool,
+    pool_use: PoolUse,
 ) -> anyhow::Result<Option<Refusal>> {
     let name = object.name_any();
     let pods = object.spec.pod_template.clone().unwrap_or_default();
-    let desired = own_pool(object, &pods, is_shared)?;
+    let desired = own_pool(object, &pods, pool_use)?;
     if exists && !streams.apply_cache.is_due(&name, &desired, None) {
         return Ok(None);
     }
-    let api = kube::Api::<ShardPool>::namespaced(streams.client.clone(), &streams.namespace);
+
+    let api = streams.context.api::<ShardPool>();
     let pool = match api.get_metadata_opt(&name).await? {
         Some(found) if !is_created_for(&found.metadata, &name) => {
             return Ok(Some(Refusal::NameTaken));
         }
         Some(found) if found.annotations().contains_key(HELM_RELEASE) => {
-            own_pool(object, &pods, true)?
+            own_pool(object, &pods, PoolUse::Shared)?
         }
         _ => desired.clone(),
     };
@@ -60,8 +71,8 @@ pub(super) async fn apply_own_pool(
     }
 }
 
-/// Creates the pool for a stream that names another one, so that pods read its old claims. With their `size`, none is expanded.
-/// The pool is deleted once it is empty.
+/// Creates the own pool of a stream that names another pool, so that pods read the old claims of the stream. `size` is
+/// that of the claims, so that none is expanded. The pool is deleted once it is empty.
 pub(super) async fn reopen_own_pool(
     streams: &StreamController,
     object: &DataStream,
@@ -70,8 +81,8 @@ pub(super) async fn reopen_own_pool(
     let mut pods = PodTemplate::default();
     pods.storage.size = size;
     let name = object.name_any();
-    let pool = own_pool(object, &pods, false)?;
-    let api = kube::Api::<ShardPool>::namespaced(streams.client.clone(), &streams.namespace);
+    let pool = own_pool(object, &pods, PoolUse::Exclusive)?;
+    let api = streams.context.api::<ShardPool>();
     if api.get_metadata_opt(&name).await?.is_none() {
         let params = PatchParams::apply(FIELD_MANAGER);
         api.patch(&name, &params, &Patch::Apply(&pool)).await?;
@@ -79,20 +90,25 @@ pub(super) async fn reopen_own_pool(
     Ok(())
 }
 
-/// By label, because a restore from a backup drops owner references.
+/// Whether `pool` was created for `stream`. The label decides, because a restore from a backup drops owner references.
 fn is_created_for(pool: &ObjectMeta, stream: &str) -> bool {
-    let label = pool.labels.as_ref().and_then(|it| it.get(labels::STREAM));
-    label.is_some_and(|it| it == stream)
+    let label = pool.labels.as_ref().and_then(|all| all.get(labels::STREAM));
+    label.is_some_and(|owner| owner == stream)
 }
 
-fn own_pool(object: &DataStream, pods: &PodTemplate, is_shared: bool) -> serde_json::Result<Value> {
+/// The manifest of the pool, for server-side apply.
+fn own_pool(
+    object: &DataStream,
+    pods: &PodTemplate,
+    pool_use: PoolUse,
+) -> serde_json::Result<Value> {
     let name = object.name_any();
     let spec = ShardPoolSpec {
         pods: pods.clone(),
         ..ShardPoolSpec::default()
     };
     let mut pool = serde_json::to_value(ShardPool::new(&name, spec))?;
-    if !is_shared {
+    if pool_use == PoolUse::Exclusive {
         pool["metadata"]["ownerReferences"] = json!([object.controller_owner_ref(&())]);
     }
     pool["metadata"]["labels"] = json!({

@@ -8,7 +8,7 @@ use anabranch_domain::catalog::{Stream, StreamMode, StreamStatus};
 pub(super) enum Decision {
     /// The stream matches the spec, or another controller is changing it.
     None,
-    /// The spec is invalid. With the text for the condition.
+    /// The spec is invalid. The text is for the condition.
     InvalidSpec(String),
     /// An older object has the same stream name.
     DuplicateName,
@@ -18,19 +18,23 @@ pub(super) enum Decision {
     Reshard(u32),
     /// Record in the status that the stream has this number of shards.
     RecordShardCount(u32),
-    /// An object that the spec refers to does not exist. With the text for the condition.
+    /// An object that the spec refers to does not exist. The text is for the condition.
     ReferenceNotFound(String),
-    /// Waiting to adopt the retained records of a deleted stream. With the text for the condition.
+    /// The stream waits to adopt the retained records of a deleted stream. The text is for the condition.
     AwaitAdoption(String),
-    /// The retained records of a deleted stream do not match the spec. With the text for the condition.
+    /// The retained records of a deleted stream do not match the spec. The text is for the condition.
     CannotAdopt(String),
     /// Remove the finalizer. The records stay on their volumes.
     Release,
 }
 
-/// Decides the next action for `object`. `has_its_name` says that no older object has the same stream name. `stream` is
+/// Decides the next action for `object`. `owns_stream_name` says that no older object has the same stream name. `stream` is
 /// the catalog entry, which exists once the stream was created.
-pub(super) fn decide(object: &DataStream, has_its_name: bool, stream: Option<&Stream>) -> Decision {
+pub(super) fn decide(
+    object: &DataStream,
+    owns_stream_name: bool,
+    stream: Option<&Stream>,
+) -> Decision {
     if object.metadata.deletion_timestamp.is_some() {
         return match object.spec.deletion_policy {
             DeletionPolicy::Retain => Decision::Release,
@@ -41,11 +45,12 @@ pub(super) fn decide(object: &DataStream, has_its_name: bool, stream: Option<&St
             DeletionPolicy::Delete => Decision::None,
         };
     }
+
     let spec = match DesiredStream::of(object) {
         Ok(spec) => spec,
         Err(invalid) => return Decision::InvalidSpec(invalid.to_string()),
     };
-    if !has_its_name {
+    if !owns_stream_name {
         return Decision::DuplicateName;
     }
     if !is_initialized(object) {

@@ -1,61 +1,41 @@
 //! Reconciles all `DataStream`s: creates their pools and streams, and writes their status.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Instant;
 
 use anabranch_catalog::Catalog as _;
-use anabranch_catalog_kube::{KubernetesCatalog, with_causes};
+use anabranch_catalog_kube::with_causes;
 use anabranch_crds::DataStream;
 use anabranch_crds::condition::{ConditionType, Reason, find};
 use anabranch_domain::catalog::ScaleStream;
-use anabranch_process::Entropy;
-use anabranch_shard_api::RemoteShards;
 use futures_util::stream::{self, StreamExt as _};
 use kube::ResourceExt as _;
 use serde_json::json;
-use tracing::{info, warn};
+use tracing::{info, instrument, warn};
 
 use super::apply::{create_or_adopt, write_health, write_status};
+use super::controller::StreamController;
 use super::encryption::note_encryption;
 use super::internal_state::{follow_factor, highest_factor};
-use super::own_pool::{Refusal, apply_own_pool};
+use super::own_pool::{PoolUse, Refusal, apply_own_pool};
+use super::placement::{PlacementSpec, desired_pool};
 use super::plan::{Decision, decide};
 use super::reconciled::write_reconciled;
-use crate::apply_cache::ApplyCache;
-use crate::autoscaling::StatusCache;
-use crate::consumers::ConsumerLagStatus;
-use crate::events::{EventRecorder, refused_reshard_event};
-use crate::failures::Failures;
-use crate::health::HealthMonitor;
+use crate::context::Context;
+use crate::events::refused_reshard_event;
 use crate::pools::Conditions;
-use crate::recovery::RecoveryController;
 use crate::removal::restore_finalizer;
 
-const CONCURRENT_STREAMS: usize = 8;
+/// These name the work in the text of a failure.
+const STARTING_RESHARD: &str = "starting a Reshard";
+const RAISING_FACTOR: &str = "raising the replication factor";
 
-pub struct StreamController {
-    pub client: kube::Client,
-    pub namespace: String,
-    pub catalog: Arc<KubernetesCatalog>,
-    pub pods: Arc<RemoteShards>,
-    pub health: Arc<HealthMonitor>,
-    /// Source of UIDs.
-    pub entropy: Arc<dyn Entropy>,
-    /// Conditions and `status.autoscaling` from the autoscaler.
-    pub autoscaling_reports: Arc<StatusCache>,
-    /// `status.consumerLag`.
-    pub consumer_lags: Arc<ConsumerLagStatus>,
-    pub recovery: RecoveryController,
-    pub events: EventRecorder,
-    pub failures: Arc<Failures>,
-    pub apply_cache: ApplyCache,
-}
+const CONCURRENT_STREAMS: usize = 8;
 
 impl StreamController {
     /// Updates the conditions of all streams that follow from the health of their shards.
     pub async fn write_health(&self, pools: Option<&Conditions>) {
-        let objects = self.catalog.data_streams();
+        let objects = self.context.catalog.data_streams();
         let names: Vec<_> = objects.iter().map(DataStream::name_any).collect();
         self.write_health_of(&names, pools).await;
     }
@@ -71,32 +51,15 @@ impl StreamController {
     }
 }
 
-/// Where the shards of a stream are placed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PlacementSpec {
-    /// Name of the `ShardPool`.
-    pub pool: String,
-    /// Replication factor.
-    pub factor: u32,
-}
-
-impl PlacementSpec {
-    pub fn of(object: &DataStream) -> Self {
-        Self {
-            pool: pool(object),
-            factor: object.spec.replication.factor,
-        }
-    }
-}
-
 /// The result of one reconcile, for the status.
 pub struct ReconciledStreams {
-    /// By stream name.
+    /// The placement that each stream asks for, by stream name.
     pub placements: BTreeMap<String, PlacementSpec>,
+    /// The decision for each object, with its name.
     decisions: Vec<(String, Decision)>,
     /// The generation of each object when it was reconciled.
     generations: BTreeMap<String, Option<i64>>,
-    /// The errors of the objects without a decision.
+    /// The error of each object whose reconcile has failed, with its name.
     errors: Vec<(String, String)>,
 }
 
@@ -107,53 +70,32 @@ pub async fn reconcile(
     pools: Option<&Conditions>,
 ) -> ReconciledStreams {
     streams.recovery.reconcile().await;
-    let objects = streams.catalog.data_streams();
-    let pending = streams.catalog.pending_reshards();
+    let objects = streams.context.catalog.data_streams();
+    let pending = streams.context.catalog.reshards().pending_reshards();
     let start = Instant::now();
-    let starting = "starting a Reshard";
-    for reshard in pending {
-        match streams.catalog.accept_reshard(&reshard).await {
-            Ok(None) => {}
-            Ok(Some(refusal)) => {
-                if let Some(object) = streams.catalog.reshard_reference(&reshard) {
-                    streams
-                        .events
-                        .emit(&object, refused_reshard_event(&refusal));
-                }
-            }
-            Err(failure) => {
-                warn!(reshard, %failure, "reshard not started, retrying");
-                let error = format!("{reshard}: {failure}");
-                streams
-                    .failures
-                    .record(None, starting, &error, Instant::now());
-            }
-        }
-    }
-    streams.failures.end_round(starting, start);
-    let named_pools = objects.iter().filter_map(|it| it.spec.pool.as_ref());
-    let named_pools: BTreeSet<_> = named_pools.collect();
-    let highest = highest_factor(objects.iter());
-    let raising = "raising the replication factor";
-    for object in &objects {
-        if let Err(failure) = follow_factor(streams, object, highest).await {
-            warn!(%failure, "replication factor of internal state not raised, retrying");
-            let error = with_causes(&failure);
-            let stream = object.spec.stream_name.as_deref();
-            streams
-                .failures
-                .record(stream, raising, &error, Instant::now());
-        }
-    }
-    streams.failures.end_round(raising, start);
+    start_reshards(&streams.context, pending, start).await;
+    raise_internal_factors(streams, &objects, start).await;
+
+    let named_pools: BTreeSet<_> = objects
+        .iter()
+        .filter_map(|object| object.spec.pool.as_ref())
+        .collect();
     // Collected first: the future would not be `Send` with a closure inside the stream.
-    let reconciles = objects.iter().map(|object| async {
-        let name = object.name_any();
-        let result = reconcile_stream(streams, object, pools, named_pools.contains(&name)).await;
-        (name, result)
-    });
-    let reconciles: Vec<_> = reconciles.collect();
+    let reconciles: Vec<_> = objects
+        .iter()
+        .map(|object| async {
+            let name = object.name_any();
+            let own_pool_use = if named_pools.contains(&name) {
+                PoolUse::Shared
+            } else {
+                PoolUse::Exclusive
+            };
+            let result = reconcile_stream(streams, object, pools, own_pool_use).await;
+            (name, result)
+        })
+        .collect();
     let results = stream::iter(reconciles).buffer_unordered(CONCURRENT_STREAMS);
+
     let mut decisions = Vec::new();
     let mut errors = Vec::new();
     for (name, result) in results.collect::<Vec<_>>().await {
@@ -165,6 +107,7 @@ pub async fn reconcile(
             }
         }
     }
+
     let placements = objects.iter().map(|object| {
         let name = object.spec.stream_name.clone();
         (
@@ -174,13 +117,60 @@ pub async fn reconcile(
     });
     let generations = objects
         .iter()
-        .map(|it| (it.name_any(), it.metadata.generation));
+        .map(|object| (object.name_any(), object.metadata.generation));
     ReconciledStreams {
         placements: placements.collect(),
         generations: generations.collect(),
         decisions,
         errors,
     }
+}
+
+/// Accepts or rejects each of the `pending` `Reshard` objects. `start` is the start of the reconcile.
+async fn start_reshards(context: &Context, pending: Vec<String>, start: Instant) {
+    for reshard in pending {
+        match context.catalog.reshards().accept_reshard(&reshard).await {
+            Ok(None) => {}
+            Ok(Some(refusal)) => {
+                if let Some(object) = context.catalog.reshards().reshard_reference(&reshard) {
+                    context
+                        .events
+                        .emit(&object, refused_reshard_event(&refusal));
+                }
+            }
+            Err(failure) => {
+                warn!(reshard, %failure, "reshard not started, retrying");
+                let error = format!("{reshard}: {failure}");
+                context
+                    .failures
+                    .record(None, STARTING_RESHARD, &error, Instant::now());
+            }
+        }
+    }
+    context.failures.end_round(STARTING_RESHARD, start);
+}
+
+/// Gives the internal streams the highest replication factor in use. `start` is the start of the reconcile.
+async fn raise_internal_factors(
+    streams: &StreamController,
+    objects: &[DataStream],
+    start: Instant,
+) {
+    let failures = &streams.context.failures;
+    let highest = highest_factor(objects.iter());
+    for object in objects {
+        if let Err(failure) = follow_factor(streams, object, highest).await {
+            warn!(%failure, "replication factor of internal state not raised, retrying");
+            let stream = object.spec.stream_name.as_deref();
+            failures.record(
+                stream,
+                RAISING_FACTOR,
+                &with_causes(&failure),
+                Instant::now(),
+            );
+        }
+    }
+    failures.end_round(RAISING_FACTOR, start);
 }
 
 /// Writes the status of all streams.
@@ -190,21 +180,26 @@ pub async fn write_statuses(
     pools: Option<&Conditions>,
 ) {
     // The first report starts another reconcile.
-    if streams.health.latest().is_none() {
+    if streams.context.health.latest().is_none() {
         return;
     }
+
     let generations = &reconciled.generations;
     // A failed reconcile must not leave `Ready` as it was.
     let decided: BTreeSet<_> = reconciled.decisions.iter().map(|(name, _)| name).collect();
-    let undecided = generations.keys().filter(|name| !decided.contains(name));
-    let undecided: Vec<_> = undecided.cloned().collect();
+    let undecided: Vec<_> = generations
+        .keys()
+        .filter(|name| !decided.contains(name))
+        .cloned()
+        .collect();
     streams.write_health_of(&undecided, pools).await;
+
     let writes = reconciled
         .decisions
         .iter()
         .map(|(name, decision)| async move {
             let generation = generations.get(name).copied().flatten();
-            let written = write_status(streams, (name, generation), decision, pools).await;
+            let written = write_status(streams, name, generation, decision, pools).await;
             let error = written.err().map(|failure| {
                 warn!(stream = name, %failure, "status of stream not written, retrying");
                 format!(
@@ -216,11 +211,15 @@ pub async fn write_statuses(
         });
     let writes = stream::iter(writes.collect::<Vec<_>>());
     let written: Vec<_> = writes.buffer_unordered(CONCURRENT_STREAMS).collect().await;
+
+    // The condition `Reconciled` comes last, because it also shows a failed write of the status.
     let decided = written
         .iter()
         .map(|(name, error)| (*name, error.as_deref()));
-    let failed = reconciled.errors.iter();
-    let failed = failed.map(|(name, error)| (name, Some(error.as_str())));
+    let failed = reconciled
+        .errors
+        .iter()
+        .map(|(name, error)| (name, Some(error.as_str())));
     let writes = decided.chain(failed).map(|(name, error)| async move {
         if let Err(failure) = write_reconciled(streams, name, error, pools).await {
             warn!(stream = name, %failure, "status of stream not written, retrying");
@@ -230,43 +229,36 @@ pub async fn write_statuses(
     writes.buffer_unordered(CONCURRENT_STREAMS).count().await;
 }
 
-/// The pool is the one in the spec, or the stream's own, which has the name of the object.
-pub(super) fn pool(object: &DataStream) -> String {
-    object
-        .spec
-        .pool
-        .clone()
-        .unwrap_or_else(|| object.name_any())
-}
-
+/// The pool that has the stream's replicas now.
 fn current_pool(object: &DataStream) -> Option<&String> {
     object.status.as_ref()?.pool.as_ref()
 }
 
-/// `is_pool_shared` says that other streams name the pool with the name of this object.
+/// Takes the next step for one object. Returns `None` if no status is to be written for the decision.
+#[instrument(skip_all, fields(namespace = streams.context.namespace, stream = object.name_any()))]
 async fn reconcile_stream(
     streams: &StreamController,
     object: &DataStream,
     pools: Option<&Conditions>,
-    is_pool_shared: bool,
+    own_pool_use: PoolUse,
 ) -> anyhow::Result<Option<Decision>> {
     let name = object.name_any();
-    let catalog = &streams.catalog;
+    let catalog = &streams.context.catalog;
     let stream = catalog.stream_of(&name);
     let mut decision = decide(object, catalog.owns_stream_name(&name), stream.as_deref());
     if object.spec.pool.is_none() && object.metadata.deletion_timestamp.is_none() {
         let exists = pools.is_some_and(|all| all.contains_key(&name));
-        match apply_own_pool(streams, object, exists, is_pool_shared).await? {
+        match apply_own_pool(streams, object, exists, own_pool_use).await? {
             Some(Refusal::Rejected(text)) => {
                 decision = Decision::InvalidSpec(format!("spec.podTemplate: {text}"));
             }
-            // A stream that exists has its records in that pool, and goes on using it.
+            // Only a new stream is rejected here. An existing one has its records in that pool, and keeps using it.
             Some(Refusal::NameTaken) if stream.is_none() => {
                 decision = Decision::InvalidSpec(format!(
                     "ShardPool {name} was not created for this stream: create the DataStream with another name, or with pool: {name}"
                 ));
             }
-            Some(Refusal::NameTaken) if current_pool(object).is_some_and(|it| *it != name) => {
+            Some(Refusal::NameTaken) if current_pool(object).is_some_and(|pool| *pool != name) => {
                 decision = Decision::InvalidSpec(format!(
                     "ShardPool {name} was not created for this stream: set pool to the pool that the stream is to use"
                 ));
@@ -274,7 +266,8 @@ async fn reconcile_stream(
             Some(Refusal::NameTaken) | None => {}
         }
     }
-    let api = kube::Api::namespaced(streams.client.clone(), &streams.namespace);
+
+    let api = streams.context.api();
     restore_finalizer(&api, object).await?;
     note_encryption(&api, object).await?;
     if let (Decision::None, Some(pool), Some(all)) = (&decision, &object.spec.pool, pools)
@@ -284,20 +277,24 @@ async fn reconcile_stream(
             "ShardPool {pool} does not exist: create it, or correct pool. The records stay on their volumes"
         ));
     }
-    if let (Some(stream), Some(all)) = (stream.as_ref().filter(|it| it.is_serving()), pools)
+
+    // Assigning the shards to the desired pool starts a move, if they are in another pool.
+    if let (Some(stream), Some(all)) = (stream.as_ref().filter(|stream| stream.is_serving()), pools)
         && !matches!(decision, Decision::InvalidSpec(_) | Decision::Release)
-        && all.contains_key(&pool(object))
+        && all.contains_key(&desired_pool(object))
     {
         let is_paused = |pool: &str| {
             let reconciled = all
                 .get(pool)
-                .and_then(|it| find(it, ConditionType::Reconciled));
-            reconciled.is_some_and(|it| it.reason == Reason::Paused)
+                .and_then(|conditions| find(conditions, ConditionType::Reconciled));
+            reconciled.is_some_and(|condition| condition.reason == Reason::Paused)
         };
         catalog
-            .assign_pool(&stream.name, &pool(object), is_paused)
+            .replicas()
+            .assign_pool(&stream.name, &desired_pool(object), is_paused)
             .await?;
     }
+
     if decision == Decision::Create {
         decision = match (&object.spec.pool, pools) {
             // The next reconcile knows whether the pool exists.
@@ -310,9 +307,10 @@ async fn reconcile_stream(
             _ => create_or_adopt(streams, object).await?,
         };
     }
+
     match &decision {
         Decision::Release => {
-            catalog.remove_finalizer(&name).await?;
+            catalog.streams().remove_finalizer(&name).await?;
             info!(stream = name, "released stream");
             return Ok(None);
         }
@@ -320,7 +318,11 @@ async fn reconcile_stream(
             // The status gets the new value later, and not at all if the spec changes first. The previous value must not
             // remain, or a return to it would count as applied.
             let unapplied = json!({ "appliedShards": null });
-            if !catalog.try_write_status(object, unapplied).await? {
+            if !catalog
+                .streams()
+                .try_write_status(object, unapplied)
+                .await?
+            {
                 return Ok(None);
             }
             if let Some(stream) = &stream {
@@ -345,6 +347,6 @@ async fn reconcile_stream(
         | Decision::InvalidSpec(_)
         | Decision::DuplicateName => {}
     }
-    catalog.delete_orphaned(&name).await?;
+    catalog.streams().delete_orphaned(&name).await?;
     Ok(Some(decision))
 }

@@ -9,38 +9,45 @@ use anabranch_crds::condition::{
     ConditionStatus, ConditionType, ConditionUpdate, Reason, find, record,
 };
 use anabranch_process::{Clock as _, SystemClock};
-use kube::Resource as _;
 use serde_json::json;
 
-use super::reconcile::{StreamController, pool};
-use crate::events::condition_events;
+use super::controller::StreamController;
+use super::placement::desired_pool;
 use crate::pools::Conditions;
 
-/// `failure` is that of the last reconcile of the object `name`.
+/// Writes the condition for the object `name`. `failure` is the error of its last reconcile.
 pub(super) async fn write_reconciled(
     streams: &StreamController,
     name: &str,
     failure: Option<&str>,
     pools: Option<&Conditions>,
 ) -> anyhow::Result<()> {
-    let Some(object) = streams.catalog.object(name) else {
+    let Some(object) = streams.context.catalog.object(name) else {
         return Ok(());
     };
+
     let stream = object.spec.stream_name.as_deref().unwrap_or(name);
-    let failure = failure.map(str::to_owned);
-    let failure = failure.or_else(|| streams.failures.lasting(stream, Instant::now()));
-    let update = reconciled(failure, &pool(&object), pools);
-    let previous = object.status.as_ref();
-    let previous = previous.map_or(&[][..], |status| &status.conditions);
+    let failure = failure
+        .map(str::to_owned)
+        .or_else(|| streams.context.failures.lasting(stream, Instant::now()));
+    let update = reconciled(failure, &desired_pool(&object), pools);
+
+    let previous = object
+        .status
+        .as_ref()
+        .map_or(&[][..], |status| &status.conditions);
     let mut conditions = previous.to_vec();
     let now = Time::from_millis(SystemClock.now().as_millis())?;
     record(&mut conditions, update, object.metadata.generation, now);
     if conditions != previous {
         let status = json!({ "conditions": conditions });
-        streams.catalog.write_status(&object, status).await?;
-        for message in condition_events(previous, &conditions) {
-            streams.events.emit(&object.object_ref(&()), message);
-        }
+        streams
+            .context
+            .catalog
+            .streams()
+            .write_status(&object, status)
+            .await?;
+        streams.context.emit_changes(&object, previous, &conditions);
     }
     Ok(())
 }
@@ -49,9 +56,9 @@ pub(super) async fn write_reconciled(
 fn reconciled(failure: Option<String>, pool: &str, pools: Option<&Conditions>) -> ConditionUpdate {
     let kind = ConditionType::Reconciled;
     let of_pool = pools.and_then(|all| find(all.get(pool)?, kind));
-    if let Some(it) = of_pool.filter(|it| it.status == ConditionStatus::False) {
-        let text = format!("ShardPool {pool}: {}", it.message);
-        return ConditionUpdate::does_not_hold(kind, it.reason, text);
+    if let Some(problem) = of_pool.filter(|condition| condition.status == ConditionStatus::False) {
+        let text = format!("ShardPool {pool}: {}", problem.message);
+        return ConditionUpdate::does_not_hold(kind, problem.reason, text);
     }
     match failure {
         Some(text) => ConditionUpdate::does_not_hold(kind, Reason::ReconcileFailed, text),

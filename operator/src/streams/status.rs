@@ -12,6 +12,13 @@ use anabranch_domain::catalog::{Stream, StreamStatus};
 use super::plan::Decision;
 use crate::health::conditions::amend;
 
+/// Why the pool of a stream is degraded.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct PoolProblem {
+    pub(super) reason: Reason,
+    pub(super) message: String,
+}
+
 /// The observed state of a stream, apart from its catalog entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct ObservedHealth {
@@ -25,9 +32,9 @@ pub(super) struct ObservedHealth {
     pub(super) awaited_pods: String,
     /// Shards of which no replica has the log, with their hash key ranges.
     pub(super) lost: String,
-    /// The same, if a minority has it.
+    /// Shards of which only a minority of the replicas has the log.
     pub(super) majority_lost: String,
-    /// The same, if the bucket has entries that the log has lost.
+    /// Shards whose log has lost entries that the bucket has.
     pub(super) rolled_back: String,
     /// The backup has records that the stream has lost, also if their shards are closed by now.
     pub(super) has_unaccepted_loss: bool,
@@ -36,11 +43,12 @@ pub(super) struct ObservedHealth {
     /// The shards with too few caught-up replicas, and why.
     pub(super) under_replication: Option<String>,
     /// The condition `Degraded` of the stream's pool, if it is true.
-    pub(super) pool_problem: Option<(Reason, String)>,
-    /// Its move to another pool, or moves in its own pool.
+    pub(super) pool_problem: Option<PoolProblem>,
+    /// The progress of the stream's move to another pool, or of moves within its own pool.
     pub(super) moves: Option<String>,
 }
 
+/// The conditions of `object` after a reconcile.
 pub(super) fn conditions(
     object: &DataStream,
     stream: Option<&Stream>,
@@ -54,7 +62,7 @@ pub(super) fn conditions(
         .map(|status| status.conditions.clone())
         .unwrap_or_default();
     let generation = object.metadata.generation;
-    let before = find(&conditions, ConditionType::Ready).map(|it| it.reason);
+    let before = find(&conditions, ConditionType::Ready).map(|ready| ready.reason);
     for update in [
         valid(decision),
         ready(stream, decision, health, before),
@@ -65,9 +73,10 @@ pub(super) fn conditions(
     ] {
         record(&mut conditions, update, generation, now);
     }
+
     match schedule_valid(object) {
         Some(update) => record(&mut conditions, update, generation, now),
-        None => conditions.retain(|it| it.kind != ConditionType::ScheduleValid),
+        None => conditions.retain(|condition| condition.kind != ConditionType::ScheduleValid),
     }
     conditions
 }
@@ -79,7 +88,7 @@ pub(super) fn with_health(
     health: &ObservedHealth,
     now: Time,
 ) -> Vec<Condition> {
-    let before = find(conditions, ConditionType::Ready).map(|it| it.reason);
+    let before = find(conditions, ConditionType::Ready).map(|ready| ready.reason);
     let mut conditions = conditions.to_vec();
     if stream.is_serving() && before.is_some_and(follows_from_health) {
         for update in [
@@ -90,13 +99,13 @@ pub(super) fn with_health(
         ] {
             // Without a fault, a new text is not worth a conflict with the writes of a reshard.
             let is_unchanged =
-                find(&conditions, update.kind).is_some_and(|it| it.reason == update.reason);
+                find(&conditions, update.kind).is_some_and(|stored| stored.reason == update.reason);
             if !(is_unchanged && matches!(update.reason, Reason::AsExpected | Reason::NotDetected))
             {
                 amend(&mut conditions, update, now);
             }
         }
-    } else if !stream.is_serving() && before.is_none_or(|it| it == Reason::AsExpected) {
+    } else if !stream.is_serving() && before.is_none_or(|reason| reason == Reason::AsExpected) {
         // A reconcile can fail, and the first one of a stream with hundreds of shards takes long.
         let not_ready = ready(Some(stream), &Decision::None, health, None);
         amend(&mut conditions, not_ready, now);
@@ -104,7 +113,8 @@ pub(super) fn with_health(
     conditions
 }
 
-/// `conditions` of an object that has no stream. They can come from a backup, or from before its deletion.
+/// Corrects the `conditions` of an object that has no stream. They can be from a backup, or from before the stream's
+/// deletion.
 pub(super) fn without_stream(
     object: &DataStream,
     conditions: &[Condition],
@@ -140,7 +150,8 @@ fn follows_from_health(reason: Reason) -> bool {
 fn schedule_valid(object: &DataStream) -> Option<ConditionUpdate> {
     let kind = ConditionType::ScheduleValid;
     let autoscaling = object.spec.autoscaling.as_ref();
-    let schedule = Schedule::of(autoscaling.filter(|it| !it.schedule.is_empty())?);
+    let schedule =
+        Schedule::of(autoscaling.filter(|autoscaling| !autoscaling.schedule.is_empty())?);
     let invalid: Vec<_> = schedule.invalid().iter().map(ToString::to_string).collect();
     Some(if invalid.is_empty() {
         ConditionUpdate::holds(kind, Reason::AsExpected, "all windows are valid")
@@ -171,7 +182,7 @@ fn valid(decision: &Decision) -> ConditionUpdate {
     }
 }
 
-/// `before` is the reason that the condition has now.
+/// The condition `Ready`. `before` is its current reason.
 fn ready(
     stream: Option<&Stream>,
     decision: &Decision,
@@ -199,6 +210,7 @@ fn ready(
             ),
         };
     };
+
     match stream.status {
         StreamStatus::Creating => {
             let text = with_awaited_pods("the shards are being created", health);
@@ -213,7 +225,8 @@ fn ready(
     }
 }
 
-/// Shards that are not observed yet leave the status as it is: a new stream waits for them, and a reshard does not flap.
+/// The condition `Ready` of a stream that serves. Shards that are not observed yet leave its status as it is, so that a
+/// new stream waits for them and the condition does not flap during a reshard.
 fn ready_while_serving(
     stream: &Stream,
     health: &ObservedHealth,
@@ -222,21 +235,23 @@ fn ready_while_serving(
     if let Some(not_ready) = &health.not_ready {
         return not_ready.clone();
     }
+
     let kind = ConditionType::Ready;
     let open = stream.open_shard_count();
-    let taking = open.saturating_sub(health.unobserved + health.closed_parents);
+    let accepting = open.saturating_sub(health.unobserved + health.closed_parents);
     if health.unobserved == 0 {
-        let text = if taking == open {
+        let text = if accepting == open {
             format!("all {open} open shards take puts")
         } else {
             format!(
-                "{taking} of {open} open shards take puts, and the others hand over to their children"
+                "{accepting} of {open} open shards take puts, and the others hand over to their children"
             )
         };
         return ConditionUpdate::holds(kind, Reason::AsExpected, text);
     }
+
     let text =
-        format!("{taking} of {open} open shards take puts, and the others are not observed yet");
+        format!("{accepting} of {open} open shards take puts, and the others are not observed yet");
     match before {
         Some(Reason::AsExpected) => ConditionUpdate::holds(kind, Reason::AsExpected, text),
         Some(reason) if reason == Reason::Adopting || follows_from_health(reason) => {
@@ -263,6 +278,7 @@ fn progressing(
             "no change is in progress",
         );
     };
+
     if let Some(reshard) = stream.running_reshard() {
         let text = format!(
             "{} splits and merges in progress, {} finished",
@@ -304,11 +320,20 @@ fn with_awaited_pods(text: &str, health: &ObservedHealth) -> String {
 fn degraded(stream: Option<&Stream>, health: &ObservedHealth) -> ConditionUpdate {
     let kind = ConditionType::Degraded;
     match (&health.under_replication, &health.pool_problem) {
-        (Some(own), Some((_, of_pool))) => {
-            ConditionUpdate::holds(kind, Reason::ReplicasMissing, format!("{own}. {of_pool}"))
-        }
+        (
+            Some(own),
+            Some(PoolProblem {
+                message: of_pool, ..
+            }),
+        ) => ConditionUpdate::holds(kind, Reason::ReplicasMissing, format!("{own}. {of_pool}")),
         (Some(own), None) => ConditionUpdate::holds(kind, Reason::ReplicasMissing, own.clone()),
-        (None, Some((reason, text))) => ConditionUpdate::holds(kind, *reason, text.clone()),
+        (
+            None,
+            Some(PoolProblem {
+                reason,
+                message: text,
+            }),
+        ) => ConditionUpdate::holds(kind, *reason, text.clone()),
         (None, None) if health.unobserved > 0 || !stream.is_some_and(Stream::is_serving) => {
             let text = "no observed shard lacks a replica";
             ConditionUpdate::does_not_hold(kind, Reason::NotDetected, text)
@@ -340,17 +365,19 @@ fn storage_low(health: &ObservedHealth) -> ConditionUpdate {
     )
 }
 
-/// Whether the backup has records that `stream` has lost. A pod reports that only for an open shard, and may do so before a
-/// round has. So a loss in the conditions `before` also holds until a later round has compared all shards.
+/// Whether the backup has records that `stream` has lost. A pod reports such a loss only for an open shard, and may
+/// report it before a round of the backup does. So a loss in the conditions `before` also holds until a later round has
+/// compared all shards.
 pub(super) fn has_unaccepted_loss(
     backup: &BackupStatus,
     stream: StreamUid,
     before: &[Condition],
 ) -> bool {
-    let shown = find(before, ConditionType::DataLost).filter(|it| it.reason == Reason::RolledBack);
+    let shown = find(before, ConditionType::DataLost)
+        .filter(|condition| condition.reason == Reason::RolledBack);
     let compared_at = backup.newest_complete_point.unwrap_or_default().as_millis();
     backup.rolled_back.contains(&stream)
-        || shown.is_some_and(|it| compared_at < it.last_transition_time.as_millis())
+        || shown.is_some_and(|loss| compared_at < loss.last_transition_time.as_millis())
 }
 
 fn data_lost(health: &ObservedHealth) -> ConditionUpdate {
@@ -368,12 +395,14 @@ fn data_lost(health: &ObservedHealth) -> ConditionUpdate {
              Without one, delete the stream and create it again. See docs/runbooks/data-lost.md"
         ));
     }
+
     if !majority_lost.is_empty() {
         texts.push(format!(
             "most replicas of {majority_lost} are lost, and the others may lack the latest records: keep the remaining volumes, and \
              see docs/runbooks/data-lost.md"
         ));
     }
+
     let reason = if texts.is_empty() {
         Reason::RolledBack
     } else {
@@ -389,6 +418,7 @@ fn data_lost(health: &ObservedHealth) -> ConditionUpdate {
                     the loss. See docs/runbooks/data-lost.md";
         texts.push(text.to_owned());
     }
+
     if texts.is_empty() {
         return ConditionUpdate::does_not_hold(
             kind,

@@ -24,7 +24,7 @@ use rcgen::{
 use serde_json::json;
 use tracing::{info, warn};
 
-use self::plan::{Identity, LIFETIME, Question, State};
+use self::plan::{Circumstances, Identity, LIFETIME, State};
 use super::Settings;
 
 const STATE: &str = "state.json";
@@ -55,6 +55,7 @@ pub(super) async fn reconcile(
     if secret == stored {
         return Ok(stored);
     }
+
     let namespace = secret.namespace();
     let is_renewing = secret.annotations().get(RENEWING);
     info!(
@@ -71,14 +72,16 @@ fn missing(kind: &str, name: &str) -> String {
     format!("{kind} {name} does not exist: run `helm upgrade` to create it")
 }
 
-/// Creates a deleted Secret without its data. It applies it, because a Role cannot limit a POST to one name.
+/// Creates a deleted Secret again, without its data. It uses server-side apply, because a Role cannot limit a POST to
+/// one name.
 async fn create_again(secrets: &kube::Api<Secret>, last: &Secret) -> anyhow::Result<Secret> {
     let name = last.name_any();
     warn!(
         secret = name,
         "the certificate for TLS between pods was deleted, restoring it"
     );
-    // Helm recognises its objects by this label. It would conflict with another owner of those that change.
+    // Helm recognises its objects by this label. The other labels change with each release, and Helm would conflict
+    // with a second owner of them.
     let mut labels = last.labels().clone();
     labels.retain(|label, _| label == "app.kubernetes.io/managed-by");
     let metadata = json!({ "name": name, "labels": labels, "annotations": last.annotations() });
@@ -93,22 +96,26 @@ async fn create_again(secrets: &kube::Api<Secret>, last: &Secret) -> anyhow::Res
 /// Tells the pods whether to accept plain text. Returns the mode.
 pub(super) async fn publish_mode(
     client: &kube::Client,
-    (namespace, name): (&str, &str),
+    namespace: &str,
+    name: &str,
     settings: &Settings,
 ) -> anyhow::Result<String> {
-    let pods = kube::Api::<Pod>::namespaced(client.clone(), namespace);
-    let pods = pods.list(&ListParams::default().labels(PEERS)).await;
+    let pod_api = kube::Api::<Pod>::namespaced(client.clone(), namespace);
+    let pods = pod_api.list(&ListParams::default().labels(PEERS)).await;
     let has_plain_pods = pods.context("list the pods")?.iter().any(is_plain);
     let mode = match settings.internal_tls.mode() {
         InternalTlsMode::Auto if has_plain_pods => InternalTlsMode::Permissive,
         InternalTlsMode::Auto => InternalTlsMode::Strict,
         fixed => fixed,
-    };
-    let mode = mode.to_string();
+    }
+    .to_string();
+
     let maps = kube::Api::<ConfigMap>::namespaced(client.clone(), namespace);
-    let map = maps.get_opt(name).await;
-    let map = map.with_context(|| format!("read ConfigMap {name}"))?;
-    let mut map = map.with_context(|| missing("ConfigMap", name))?;
+    let mut map = maps
+        .get_opt(name)
+        .await
+        .with_context(|| format!("read ConfigMap {name}"))?
+        .with_context(|| missing("ConfigMap", name))?;
     let data = map.data.get_or_insert_with(BTreeMap::new);
     if data.insert(MODE.to_owned(), mode.clone()).as_ref() != Some(&mode) {
         info!(namespace, mode, "changing the mode of TLS between pods");
@@ -120,11 +127,19 @@ pub(super) async fn publish_mode(
 
 /// Whether the pod can still run, and has no certificate.
 fn is_plain(pod: &Pod) -> bool {
-    let phase = pod.status.as_ref().and_then(|it| it.phase.as_deref());
-    let mut volumes = pod.spec.iter().flat_map(|it| it.volumes.iter().flatten());
-    !matches!(phase, Some("Failed" | "Succeeded")) && !volumes.any(|it| it.name == "internal-tls")
+    let phase = pod
+        .status
+        .as_ref()
+        .and_then(|status| status.phase.as_deref());
+    let mut volumes = pod
+        .spec
+        .iter()
+        .flat_map(|spec| spec.volumes.iter().flatten());
+    !matches!(phase, Some("Failed" | "Succeeded"))
+        && !volumes.any(|volume| volume.name == "internal-tls")
 }
 
+/// The Secret after the step that is due. `last` is the Secret as the issuer last saw it.
 fn updated(
     stored: &Secret,
     last: Option<&Secret>,
@@ -135,31 +150,34 @@ fn updated(
     let data = secret.data.get_or_insert_with(BTreeMap::new);
     // Pods still use the certificate of an emptied Secret, so a renewal replaces it.
     let removed = last
-        .and_then(|it| it.data.as_ref()?.get(STATE))
+        .and_then(|secret| secret.data.as_ref()?.get(STATE))
         .filter(|_| !data.contains_key(STATE));
     let state = data
         .get(STATE)
         .or(removed)
-        .map(|it| serde_json::from_slice::<State>(&it.0));
-    let state = state.transpose().map_err(|_| {
-        // The parser's message could quote a key.
-        anyhow::anyhow!(
-            "{STATE} of the Secret is damaged: remove the entry to get a new certificate"
-        )
-    })?;
+        .map(|entry| serde_json::from_slice::<State>(&entry.0))
+        .transpose()
+        .map_err(|_| {
+            // The parser's message could quote a key.
+            anyhow::anyhow!(
+                "{STATE} of the Secret is damaged: remove the entry to get a new certificate"
+            )
+        })?;
+
     let was_renewing = state.as_ref().is_some_and(State::is_renewing);
-    let question = Question {
+    let circumstances = Circumstances {
         now,
         step_seconds: settings.internal_tls_renewal_step.into(),
         is_renewal_requested: removed.is_some() || stored.annotations().contains_key(RENEW),
     };
-    let state = State::after(state, &question, || {
+    let state = State::after(state, &circumstances, || {
         issue(&settings.internal_tls.name(), now)
     })?;
     let own = [(STATE, serde_json::to_string(&state)?)];
     for (name, content) in state.files().into_iter().chain(own) {
         data.insert(name.to_owned(), ByteString(content.into_bytes()));
     }
+
     let annotations = secret.annotations_mut();
     annotations.insert(RENEWING.to_owned(), state.is_renewing().to_string());
     // A request during a renewal waits: the next key may have been exposed together with the current one.
@@ -183,6 +201,7 @@ fn issue(name: &str, now: Timestamp) -> Result<Identity, rcgen::Error> {
     };
     let start = midnight(now - BACKDATING);
     let end = midnight(now + LIFETIME);
+
     let mut authority = CertificateParams::default();
     authority.not_before = start;
     authority.not_after = end;
@@ -192,6 +211,7 @@ fn issue(name: &str, now: Timestamp) -> Result<Identity, rcgen::Error> {
         DnType::CommonName,
         format!("Anabranch CA {}", now.as_second()),
     );
+
     let mut own = CertificateParams::new([name.to_owned()])?;
     own.not_before = start;
     own.not_after = end;
@@ -201,6 +221,7 @@ fn issue(name: &str, now: Timestamp) -> Result<Identity, rcgen::Error> {
         ExtendedKeyUsagePurpose::ClientAuth,
     ];
     own.use_authority_key_identifier_extension = true;
+
     let authority_key = KeyPair::generate()?;
     let key = KeyPair::generate()?;
     Ok(Identity {

@@ -29,14 +29,16 @@ pub(super) struct Identity {
 #[serde(rename_all = "camelCase")]
 pub(super) struct State {
     current: Identity,
-    /// After the first step of a renewal.
+    /// The next certificate, which is set after the first step of a renewal.
     next: Option<Identity>,
-    /// After the second step.
+    /// The CA of the previous certificate, which is set after the second step.
     previous_authority: Option<String>,
+    /// The Unix time of the last step.
     changed_seconds: i64,
 }
 
-pub(super) struct Question {
+/// What the next state depends on, besides the current one.
+pub(super) struct Circumstances {
     pub(super) now: Timestamp,
     /// Time between two steps.
     pub(super) step_seconds: i64,
@@ -47,22 +49,23 @@ impl State {
     /// The state after `state`. It calls `issue` only if it needs a new certificate.
     pub(super) fn after<E>(
         state: Option<Self>,
-        question: &Question,
+        circumstances: &Circumstances,
         issue: impl FnOnce() -> Result<Identity, E>,
     ) -> Result<Self, E> {
-        let now = question.now.as_second();
+        let now = circumstances.now.as_second();
         let changed = |current, next, previous_authority| Self {
             current,
             next,
             previous_authority,
             changed_seconds: now,
         };
+
         // Nobody accepts an expired certificate, so there is nothing to keep working.
-        let Some(state) = state.filter(|it| now < it.current.expires_seconds) else {
+        let Some(state) = state.filter(|state| now < state.current.expires_seconds) else {
             return Ok(changed(issue()?, None, None));
         };
         if state.is_renewing() {
-            if now.saturating_sub(state.changed_seconds) < question.step_seconds {
+            if now.saturating_sub(state.changed_seconds) < circumstances.step_seconds {
                 return Ok(state);
             }
             return Ok(match state.next {
@@ -70,8 +73,9 @@ impl State {
                 None => changed(state.current, None, None),
             });
         }
+
         let is_due = state.current.expires_seconds - now <= RENEW_BEFORE.as_secs();
-        if is_due || question.is_renewal_requested {
+        if is_due || circumstances.is_renewal_requested {
             return Ok(changed(state.current, Some(issue()?), None));
         }
         Ok(state)
@@ -83,7 +87,7 @@ impl State {
 
     /// The files that processes read.
     pub(super) fn files(&self) -> BTreeMap<&'static str, String> {
-        let next = self.next.as_ref().map(|it| &it.authority);
+        let next = self.next.as_ref().map(|next| &next.authority);
         let authorities = [
             Some(&self.current.authority),
             next,
@@ -114,9 +118,9 @@ mod tests {
     const NAME: &str = "shard.anabranch";
     const DAY: i64 = 86_400;
 
-    /// The certificates are valid today, whatever the time of the question.
+    /// The certificates are valid today, whatever the time in the `Circumstances`.
     fn after(state: Option<&State>, seconds: i64, is_renewal_requested: bool) -> State {
-        let question = Question {
+        let circumstances = Circumstances {
             now: Timestamp::from_second(seconds).expect("a time"),
             step_seconds: 600,
             is_renewal_requested,
@@ -128,7 +132,7 @@ mod tests {
                 ..it
             })
         };
-        State::after(state.cloned(), &question, new).expect("issued")
+        State::after(state.cloned(), &circumstances, new).expect("issued")
     }
 
     /// `InternalTls::open` verifies the certificate as a server's and as a client's.

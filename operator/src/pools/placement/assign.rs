@@ -2,21 +2,25 @@
 
 use anabranch_domain::{PodName, ShardUid};
 
-use super::pod_loads::PodLoads;
+use super::pod_loads::{PodLoads, ReplicaRole};
 use super::pool::{Candidate, PlacedShard, PodHealth, Pool, REPLICAS_PER_POD_MAX, replicas_of};
 
-/// Includes pods that do not run yet: a new pool has no others.
+/// Whether a pod may get a replica. Pods that do not run yet are eligible, because a new pool has no others.
 fn is_eligible(candidate: &Candidate) -> bool {
     candidate.health != PodHealth::Lost
 }
 
-/// The best pod with a place that answers and is not full. A replica on another pod has to wait for that pod.
-/// The wait is better than two replicas on one node or in one zone, which one more outage would stop together.
+/// The best pod that answers, has a place and is not full. A replica on any other pod would have to wait for that pod.
+/// Returns `None` if a pod that is starting gives a better spread: the wait is better than two replicas on one node or
+/// in one zone, which one more outage would stop together.
 fn best_running_pod(loads: &PodLoads<'_>, shard: &PlacedShard, on: &[usize]) -> Option<usize> {
-    let best = loads.best_target(shard, on, |it| it.health == PodHealth::Up);
-    let best = best.filter(|index| !loads.is_full(*index))?;
+    let best = loads
+        .best_target(shard, on, |candidate| candidate.health == PodHealth::Up)
+        .filter(|index| !loads.is_full(*index))?;
     let colocated = |index: usize| loads.colocated_pairs(&[on, &[index]].concat());
-    let scheduled = loads.best_target(shard, on, |it| is_eligible(it) && it.node.is_some());
+    let scheduled = loads.best_target(shard, on, |candidate| {
+        is_eligible(candidate) && candidate.node.is_some()
+    });
     let is_spread = scheduled.is_none_or(|other| colocated(best) <= colocated(other));
     is_spread.then_some(best)
 }
@@ -28,22 +32,33 @@ fn best_running_pod(loads: &PodLoads<'_>, shard: &PlacedShard, on: &[usize]) -> 
 /// overcommitted until replicas have moved. So a split never waits for a copy.
 pub fn assign_new_shards(pool: &Pool) -> Vec<(ShardUid, Vec<PodName>)> {
     let mut loads = PodLoads::of(pool);
-    let staying = (0..pool.candidates.len()).filter(|index| pool.stays(*index));
-    let staying = staying.filter(|index| is_eligible(&pool.candidates[*index]));
+    let staying = (0..pool.candidates.len())
+        .filter(|index| pool.stays(*index))
+        .filter(|index| is_eligible(&pool.candidates[*index]));
     let pods = u32::try_from(staying.count()).unwrap_or(u32::MAX);
-    let existing = pool.shards.iter().filter(|it| !it.replicas.is_empty());
-    let mut places = (pods.saturating_mul(pool.shards_per_pod))
-        .saturating_sub(replicas_of(existing.clone().filter(|it| it.takes_place())));
-    let mut room =
-        (pods.saturating_mul(REPLICAS_PER_POD_MAX)).saturating_sub(replicas_of(existing));
+    let existing = pool
+        .shards
+        .iter()
+        .filter(|shard| !shard.replicas.is_empty());
+    // Only open shards need a place, but the replicas of all shards need room.
+    let mut places = pods
+        .saturating_mul(pool.shards_per_pod)
+        .saturating_sub(replicas_of(
+            existing.clone().filter(|shard| shard.takes_place()),
+        ));
+    let mut room = pods
+        .saturating_mul(REPLICAS_PER_POD_MAX)
+        .saturating_sub(replicas_of(existing));
+
     // The pods of a new pool start one after the other, and the first must not get all shards.
-    let is_new_pool = pool.shards.iter().all(|it| it.replicas.is_empty());
+    let is_new_pool = pool.shards.iter().all(|shard| shard.replicas.is_empty());
     let mut assigned = Vec::new();
-    for shard in pool.shards.iter().filter(|it| it.replicas.is_empty()) {
+    for shard in pool.shards.iter().filter(|shard| shard.replicas.is_empty()) {
         let needed_places = if shard.takes_place() { shard.factor } else { 0 };
         if needed_places > places || shard.factor > room {
             continue;
         }
+
         let mut chosen = Vec::new();
         while chosen.len() < shard.replica_count() {
             let running = best_running_pod(&loads, shard, &chosen).filter(|_| !is_new_pool);
@@ -56,6 +71,7 @@ pub fn assign_new_shards(pool: &Pool) -> Vec<(ShardUid, Vec<PodName>)> {
         if chosen.len() < shard.replica_count() {
             continue;
         }
+
         places -= needed_places;
         room -= shard.factor;
         chosen.sort_unstable_by_key(|index| {
@@ -63,8 +79,9 @@ pub fn assign_new_shards(pool: &Pool) -> Vec<(ShardUid, Vec<PodName>)> {
             (is_down, loads.leaders(*index), *index)
         });
         for (position, index) in chosen.iter().enumerate() {
-            loads.add(*index, shard, position == 0);
+            loads.add(*index, shard, ReplicaRole::at(position));
         }
+
         let pods = chosen
             .iter()
             .map(|index| pool.candidates[*index].pod.clone());
@@ -77,7 +94,11 @@ pub fn assign_new_shards(pool: &Pool) -> Vec<(ShardUid, Vec<PodName>)> {
 pub fn add_missing_replicas(pool: &Pool) -> Vec<(ShardUid, Vec<PodName>)> {
     let mut loads = PodLoads::of(pool);
     let mut assigned = Vec::new();
-    for shard in pool.shards.iter().filter(|it| !it.replicas.is_empty()) {
+    for shard in pool
+        .shards
+        .iter()
+        .filter(|shard| !shard.replicas.is_empty())
+    {
         let mut on = pool.indexes_of(&shard.replicas);
         let current_count = on.len();
         if current_count < shard.replicas.len() || current_count >= shard.replica_count() {
@@ -88,7 +109,7 @@ pub fn add_missing_replicas(pool: &Pool) -> Vec<(ShardUid, Vec<PodName>)> {
             let Some(index) = running.or_else(|| loads.best_target(shard, &on, is_eligible)) else {
                 break;
             };
-            loads.add(index, shard, false);
+            loads.add(index, shard, ReplicaRole::Follower);
             on.push(index);
         }
         if on.len() == shard.replica_count() {

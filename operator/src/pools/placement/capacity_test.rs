@@ -52,7 +52,7 @@ fn fill_volumes(pool: &mut Pool, percents: &[u64]) {
 /// Sizes the pool and assigns its new shards, as the controller does. Returns their pods.
 fn place(pool: &mut Pool, limits: PoolLimits) -> Vec<Vec<u32>> {
     let sizing = Sizing::of(pool.target_pods);
-    (pool.target_pods, _) = required_pods(&pool.shards, &pool.candidates, limits, sizing);
+    pool.target_pods = required_pods(&pool.shards, &pool.candidates, limits, sizing).target;
     let assigned = assign_new_shards(pool);
     for (uid, pods) in &assigned {
         let mut found = pool.shards.iter_mut().filter(|it| it.shard == *uid);
@@ -128,7 +128,7 @@ fn a_pool_shrinks_only_if_the_remaining_volumes_have_room() {
             ..Sizing::of(2)
         };
         let pods = required_pods(&pool.shards, &pool.candidates, LIMITS, sizing);
-        assert_eq!(pods, (expected, 2), "{percents:?}");
+        assert_eq!((pods.target, pods.total), (expected, 2), "{percents:?}");
     }
     pool.candidates[1] = Candidate {
         health: PodHealth::Unreachable,

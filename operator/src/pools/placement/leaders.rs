@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::moves::{MoveCause, PlacementChange};
+use super::change::{MoveCause, PlacementChange};
 use super::pod_loads::PodLoads;
 use super::pool::{PodHealth, Pool, ShardStage};
 
@@ -23,15 +23,26 @@ pub(super) fn balance_leaders(pool: &Pool) -> Vec<PlacementChange> {
     Vec::new()
 }
 
+/// How the search has reached a pod: the pod `from` leads the shard, and can pass it on. Both are indexes.
+#[derive(Clone, Copy)]
+struct Link {
+    shard: usize,
+    from: usize,
+}
+
 /// The shortest chain of shards that moves one leadership from `from` to a pod that satisfies `is_end`.
 fn chain(pool: &Pool, from: usize, is_end: impl Fn(usize) -> bool) -> Option<Vec<PlacementChange>> {
-    let mut reached_by: Vec<Option<(usize, usize)>> = vec![None; pool.candidates.len()];
+    let mut reached_by: Vec<Option<Link>> = vec![None; pool.candidates.len()];
     let mut queue = VecDeque::from([from]);
     while let Some(current) = queue.pop_front() {
         if current != from && is_end(current) {
             let mut changes = Vec::new();
             let mut to = current;
-            while let Some((shard, before)) = reached_by[to] {
+            while let Some(Link {
+                shard,
+                from: before,
+            }) = reached_by[to]
+            {
                 let mut pods = pool.shards[shard].replicas.clone();
                 let index = pods
                     .iter()
@@ -48,14 +59,17 @@ fn chain(pool: &Pool, from: usize, is_end: impl Fn(usize) -> bool) -> Option<Vec
         }
         for (shard_index, shard) in pool.shards.iter().enumerate() {
             let indexes = pool.indexes_of(&shard.replicas);
-            let counts = shard.stage == ShardStage::Serving && !shard.is_closed();
-            if !counts || indexes.first() != Some(&current) {
+            let is_open = shard.stage == ShardStage::Serving && !shard.is_closed();
+            if !is_open || indexes.first() != Some(&current) {
                 continue;
             }
             for to in indexes {
                 let is_up = pool.candidates[to].health == PodHealth::Up;
                 if is_up && to != from && reached_by[to].is_none() {
-                    reached_by[to] = Some((shard_index, current));
+                    reached_by[to] = Some(Link {
+                        shard: shard_index,
+                        from: current,
+                    });
                     queue.push_back(to);
                 }
             }

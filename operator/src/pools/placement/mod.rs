@@ -9,6 +9,7 @@
 //! ```
 
 mod assign;
+mod change;
 mod leaders;
 mod moves;
 mod pod_loads;
@@ -16,9 +17,13 @@ mod pool;
 mod pool_size;
 
 pub use assign::{add_missing_replicas, assign_new_shards};
-pub use moves::{MoveCause, PlacementChange, blocked_shards, plan_moves};
-pub use pool::{Candidate, Occupancy, PlacedShard, PodHealth, PodRole, Pool, ShardStage, Volume};
-pub use pool_size::{PoolLimits, Sizing, free_replicas, required_pods};
+pub use change::{MoveCause, PlacementChange};
+pub use moves::{blocked_shards, plan_moves};
+pub use pool::{
+    Candidate, DisplacedReplicas, Occupancy, PlacedShard, PodHealth, PodRole, Pool, ShardStage,
+    Volume,
+};
+pub use pool_size::{PoolLimits, RequiredPods, Sizing, free_replicas, required_pods};
 
 #[cfg(test)]
 mod capacity_test;

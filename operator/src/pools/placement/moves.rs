@@ -7,43 +7,26 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use anabranch_domain::{PodName, ShardUid};
+use anabranch_domain::PodName;
 
+use super::change::{MoveCause, PlacementChange};
 use super::leaders::balance_leaders;
-use super::pod_loads::PodLoads;
+use super::pod_loads::{PodLoads, ReplicaRole};
 use super::pool::{Candidate, PlacedShard, PodHealth, PodRole, Pool, ShardStage};
 
 /// Shards of a pool that move at the same time. A pod receives one shard at a time.
 const CONCURRENT_MOVES: usize = 4;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum MoveCause {
-    /// A pod is lost.
-    Replace,
-    /// A pod will be removed, gets another volume, or belongs to the pool that the stream leaves.
-    Drain,
-    /// Pods have different loads, or replicas share a node or zone.
-    Balance,
-    /// Pods lead different numbers of shards. No records are copied.
-    Leaders,
-    /// The next step of a move that has started.
-    Finish,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct PlacementChange {
-    pub shard: ShardUid,
-    /// The shard's new pods. The first one becomes the leader.
-    pub pods: Vec<PodName>,
-    pub cause: MoveCause,
-}
-
 /// The moves to start now. `is_steady` says that the health of all pods has been unchanged for a while.
 pub fn plan_moves(pool: &Pool, is_steady: bool) -> Vec<PlacementChange> {
     let mut changes = Vec::new();
     let mut active = ActiveMoves::of(pool);
-    let assigned_shards = || pool.shards.iter().filter(|it| !it.replicas.is_empty());
-    for shard in assigned_shards().filter(|it| it.stage != ShardStage::Retained) {
+    let assigned_shards = || {
+        pool.shards
+            .iter()
+            .filter(|shard| !shard.replicas.is_empty())
+    };
+    for shard in assigned_shards().filter(|shard| shard.stage != ShardStage::Retained) {
         let change = if shard.replicas.len() > shard.replica_count() {
             remove_replicas(pool, &active.loads, shard)
         } else {
@@ -51,7 +34,10 @@ pub fn plan_moves(pool: &Pool, is_steady: bool) -> Vec<PlacementChange> {
         };
         changes.extend(change);
     }
-    for shard in assigned_shards().filter(|it| it.stage == ShardStage::Serving && it.is_stable()) {
+
+    for shard in
+        assigned_shards().filter(|shard| shard.stage == ShardStage::Serving && shard.is_stable())
+    {
         changes.extend(drain(pool, &mut active, shard));
     }
     if changes.is_empty() && is_steady && pool.is_settled() {
@@ -76,12 +62,15 @@ impl<'a> ActiveMoves<'a> {
         let serving = pool
             .shards
             .iter()
-            .filter(|it| it.stage == ShardStage::Serving);
-        let unstable = serving.filter(|it| !it.replicas.is_empty() && !it.is_stable());
-        let unstable: Vec<_> = unstable.collect();
+            .filter(|shard| shard.stage == ShardStage::Serving);
+        let unstable: Vec<_> = serving
+            .filter(|shard| !shard.replicas.is_empty() && !shard.is_stable())
+            .collect();
         let receiving = unstable.iter().flat_map(|shard| {
-            let joining = shard.replicas.iter();
-            let joining = joining.filter(|pod| !shard.voters.contains(pod));
+            let joining = shard
+                .replicas
+                .iter()
+                .filter(|pod| !shard.voters.contains(pod));
             joining.filter_map(|pod| pool.index_of(pod))
         });
         Self {
@@ -91,9 +80,11 @@ impl<'a> ActiveMoves<'a> {
         }
     }
 
-    /// Reserves the best pod for another replica of a shard that is on `on`.
+    /// Reserves the best pod for another replica of `shard`. `on` has the indexes of the pods that hold the shard.
     fn target(&mut self, shard: &PlacedShard, on: &[usize]) -> Option<usize> {
-        let target = self.loads.best_target(shard, on, |it| self.is_free(it))?;
+        let target = self
+            .loads
+            .best_target(shard, on, |candidate| self.is_free(candidate))?;
         Some(self.reserve(shard, target))
     }
 
@@ -103,22 +94,23 @@ impl<'a> ActiveMoves<'a> {
     }
 
     fn reserve(&mut self, shard: &PlacedShard, target: usize) -> usize {
-        self.loads.add(target, shard, false);
+        self.loads.add(target, shard, ReplicaRole::Follower);
         self.receiving.insert(target);
         target
     }
 }
 
-fn is_on(pool: &Pool, on: &[usize], role: PodRole) -> bool {
-    on.iter().any(|it| pool.candidates[*it].role == role)
+fn has_pod_with_role(pool: &Pool, on: &[usize], role: PodRole) -> bool {
+    on.iter().any(|index| pool.candidates[*index].role == role)
 }
 
 /// Whether a shard that is on `on` has to leave another pool, or a volume that is replaced.
 fn is_relocated(pool: &Pool, on: &[usize]) -> bool {
-    is_on(pool, on, PodRole::Foreign) || is_on(pool, on, PodRole::Leaving)
+    has_pod_with_role(pool, on, PodRole::Foreign) || has_pod_with_role(pool, on, PodRole::Leaving)
 }
 
-/// The next pod for such a shard. Never a full one: the new volumes may be smaller than the old ones.
+/// The next pod for a shard that has to leave another pool or a replaced volume. It is never a full pod, because the
+/// new volumes may be smaller than the old ones.
 fn relocation_target(
     pool: &Pool,
     loads: &PodLoads<'_>,
@@ -126,31 +118,41 @@ fn relocation_target(
     is_free: impl Fn(&Candidate) -> bool,
 ) -> Option<usize> {
     let mut on = pool.indexes_of(&shard.replicas);
-    let is_foreign = is_on(pool, &on, PodRole::Foreign);
-    on.retain(|it| pool.stays(*it));
-    let has_room =
-        |it: &Candidate| it.health != PodHealth::Lost && !loads.is_full(it.pod.ordinal() as usize);
+    let is_foreign = has_pod_with_role(pool, &on, PodRole::Foreign);
+    on.retain(|index| pool.stays(*index));
+    let has_room = |candidate: &Candidate| {
+        candidate.health != PodHealth::Lost && !loads.is_full(candidate.pod.ordinal() as usize)
+    };
     if is_foreign {
-        return loads.best_target(shard, &on, |it| has_room(it) && is_free(it));
+        return loads.best_target(shard, &on, |candidate| {
+            has_room(candidate) && is_free(candidate)
+        });
     }
-    // An outdated volume would need a second copy. Places do not count: the emptied pod brings its own back.
-    let is_new = |it: &Candidate| it.role == PodRole::Stays && has_room(it);
+
+    // Prefer a new volume, because a replica on an outdated one would be copied a second time. Places do not count,
+    // because the emptied pod brings its own places back.
+    let is_new = |candidate: &Candidate| candidate.role == PodRole::Stays && has_room(candidate);
     let has_new = loads.best_pod(shard, &on, is_new).is_some();
-    loads.best_pod(shard, &on, |it| {
-        is_free(it) && if has_new { is_new(it) } else { has_room(it) }
+    loads.best_pod(shard, &on, |candidate| {
+        is_free(candidate)
+            && if has_new {
+                is_new(candidate)
+            } else {
+                has_room(candidate)
+            }
     })
 }
 
 /// Number of shards that have to leave another pool or a replaced volume, and for which no pod has room.
 pub fn blocked_shards(pool: &Pool) -> usize {
     let loads = PodLoads::of(pool);
-    let waiting = pool.shards.iter().filter(|it| {
-        it.stage == ShardStage::Serving
-            && it.is_stable()
-            && is_relocated(pool, &pool.indexes_of(&it.replicas))
+    let waiting = pool.shards.iter().filter(|shard| {
+        shard.stage == ShardStage::Serving
+            && shard.is_stable()
+            && is_relocated(pool, &pool.indexes_of(&shard.replicas))
     });
     waiting
-        .filter(|it| relocation_target(pool, &loads, it, |_| true).is_none())
+        .filter(|shard| relocation_target(pool, &loads, shard, |_| true).is_none())
         .count()
 }
 
@@ -171,7 +173,7 @@ fn remove_replicas(
             let rest: Vec<_> = remaining
                 .iter()
                 .copied()
-                .filter(|it| *it != index)
+                .filter(|other| *other != index)
                 .collect();
             (
                 pool.candidates[index].health == PodHealth::Lost,
@@ -186,6 +188,7 @@ fn remove_replicas(
         })?;
         removed.push(remaining.remove(next));
     }
+
     let pods = |indexes: &[usize]| {
         let pods = indexes
             .iter()
@@ -199,12 +202,14 @@ fn remove_replicas(
             cause: MoveCause::Finish,
         })
     };
+
     let remaining_pods = pods(&remaining);
     let health = |index: &usize| pool.candidates[*index].health;
-    if removed.iter().all(|it| health(it) == PodHealth::Lost) {
-        return change(remaining_pods).filter(|it| has_majority(pool, shard, &it.pods));
+    if removed.iter().all(|index| health(index) == PodHealth::Lost) {
+        return change(remaining_pods).filter(|change| has_majority(pool, shard, &change.pods));
     }
-    let is_ready = remaining.iter().all(|it| health(it) == PodHealth::Up)
+
+    let is_ready = remaining.iter().all(|index| health(index) == PodHealth::Up)
         && remaining_pods.iter().all(|pod| shard.voters.contains(pod));
     let leader = leader.filter(|_| is_ready)?;
     if remaining.contains(&leader) || health(&leader) == PodHealth::Lost {
@@ -212,7 +217,7 @@ fn remove_replicas(
     }
     // A remaining pod must become the leader first.
     let all: Vec<_> = remaining.iter().chain(&removed).copied().collect();
-    change(pods(&all)).filter(|it| it.pods != shard.replicas)
+    change(pods(&all)).filter(|change| change.pods != shard.replicas)
 }
 
 /// Whether the reachable ones of `pods` are a majority of the voters.
@@ -223,8 +228,8 @@ fn has_majority(pool: &Pool, shard: &PlacedShard, pods: &[PodName]) -> bool {
     voting.count() * 2 > shard.voters.len()
 }
 
-/// Replaces all lost pods of a shard at once. Without a majority, records could be lost, so it waits. A new shard has
-/// none, or `without_used_children` holds the change back.
+/// Replaces all lost pods of a shard at once. It waits while the shard has no majority, because records could be lost.
+/// A new shard needs no majority: either it has no records, or `without_used_children` holds the change back.
 fn replace(
     pool: &Pool,
     active: &mut ActiveMoves<'_>,
@@ -237,6 +242,7 @@ fn replace(
     if lost.is_empty() || !is_safe {
         return None;
     }
+
     let mut pods: Vec<PodName> = remaining_pods.into_iter().cloned().collect();
     let mut on = pool.indexes_of(&shard.replicas);
     for _ in &lost {
@@ -267,12 +273,19 @@ fn drain(
     if !is_leaving || !are_up || active.moving_shards >= CONCURRENT_MOVES {
         return None;
     }
+
     let target = if is_relocated(pool, &on) {
-        let target = relocation_target(pool, &active.loads, shard, |it| active.is_free(it))?;
+        let target = relocation_target(pool, &active.loads, shard, |candidate| {
+            active.is_free(candidate)
+        })?;
         active.reserve(shard, target)
     } else {
         // The node and zone of the pod that will be removed do not matter.
-        let remaining_pods: Vec<_> = on.iter().copied().filter(|it| pool.stays(*it)).collect();
+        let remaining_pods: Vec<_> = on
+            .iter()
+            .copied()
+            .filter(|index| pool.stays(*index))
+            .collect();
         active.target(shard, &remaining_pods)?
     };
     active.moving_shards += 1;
@@ -302,13 +315,13 @@ fn balance_replicas(pool: &Pool, loads: &PodLoads<'_>) -> Option<PlacementChange
     for shard in pool
         .shards
         .iter()
-        .filter(|it| it.stage == ShardStage::Serving)
+        .filter(|shard| shard.stage == ShardStage::Serving)
     {
         let on = pool.indexes_of(&shard.replicas);
         let before = loads.colocated_pairs(&on);
         let weight = shard.weight();
         for from in &on {
-            let remaining_pods: Vec<_> = on.iter().copied().filter(|it| it != from).collect();
+            let remaining_pods: Vec<_> = on.iter().copied().filter(|index| index != from).collect();
             let is_free = |candidate: &Candidate| {
                 let index = candidate.pod.ordinal() as usize;
                 candidate.health == PodHealth::Up && !on.contains(&index) && !loads.is_full(index)
@@ -316,6 +329,7 @@ fn balance_replicas(pool: &Pool, loads: &PodLoads<'_>) -> Option<PlacementChange
             let Some(to) = loads.best_target(shard, &remaining_pods, is_free) else {
                 continue;
             };
+
             let moved: Vec<_> = remaining_pods.iter().copied().chain([to]).collect();
             let after = loads.colocated_pairs(&moved);
             let difference = loads.weight(*from).saturating_sub(loads.weight(to));
@@ -324,12 +338,14 @@ fn balance_replicas(pool: &Pool, loads: &PodLoads<'_>) -> Option<PlacementChange
             let pays_off = is_fewer || improvement >= loads.weight(*from).div_ceil(8);
             let evens_out = !shard.is_closed() && after == before && improvement > 0 && pays_off;
             let relieves = !shard.is_closed() && loads.is_overcommitted(*from);
+
             let is_better = relieves || after < before || evens_out;
+            // Earlier elements matter more.
             let rank = (
                 relieves,
                 after <= before,
-                before.0.saturating_sub(after.0),
-                before.1.saturating_sub(after.1),
+                before.same_node.saturating_sub(after.same_node),
+                before.same_zone.saturating_sub(after.same_zone),
                 weight.saturating_mul(improvement),
                 loads.weight(*from),
             );

@@ -2,11 +2,36 @@
 
 use super::pool::{Candidate, PlacedShard, Pool, REPLICAS_PER_POD_MAX, is_nearly_full};
 
-/// Vectors by pod ordinal.
+/// Whether a replica is meant to lead its shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum ReplicaRole {
+    Leader,
+    Follower,
+}
+
+impl ReplicaRole {
+    /// The role of the pod at `position` in a shard's list of pods.
+    pub(super) fn at(position: usize) -> Self {
+        if position == 0 {
+            Self::Leader
+        } else {
+            Self::Follower
+        }
+    }
+}
+
+/// How many pairs of replicas would fail together. Fewer is better, and nodes matter more than zones.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct ColocatedPairs {
+    pub(super) same_node: usize,
+    pub(super) same_zone: usize,
+}
+
+/// The load of each pod. The vectors have the same indexes as `pool.candidates`.
 #[derive(Debug)]
 pub(super) struct PodLoads<'a> {
     pool: &'a Pool,
-    /// Without those of closed shards, as are `weights` and `leaders`.
+    /// The replicas of shards that are not closed. `weights` and `leaders` also leave out closed shards.
     replicas: Vec<u32>,
     all_replicas: Vec<u32>,
     weights: Vec<u64>,
@@ -25,21 +50,21 @@ impl<'a> PodLoads<'a> {
         for shard in &pool.shards {
             for (position, pod) in shard.replicas.iter().enumerate() {
                 if let Some(index) = pool.index_of(pod) {
-                    loads.add(index, shard, position == 0);
+                    loads.add(index, shard, ReplicaRole::at(position));
                 }
             }
         }
         loads
     }
 
-    pub(super) fn add(&mut self, index: usize, shard: &PlacedShard, leads: bool) {
+    pub(super) fn add(&mut self, index: usize, shard: &PlacedShard, role: ReplicaRole) {
         self.all_replicas[index] += 1;
         if shard.is_closed() {
             return;
         }
         self.replicas[index] += 1;
         self.weights[index] = self.weights[index].saturating_add(shard.weight());
-        self.leaders[index] += u32::from(leads);
+        self.leaders[index] += u32::from(role == ReplicaRole::Leader);
     }
 
     pub(super) fn replicas(&self, index: usize) -> u32 {
@@ -63,7 +88,7 @@ impl<'a> PodLoads<'a> {
     /// Whether the pod's volume is nearly full, or it has nearly all the replicas that a pod takes.
     pub(super) fn is_full(&self, index: usize) -> bool {
         let volume = self.pool.candidates[index].volume;
-        volume.is_some_and(|it| is_nearly_full(it.used_bytes, it.size_bytes()))
+        volume.is_some_and(|volume| is_nearly_full(volume.used_bytes, volume.size_bytes()))
             || is_nearly_full(self.all_replicas[index].into(), REPLICAS_PER_POD_MAX.into())
     }
 
@@ -71,7 +96,7 @@ impl<'a> PodLoads<'a> {
         shard.is_closed() || self.replicas[index] < self.pool.shards_per_pod
     }
 
-    /// The best pod with a place for another replica of `shard`, which is on `on`.
+    /// The best pod with a place for another replica of `shard`. `on` has the indexes of the pods that hold the shard.
     pub(super) fn best_target(
         &self,
         shard: &PlacedShard,
@@ -83,8 +108,8 @@ impl<'a> PodLoads<'a> {
         })
     }
 
-    /// The best pod for another replica of `shard`, which is on `on`: if possible one that is not full, has a place, and
-    /// is on a different node and zone. Then the one with the lowest load.
+    /// The best pod for another replica of `shard`, which the pods `on` hold. It prefers a pod that is not full, then
+    /// one with a place, then one on a different node and in a different zone, and then the one with the lowest load.
     pub(super) fn best_pod(
         &self,
         shard: &PlacedShard,
@@ -116,23 +141,25 @@ impl<'a> PodLoads<'a> {
     }
 
     /// Number of pairs of these pods on the same node, and in the same zone. An unknown node counts as a different one.
-    pub(super) fn colocated_pairs(&self, on: &[usize]) -> (usize, usize) {
+    pub(super) fn colocated_pairs(&self, on: &[usize]) -> ColocatedPairs {
         let pairs = |key: fn(&Candidate) -> Option<&String>| {
             let keys: Vec<_> = on
                 .iter()
-                .map(|it| key(&self.pool.candidates[*it]))
+                .map(|index| key(&self.pool.candidates[*index]))
                 .collect();
-            let pairs = keys.iter().enumerate();
-            pairs
+            keys.iter()
+                .enumerate()
                 .map(|(at, one)| {
-                    let others = keys[..at].iter();
-                    others.filter(|it| one.is_some() && *it == one).count()
+                    keys[..at]
+                        .iter()
+                        .filter(|other| one.is_some() && *other == one)
+                        .count()
                 })
                 .sum()
         };
-        (
-            pairs(|candidate| candidate.node.as_ref()),
-            pairs(|candidate| candidate.zone.as_ref()),
-        )
+        ColocatedPairs {
+            same_node: pairs(|candidate| candidate.node.as_ref()),
+            same_zone: pairs(|candidate| candidate.zone.as_ref()),
+        }
     }
 }

@@ -28,7 +28,7 @@ pub struct Volume {
 }
 
 impl Volume {
-    /// Without the files of others, if the file system is shared.
+    /// The space that this pod can use. If the file system is shared, the files of others do not count.
     pub(super) fn size_bytes(self) -> u64 {
         self.used_bytes.saturating_add(self.free_bytes)
     }
@@ -136,9 +136,20 @@ impl PlacedShard {
     }
 }
 
+/// The numbers of replicas that have to move to other pods.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DisplacedReplicas {
+    /// On pods that will be removed.
+    pub leaving: usize,
+    /// On lost pods.
+    pub lost: usize,
+}
+
 /// The number of replicas that the shards have when all are assigned.
 pub(super) fn replicas_of<'a>(shards: impl Iterator<Item = &'a PlacedShard>) -> u32 {
-    shards.map(|it| it.factor).fold(0, u32::saturating_add)
+    shards
+        .map(|shard| shard.factor)
+        .fold(0, u32::saturating_add)
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -156,10 +167,16 @@ impl Pool {
     /// The pod's index in `candidates`. `None` for a pod of another pool that is not among them.
     pub(super) fn index_of(&self, pod: &PodName) -> Option<usize> {
         let index = pod.ordinal() as usize;
-        if self.candidates.get(index).is_some_and(|it| it.pod == *pod) {
+        if self
+            .candidates
+            .get(index)
+            .is_some_and(|candidate| candidate.pod == *pod)
+        {
             return Some(index);
         }
-        self.candidates.iter().rposition(|it| it.pod == *pod)
+        self.candidates
+            .iter()
+            .rposition(|candidate| candidate.pod == *pod)
     }
 
     pub(super) fn indexes_of(&self, pods: &[PodName]) -> Vec<usize> {
@@ -177,14 +194,17 @@ impl Pool {
         index < self.target_pods as usize && matches!(role, PodRole::Stays | PodRole::Outdated)
     }
 
-    /// Number of replicas on pods that will be removed, and on lost pods.
-    pub fn displaced_replicas(&self) -> (usize, usize) {
+    pub fn displaced_replicas(&self) -> DisplacedReplicas {
         let assigned = self.shards.iter().flat_map(|shard| &shard.replicas);
         let indexes: Vec<_> = assigned.filter_map(|pod| self.index_of(pod)).collect();
         let is_lost = |index: &&usize| self.candidates[**index].health == PodHealth::Lost;
-        let count = indexes.iter().filter(is_lost).count();
-        let leaving = indexes.iter().filter(|index| !self.stays(**index));
-        (leaving.filter(|index| !is_lost(index)).count(), count)
+        DisplacedReplicas {
+            leaving: indexes
+                .iter()
+                .filter(|index| !self.stays(**index) && !is_lost(index))
+                .count(),
+            lost: indexes.iter().filter(is_lost).count(),
+        }
     }
 
     /// Number of serving shards that are moving. New shards without known voters do not count.
@@ -192,9 +212,9 @@ impl Pool {
         let serving = self
             .shards
             .iter()
-            .filter(|it| it.stage == ShardStage::Serving);
+            .filter(|shard| shard.stage == ShardStage::Serving);
         serving
-            .filter(|it| !it.voters.is_empty() && !it.is_stable())
+            .filter(|shard| !shard.voters.is_empty() && !shard.is_stable())
             .count()
     }
 

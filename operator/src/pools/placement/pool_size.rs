@@ -26,8 +26,18 @@ pub struct Sizing {
     pub is_draining: bool,
 }
 
+/// The size of a pool.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RequiredPods {
+    /// The number of pods that may receive replicas.
+    pub target: u32,
+    /// The number of pods that must exist for now. It includes every pod that has a replica, or may have one.
+    pub total: u32,
+}
+
 fn needed_places(shards: &[PlacedShard], sizing: Sizing) -> u32 {
-    replicas_of(shards.iter().filter(|it| it.takes_place())).saturating_add(sizing.planned_replicas)
+    replicas_of(shards.iter().filter(|shard| shard.takes_place()))
+        .saturating_add(sizing.planned_replicas)
 }
 
 /// The highest replication factor.
@@ -40,7 +50,9 @@ fn factor_max<'a>(shards: impl Iterator<Item = &'a PlacedShard>) -> u32 {
 pub fn free_replicas(pool: &Pool, limits: PoolLimits, sizing: Sizing) -> u32 {
     let count = |health| {
         let current = pool.candidates.iter().take(sizing.current_pods as usize);
-        let count = current.filter(|it| it.health == health).count();
+        let count = current
+            .filter(|candidate| candidate.health == health)
+            .count();
         u32::try_from(count).unwrap_or(u32::MAX)
     };
     let pods_max = limits.pods_max.max(limits.pods_min);
@@ -51,21 +63,26 @@ pub fn free_replicas(pool: &Pool, limits: PoolLimits, sizing: Sizing) -> u32 {
     } else {
         usable
     };
-    let assigned = pool.shards.iter().filter(|it| !it.replicas.is_empty());
+    let assigned = pool
+        .shards
+        .iter()
+        .filter(|shard| !shard.replicas.is_empty());
+
     // The last fifth is left for the shards that merges and accepted reshards create.
     let room = (pods.saturating_mul(REPLICAS_PER_POD_MAX) / 5 * 4)
         .saturating_sub(replicas_of(pool.shards.iter()));
-    if usable < factor_max(assigned.filter(|it| it.takes_place())) {
+    if usable < factor_max(assigned.filter(|shard| shard.takes_place())) {
         return 0;
     }
     let places = pods.saturating_mul(limits.shards_per_pod);
     room.min(places.saturating_sub(needed_places(&pool.shards, sizing)))
 }
 
-/// The fewest pods on which new shards find enough places and pods that are not full. At most `candidates`.
+/// The fewest pods among which new shards find enough places, and enough pods that are not full. The result is at most
+/// the number of candidates.
 fn pods_with_room(pool: &Pool, places: u32) -> u32 {
     let loads = PodLoads::of(pool);
-    let factor = factor_max(pool.shards.iter().filter(|it| !it.is_closed()));
+    let factor = factor_max(pool.shards.iter().filter(|shard| !shard.is_closed()));
     let mut pods = 0;
     let mut with_room = 0;
     let mut found_places = 0_u32;
@@ -84,22 +101,25 @@ fn pods_with_room(pool: &Pool, places: u32) -> u32 {
     pods
 }
 
-/// The fewest of the current pods that can take all bytes and replicas without getting full. To start a drain, a fifth
-/// of that must be left: copies count twice for a while, and must not end the drain. `None` while a volume is unknown.
+/// The fewest of the current pods that can take all bytes and replicas without getting full. A drain starts only with a
+/// fifth of that space to spare, because copies count twice for a while and must not end the drain. `None` while a
+/// volume is unknown.
 fn pods_for_data(pool: &Pool, sizing: Sizing) -> Option<u32> {
     let current = || pool.candidates.iter().take(sizing.current_pods as usize);
-    if current().any(|it| it.health == PodHealth::Unreachable && it.may_have_logs) {
+    if current().any(|pod| pod.health == PodHealth::Unreachable && pod.may_have_logs) {
         return None;
     }
+
     let fits = |used: u64, size: u64| {
         let headroom = if sizing.is_draining { 0 } else { used / 4 };
         !is_nearly_full(used.saturating_add(headroom), size)
     };
     let bytes = |pods: u32, of: fn(Volume) -> u64| {
-        let volumes = current().take(pods as usize).filter_map(|it| it.volume);
+        let volumes = current().take(pods as usize).filter_map(|pod| pod.volume);
         volumes.map(of).fold(0, u64::saturating_add)
     };
-    let used = bytes(sizing.current_pods, |it| it.used_bytes);
+
+    let used = bytes(sizing.current_pods, |volume| volume.used_bytes);
     let replicas = replicas_of(pool.shards.iter());
     let enough = (0..sizing.current_pods).find(|&pods| {
         // The store of an empty pod uses some bytes too.
@@ -112,9 +132,8 @@ fn pods_for_data(pool: &Pool, sizing: Sizing) -> Option<u32> {
     Some(enough.unwrap_or(sizing.current_pods))
 }
 
-/// Returns the number of pods that can have replicas, and the number of pods that must exist for now.
+/// Computes the size of a pool.
 ///
-/// * The second number includes every pod that has a replica, or may have one.
 /// * There are at least as many pods as the highest replication factor, and one more for each lost pod.
 /// * Full pods get no new shards. The pool grows instead, when there are new shards.
 /// * The pool shrinks from its current size only if the shards fill at most four fifths of the smaller pool. This
@@ -124,7 +143,7 @@ pub fn required_pods(
     candidates: &[Candidate],
     limits: PoolLimits,
     sizing: Sizing,
-) -> (u32, u32) {
+) -> RequiredPods {
     let current_pods = sizing.current_pods;
     let per_pod = limits.shards_per_pod.max(1);
     let pool = Pool {
@@ -133,31 +152,38 @@ pub fn required_pods(
         target_pods: current_pods,
         shards_per_pod: per_pod,
     };
+
     let places = needed_places(shards, sizing);
-    let not_closed = replicas_of(shards.iter().filter(|it| !it.is_closed())).max(places);
+    let not_closed = replicas_of(shards.iter().filter(|shard| !shard.is_closed())).max(places);
     let with_headroom = not_closed.saturating_mul(5).div_ceil(4).div_ceil(per_pod);
     let with_room = pods_with_room(&pool, places);
     let for_data = pods_for_data(&pool, sizing);
     let to_keep = with_headroom.max(with_room).max(for_data.unwrap_or(0));
-    let has_new_shards = shards.iter().any(|it| it.replicas.is_empty());
-    let needed = (places.div_ceil(per_pod))
+
+    let has_new_shards = shards.iter().any(|shard| shard.replicas.is_empty());
+    let needed = places
+        .div_ceil(per_pod)
         .max(replicas_of(shards.iter()).div_ceil(REPLICAS_PER_POD_MAX))
         .max(factor_max(shards.iter()))
         .max(if has_new_shards { with_room } else { 0 })
-        .max(to_keep.min(current_pods));
-    let needed = needed.clamp(limits.pods_min, limits.pods_max.max(limits.pods_min));
-    let count = |pods: u32, is: fn(PodHealth) -> bool| {
+        .max(to_keep.min(current_pods))
+        .clamp(limits.pods_min, limits.pods_max.max(limits.pods_min));
+
+    let count = |pods: u32, matches: fn(PodHealth) -> bool| {
         let first = candidates.iter().take(pods as usize);
-        let count = first.filter(|candidate| is(candidate.health)).count();
+        let count = first.filter(|candidate| matches(candidate.health)).count();
         u32::try_from(count).unwrap_or(u32::MAX)
     };
-    let with_replacements = needed.saturating_add(count(needed, |it| it == PodHealth::Lost));
-    let with_replacements = with_replacements.min(limits.pods_max.max(needed));
-    // The pool does not shrink while a pod is unreachable.
-    // The current pods are no base for replacements: they include those that have started.
+    let with_replacements = needed
+        .saturating_add(count(needed, |health| health == PodHealth::Lost))
+        .min(limits.pods_max.max(needed));
+
+    // The pool does not shrink while a pod is unreachable. Replacements are not added on top of the current pods,
+    // because those include the replacements that have started.
     let kept = for_data.map_or(needed.max(current_pods.min(limits.pods_max)), |_| needed);
-    let current = kept.saturating_add(count(kept, |it| it != PodHealth::Up));
+    let current = kept.saturating_add(count(kept, |health| health != PodHealth::Up));
     let target_pods = with_replacements.max(current.min(current_pods));
+
     let assigned = shards
         .iter()
         .flat_map(|shard| shard.replicas.iter().chain(&shard.voters));
@@ -166,13 +192,12 @@ pub fn required_pods(
     let last_with_logs = candidates
         .iter()
         .take(current_pods as usize)
-        .rposition(|candidate| candidate.may_have_logs);
-    let last_with_logs =
-        last_with_logs.map_or(0, |index| u32::try_from(index + 1).unwrap_or(u32::MAX));
-    (
-        target_pods,
-        target_pods.max(last_assigned).max(last_with_logs),
-    )
+        .rposition(|candidate| candidate.may_have_logs)
+        .map_or(0, |index| u32::try_from(index + 1).unwrap_or(u32::MAX));
+    RequiredPods {
+        target: target_pods,
+        total: target_pods.max(last_assigned).max(last_with_logs),
+    }
 }
 
 #[cfg(test)]
@@ -188,6 +213,16 @@ mod tests {
                 is_draining: false,
             }
         }
+    }
+
+    fn required_pods(
+        shards: &[PlacedShard],
+        candidates: &[Candidate],
+        limits: PoolLimits,
+        sizing: Sizing,
+    ) -> (u32, u32) {
+        let pods = super::required_pods(shards, candidates, limits, sizing);
+        (pods.target, pods.total)
     }
 
     const LIMITS: PoolLimits = PoolLimits {

@@ -1,0 +1,85 @@
+//! The state and the settings of the pool controller.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_shard_api::{RemoteHealth, RemoteLogs, RemoteReplicas};
+use parking_lot::Mutex;
+use serde_json::Value;
+
+use super::candidates::PodHealthTracker;
+use super::children::PlacingCatalog;
+use super::free_capacity::FreeCapacity;
+use super::metrics::PoolMetrics;
+use crate::apply_cache::ApplyCache;
+use crate::context::Context;
+use crate::resources::ShardPodSettings;
+use crate::rollouts::RolloutTracker;
+
+const FIELD_MANAGER: &str = "anabranch-operator-pools";
+
+/// Delays before replicas move.
+#[derive(Debug, Clone, Copy)]
+pub struct PoolTimeouts {
+    /// How long the health of a pool's pods must be unchanged before its shards are rebalanced. `None` disables it.
+    pub rebalance_after: Option<Duration>,
+    /// How long a pod must be lost before its replicas are replaced on other pods. `None` disables it.
+    pub replace_after: Option<Duration>,
+}
+
+pub struct PoolController {
+    /// The autoscaler reads here how many more replicas each pool can hold.
+    pub free_capacity: Arc<FreeCapacity>,
+    /// Reshards commit their changes through this catalog, which assigns child shards to pods.
+    pub placing_catalog: Arc<PlacingCatalog>,
+    pub(super) context: Arc<Context>,
+    pub(super) pod_settings: ShardPodSettings,
+    pub(super) timeouts: PoolTimeouts,
+    pub(super) metrics: PoolMetrics,
+    pub(super) logs: RemoteLogs,
+    pub(super) replicas: RemoteReplicas,
+    /// Asks one pod for its disk, when the last report of all pods is not recent enough.
+    pub(super) pod_disks: RemoteHealth,
+    pub(super) apply_cache: ApplyCache,
+    pub(super) pod_health: Mutex<PodHealthTracker>,
+    /// The pools whose last plan emptied pods.
+    pub(super) draining: Mutex<BTreeSet<String>>,
+    pub(super) rollouts: Mutex<RolloutTracker>,
+}
+
+impl PoolController {
+    pub fn new(
+        context: Arc<Context>,
+        pod_settings: ShardPodSettings,
+        timeouts: PoolTimeouts,
+        metrics: PoolMetrics,
+    ) -> Self {
+        Self {
+            free_capacity: Arc::default(),
+            placing_catalog: Arc::new(PlacingCatalog::new(Arc::clone(&context.catalog))),
+            pod_settings,
+            timeouts,
+            metrics,
+            logs: RemoteLogs::new(Arc::clone(&context.pods)),
+            replicas: RemoteReplicas::new(Arc::clone(&context.pods)),
+            pod_disks: RemoteHealth::new(Arc::clone(&context.pods)),
+            apply_cache: ApplyCache::default(),
+            pod_health: Mutex::default(),
+            draining: Mutex::default(),
+            rollouts: Mutex::default(),
+            context,
+        }
+    }
+
+    /// Applies an object of a pool if that is due. Returns whether the object was sent.
+    pub(super) async fn apply(
+        &self,
+        object: &Value,
+        generation: Option<i64>,
+    ) -> Result<bool, kube::Error> {
+        self.apply_cache
+            .apply(&self.context, FIELD_MANAGER, object, generation)
+            .await
+    }
+}

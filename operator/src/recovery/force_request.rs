@@ -1,0 +1,19 @@
+//! The annotation with which the owner of a `DataStream` accepts a loss of records, and asks for a forced recovery. Pure.
+
+use anabranch_crds::{DataStream, labels};
+use kube::ResourceExt as _;
+
+pub(super) fn is_forced(object: &DataStream) -> bool {
+    let value = object.annotations().get(labels::FORCE_RECOVERY);
+    value.is_some_and(|value| value == labels::ACCEPT_DATA_LOSS)
+}
+
+/// The command that sets the annotation, for the text of a condition.
+pub(super) fn force_command(object: &DataStream) -> String {
+    format!(
+        "kubectl annotate --overwrite datastream {} {}={}",
+        object.name_any(),
+        labels::FORCE_RECOVERY,
+        labels::ACCEPT_DATA_LOSS
+    )
+}

@@ -1,0 +1,78 @@
+//! The logs that the shard pods have found on their volumes. Pure.
+
+use std::collections::{BTreeMap, HashSet};
+
+use anabranch_crds::shard_pool::set_name;
+use anabranch_domain::{PodName, ShardUid, StreamName};
+use anabranch_shard_api::{Disk, StoredLog, StoredLogs};
+
+use crate::disks::DiskReport;
+
+/// The volumes of the pods that were asked.
+#[derive(Debug, Clone, Default)]
+pub(super) struct Volumes {
+    pub(super) by_pod: BTreeMap<PodName, StoredLogs>,
+    /// Shards that any of the volumes knows to be deleted.
+    pub(super) deleted: HashSet<ShardUid>,
+    /// The error of each pod that did not answer.
+    pub(super) errors: BTreeMap<PodName, String>,
+}
+
+impl Volumes {
+    pub(super) fn new(by_pod: BTreeMap<PodName, StoredLogs>) -> Self {
+        let deleted = by_pod.values().flat_map(|volume| &volume.deleted);
+        Self {
+            deleted: deleted.copied().collect(),
+            by_pod,
+            errors: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn extend(&mut self, other: Self) {
+        self.by_pod.extend(other.by_pod);
+        self.deleted.extend(other.deleted);
+        self.errors.extend(other.errors);
+    }
+
+    pub(super) fn logs(&self) -> impl Iterator<Item = &StoredLog> {
+        self.by_pod.values().flat_map(|volume| &volume.logs)
+    }
+
+    /// The logs of `stream`, without leftover replicas of deleted shards.
+    pub(super) fn logs_of<'a>(
+        &'a self,
+        stream: &'a StreamName,
+    ) -> impl Iterator<Item = &'a StoredLog> {
+        let logs = self.logs();
+        logs.filter(move |log| log.stream == *stream && !self.deleted.contains(&log.uid))
+    }
+
+    pub(super) fn of_pool(&self, pool: &str) -> Self {
+        let set = set_name(pool);
+        let volumes = self
+            .by_pod
+            .iter()
+            .filter(|(pod, _)| pod.stateful_set() == set);
+        Self::new(
+            volumes
+                .map(|(pod, logs)| (pod.clone(), logs.clone()))
+                .collect(),
+        )
+    }
+
+    /// A pod with an earlier release, which cannot describe its logs.
+    pub(super) fn older_pod(&self) -> Option<&PodName> {
+        let older = self.by_pod.iter().find(|(_, logs)| logs.is_manifest_only);
+        older.map(|(pod, _)| pod)
+    }
+}
+
+/// The disks of the pods of `pool` that have answered.
+pub(super) fn disks_of<'a>(report: &'a DiskReport, pool: &str) -> BTreeMap<&'a PodName, &'a Disk> {
+    let set = set_name(pool);
+    report
+        .disks
+        .iter()
+        .filter(|(pod, _)| pod.stateful_set() == set)
+        .collect()
+}

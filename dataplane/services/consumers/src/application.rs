@@ -6,8 +6,9 @@ use std::sync::Arc;
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::sequence_number::ClientSequenceNumber;
 use anabranch_domain::{SequenceNumber, ShardId, Timestamp};
+use anabranch_wire::lease::Lease;
 
-use crate::lease::{Checkpoint, Lease, ListedLease};
+use crate::lease::{Checkpoint, LeaseKey, ListedLease};
 
 /// Where a consumer keeps its positions. Consumers of different kinds can have the same name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,7 +35,7 @@ pub struct Application<'a> {
 
 /// Where an application continues in a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Next {
+pub(crate) enum Next {
     /// At the record with this ordinal, or the next one that has not expired.
     Ordinal(u64),
     /// At the first record that arrived at this time or later.
@@ -45,9 +46,25 @@ pub enum Next {
     Unknown,
 }
 
+/// Where an application continues in one shard.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Position<'a> {
+    pub shard: &'a Arc<Shard>,
+    pub next: Next,
+}
+
+/// What the leases of one [`Application`] have in common.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Group<'a> {
+    kind: Kind,
+    name: &'a str,
+    /// `None` if the keys of the leases name only their shards.
+    stream: Option<&'a str>,
+}
+
 /// Groups leases by application and stream. Those of lease tables come first.
 pub fn applications<'a>(snapshot: &'a Snapshot, leases: &'a [ListedLease]) -> Vec<Application<'a>> {
-    let mut groups = BTreeMap::<_, Vec<&ListedLease>>::new();
+    let mut groups = BTreeMap::<Group<'a>, Vec<&ListedLease>>::new();
     for listed in leases {
         let lease = &listed.lease;
         let kind = match (&listed.pipe_start, lease.is_fan_out) {
@@ -55,43 +72,65 @@ pub fn applications<'a>(snapshot: &'a Snapshot, leases: &'a [ListedLease]) -> Ve
             (None, true) => Kind::FanOut,
             (None, false) => Kind::LeaseTable,
         };
-        if let Some((stream, _)) = lease.shard() {
-            let key = (kind, lease.application.as_str(), stream);
-            groups.entry(key).or_default().push(listed);
+        if let Some(key) = LeaseKey::of(lease) {
+            let group = Group {
+                kind,
+                name: &lease.application,
+                stream: key.stream,
+            };
+            groups.entry(group).or_default().push(listed);
         }
     }
-    let applications = groups
+    groups
         .into_iter()
-        .filter_map(|((kind, name, stream), listed)| {
-            let visible = snapshot.streams.values();
-            let visible = visible.filter(|it| it.is_serving() && !it.name.is_internal());
-            let named = visible.filter(|it| stream.is_none_or(|name| it.name.as_str() == name));
-            let mut streams: Vec<_> = named.collect();
-            let mut leases: Vec<&Lease> = listed.iter().map(|it| &it.lease).collect();
-            if let (Some(_), [named]) = (stream, &streams[..]) {
-                retain_current(&mut leases, kind, named);
-            }
-            let leases = leases
-                .into_iter()
-                .filter_map(|it| Some((it.shard()?.1, it)));
-            let leases: BTreeMap<_, _> = leases.collect();
-            // A pipe reads a stream that was created again from its start, so it needs no lease.
-            streams.retain(|it| (kind == Kind::Pipe && leases.is_empty()) || fits(it, &leases));
-            // A fan-out consumer that was deregistered is not behind.
-            (kind != Kind::FanOut || !streams.is_empty()).then(|| Application {
-                name,
-                kind,
-                streams,
-                leases,
-                pipe_start: listed.iter().find_map(|it| it.pipe_start.as_deref()),
-            })
-        });
-    applications.collect()
+        .filter_map(|(group, members)| application_of(snapshot, group, &members))
+        .collect()
+}
+
+/// `None` for a fan-out consumer that was deregistered, because it is not behind.
+fn application_of<'a>(
+    snapshot: &'a Snapshot,
+    group: Group<'a>,
+    members: &[&'a ListedLease],
+) -> Option<Application<'a>> {
+    let kind = group.kind;
+    let mut streams: Vec<_> = snapshot
+        .streams
+        .values()
+        .filter(|stream| stream.is_serving() && !stream.name.is_internal())
+        .filter(|stream| group.stream.is_none_or(|name| stream.name.as_str() == name))
+        .collect();
+
+    let mut current: Vec<&Lease> = members.iter().map(|listed| &listed.lease).collect();
+    if let (Some(_), [named]) = (group.stream, &streams[..]) {
+        retain_current(&mut current, kind, named);
+    }
+    let leases: BTreeMap<_, _> = current
+        .into_iter()
+        .filter_map(|lease| Some((LeaseKey::of(lease)?.shard, lease)))
+        .collect();
+
+    // A pipe reads a stream that was created again from its start, so it needs no lease.
+    streams.retain(|stream| (kind == Kind::Pipe && leases.is_empty()) || fits(stream, &leases));
+    if kind == Kind::FanOut && streams.is_empty() {
+        return None;
+    }
+    Some(Application {
+        name: group.name,
+        kind,
+        streams,
+        leases,
+        pipe_start: members
+            .iter()
+            .find_map(|listed| listed.pipe_start.as_deref()),
+    })
 }
 
 /// Removes the leases for an earlier stream, or an earlier fan-out consumer, of the same name.
 fn retain_current(leases: &mut Vec<&Lease>, kind: Kind, stream: &Stream) {
-    let is_current = |lease: &&Lease| lease.stream_created() == Some(stream.created.as_secs());
+    let is_current = |lease: &&Lease| {
+        LeaseKey::of(lease).is_some_and(|key| key.stream_created == Some(stream.created.as_secs()))
+    };
     // The Kinesis Client Library takes the creation time from its configuration, which may have any number.
     if kind != Kind::LeaseTable || leases.iter().any(is_current) {
         leases.retain(is_current);
@@ -99,16 +138,14 @@ fn retain_current(leases: &mut Vec<&Lease>, kind: Kind, stream: &Stream) {
     if kind != Kind::LeaseTable {
         // The earlier stream may have been created in the same second.
         leases.retain(|lease| {
-            lease
-                .shard()
-                .is_some_and(|(_, id)| id.index() < stream.next_shard.index())
+            LeaseKey::of(lease).is_some_and(|key| key.shard.index() < stream.next_shard.index())
         });
     }
     if kind == Kind::FanOut {
         leases.retain(|lease| {
             let consumer = stream.consumers.get(lease.application.as_str());
             let stored = lease.renewal.parse().unwrap_or(u64::MAX);
-            consumer.is_some_and(|it| it.created.as_secs() <= stored)
+            consumer.is_some_and(|consumer| consumer.created.as_secs() <= stored)
         });
     }
 }
@@ -119,7 +156,7 @@ fn fits(stream: &Stream, leases: &BTreeMap<ShardId, &Lease>) -> bool {
     let is_possible = leases.iter().all(|(id, lease)| {
         let shard = stream.shards.get(id);
         is_known |= shard.is_some();
-        match (lease.checkpoint(), shard) {
+        match (Checkpoint::of(lease), shard) {
             (Checkpoint::Record(number), Some(shard)) => {
                 number.is_of_shard_created_at(shard.created)
             }
@@ -130,7 +167,7 @@ fn fits(stream: &Stream, leases: &BTreeMap<ShardId, &Lease>) -> bool {
 }
 
 impl Application<'_> {
-    /// The key of the lease for a shard, in the form of the others.
+    /// The key of the lease for a shard, in the form of the application's other keys.
     pub fn lease_key(&self, shard: ShardId) -> String {
         let any = self.leases.values().next();
         let prefix = any.and_then(|lease| lease.key.rsplit_once(':'));
@@ -144,20 +181,22 @@ impl Application<'_> {
     ///
     /// An application creates the lease of a child shard when it has finished the parents, and starts at its first
     /// record. Until then, the records of the child are unread as well.
-    pub fn positions<'a>(&self, stream: &'a Stream) -> BTreeMap<ShardId, (&'a Arc<Shard>, Next)> {
+    pub(crate) fn positions<'a>(&self, stream: &'a Stream) -> BTreeMap<ShardId, Position<'a>> {
         let passed = self.passed_shards(stream);
-        let mut positions = BTreeMap::<ShardId, (&'a Arc<Shard>, Next)>::new();
+        let mut positions = BTreeMap::new();
         // The shards with a lease, and their descendants.
         let mut followed = BTreeSet::new();
         // Parents come first in the order of IDs.
         for (id, shard) in &stream.shards {
-            let checkpoint = self.leases.get(id).map(|lease| lease.checkpoint());
+            let checkpoint = self.leases.get(id).map(|lease| Checkpoint::of(lease));
             let has_parent = shard.parents().any(|parent| followed.contains(&parent));
             let next = match checkpoint {
                 Some(Checkpoint::TrimHorizon) => Next::Ordinal(0),
-                Some(Checkpoint::Record(number)) => number
-                    .number()
-                    .map_or(Next::Unknown, |it| Next::Ordinal(it.ordinal_after())),
+                Some(Checkpoint::Record(number)) => {
+                    number.number().map_or(Next::Unknown, |number| {
+                        Next::Ordinal(number.ordinal_after())
+                    })
+                }
                 Some(Checkpoint::ShardEnd) => Next::Finished,
                 None if passed.contains(id) => continue,
                 None if has_parent && self.kind != Kind::Pipe => Next::Ordinal(0),
@@ -166,7 +205,7 @@ impl Application<'_> {
             if checkpoint.is_some() || has_parent {
                 followed.insert(*id);
             }
-            positions.insert(*id, (shard, next));
+            positions.insert(*id, Position { shard, next });
         }
         positions
     }

@@ -8,26 +8,35 @@ use tokio::time::Instant;
 
 use crate::lag::ConsumerLag;
 
-const KEPT: Duration = Duration::from_secs(2);
+const CACHED_FOR: Duration = Duration::from_secs(2);
 
 /// The last measurement.
 #[derive(Debug, Default)]
-pub struct LagCache(Mutex<Option<(Instant, Arc<[ConsumerLag]>)>>);
+pub struct LagCache(Mutex<Option<Measurement>>);
+
+#[derive(Debug)]
+struct Measurement {
+    lags: Arc<[ConsumerLag]>,
+    ended_at: Instant,
+}
 
 impl LagCache {
-    /// The last measurement if it is new, else that of `measure`. Concurrent callers share one measurement.
+    /// Returns the last measurement if it is recent, and otherwise runs `measure`. Concurrent callers share one measurement.
     pub async fn get<E>(
         &self,
         measure: impl Future<Output = Result<Vec<ConsumerLag>, E>>,
     ) -> Result<Arc<[ConsumerLag]>, E> {
         let mut last = self.0.lock().await;
-        if let Some((at, lags)) = &*last
-            && at.elapsed() < KEPT
+        if let Some(cached) = &*last
+            && cached.ended_at.elapsed() < CACHED_FOR
         {
-            return Ok(Arc::clone(lags));
+            return Ok(Arc::clone(&cached.lags));
         }
         let lags: Arc<[ConsumerLag]> = measure.await?.into();
-        *last = Some((Instant::now(), Arc::clone(&lags)));
+        *last = Some(Measurement {
+            lags: Arc::clone(&lags),
+            ended_at: Instant::now(),
+        });
         Ok(lags)
     }
 }

@@ -3,17 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_catalog::autoscaler::MeasuredLag;
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::{SequenceNumber, ShardId, StreamName, Timestamp};
 use anabranch_process::Clock;
 use anabranch_shard_api::{
     ClusterHealth, ReadError, ReadFrom, ShardClient, StateClient, StateError,
 };
+use anabranch_wire::lease::Lease;
 use futures_util::{FutureExt as _, StreamExt as _, stream};
 use tracing::debug;
 
-use crate::application::{Application, Kind, Next, applications};
-use crate::lease::{Checkpoint, Lease, ListedLease, leases};
+use crate::application::{Application, Kind, Next, Position, applications};
+use crate::lease::{Checkpoint, ListedLease, leases};
 
 /// Shards that are asked at the same time.
 const CONCURRENCY: usize = 32;
@@ -61,7 +63,10 @@ impl ConsumerLag {
 
     /// The number of shards in which the lag is unknown.
     pub fn unknown_shards(&self) -> usize {
-        self.shards.iter().filter(|it| it.lag.is_none()).count()
+        self.shards
+            .iter()
+            .filter(|shard| shard.lag.is_none())
+            .count()
     }
 
     /// The lag in the shards in which it is known. `None` if there is no such shard.
@@ -74,11 +79,14 @@ impl ConsumerLag {
     }
 }
 
-/// The stream, the name and the lag of each consumer whose lag is known in at least one shard.
-pub fn known_lags(lags: &[ConsumerLag]) -> impl Iterator<Item = (StreamName, String, Duration)> {
-    lags.iter().filter_map(|it| {
-        let lag = Duration::from_secs(it.lower_bound()?.seconds);
-        Some((it.stream.clone()?, it.consumer.clone(), lag))
+/// What the autoscaler needs to know of each consumer whose lag is known in at least one shard.
+pub fn known_lags(lags: &[ConsumerLag]) -> impl Iterator<Item = MeasuredLag> {
+    lags.iter().filter_map(|consumer| {
+        Some(MeasuredLag {
+            lag: Duration::from_secs(consumer.lower_bound()?.seconds),
+            stream: consumer.stream.clone()?,
+            consumer: consumer.consumer.clone(),
+        })
     })
 }
 
@@ -110,7 +118,7 @@ async fn measure_with(
         let has_lease_table = |lag: &ConsumerLag| {
             lag.kind == Kind::LeaseTable
                 && lag.consumer == application.name
-                && lag.stream.as_ref() == stream.map(|it| &it.name)
+                && lag.stream.as_ref() == stream.map(|stream| &stream.name)
         };
         // An application with a lease table can also be an enhanced fan-out consumer. Its own checkpoints, which come
         // first, say what it has processed.
@@ -123,12 +131,16 @@ async fn measure_with(
             stream: stream.map(|stream| stream.name.clone()),
             possible_streams: match stream {
                 Some(_) => Vec::new(),
-                None => (application.streams.iter().map(|it| it.name.clone())).collect(),
+                None => (application.streams.iter().map(|stream| stream.name.clone())).collect(),
             },
             shards: match stream {
                 Some(stream) => shard_lags(&application, stream, shards, health, now).await,
-                // Their renewals show whether a worker is running.
-                None => application.leases.iter().map(unknown_lag).collect(),
+                // The renewals of the leases show whether a worker is running.
+                None => application
+                    .leases
+                    .iter()
+                    .map(|(shard, lease)| unknown_lag(*shard, lease))
+                    .collect(),
             },
         });
     }
@@ -145,7 +157,7 @@ pub async fn select_stream<'a>(
         return Some(stream);
     }
     for (id, lease) in &application.leases {
-        let Checkpoint::Record(checkpoint) = lease.checkpoint() else {
+        let Checkpoint::Record(checkpoint) = Checkpoint::of(lease) else {
             continue;
         };
         let checkpoint = checkpoint.number()?;
@@ -170,9 +182,9 @@ pub async fn select_stream<'a>(
     None
 }
 
-fn unknown_lag((shard, lease): (&ShardId, &&Lease)) -> ShardLag {
+fn unknown_lag(shard: ShardId, lease: &Lease) -> ShardLag {
     ShardLag {
-        shard: *shard,
+        shard,
         owner: lease.owner.clone(),
         renewal: Some(lease.renewal.clone()),
         lag: None,
@@ -189,21 +201,23 @@ async fn shard_lags(
     let mut positions = application.positions(stream);
     let has_time = positions
         .values()
-        .any(|(_, next)| matches!(next, Next::Time(_)));
+        .any(|position| matches!(position.next, Next::Time(_)));
     if let Some(number) = application.start_number().filter(|_| has_time) {
         let arrival = arrival_of(number, stream, shards).await;
-        for (_, next) in positions.values_mut() {
+        for Position { next, .. } in positions.values_mut() {
             if let Next::Time(time) = *next {
                 *next = match &arrival {
-                    Ok(arrival) => Next::Time(arrival.map_or(time, |it| it.min(time))),
+                    Ok(arrival) => Next::Time(arrival.map_or(time, |arrival| arrival.min(time))),
                     Err(_) => Next::Unknown,
                 };
             }
         }
     }
-    let positions = positions.into_iter();
-    let unfinished = positions.filter(|(_, (_, next))| *next != Next::Finished);
-    let measured = unfinished.map(|(id, (shard, next))| {
+
+    let unfinished = positions
+        .into_iter()
+        .filter(|(_, position)| position.next != Next::Finished);
+    let measurements = unfinished.map(|(id, Position { shard, next })| {
         let next = if health.is_down(shard.uid) {
             Next::Unknown
         } else {
@@ -221,8 +235,10 @@ async fn shard_lags(
         };
         shard_lag.boxed()
     });
-    let measured: Vec<_> = measured.collect();
-    stream::iter(measured).buffered(CONCURRENCY).collect().await
+    stream::iter(measurements.collect::<Vec<_>>())
+        .buffered(CONCURRENCY)
+        .collect()
+        .await
 }
 
 /// When the first record at `number` arrived. Just after a reshard, the time in the number is later.
@@ -259,8 +275,11 @@ async fn lag(
         Next::Unknown => 0,
         Next::Finished => return Some(Lag::default()),
     };
-    let unread = shards.unread(stream, shard, ordinal).await;
-    let unread = unread.inspect_err(failed).ok()?;
+    let unread = shards
+        .unread(stream, shard, ordinal)
+        .await
+        .inspect_err(failed)
+        .ok()?;
     // In a shard without records, every position has the same lag.
     if next == Next::Unknown && unread.records > 0 {
         return None;
@@ -273,10 +292,12 @@ async fn lag(
         }
     }
     // A wrong clock has given the record its time, or has given `now`.
-    if (unread.oldest_arrival).is_some_and(|it| it > now.plus(SKEW_MAX)) {
+    if (unread.oldest_arrival).is_some_and(|arrival| arrival > now.plus(SKEW_MAX)) {
         return None;
     }
-    let age = unread.oldest_arrival.map(|it| now.saturating_since(it));
+    let age = unread
+        .oldest_arrival
+        .map(|arrival| now.saturating_since(arrival));
     Some(Lag {
         records: unread.records,
         seconds: age.unwrap_or(Duration::ZERO).as_secs(),

@@ -19,11 +19,10 @@ mod lease;
 mod metrics;
 mod monitor;
 
+pub use anabranch_wire::lease::Lease;
 pub use application::{Application, Kind, applications};
 pub use cache::LagCache;
 pub use lag::{ConsumerLag, Lag, ShardLag, known_lags, measure, select_stream};
-pub use lease::{
-    Checkpoint, LIST_LEASES, Lease, ListedLease, PIPE_POSITIONS, STORE_POSITIONS, leases,
-};
+pub use lease::{Checkpoint, LIST_LEASES, LeaseKey, ListedLease, STORE_POSITIONS, leases};
 pub use metrics::ConsumerMetrics;
 pub use monitor::ConsumerMonitor;

@@ -1,10 +1,11 @@
 //! Prometheus metrics of the lag of each consumer.
 
 use std::collections::HashSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anabranch_domain::StreamName;
 use anabranch_domain::catalog::Snapshot;
+use parking_lot::Mutex;
 use prometheus::{IntGaugeVec, Opts, Registry};
 
 use crate::application::Kind;
@@ -29,11 +30,29 @@ pub struct ConsumerMetrics {
 #[derive(Debug, Default)]
 struct Shown {
     lags: HashSet<Labels>,
+    /// The stream and the name of each consumer.
     consumers: HashSet<[String; 2]>,
 }
 
-/// Stream, consumer and shard. The shard is empty for a whole stream.
-type Labels = [String; 3];
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct Labels {
+    stream: String,
+    consumer: String,
+    /// Empty for a whole stream.
+    shard: String,
+}
+
+impl Labels {
+    fn values(&self) -> [&str; 3] {
+        [&self.stream, &self.consumer, &self.shard]
+    }
+}
+
+/// One series of each of the lag metrics.
+struct Series {
+    labels: Labels,
+    lag: Lag,
+}
 
 impl ConsumerMetrics {
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
@@ -72,10 +91,13 @@ impl ConsumerMetrics {
     pub fn show(&self, lags: &[ConsumerLag], snapshot: &Snapshot) {
         let mut shown = Shown::default();
         let mut all = Vec::new();
-        let others = lags.iter().filter(|lag| lag.kind != Kind::Pipe);
-        let others: HashSet<_> = others.map(|lag| (&lag.stream, &lag.consumer)).collect();
+        let others: HashSet<_> = lags
+            .iter()
+            .filter(|lag| lag.kind != Kind::Pipe)
+            .map(|lag| (&lag.stream, &lag.consumer))
+            .collect();
         for lag in lags {
-            // No consumer has a slash in its name.
+            // A pipe with the name of another consumer gets a prefix. No consumer has a slash in its name.
             let consumer =
                 if lag.kind == Kind::Pipe && others.contains(&(&lag.stream, &lag.consumer)) {
                     format!("pipe/{}", lag.consumer)
@@ -85,30 +107,30 @@ impl ConsumerMetrics {
             all.extend(series(lag, &consumer, snapshot));
             let stream = lag.stream.as_ref().map(ToString::to_string);
             let labels = [stream.unwrap_or_default(), consumer];
-            let unknown = self
-                .unknown_shards
-                .with_label_values(&[&labels[0], &labels[1]]);
+            let unknown = self.unknown_shards.with_label_values(&labels);
             unknown.set(gauge(lag.unknown_shards() as u64));
             shown.consumers.insert(labels);
         }
-        for (labels, lag) in all {
-            let values = [&labels[0], &labels[1], &labels[2]];
+
+        for Series { labels, lag } in all {
+            let values = labels.values();
             self.seconds
                 .with_label_values(&values)
                 .set(gauge(lag.seconds));
             self.records
                 .with_label_values(&values)
                 .set(gauge(lag.records));
-            let expiry = retention_seconds(snapshot, &labels[0]).saturating_sub(lag.seconds);
+            let expiry = retention_seconds(snapshot, &labels.stream).saturating_sub(lag.seconds);
             self.expiry.with_label_values(&values).set(gauge(expiry));
             shown.lags.insert(labels);
         }
-        let mut before = self.shown.lock().unwrap_or_else(PoisonError::into_inner);
+
+        let mut before = self.shown.lock();
         for [stream, consumer] in before.consumers.difference(&shown.consumers) {
             let _ = self.unknown_shards.remove_label_values(&[stream, consumer]);
         }
         for labels in before.lags.difference(&shown.lags) {
-            let values = [&labels[0], &labels[1], &labels[2]];
+            let values = labels.values();
             // They exist, because only this function removes series.
             let _ = self.seconds.remove_label_values(&values);
             let _ = self.records.remove_label_values(&values);
@@ -118,22 +140,34 @@ impl ConsumerMetrics {
     }
 }
 
-fn series(lag: &ConsumerLag, consumer: &str, snapshot: &Snapshot) -> Vec<(Labels, Lag)> {
+fn series(lag: &ConsumerLag, consumer: &str, snapshot: &Snapshot) -> Vec<Series> {
     let Some(name) = &lag.stream else {
         return Vec::new();
     };
-    let labels = |shard: String| [name.to_string(), consumer.to_owned(), shard];
+    let labels = |shard: String| Labels {
+        stream: name.to_string(),
+        consumer: consumer.to_owned(),
+        shard,
+    };
     let has_shard_metrics = snapshot
         .streams
         .get(name)
         .is_some_and(|stream| !stream.shard_level_metrics.is_empty());
     if let Some(total) = lag.total().filter(|_| !has_shard_metrics) {
-        return vec![(labels(String::new()), total)];
+        return vec![Series {
+            labels: labels(String::new()),
+            lag: total,
+        }];
     }
     let shards = lag.shards.iter();
-    let known = shards.filter_map(|shard| Some((labels(shard.shard.to_string()), shard.lag?)));
+    let known = shards.filter_map(|shard| {
+        Some(Series {
+            labels: labels(shard.shard.to_string()),
+            lag: shard.lag?,
+        })
+    });
     known
-        .filter(|(_, lag)| has_shard_metrics || lag.records > 0)
+        .filter(|series| has_shard_metrics || series.lag.records > 0)
         .collect()
 }
 

@@ -2,7 +2,8 @@
 
 use anabranch_queues::IN_FLIGHT_MAX;
 use anabranch_queues::protocol::{
-    Action, Entry, Handle, Offer, Outcome, Response, Rewind, Settle, ShardCursor, Take, Taken, Trim,
+    Action, Entry, Handle, Outcome, Response, Rewind, Settle, ShardCursor, Take, Taken, Trim,
+    Watermark,
 };
 use anabranch_shard_api::StateError;
 
@@ -10,47 +11,68 @@ use crate::edit::Edit;
 use crate::page::{PageId, Slot};
 
 /// AWS's limit for the time from a receive to the end of its visibility timeout.
-const FLIGHT_MAX_MS: u64 = 12 * 60 * 60 * 1000;
+const VISIBILITY_MAX_MS: u64 = 12 * 60 * 60 * 1000;
 const TAKE_RECORDS_MAX: u64 = 1000;
-/// Bound the time and the memory of one command. The caller repeats it.
+/// These two limits bound the time and the memory of one command. The caller repeats the command for the rest.
 const TAKE_PAGES_MAX: usize = 32;
 const TRIM_PAGES_MAX: usize = 256;
-/// A record is also delivered alone at each multiple of this attempt, because its last attempt may be far away or never come.
+/// A record is also delivered alone whenever its receive count is a multiple of this, because its last attempt may be far
+/// away or never come.
 const ALONE_EVERY: u32 = 6;
 
 type Executed = Result<Response, StateError>;
 
-pub(crate) fn take(edit: &mut Edit<'_>, take: &Take, is_full: bool) -> Executed {
-    let index = &edit.state.index;
-    let room = IN_FLIGHT_MAX.saturating_sub(index.counts(take.is_dead).in_flight);
+/// Whether the state has room for records that have never been delivered.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Capacity {
+    Available,
+    Full,
+}
+
+/// The part of a receive that may go to records that have been delivered before.
+#[derive(Clone, Copy)]
+struct RedeliveryQuota {
+    limit: u64,
+    /// Whether one record may have the whole receive.
+    may_take_alone: bool,
+}
+
+/// Where a record is in its stream.
+#[derive(Clone, Copy)]
+struct Position {
+    shard: u32,
+    /// The epoch of the shard's cursor.
+    epoch: u32,
+    ordinal: u64,
+}
+
+/// Puts visible records in flight: first records that have been delivered before, and then new ones.
+pub(crate) fn take(edit: &mut Edit<'_>, take: &Take, capacity: Capacity) -> Executed {
+    let in_flight = edit.state.index.counts(take.path()).in_flight;
+    let room = IN_FLIGHT_MAX.saturating_sub(in_flight);
     let limit = room.min(take.limit.into()).min(TAKE_RECORDS_MAX);
-    let takes_new = !take.is_dead && !is_full;
-    let offers = take.offers.iter();
-    let offered = offers.fold(0_u64, |sum, it| sum.saturating_add(accept(edit, it)));
-    let new = if takes_new { offered } else { 0 };
-    // Neither kind starves the other. The token is random, which shares a limit of 1 too.
-    let share = u64::midpoint(limit, take.token & 1);
-    let turn = Turn {
-        limit: share.max(limit.saturating_sub(new)),
-        may_take_alone: new == 0 || take.token & 1 == 1,
+
+    let mut undelivered = 0_u64;
+    for watermark in &take.watermarks {
+        undelivered = undelivered.saturating_add(extend_cursor(edit, watermark));
+    }
+    let takes_new = !take.is_dead && capacity == Capacity::Available;
+    let new = if takes_new { undelivered } else { 0 };
+
+    // New and redelivered records get half of the limit each, so that neither kind starves the other. A bit of the random
+    // token decides who gets the odd record, which also shares a limit of 1.
+    let coin = take.token & 1;
+    let half = u64::midpoint(limit, coin);
+    let quota = RedeliveryQuota {
+        limit: half.max(limit.saturating_sub(new)),
+        may_take_alone: new == 0 || coin == 1,
     };
-    let mut taken = take_returned(edit, take, turn)?;
+    let mut taken = take_redeliveries(edit, take, quota)?;
+
     let is_alone = matches!(taken[..], [only] if is_attempt_alone(take, only.receive_count));
-    let limit = if is_alone { 1 } else { limit };
-    for offer in take.offers.iter().filter(|_| takes_new) {
-        let cursor = edit.cursor(offer.shard);
-        let first = cursor.next;
-        let count = (cursor.end.saturating_sub(first)).min(limit - taken.len() as u64);
-        cursor.next += count;
-        for ordinal in first..first + count {
-            let mut slot = Slot {
-                first_receive: edit.clock,
-                ..Slot::default()
-            };
-            let at = (offer.shard, edit.epoch(offer.shard), ordinal);
-            taken.push(deliver(&mut slot, at, take, edit.now()));
-            *edit.page(PageId::of(offer.shard, ordinal))?.slot(ordinal) = Some(slot);
-        }
+    if takes_new && !is_alone {
+        let remaining = limit - taken.len() as u64;
+        taken.extend(take_new(edit, take, remaining)?);
     }
     Ok(Response {
         taken,
@@ -58,27 +80,52 @@ pub(crate) fn take(edit: &mut Edit<'_>, take: &Take, is_full: bool) -> Executed 
     })
 }
 
-/// Extends the cursor of a shard to the end of the offer, if it may. Returns the number of new records.
-fn accept(edit: &mut Edit<'_>, offer: &Offer) -> u64 {
-    let cursor = edit.cursor(offer.shard);
-    if cursor.expired_at.is_none() && offer.end > cursor.end && offer.continues(cursor) {
-        (cursor.end, cursor.arrival) = (offer.end, cursor.arrival.max(offer.arrival));
+/// Takes up to `limit` records that have never been delivered, and moves the cursors past them.
+fn take_new(edit: &mut Edit<'_>, take: &Take, limit: u64) -> Result<Vec<Taken>, StateError> {
+    let mut taken = Vec::new();
+    for watermark in &take.watermarks {
+        let shard = watermark.shard;
+        let epoch = edit.epoch(shard);
+        let cursor = edit.cursor(shard);
+        let first = cursor.next;
+        let count = cursor
+            .end
+            .saturating_sub(first)
+            .min(limit - taken.len() as u64);
+        cursor.next += count;
+
+        for ordinal in first..first + count {
+            let mut slot = Slot {
+                first_receive: edit.clock,
+                ..Slot::default()
+            };
+            let position = Position {
+                shard,
+                epoch,
+                ordinal,
+            };
+            taken.push(deliver(&mut slot, position, take, edit.now()));
+            *edit.page(PageId::of(shard, ordinal))?.slot(ordinal) = Some(slot);
+        }
     }
-    if offer.is_closed && offer.end == cursor.end && offer.continues(cursor) {
+    Ok(taken)
+}
+
+/// Extends the cursor of a shard to the watermark, if the watermark continues it. Returns the number of records in the shard
+/// that have never been delivered.
+fn extend_cursor(edit: &mut Edit<'_>, watermark: &Watermark) -> u64 {
+    let cursor = edit.cursor(watermark.shard);
+    if cursor.expired_at.is_none() && watermark.end > cursor.end && watermark.continues(cursor) {
+        cursor.end = watermark.end;
+        cursor.arrival = cursor.arrival.max(watermark.arrival);
+    }
+    if watermark.is_closed && watermark.end == cursor.end && watermark.continues(cursor) {
         cursor.is_closed = true;
     }
     cursor.end.saturating_sub(cursor.next)
 }
 
-/// The part of a receive that goes to records that have been delivered before.
-#[derive(Clone, Copy)]
-struct Turn {
-    limit: u64,
-    /// Whether one record may have the whole receive.
-    may_take_alone: bool,
-}
-
-/// Whether a returned record gets a receive for itself at this attempt.
+/// Whether a redelivered record gets a receive for itself at this attempt.
 ///
 /// A record that crashes its worker makes the rest of its batch return with it. Alone, each of these records succeeds or fails by
 /// itself.
@@ -92,38 +139,49 @@ fn is_last_attempt(take: &Take, attempt: u32) -> bool {
 
 /// Takes records that have been delivered before, beginning with the one that has waited longest. Those with too many receives
 /// become dead letters instead.
-fn take_returned(edit: &mut Edit<'_>, take: &Take, turn: Turn) -> Result<Vec<Taken>, StateError> {
+fn take_redeliveries(
+    edit: &mut Edit<'_>,
+    take: &Take,
+    quota: RedeliveryQuota,
+) -> Result<Vec<Taken>, StateError> {
     let mut taken = Vec::new();
     let now = edit.now();
     let state = edit.state;
-    for id in state.index.visible_pages(take.is_dead).take(TAKE_PAGES_MAX) {
-        if taken.len() as u64 >= turn.limit {
+    for id in state.index.visible_pages(take.path()).take(TAKE_PAGES_MAX) {
+        if taken.len() as u64 >= quota.limit {
             break;
         }
         let epoch = edit.epoch(id.shard);
         let mut waiting = Vec::new();
         for (ordinal, slot) in edit.page(id)?.slots(id) {
-            let is_visible = |it: &&mut Slot| it.is_dead == take.is_dead && it.due <= now;
+            let is_visible =
+                |slot: &&mut Slot| slot.is_dead == take.is_dead && slot.visible_at <= now;
             let Some(slot) = slot.as_mut().filter(is_visible) else {
                 continue;
             };
             if slot.had_last_attempt && is_last_attempt(take, slot.receive_count) {
                 slot.is_dead = true;
-                slot.land();
+                slot.make_visible();
             } else {
                 waiting.push((ordinal, slot));
             }
         }
-        waiting.sort_by_key(|(_, slot)| slot.due);
+
+        waiting.sort_by_key(|(_, slot)| slot.visible_at);
         for (ordinal, slot) in waiting {
             let is_alone = is_attempt_alone(take, slot.receive_count.saturating_add(1));
             let fits = if is_alone {
-                turn.may_take_alone && taken.is_empty()
+                quota.may_take_alone && taken.is_empty()
             } else {
-                (taken.len() as u64) < turn.limit
+                (taken.len() as u64) < quota.limit
             };
             if fits {
-                taken.push(deliver(slot, (id.shard, epoch, ordinal), take, now));
+                let position = Position {
+                    shard: id.shard,
+                    epoch,
+                    ordinal,
+                };
+                taken.push(deliver(slot, position, take, now));
             }
             if is_alone || !fits {
                 return Ok(taken);
@@ -133,37 +191,40 @@ fn take_returned(edit: &mut Edit<'_>, take: &Take, turn: Turn) -> Result<Vec<Tak
     Ok(taken)
 }
 
-fn deliver(slot: &mut Slot, at: (u32, u32, u64), take: &Take, now: u64) -> Taken {
-    let (shard, epoch, ordinal) = at;
+/// Puts one record in flight.
+fn deliver(slot: &mut Slot, position: Position, take: &Take, now: u64) -> Taken {
     slot.receive_count = slot.receive_count.saturating_add(1);
     slot.had_last_attempt = is_last_attempt(take, slot.receive_count);
     slot.received = now;
     slot.token = take.token;
-    slot.due = now.saturating_add(take.visibility.min(FLIGHT_MAX_MS));
+    slot.visible_at = now.saturating_add(take.visibility.min(VISIBILITY_MAX_MS));
     Taken {
         handle: Handle {
-            shard,
-            ordinal,
+            shard: position.shard,
+            ordinal: position.ordinal,
             token: take.token,
             first_receive: slot.first_receive,
             is_dead: slot.is_dead,
         },
         receive_count: slot.receive_count,
-        epoch,
+        epoch: position.epoch,
     }
 }
 
+/// Applies each entry to its record. An entry that repeats an earlier one of the command gets the same outcome.
 pub(crate) fn settle(edit: &mut Edit<'_>, settle: &Settle) -> Executed {
     let mut outcomes = Vec::<i32>::new();
     let now = edit.now();
     for (position, entry) in settle.entries.iter().enumerate() {
         let Handle { shard, ordinal, .. } = entry.handle;
-        let same = settle.entries[..position].iter().position(|it| it == entry);
-        let outcome = if let Some(same) = same {
-            outcomes[same]
+        let repeated = settle.entries[..position]
+            .iter()
+            .position(|earlier| earlier == entry);
+        let outcome = if let Some(earlier) = repeated {
+            outcomes[earlier]
         } else {
-            let action = Action::try_from(entry.action).map_err(|it| {
-                StateError::Failed(format!("the request is from a newer release: {it}"))
+            let action = Action::try_from(entry.action).map_err(|error| {
+                StateError::Failed(format!("the request is from a newer release: {error}"))
             })?;
             let place = edit.page(PageId::of(shard, ordinal))?.slot(ordinal);
             apply(place, action, entry, now).into()
@@ -176,17 +237,19 @@ pub(crate) fn settle(edit: &mut Edit<'_>, settle: &Settle) -> Executed {
     })
 }
 
+/// Applies one entry. `place` is empty if the record is acknowledged.
 fn apply(place: &mut Option<Slot>, action: Action, entry: &Entry, now: u64) -> Outcome {
     let handle = entry.handle;
     let slot = place.as_mut();
-    let Some(slot) = slot.filter(|it| it.first_receive == handle.first_receive) else {
+    let Some(slot) = slot.filter(|slot| slot.first_receive == handle.first_receive) else {
         return match action {
             Action::Acknowledge => Outcome::Done,
             Action::Restore => Outcome::NotDeadLetter,
             Action::Release | Action::SetVisibility => Outcome::NotInFlight,
         };
     };
-    let due = now.saturating_add(entry.visible_in);
+
+    let visible_at = now.saturating_add(entry.visible_in);
     match action {
         Action::Acknowledge if handle.is_dead && !slot.is_dead => return Outcome::NotDeadLetter,
         // The work is done, even if the record has been delivered again since.
@@ -194,64 +257,77 @@ fn apply(place: &mut Option<Slot>, action: Action, entry: &Entry, now: u64) -> O
         Action::Restore if slot.is_dead => {
             slot.is_dead = false;
             slot.receive_count = 0;
-            slot.land();
+            slot.make_visible();
         }
         // A retry, or another caller has restored it.
         Action::Restore => {}
         _ if slot.token != handle.token => return Outcome::NotInFlight,
-        Action::Release if entry.is_counted => end_flight(slot, now, due),
-        Action::Release => release(slot, now, due),
-        Action::SetVisibility if slot.due <= now => return Outcome::NotInFlight,
-        Action::SetVisibility if due >= slot.received.saturating_add(FLIGHT_MAX_MS) => {
+        Action::Release if entry.is_counted => end_delivery(slot, now, visible_at),
+        Action::Release => release(slot, now, visible_at),
+        Action::SetVisibility if slot.visible_at <= now => return Outcome::NotInFlight,
+        Action::SetVisibility if visible_at >= slot.received.saturating_add(VISIBILITY_MAX_MS) => {
             return Outcome::VisibilityTooLong;
         }
-        Action::SetVisibility => slot.due = due,
+        Action::SetVisibility => slot.visible_at = visible_at,
     }
     Outcome::Done
 }
 
-fn release(slot: &mut Slot, now: u64, due: u64) {
+/// Ends a delivery without counting it.
+fn release(slot: &mut Slot, now: u64, visible_at: u64) {
     slot.receive_count = slot.receive_count.saturating_sub(1);
     slot.had_last_attempt = false;
-    end_flight(slot, now, due);
+    end_delivery(slot, now, visible_at);
 }
 
-fn end_flight(slot: &mut Slot, now: u64, due: u64) {
+fn end_delivery(slot: &mut Slot, now: u64, visible_at: u64) {
     slot.token = 0;
     slot.received = now;
-    slot.due = due;
+    slot.visible_at = visible_at;
 }
 
+/// Releases the records of the receive with `token`, whose response was lost.
 pub(crate) fn abandon(edit: &mut Edit<'_>, token: u64) -> Executed {
     let now = edit.now();
     let state = edit.state;
     for id in state.index.pages_of_receive(token) {
-        let slots = edit.page(id)?.slots(id).filter_map(|it| it.1.as_mut());
-        for slot in slots.filter(|it| it.token == token) {
+        let slots = edit
+            .page(id)?
+            .slots(id)
+            .filter_map(|(_, place)| place.as_mut());
+        for slot in slots.filter(|slot| slot.token == token) {
             release(slot, now, now);
         }
     }
     Ok(Response::default())
 }
 
+/// Forgets the records that have expired in their shard, delivered or not, and counts them.
 pub(crate) fn trim(edit: &mut Edit<'_>, trim: &Trim) -> Executed {
     let before = trim.first.unwrap_or(u64::MAX);
     let clock = edit.clock;
-    let pages = edit.pages_from(trim.shard, 0);
-    let mut pages = pages.take_while(|it| it.first_ordinal() < before);
+    let mut pages = edit
+        .pages_from(trim.shard, 0)
+        .take_while(|id| id.first_ordinal() < before);
     let mut expired = 0;
     for id in pages.by_ref().take(TRIM_PAGES_MAX) {
-        let slots = edit.page(id)?.slots(id).filter(|it| it.0 < before);
-        expired += slots.filter_map(|it| it.1.take()).count() as u64;
+        for (ordinal, place) in edit.page(id)?.slots(id) {
+            if ordinal < before && place.take().is_some() {
+                expired += 1;
+            }
+        }
     }
+
     let cursor = edit.cursor(trim.shard);
     let first = trim.first.unwrap_or(cursor.end);
     expired += first.saturating_sub(cursor.next);
-    (cursor.next, cursor.end) = (cursor.next.max(first), cursor.end.max(first));
+    cursor.next = cursor.next.max(first);
+    cursor.end = cursor.end.max(first);
     if trim.first.is_none() {
         cursor.is_closed = true;
         cursor.expired_at.get_or_insert(clock);
     }
+
     edit.header.expired = edit.header.expired.saturating_add(expired);
     if expired > 0 {
         edit.header.last_expiry = Some(clock);
@@ -262,6 +338,7 @@ pub(crate) fn trim(edit: &mut Edit<'_>, trim: &Trim) -> Executed {
     })
 }
 
+/// Forgets the records that their shard has lost, and begins a new epoch of the cursor.
 pub(crate) fn rewind(edit: &mut Edit<'_>, rewind: &Rewind) -> Executed {
     let cursor = edit.cursor(rewind.shard);
     if cursor.epoch == rewind.epoch && rewind.end < cursor.end {
@@ -270,31 +347,43 @@ pub(crate) fn rewind(edit: &mut Edit<'_>, rewind: &Rewind) -> Executed {
         cursor.epoch = cursor.epoch.wrapping_add(1);
         cursor.is_closed = false;
         for id in edit.pages_from(rewind.shard, rewind.end) {
-            for (_, slot) in edit.page(id)?.slots(id).filter(|it| it.0 >= rewind.end) {
-                *slot = None;
+            for (ordinal, place) in edit.page(id)?.slots(id) {
+                if ordinal >= rewind.end {
+                    *place = None;
+                }
             }
         }
     }
     Ok(Response::default())
 }
 
+/// Returns all cursors, each with the first records before it that are not acknowledged.
 pub(crate) fn list_cursors(edit: &Edit<'_>) -> Executed {
-    let first = |page: Option<PageId>, may_be_dead: bool| {
-        let Some(id) = page else { return Ok(None) };
-        let mut runs = edit.stored_page(id)?.runs.into_iter();
-        let run = runs.find(|it| may_be_dead || !it.slot.is_dead);
-        Ok::<_, StateError>(run.map(|it| id.first_ordinal() + it.offset))
-    };
-    let cursors = edit.state.cursors.iter().map(|(&shard, &cursor)| {
-        Ok(ShardCursor {
+    let mut cursors = Vec::with_capacity(edit.state.cursors.len());
+    for (&shard, &cursor) in &edit.state.cursors {
+        let first_page = edit.pages_from(shard, 0).next();
+        let first_normal_page = edit.state.index.first_normal_page(shard);
+        cursors.push(ShardCursor {
             shard,
             cursor,
-            first_kept: first(edit.pages_from(shard, 0).next(), true)?,
-            first_normal: first(edit.state.index.first_normal_page(shard), false)?,
-        })
-    });
+            first_kept: first_ordinal(edit, first_page, |_| true)?,
+            first_normal: first_ordinal(edit, first_normal_page, |slot| !slot.is_dead)?,
+        });
+    }
     Ok(Response {
-        cursors: cursors.collect::<Result<_, StateError>>()?,
+        cursors,
         ..Response::default()
     })
+}
+
+/// The ordinal of the first record in `page` that `is_wanted`.
+fn first_ordinal(
+    edit: &Edit<'_>,
+    page: Option<PageId>,
+    is_wanted: fn(&Slot) -> bool,
+) -> Result<Option<u64>, StateError> {
+    let Some(id) = page else { return Ok(None) };
+    let runs = edit.stored_page(id)?.runs;
+    let first = runs.iter().find(|run| is_wanted(&run.slot));
+    Ok(first.map(|run| id.first_ordinal() + run.offset))
 }

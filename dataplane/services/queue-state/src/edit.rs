@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use anabranch_queues::protocol::{Cursor, Response, ShardCursor, Standing};
+use anabranch_queues::Path;
+use anabranch_queues::protocol::{Cursor, Response, ShardCursor, Status};
 use anabranch_shard_api::StateError;
 use anabranch_state::{Change, Values};
 use bytes::Bytes;
@@ -11,12 +12,12 @@ use prost::Message as _;
 
 use crate::index::Index;
 use crate::page::{Page, PageId, Runs};
-use crate::stored::{Header, Key};
+use crate::stored::{Header, Key, QueueKey, decode_page};
 
 /// If the system clock goes back by less, the time of the queue stands still until it has caught up.
 const CLOCK_STEP_MAX_MS: u64 = 1000;
 
-/// The pages are only in the stored values.
+/// The part of a queue that is kept decoded. Its pages are only in the stored values.
 #[derive(Default)]
 pub(crate) struct QueueState {
     pub(crate) header: Header,
@@ -24,6 +25,14 @@ pub(crate) struct QueueState {
     pub(crate) index: Index,
 }
 
+/// The response to a command, and the changes to store before it is sent.
+#[derive(Default)]
+pub(crate) struct Applied {
+    pub(crate) response: Response,
+    pub(crate) changes: Vec<Change>,
+}
+
+/// Copies of the header, cursors and pages that a command has touched. They replace the state only if the command succeeds.
 pub(crate) struct Edit<'a> {
     pub(crate) state: &'a QueueState,
     values: &'a Values,
@@ -45,7 +54,7 @@ impl QueueState {
         values: &Values,
         clock: u64,
         command: impl FnOnce(&mut Edit<'_>) -> Result<Response, StateError>,
-    ) -> Result<(Response, Vec<Change>), StateError> {
+    ) -> Result<Applied, StateError> {
         let mut header = self.header.clone();
         let now = clock.saturating_add(header.clock_offset);
         let behind = self.index.now().saturating_sub(now);
@@ -53,6 +62,7 @@ impl QueueState {
             header.clock_offset += behind;
         }
         self.index.advance(now);
+
         let mut edit = Edit {
             state: self,
             values,
@@ -62,9 +72,13 @@ impl QueueState {
             pages: BTreeMap::new(),
         };
         let mut response = command(&mut edit)?;
-        let header = edit.header;
-        let cursors = edit.cursors;
-        let pages = edit.pages;
+
+        let Edit {
+            header,
+            cursors,
+            pages,
+            ..
+        } = edit;
         let mut changes = Vec::new();
         for (id, page) in pages {
             changes.extend(self.replace_page(id, &page));
@@ -83,15 +97,18 @@ impl QueueState {
             self.header = header;
             changes.push(self.header_change());
         }
-        response.set_standing(Standing::Open);
+
+        response.set_status(Status::Open);
         response.began = self.header.began;
         response.expired = self.header.expired;
-        (response.normal, response.dead) = (self.index.counts(false), self.index.counts(true));
+        response.normal = self.index.counts(Path::Normal);
+        response.dead = self.index.counts(Path::DeadLetter);
         response.last_expiry = self.header.last_expiry;
         response.state_bytes = self.index.bytes();
-        Ok((response, changes))
+        Ok(Applied { response, changes })
     }
 
+    /// Updates the index for a page. `None` if the command has left the page as it was.
     fn replace_page(&mut self, id: PageId, page: &Page) -> Option<Change> {
         let after = page.runs();
         if after == page.before {
@@ -128,31 +145,35 @@ impl<'a> Edit<'a> {
         self.state.index.now()
     }
 
-    /// The response names each cursor that was asked for.
+    /// The cursor of a shard, for reading or changing. The response contains each cursor that a command has asked for.
     pub(crate) fn cursor(&mut self, shard: u32) -> &mut Cursor {
         let stored = || self.state.cursors.get(&shard).copied().unwrap_or_default();
         self.cursors.entry(shard).or_insert_with(stored)
     }
 
     pub(crate) fn epoch(&self, shard: u32) -> u32 {
-        self.state.cursors.get(&shard).map_or(0, |it| it.epoch)
+        self.state
+            .cursors
+            .get(&shard)
+            .map_or(0, |cursor| cursor.epoch)
     }
 
     pub(crate) fn stored_page(&self, id: PageId) -> Result<Runs, StateError> {
-        Runs::read(self.values.get(&Key::Page(id).encode(self.state.id())))
+        decode_page(self.values.get(&Key::Page(id).encode(self.state.id())))
     }
 
+    /// The page for changing. It is decoded at its first use.
     pub(crate) fn page(&mut self, id: PageId) -> Result<&mut Page, StateError> {
         Ok(match self.pages.entry(id) {
             Entry::Occupied(page) => page.into_mut(),
             Entry::Vacant(place) => {
                 let stored = self.values.get(&Key::Page(id).encode(self.state.id()));
-                place.insert(Page::of(Runs::read(stored)?))
+                place.insert(Page::of(decode_page(stored)?))
             }
         })
     }
 
-    /// The stored pages of a shard, from the one of `ordinal` on.
+    /// The stored pages of a shard, beginning with the page that contains `ordinal`.
     pub(crate) fn pages_from(
         &self,
         shard: u32,
@@ -160,8 +181,10 @@ impl<'a> Edit<'a> {
     ) -> impl Iterator<Item = PageId> + use<'a> {
         let key = |ordinal| Key::Page(PageId::of(shard, ordinal)).encode(self.state.id());
         let keys = self.values.range(key(ordinal)..=key(u64::MAX));
-        keys.filter_map(|(key, _)| match Key::decode(key) {
-            Ok((_, Key::Page(id))) => Some(id),
+        keys.filter_map(|(key, _)| match QueueKey::decode(key) {
+            Ok(QueueKey {
+                key: Key::Page(id), ..
+            }) => Some(id),
             _ => None,
         })
     }

@@ -1,48 +1,61 @@
-//! Finds the pages with visible records, and counts records. Only in memory: a new leader builds it from the pages.
+//! Finds the pages with visible records, and counts records. The index is only in memory: a new leader builds it from the pages.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_queues::protocol::Counts;
+use anabranch_queues::{Path, PerPath};
 
 use crate::page::{PageId, Runs};
 
 /// The memory of a page besides its value: its key, and its entries in the maps of the state and of this index.
 const PAGE_OVERHEAD_BYTES: u64 = 400;
-/// A gateway abandons a receive within seconds.
+/// Older receives need not be found, because a gateway abandons a receive within seconds.
 const RECENT_RECEIVES_MAX: usize = 4096;
 
 #[derive(Default)]
 pub(crate) struct Index {
     /// The time of the queue. It never goes back.
     now: u64,
-    /// Ordinary records, and dead letters.
-    paths: [PathIndex; 2],
+    paths: PerPath<PathIndex>,
     /// The pages with records that are not dead letters.
     normal_pages: BTreeSet<PageId>,
-    /// The time, token and page of the last receives.
-    recent: BTreeSet<(u64, u64, PageId)>,
+    recent_receives: BTreeSet<RecentReceive>,
+    /// The memory that all pages take.
     bytes: u64,
 }
 
+/// A receive has taken records of a page. Ordered by time.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RecentReceive {
+    time: u64,
+    token: u64,
+    page: PageId,
+}
+
+/// The records of one path.
 #[derive(Default)]
 struct PathIndex {
-    /// Each page with its earliest due time.
-    pages: BTreeSet<(u64, PageId)>,
+    pages: BTreeSet<ScheduledPage>,
     records: u64,
-    /// The number of records for each due time after `now`.
-    flights: BTreeMap<u64, u64>,
+    /// For each time after `now`, the number of records that become visible then.
+    in_flight_until: BTreeMap<u64, u64>,
     in_flight: u64,
 }
 
-/// The earliest due time of the ordinary records, and of the dead letters.
-fn first_dues(page: &Runs) -> [Option<u64>; 2] {
-    [false, true].map(|is_dead| {
-        let slots = page.runs.iter().map(|it| it.slot);
-        slots
-            .filter(|it| it.is_dead == is_dead)
-            .map(|it| it.due)
-            .min()
-    })
+/// A page, ordered by the time at which its first record on a path is visible.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct ScheduledPage {
+    visible_at: u64,
+    id: PageId,
+}
+
+impl ScheduledPage {
+    /// `None` if the page has no record on `path`.
+    fn of(id: PageId, page: &Runs, path: Path) -> Option<Self> {
+        let on_path = page.slots().filter(|slot| slot.path() == path);
+        let visible_at = on_path.map(|slot| slot.visible_at).min()?;
+        Some(Self { visible_at, id })
+    }
 }
 
 impl Index {
@@ -54,31 +67,38 @@ impl Index {
         self.bytes
     }
 
+    /// Moves the time of the queue forward. Records whose visibility timeout has ended no longer count as in flight.
     pub(crate) fn advance(&mut self, now: u64) {
         self.now = self.now.max(now);
-        for path in &mut self.paths {
-            while let Some(first) = path.flights.first_entry()
+        for path in Path::ALL {
+            let index = &mut self.paths[path];
+            while let Some(first) = index.in_flight_until.first_entry()
                 && *first.key() <= self.now
             {
-                path.in_flight -= first.remove();
+                index.in_flight -= first.remove();
             }
         }
     }
 
     /// `bytes` is the length of the page's value.
     pub(crate) fn add(&mut self, id: PageId, page: &Runs, bytes: usize) {
-        for (path, due) in self.paths.iter_mut().zip(first_dues(page)) {
-            path.pages.extend(due.map(|it| (it, id)));
+        for path in Path::ALL {
+            self.paths[path]
+                .pages
+                .extend(ScheduledPage::of(id, page, path));
         }
         for run in &page.runs {
-            let path = &mut self.paths[usize::from(run.slot.is_dead)];
-            path.records += run.len;
-            if run.slot.due > self.now {
-                path.in_flight += run.len;
-                *path.flights.entry(run.slot.due).or_default() += run.len;
+            let index = &mut self.paths[run.slot.path()];
+            index.records += run.len;
+            if run.slot.visible_at > self.now {
+                index.in_flight += run.len;
+                *index
+                    .in_flight_until
+                    .entry(run.slot.visible_at)
+                    .or_default() += run.len;
             }
         }
-        if page.runs.iter().any(|it| !it.slot.is_dead) {
+        if page.slots().any(|slot| !slot.is_dead) {
             self.normal_pages.insert(id);
         }
         if bytes > 0 {
@@ -88,19 +108,19 @@ impl Index {
 
     /// Undoes [`Self::add`].
     pub(crate) fn remove(&mut self, id: PageId, page: &Runs, bytes: usize) {
-        for (path, due) in self.paths.iter_mut().zip(first_dues(page)) {
-            if let Some(due) = due {
-                path.pages.remove(&(due, id));
+        for path in Path::ALL {
+            if let Some(scheduled) = ScheduledPage::of(id, page, path) {
+                self.paths[path].pages.remove(&scheduled);
             }
         }
         for run in &page.runs {
-            let path = &mut self.paths[usize::from(run.slot.is_dead)];
-            path.records -= run.len;
-            if let Some(count) = path.flights.get_mut(&run.slot.due) {
-                path.in_flight -= run.len;
+            let index = &mut self.paths[run.slot.path()];
+            index.records -= run.len;
+            if let Some(count) = index.in_flight_until.get_mut(&run.slot.visible_at) {
+                index.in_flight -= run.len;
                 *count -= run.len;
                 if *count == 0 {
-                    path.flights.remove(&run.slot.due);
+                    index.in_flight_until.remove(&run.slot.visible_at);
                 }
             }
         }
@@ -112,24 +132,35 @@ impl Index {
 
     /// Notes the receives of a page that have happened at `since` or later.
     pub(crate) fn note_receives(&mut self, id: PageId, page: &Runs, since: u64) {
-        let slots = page.runs.iter().map(|it| it.slot);
-        for slot in slots.filter(|it| it.token != 0 && it.received >= since) {
-            self.recent.insert((slot.received, slot.token, id));
+        for slot in page.slots() {
+            if slot.token != 0 && slot.received >= since {
+                self.recent_receives.insert(RecentReceive {
+                    time: slot.received,
+                    token: slot.token,
+                    page: id,
+                });
+            }
         }
-        while self.recent.len() > RECENT_RECEIVES_MAX {
-            self.recent.pop_first();
+        while self.recent_receives.len() > RECENT_RECEIVES_MAX {
+            self.recent_receives.pop_first();
         }
     }
 
+    /// The pages from which the recent receive with `token` has taken records.
     pub(crate) fn pages_of_receive(&self, token: u64) -> impl Iterator<Item = PageId> {
-        let receives = self.recent.iter().filter(move |it| it.1 == token);
-        receives.map(|it| it.2)
+        self.recent_receives
+            .iter()
+            .filter(move |receive| receive.token == token)
+            .map(|receive| receive.page)
     }
 
-    /// The pages with visible records. The one that has waited longest is first.
-    pub(crate) fn visible_pages(&self, is_dead: bool) -> impl Iterator<Item = PageId> {
-        let pages = self.paths[usize::from(is_dead)].pages.iter();
-        pages.take_while(|it| it.0 <= self.now).map(|it| it.1)
+    /// The pages with visible records. The page that has waited longest is first.
+    pub(crate) fn visible_pages(&self, path: Path) -> impl Iterator<Item = PageId> {
+        self.paths[path]
+            .pages
+            .iter()
+            .take_while(|page| page.visible_at <= self.now)
+            .map(|page| page.id)
     }
 
     pub(crate) fn first_normal_page(&self, shard: u32) -> Option<PageId> {
@@ -137,12 +168,13 @@ impl Index {
         pages.next().copied()
     }
 
-    pub(crate) fn counts(&self, is_dead: bool) -> Counts {
-        let path = &self.paths[usize::from(is_dead)];
+    pub(crate) fn counts(&self, path: Path) -> Counts {
+        let index = &self.paths[path];
+        let first_page = index.pages.first();
         Counts {
-            visible: path.records - path.in_flight,
-            in_flight: path.in_flight,
-            visible_in: path.pages.first().map(|it| it.0.saturating_sub(self.now)),
+            visible: index.records - index.in_flight,
+            in_flight: index.in_flight,
+            visible_in: first_page.map(|page| page.visible_at.saturating_sub(self.now)),
         }
     }
 }

@@ -5,8 +5,11 @@
 //!
 //! **Invariants:**
 //! * A record leaves the state only by an acknowledgement, or when its shard no longer has it.
-//! * A timeout is not a change: a record is visible if its due time has come.
+//! * A timeout is not a change: a record is visible once its `visible_at` has come.
 //! * A command changes nothing before it has succeeded: it works on an `Edit`.
+//!
+//! `machine` passes each request to its queue, and `commands` executes it on an `edit`. Unacknowledged records are stored in
+//! `page`s, under the keys of `stored`, and `index` finds the visible ones.
 
 mod commands;
 #[cfg(test)]

@@ -4,20 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_domain::Timestamp;
 use anabranch_queues::protocol::{
-    Command, Identity, OPERATION, Open, Request, Response, Retain, Standing,
+    Command, Detail, Identity, OPERATION, Open, Request, Response, Retain, Status,
 };
 use anabranch_queues::{STATE_BYTES_MAX, STATE_BYTES_RESERVED};
 use anabranch_shard_api::{StateError, StateRequest, StateResponse};
 use anabranch_state::{Change, Executed, Restore, StateMachine, Values};
 use prost::Message as _;
 
-use crate::commands;
-use crate::edit::QueueState;
-use crate::page::{PageId, Runs};
-use crate::stored::{Header, Key, decode, invalid};
+use crate::commands::{self, Capacity};
+use crate::edit::{Applied, QueueState};
+use crate::page::PageId;
+use crate::stored::{Header, Key, QueueKey, decode, decode_page, invalid};
 
+/// The number of earlier incarnations that a queue remembers.
 const REPLACED_MAX: usize = 8;
-/// For this time, an incarnation is safe from an older one. Afterwards it is more likely that a clock was wrong.
+/// For this time, an incarnation cannot be replaced by one that was created earlier, which an outdated catalog may name.
+/// Afterwards it is more likely that a clock was wrong.
 const OUTDATED_CATALOG_MAX_MS: u64 = 10 * 60 * 1000;
 /// How long the state of a queue that is not in the catalog, and the cursor of an expired shard, are kept. A restore creates the
 /// state before the queue, and an outdated catalog may still have the shard.
@@ -29,23 +31,22 @@ pub struct RestoreQueues;
 
 #[derive(Default)]
 struct Machine {
+    /// By the ID of the queue.
     queues: BTreeMap<u128, QueueState>,
 }
-
-type Changed = (Response, Vec<Change>);
 
 impl Restore for RestoreQueues {
     fn restore(&self, values: &Values) -> Result<Box<dyn StateMachine>, StateError> {
         let mut machine = Machine::default();
         for (key, value) in values {
-            let (id, key) = Key::decode(key)?;
-            let queue = machine.queues.entry(id).or_default();
-            match key {
+            let stored = QueueKey::decode(key)?;
+            let queue = machine.queues.entry(stored.queue).or_default();
+            match stored.key {
                 Key::Header => queue.header = decode(value)?,
                 Key::Cursor(shard) => drop(queue.cursors.insert(shard, decode(value)?)),
                 Key::Page(id) => {
-                    let page = Runs::read(Some(value))?;
-                    let received = page.runs.iter().map(|it| it.slot.received).max();
+                    let page = decode_page(Some(value))?;
+                    let received = page.slots().map(|slot| slot.received).max();
                     queue.index.advance(received.unwrap_or(0));
                     queue.index.add(id, &page, page.encoded_len());
                     queue.index.note_receives(id, &page, 0);
@@ -61,13 +62,11 @@ impl Restore for RestoreQueues {
     }
 
     fn is_short(&self, request: &StateRequest) -> bool {
-        let command = Request::decode(request.body.clone()).map(|it| it.command);
-        matches!(
-            command,
-            Ok(Some(
-                Command::Take(_) | Command::Settle(_) | Command::Describe(false)
-            ))
-        )
+        match Request::decode(request.body.clone()).map(|decoded| decoded.command) {
+            Ok(Some(Command::Take(_) | Command::Settle(_))) => true,
+            Ok(Some(command)) => command.detail() == Some(Detail::Counts),
+            Ok(None) | Err(_) => false,
+        }
     }
 }
 
@@ -87,29 +86,28 @@ impl StateMachine for Machine {
             let text = "the request is invalid, or from a newer release".to_owned();
             return Err(StateError::Failed(text));
         };
-        let (response, changes) = self.command(queue, &command, values, now.as_millis())?;
+        let applied = self.command(queue, &command, values, now.as_millis())?;
         let response = StateResponse {
             is_ok: true,
-            body: response.encode_to_vec().into(),
+            body: applied.response.encode_to_vec().into(),
         };
-        Ok(Executed { response, changes })
+        Ok(Executed {
+            response,
+            changes: applied.changes,
+        })
     }
 
     fn expire(&mut self, values: &Values, now: Timestamp) -> Vec<Change> {
-        let is_over = |it: Option<u64>| it.is_some_and(|it| it + GRACE_MS <= now.as_millis());
+        let is_grace_over =
+            |since: Option<u64>| since.is_some_and(|time| time + GRACE_MS <= now.as_millis());
         let mut changes = Vec::new();
         self.queues.retain(|id, queue| {
-            if is_over(queue.header.orphaned) {
+            if is_grace_over(queue.header.orphaned) {
                 changes.extend(deletions(*id, values));
                 return false;
             }
             queue.cursors.retain(|shard, cursor| {
-                let [first, last] = [0, u64::MAX].map(|it| Key::Page(PageId::of(*shard, it)));
-                let has_pages = || {
-                    let mut pages = values.range(first.encode(*id)..=last.encode(*id));
-                    pages.next().is_some()
-                };
-                let is_kept = !is_over(cursor.expired_at) || has_pages();
+                let is_kept = !is_grace_over(cursor.expired_at) || has_pages(*id, *shard, values);
                 if !is_kept {
                     let key = Key::Cursor(*shard).encode(*id);
                     changes.push(Change { key, value: None });
@@ -122,23 +120,29 @@ impl StateMachine for Machine {
     }
 }
 
-/// Deletes all keys of a queue. The header is last, because only a first part may be stored.
-fn deletions(id: u128, values: &Values) -> Vec<Change> {
-    let [first, header, last] = [
-        Key::Cursor(0),
-        Key::Header,
-        Key::Page(PageId::of(u32::MAX, u64::MAX)),
-    ]
-    .map(|it| it.encode(id));
-    let keys = values.range(first..=last).map(|it| it.0.clone());
-    let keys = keys.filter(|it| *it != header).chain([header.clone()]);
-    keys.map(|key| Change { key, value: None }).collect()
+fn has_pages(id: u128, shard: u32, values: &Values) -> bool {
+    let key = |ordinal| Key::Page(PageId::of(shard, ordinal)).encode(id);
+    values.range(key(0)..=key(u64::MAX)).next().is_some()
 }
 
-fn unchanged(standing: Standing) -> Changed {
-    let mut response = Response::default();
-    response.set_standing(standing);
-    (response, Vec::new())
+/// Deletes all keys of a queue. The header is deleted last, because the log may store only the first changes.
+fn deletions(id: u128, values: &Values) -> Vec<Change> {
+    let first = Key::Cursor(0).encode(id);
+    let last = Key::Page(PageId::of(u32::MAX, u64::MAX)).encode(id);
+    let header = Key::Header.encode(id);
+    values
+        .range(first..=last)
+        .map(|(key, _)| key.clone())
+        .filter(|key| *key != header)
+        .chain([header.clone()])
+        .map(|key| Change { key, value: None })
+        .collect()
+}
+
+fn unchanged(status: Status) -> Applied {
+    let mut applied = Applied::default();
+    applied.response.set_status(status);
+    applied
 }
 
 impl Machine {
@@ -148,53 +152,65 @@ impl Machine {
         command: &Command,
         values: &Values,
         clock: u64,
-    ) -> Result<Changed, StateError> {
+    ) -> Result<Applied, StateError> {
         let id = u128::from(identity.id);
-        let is_full = matches!(command, Command::Take(_)) && self.is_full(id);
+        let capacity = if matches!(command, Command::Take(_)) && self.is_full(id) {
+            Capacity::Full
+        } else {
+            Capacity::Available
+        };
         let queue = match (command, self.queues.get_mut(&id)) {
             (Command::Retain(retain), _) => return Ok(self.retain(retain, clock)),
             (_, Some(queue)) if queue.header.identity == identity => queue,
             (_, Some(queue)) if queue.header.replaced.contains(&identity) => {
-                return Ok(unchanged(Standing::Replaced));
+                return Ok(unchanged(Status::Replaced));
             }
             (Command::Open(open), _) => return Ok(self.open(identity, open, values, clock)),
-            _ => return Ok(unchanged(Standing::NotOpen)),
+            _ => return Ok(unchanged(Status::NotOpen)),
         };
         if matches!(command, Command::Remove(())) {
             self.queues.remove(&id);
-            return Ok((Response::default(), deletions(id, values)));
+            return Ok(Applied {
+                response: Response::default(),
+                changes: deletions(id, values),
+            });
         }
-        let (mut response, changes) = queue.execute(values, clock, |edit| match command {
-            Command::Take(take) => commands::take(edit, take, is_full),
+
+        let mut applied = queue.execute(values, clock, |edit| match command {
+            Command::Take(take) => commands::take(edit, take, capacity),
             Command::Settle(settle) => commands::settle(edit, settle),
             Command::Abandon(token) => commands::abandon(edit, *token),
             Command::Trim(trim) => commands::trim(edit, trim),
             Command::Rewind(rewind) => commands::rewind(edit, rewind),
-            Command::Describe(true) => commands::list_cursors(edit),
+            Command::Describe(_) if command.detail() == Some(Detail::Cursors) => {
+                commands::list_cursors(edit)
+            }
             _ => Ok(Response::default()),
         })?;
-        response.is_full = self.is_full(id);
-        Ok((response, changes))
+        applied.response.is_full = self.is_full(id);
+        Ok(applied)
     }
 
-    /// One limit for all queues bounds the memory of the leader. A small queue does not suffer for a large one.
+    /// Whether the queue may deliver no new records. One limit for all queues bounds the memory of the leader. A queue with
+    /// little state is exempt, so that a large queue cannot block it.
     fn is_full(&self, id: u128) -> bool {
         let bytes = |queue: &QueueState| queue.index.bytes();
         self.queues.get(&id).map_or(0, bytes) >= STATE_BYTES_RESERVED
             && self.queues.values().map(bytes).sum::<u64>() >= STATE_BYTES_MAX
     }
 
-    /// Opens an incarnation that is not open. The state of an earlier one is continued after a restore, and otherwise deleted.
-    fn open(&mut self, identity: Identity, open: &Open, values: &Values, clock: u64) -> Changed {
+    /// Opens an incarnation that is not open. The state of an earlier incarnation is continued after a restore, and
+    /// otherwise deleted.
+    fn open(&mut self, identity: Identity, open: &Open, values: &Values, clock: u64) -> Applied {
         let id = u128::from(identity.id);
-        let earlier = self.queues.get(&id).map(|it| it.header.clone());
+        let earlier = self.queues.get(&id).map(|queue| queue.header.clone());
         let mut changes = Vec::new();
         let mut replaced = Vec::new();
         let mut is_restored = false;
         if let Some(earlier) = earlier {
             let is_recent = clock.abs_diff(earlier.opened) < OUTDATED_CATALOG_MAX_MS;
             if is_recent && open.created < earlier.created {
-                return unchanged(Standing::NotOpen);
+                return unchanged(Status::NotOpen);
             }
             let before = earlier.identity;
             is_restored = before.stream == identity.stream && before.scope != identity.scope;
@@ -205,6 +221,7 @@ impl Machine {
                 changes = deletions(id, values);
             }
         }
+
         let queue = self.queues.entry(id).or_default();
         queue.header = Header {
             identity,
@@ -220,15 +237,22 @@ impl Machine {
             ..queue.header
         };
         changes.push(queue.header_change());
-        for start in open.cursors.iter().filter(|_| !is_restored) {
-            changes.push(queue.set_cursor(start.shard, start.cursor));
+        if !is_restored {
+            for start in &open.cursors {
+                changes.push(queue.set_cursor(start.shard, start.cursor));
+            }
         }
-        let (mut response, _) = unchanged(Standing::Open);
-        response.began = queue.header.began;
-        (response, changes)
+
+        let response = Response {
+            status: Status::Open.into(),
+            began: queue.header.began,
+            ..Response::default()
+        };
+        Applied { response, changes }
     }
 
-    fn retain(&mut self, retain: &Retain, clock: u64) -> Changed {
+    /// Marks the queues that the catalog lacks as orphans, and removes the mark from the others.
+    fn retain(&mut self, retain: &Retain, clock: u64) -> Applied {
         let listed: BTreeSet<u128> = retain.ids.iter().copied().map(u128::from).collect();
         let mut changes = Vec::new();
         for (id, queue) in &mut self.queues {
@@ -238,6 +262,9 @@ impl Machine {
                 changes.push(queue.header_change());
             }
         }
-        (Response::default(), changes)
+        Applied {
+            response: Response::default(),
+            changes,
+        }
     }
 }

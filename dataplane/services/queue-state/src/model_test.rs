@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use anabranch_domain::Timestamp;
 use anabranch_queues::protocol::{
-    Action, Command, Cursor, Entry, Handle, Identity, OPERATION, Offer, Open, Outcome, Request,
-    Response, Retain, Rewind, Settle, ShardCursor, Standing, Take, Taken, Trim,
+    Action, Command, Cursor, Detail, Entry, Handle, Identity, OPERATION, Open, Outcome, Request,
+    Response, Retain, Rewind, Settle, ShardCursor, Status, Take, Taken, Trim, Watermark,
 };
 use anabranch_queues::{IN_FLIGHT_MAX, STATE_BYTES_MAX, STATE_BYTES_RESERVED};
 use anabranch_shard_api::StateRequest;
@@ -37,16 +37,16 @@ impl Replica {
             },
             tokens: 0,
         };
-        assert_eq!(replica.open(1), Standing::Open);
+        assert_eq!(replica.open(1), Status::Open);
         replica
     }
 
-    fn open(&mut self, created: u64) -> Standing {
+    fn open(&mut self, created: u64) -> Status {
         let open = Open {
             created,
             ..Open::default()
         };
-        self.send(Command::Open(open)).standing()
+        self.send(Command::Open(open)).status()
     }
 
     /// Executes a command without storing its changes.
@@ -92,16 +92,16 @@ impl Replica {
     /// Takes from shards that have `ends` records.
     fn take_of(&mut self, ends: &[u64], limit: u32, visibility: u64) -> Take {
         self.tokens += 1;
-        let offers = (0..).zip(ends).map(|(shard, &end)| Offer {
+        let watermarks = (0..).zip(ends).map(|(shard, &end)| Watermark {
             shard,
             end,
-            ..Offer::default()
+            ..Watermark::default()
         });
         Take {
             limit,
             visibility,
             token: self.tokens,
-            offers: offers.collect(),
+            watermarks: watermarks.collect(),
             ..Take::default()
         }
     }
@@ -123,7 +123,7 @@ impl Replica {
     }
 
     fn describe(&mut self) -> Response {
-        self.send(Command::Describe(true))
+        self.send(Command::describe(Detail::Cursors))
     }
 }
 
@@ -201,7 +201,7 @@ impl Model {
             }
             (Action::Release, true) => {
                 assert!(is_last);
-                record.count = record.count - 1;
+                record.count -= 1;
                 record.due = self.now + time;
                 record.token = 0;
             }
@@ -266,8 +266,8 @@ impl Model {
             }
             _ => {
                 let time = random.u64(..400);
-                replica.clock = replica.clock + time;
-                self.now = self.now + time;
+                replica.clock += time;
+                self.now += time;
             }
         }
     }
@@ -305,8 +305,8 @@ fn random_operations_agree_with_a_plain_map() {
             }
         }
         for _ in 0..5000 {
-            replica.clock = replica.clock + 1000;
-            model.now = model.now + 1000;
+            replica.clock += 1000;
+            model.now += 1000;
             model.handles.clear();
             model.take(&mut replica, false, 10, 1);
             model.take(&mut replica, true, 10, 1);
@@ -369,8 +369,8 @@ fn fill(replica: &mut Replica) -> Response {
     loop {
         let mut take = replica.take_of(&[1; 30], 1000, 0);
         take.max_receive_count = Some(1);
-        for (offer, shard) in take.offers.iter_mut().zip(&mut shards) {
-            offer.shard = shard;
+        for (watermark, shard) in take.watermarks.iter_mut().zip(&mut shards) {
+            watermark.shard = shard;
         }
         let response = replica.send(Command::Take(take));
         assert!(response.state_bytes < STATE_BYTES_MAX + 30_000);
@@ -417,18 +417,18 @@ fn ordinals_that_a_shard_uses_again_are_delivered_again() {
     let mut replica = Replica::opened();
     let lost = replica.take(4, 10, HOUR)[3].handle;
     replica.clock += 5000;
-    let offer = |replica: &mut Replica, checked_end| {
+    let watermark = |replica: &mut Replica, checked_end| {
         let mut take = replica.take_of(&[6], 10, HOUR);
-        (take.offers[0].arrival, take.offers[0].checked_end) = (5000, checked_end);
+        (take.watermarks[0].arrival, take.watermarks[0].checked_end) = (5000, checked_end);
         ordinals(&replica.send(Command::Take(take)).taken)
     };
-    assert!(offer(&mut replica, 0).is_empty(), "unchecked");
+    assert!(watermark(&mut replica, 0).is_empty(), "unchecked");
     let shard = 0;
     let epoch = 0;
     for end in [2, 1] {
         replica.send(Command::Rewind(Rewind { shard, epoch, end }));
     }
-    assert_eq!(offer(&mut replica, 2), [2, 3, 4, 5]);
+    assert_eq!(watermark(&mut replica, 2), [2, 3, 4, 5]);
     assert_eq!(replica.settle(lost, Action::Acknowledge, 0), Outcome::Done);
     assert_eq!(replica.describe().normal.in_flight, 6);
 }
@@ -440,16 +440,16 @@ fn a_new_incarnation_starts_afresh_and_a_restored_one_continues() {
     let first = replica.identity;
     replica.identity.uid = 2.into();
     replica.identity.scope = 2.into();
-    assert_eq!(replica.describe().standing(), Standing::NotOpen);
-    assert_eq!(replica.open(2), Standing::Open);
+    assert_eq!(replica.describe().status(), Status::NotOpen);
+    assert_eq!(replica.open(2), Status::Open);
     assert_eq!(replica.describe().normal.in_flight, 3);
     replica.identity.uid = 3.into();
-    assert_eq!(replica.open(1), Standing::NotOpen, "an older one");
-    assert_eq!(replica.open(3), Standing::Open);
+    assert_eq!(replica.open(1), Status::NotOpen, "an older one");
+    assert_eq!(replica.open(3), Status::Open);
     replica.restart();
     assert_eq!(replica.describe().normal.in_flight, 0);
     let last = std::mem::replace(&mut replica.identity, first);
-    assert_eq!(replica.open(4), Standing::Replaced);
+    assert_eq!(replica.open(4), Status::Replaced);
     replica.send(Command::Remove(()));
     replica.identity = last;
     assert_eq!(ordinals(&replica.take(3, 10, HOUR)), [0, 1, 2]);

@@ -2,13 +2,11 @@
 
 use std::ops::RangeInclusive;
 
-use anabranch_shard_api::StateError;
+use anabranch_queues::Path;
 use bytes::Bytes;
 use prost::Message;
 
-use crate::stored::{decode, invalid};
-
-/// Each change writes its whole page, and each page costs about 400 bytes of memory for itself.
+/// A compromise: each change writes its whole page, and each page costs about 400 bytes of memory for itself.
 pub(crate) const PAGE_RECORDS: u64 = 128;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,7 +37,7 @@ pub(crate) struct Slot {
     pub(crate) is_dead: bool,
     #[prost(uint32, tag = 2)]
     pub(crate) receive_count: u32,
-    /// By the system clock.
+    /// When the record was first delivered, by the system clock.
     #[prost(uint64, tag = 3)]
     pub(crate) first_receive: u64,
     /// The last receive or release, by the time of the queue. A new leader's time is not earlier.
@@ -47,29 +45,38 @@ pub(crate) struct Slot {
     pub(crate) received: u64,
     /// When the record is visible, by the time of the queue.
     #[prost(uint64, tag = 5)]
-    pub(crate) due: u64,
-    /// That of the last receive. Zero if its handle can no longer change the visibility.
+    pub(crate) visible_at: u64,
+    /// The token of the last receive. Zero if its handle can no longer change the visibility.
     #[prost(fixed64, tag = 6)]
     pub(crate) token: u64,
-    /// Whether the last receive was the last attempt under the maximum of its time. Only then can the record become a dead letter,
-    /// so a lowered maximum still leaves it an attempt alone.
+    /// Whether the last receive reached the maximum receive count that applied then. Only such a record can become a dead
+    /// letter. So after the maximum is lowered, the record still gets one attempt in a receive of its own.
     #[prost(bool, tag = 7)]
     pub(crate) had_last_attempt: bool,
 }
 
 impl Slot {
+    pub(crate) const fn path(&self) -> Path {
+        if self.is_dead {
+            Path::DeadLetter
+        } else {
+            Path::Normal
+        }
+    }
+
     /// Makes the record visible, and forgets its last receive so that it shares a run with more neighbours.
-    pub(crate) const fn land(&mut self) {
+    pub(crate) const fn make_visible(&mut self) {
         self.received = 0;
-        self.due = 0;
+        self.visible_at = 0;
         self.token = 0;
         self.had_last_attempt = false;
     }
 }
 
-/// Neighbours in the same state, such as the records of one receive.
+/// Consecutive records in the same state, such as the records of one receive.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub(crate) struct Run {
+    /// The position of the first record in its page.
     #[prost(uint64, tag = 1)]
     pub(crate) offset: u64,
     #[prost(uint64, tag = 2)]
@@ -86,17 +93,22 @@ pub(crate) struct Runs {
 }
 
 impl Runs {
-    pub(crate) fn read(value: Option<&Bytes>) -> Result<Self, StateError> {
-        let page: Self = value.map_or_else(|| Ok(Self::default()), |it| decode(it))?;
-        let mut end = 0;
-        for run in &page.runs {
-            if run.offset < end || run.len == 0 || run.offset.saturating_add(run.len) > PAGE_RECORDS
-            {
-                return Err(invalid("the runs of a page overlap"));
+    /// Whether the runs are ordered, not empty, and within the page.
+    pub(crate) fn is_valid(&self) -> bool {
+        let mut previous_end = 0;
+        for run in &self.runs {
+            let end = run.offset.saturating_add(run.len);
+            if run.offset < previous_end || run.len == 0 || end > PAGE_RECORDS {
+                return false;
             }
-            end = run.offset + run.len;
+            previous_end = end;
         }
-        Ok(page)
+        true
+    }
+
+    /// The state of each run.
+    pub(crate) fn slots(&self) -> impl Iterator<Item = Slot> {
+        self.runs.iter().map(|run| run.slot)
     }
 
     /// `None` if the page is empty.
@@ -107,7 +119,9 @@ impl Runs {
 
 /// A page while a command changes it.
 pub(crate) struct Page {
+    /// The page as it is stored.
     pub(crate) before: Runs,
+    /// One for each ordinal. `None` if the record is acknowledged, or has not been delivered.
     slots: Vec<Option<Slot>>,
 }
 
@@ -130,10 +144,12 @@ impl Page {
 
     /// All slots of the page `id`, with their ordinals.
     pub(crate) fn slots(&mut self, id: PageId) -> impl Iterator<Item = (u64, &mut Option<Slot>)> {
-        let ordinals = (0..PAGE_RECORDS).map(move |it| id.first_ordinal().saturating_add(it));
+        let ordinals =
+            (0..PAGE_RECORDS).map(move |offset| id.first_ordinal().saturating_add(offset));
         ordinals.zip(&mut self.slots)
     }
 
+    /// Joins consecutive equal slots, for storing the page.
     pub(crate) fn runs(&self) -> Runs {
         let mut runs = Vec::<Run>::with_capacity(self.before.runs.len() + 1);
         for (offset, slot) in (0..).zip(&self.slots) {

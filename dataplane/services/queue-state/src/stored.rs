@@ -5,17 +5,26 @@ use anabranch_shard_api::StateError;
 use bytes::{Buf as _, BufMut as _, Bytes};
 use prost::Message;
 
-use crate::page::PageId;
+use crate::page::{PageId, Runs};
 
-/// No key of the tables begins with it, so a restore can look for those in all internal shards.
+/// The first byte of all keys. No key of the tables begins with it, so a restore can look for tables in all internal shards.
 const QUEUE: u8 = b'Q';
 const CURSOR: u8 = b'c';
 const HEADER: u8 = b'h';
 const PAGE: u8 = b'p';
 
+/// A stored key, with the ID of its queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct QueueKey {
+    pub(crate) queue: u128,
+    pub(crate) key: Key,
+}
+
+/// A key among those of one queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Key {
     Header,
+    /// The cursor of the shard with this index.
     Cursor(u32),
     Page(PageId),
 }
@@ -39,35 +48,40 @@ impl Key {
         }
         key.into()
     }
+}
 
-    pub(crate) fn decode(mut key: &[u8]) -> Result<(u128, Self), StateError> {
+impl QueueKey {
+    pub(crate) fn decode(mut bytes: &[u8]) -> Result<Self, StateError> {
         let unknown = || invalid("a key is unknown");
-        if key.len() < 18 || key.get_u8() != QUEUE {
+        if bytes.len() < 18 || bytes.get_u8() != QUEUE {
             return Err(unknown());
         }
-        let queue = key.get_u128();
-        let key = match (key.get_u8(), key.len()) {
-            (HEADER, 0) => Self::Header,
-            (CURSOR, 4) => Self::Cursor(key.get_u32()),
-            (PAGE, 12) => Self::Page(PageId {
-                shard: key.get_u32(),
-                number: key.get_u64(),
+        let queue = bytes.get_u128();
+        let key = match (bytes.get_u8(), bytes.len()) {
+            (HEADER, 0) => Key::Header,
+            (CURSOR, 4) => Key::Cursor(bytes.get_u32()),
+            (PAGE, 12) => Key::Page(PageId {
+                shard: bytes.get_u32(),
+                number: bytes.get_u64(),
             }),
             _ => return Err(unknown()),
         };
-        Ok((queue, key))
+        Ok(Self { queue, key })
     }
 }
 
-/// Times are milliseconds of the system clock.
+/// What a queue stores besides its cursors and pages. Times are milliseconds of the system clock.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Header {
     #[prost(message, required, tag = 1)]
     pub(crate) identity: Identity,
+    /// The time in the stream at which the queue began.
     #[prost(uint64, tag = 2)]
     pub(crate) began: u64,
+    /// When the queue or its stream was created, whichever is later.
     #[prost(uint64, tag = 3)]
     pub(crate) created: u64,
+    /// When this incarnation got its state.
     #[prost(uint64, tag = 4)]
     pub(crate) opened: u64,
     /// The last incarnations that this one has replaced. A gateway with an outdated catalog must not open them again.
@@ -76,6 +90,7 @@ pub(crate) struct Header {
     /// The time of the queue is the system clock plus this offset. It grows when the clock goes back.
     #[prost(uint64, tag = 6)]
     pub(crate) clock_offset: u64,
+    /// The number of records that have expired before their acknowledgement.
     #[prost(uint64, tag = 7)]
     pub(crate) expired: u64,
     /// Since when the catalog has no queue with this ID.
@@ -88,6 +103,19 @@ pub(crate) struct Header {
 
 pub(crate) fn decode<T: Message + Default>(value: &[u8]) -> Result<T, StateError> {
     T::decode(value).map_err(invalid)
+}
+
+/// Decodes and checks a page. A page without a value is empty.
+pub(crate) fn decode_page(value: Option<&Bytes>) -> Result<Runs, StateError> {
+    let page: Runs = match value {
+        Some(value) => decode(value)?,
+        None => Runs::default(),
+    };
+    if page.is_valid() {
+        Ok(page)
+    } else {
+        Err(invalid("the runs of a page overlap"))
+    }
 }
 
 pub(crate) fn invalid(reason: impl std::fmt::Display) -> StateError {

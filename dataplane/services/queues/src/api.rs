@@ -2,45 +2,35 @@
 
 use std::time::Duration;
 
-use anabranch_domain::Timestamp;
+use anabranch_domain::{QueueId, QueueUid, Timestamp};
 use anabranch_shard_api::{ReadError, StateError};
 use bytes::Bytes;
 
+use crate::path::Path;
 use crate::receipt::Receipt;
 
-/// AWS's limit. Dead letters have the same limit for themselves.
+/// The most records that a queue can have in flight, as in AWS. Its dead letters have a separate limit of the same size.
 pub const IN_FLIGHT_MAX: u64 = 120_000;
-/// For all queues of an internal shard together. They then deliver only records that they have delivered before.
+/// The most state that all queues of an internal shard can have together. At this size, they only redeliver records.
 pub const STATE_BYTES_MAX: u64 = 128 << 20;
 /// A queue with less state is exempt from that limit. It is enough for [`IN_FLIGHT_MAX`] records that are received ten at a time.
 pub const STATE_BYTES_RESERVED: u64 = 2 << 20;
 
-/// Whether an operation is on ordinary records or on dead letters.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Path {
-    Normal,
-    DeadLetter,
-}
-
-impl Path {
-    pub(crate) const ALL: [Self; 2] = [Self::Normal, Self::DeadLetter];
-
-    pub(crate) fn is_dead(self) -> bool {
-        self == Self::DeadLetter
-    }
-}
-
+/// The arguments of a receive.
 #[derive(Clone, Copy, Debug)]
 pub struct Receive {
     pub path: Path,
+    /// The most records to return.
     pub limit: u32,
+    /// How long to wait for a visible record.
     pub wait: Duration,
-    /// `None` for the setting that the queue has when it delivers the records.
+    /// The visibility timeout. `None` for the setting that the queue has when it delivers the records.
     pub visibility: Option<Duration>,
     /// Bytes of data. A first record that is larger is returned alone.
     pub bytes_max: usize,
 }
 
+/// A record that a receive returns.
 #[derive(Clone, Debug)]
 pub struct Delivery {
     pub receipt: Receipt,
@@ -61,6 +51,13 @@ pub enum Settlement {
     Restore,
     /// The record becomes visible after this time.
     Visibility(Duration),
+}
+
+/// A received record, and what to do with it.
+#[derive(Clone, Copy, Debug)]
+pub struct SettleEntry {
+    pub receipt: Receipt,
+    pub settlement: Settlement,
 }
 
 #[derive(Clone, Debug, thiserror::Error)]
@@ -101,7 +98,7 @@ impl From<ReadError> for QueueError {
 /// The records of a queue that are not acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Backlog {
-    /// Where the queue began.
+    /// The time in the stream at which the queue began.
     pub began: Timestamp,
     pub visible: u64,
     pub in_flight: u64,
@@ -117,6 +114,15 @@ pub struct Backlog {
     pub since_expiry: Option<Duration>,
     pub state_bytes: u64,
     pub limit: Option<Limit>,
+}
+
+/// The result of measuring one queue.
+#[derive(Clone, Debug)]
+pub struct Measured {
+    pub id: QueueId,
+    pub uid: QueueUid,
+    /// `None` while the queue is not open.
+    pub backlog: Result<Option<Backlog>, QueueError>,
 }
 
 /// A limit that a queue has reached.

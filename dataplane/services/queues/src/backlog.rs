@@ -11,11 +11,11 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use tokio::time::Instant;
 
 use crate::api::{Backlog, IN_FLIGHT_MAX, Limit, QueueError};
-use crate::offers::Observed;
-use crate::protocol::{Command, Response, ShardCursor, Take, Trim};
-use crate::queues::{CONCURRENT_SHARDS, Queues, ask, lock};
+use crate::protocol::{Command, Detail, Response, ShardCursor, Take, Trim};
+use crate::queues::{CONCURRENT_SHARDS, CachedBacklog, Queues, with_deadline};
+use crate::watermarks::Observed;
 
-/// A measurement that has asked more shards is kept for `CACHE_AGE_MAX`.
+/// A measurement that has asked more shards than this is reused for `CACHE_AGE_MAX`.
 const UNCACHED_SHARDS_MAX: usize = 16;
 const CACHE_AGE_MAX: Duration = Duration::from_secs(2);
 
@@ -48,20 +48,28 @@ fn closed_by(stream: &Stream, id: ShardId) -> Option<Timestamp> {
     orphans.map(|shard| opened(shard)).max()
 }
 
-/// The shards that may have records that are not acknowledged, with their cursors.
-fn unfinished<'a>(stream: &'a Stream, state: &Response) -> Vec<(&'a Shard, ShardCursor)> {
-    let cursors: BTreeMap<_, _> = state.cursors.iter().map(|it| (it.shard, *it)).collect();
-    let shards = stream.shards.values();
-    shards
-        .filter(|it| it.status != ShardStatus::Creating)
-        .map(|it| {
-            (
-                &**it,
-                cursors.get(&it.id.index()).copied().unwrap_or_default(),
-            )
-        })
-        .filter(|(_, it)| !it.cursor.is_drained() || it.first_kept.is_some())
-        .collect()
+/// A shard that may have records that are not acknowledged.
+#[derive(Clone, Copy)]
+struct Unfinished<'a> {
+    shard: &'a Shard,
+    progress: ShardCursor,
+}
+
+fn unfinished_shards<'a>(stream: &'a Stream, state: &Response) -> Vec<Unfinished<'a>> {
+    let cursors: BTreeMap<_, _> = state
+        .cursors
+        .iter()
+        .map(|progress| (progress.shard, *progress))
+        .collect();
+    let mut unfinished = Vec::new();
+    for shard in stream.shards.values() {
+        let progress = cursors.get(&shard.id.index()).copied().unwrap_or_default();
+        let is_finished = progress.cursor.is_drained() && progress.first_kept.is_none();
+        if shard.status != ShardStatus::Creating && !is_finished {
+            unfinished.push(Unfinished { shard, progress });
+        }
+    }
+    unfinished
 }
 
 impl Queues {
@@ -71,30 +79,34 @@ impl Queues {
         stream: &Stream,
         queue: &Queue,
     ) -> Result<Option<Backlog>, QueueError> {
-        {
-            let mut cache = lock(&self.backlogs);
-            cache.retain(|_, (at, _)| at.elapsed() < CACHE_AGE_MAX);
-            if let Some((_, backlog)) = cache.get(&queue.uid) {
-                return Ok(Some(*backlog));
-            }
+        if let Some(backlog) = self.cached_backlog(queue) {
+            return Ok(Some(backlog));
         }
-        let state = match self.command(stream, queue, Command::Describe(true)).await {
+        let state = match self
+            .command(stream, queue, Command::describe(Detail::Cursors))
+            .await
+        {
             Err(QueueError::NotOpen(_)) => return self.check_start_has_come(queue).map(|()| None),
             state => state?,
         };
-        let shards = unfinished(stream, &state).into_iter();
-        let counts: Vec<_> = shards
-            .map(|(it, at)| self.shard_backlog(stream, it, at))
+
+        let requests: Vec<_> = unfinished_shards(stream, &state)
+            .into_iter()
+            .map(|unfinished| self.shard_backlog(stream, unfinished))
             .collect();
-        let counts = stream::iter(counts).buffer_unordered(CONCURRENT_SHARDS);
-        let counts: Vec<ShardBacklog> = counts.try_collect().await?;
-        let oldest_normal = counts.iter().filter_map(|it| it.oldest_normal).min();
-        let oldest = counts.iter().filter_map(|it| it.oldest).min();
+        let counts: Vec<ShardBacklog> = stream::iter(requests)
+            .buffer_unordered(CONCURRENT_SHARDS)
+            .try_collect()
+            .await?;
+
+        let oldest_normal = counts.iter().filter_map(|shard| shard.oldest_normal).min();
+        let oldest = counts.iter().filter_map(|shard| shard.oldest).min();
         let limit = if state.is_full {
             Some(Limit::StateSize)
         } else {
             (state.normal.in_flight >= IN_FLIGHT_MAX).then_some(Limit::InFlight)
         };
+
         let now = self.clock.now();
         // A time in the future comes from a wrong clock, and must not count as recent until it has come.
         let since = |millis| Duration::from_millis(now.as_millis().abs_diff(millis));
@@ -102,7 +114,8 @@ impl Queues {
         let retention = Duration::from_hours(stream.retention_hours.into());
         let backlog = Backlog {
             began: Timestamp::from_millis(state.began),
-            visible: state.normal.visible + counts.iter().map(|it| it.undelivered).sum::<u64>(),
+            visible: state.normal.visible
+                + counts.iter().map(|shard| shard.undelivered).sum::<u64>(),
             in_flight: state.normal.in_flight,
             dead_visible: state.dead.visible,
             dead_in_flight: state.dead.in_flight,
@@ -114,29 +127,41 @@ impl Queues {
             limit,
         };
         if counts.len() > UNCACHED_SHARDS_MAX {
-            lock(&self.backlogs).insert(queue.uid, (Instant::now(), backlog));
+            self.backlogs.lock().insert(
+                queue.uid,
+                CachedBacklog {
+                    backlog,
+                    measured_at: Instant::now(),
+                },
+            );
         }
         Ok(Some(backlog))
+    }
+
+    fn cached_backlog(&self, queue: &Queue) -> Option<Backlog> {
+        let mut cache = self.backlogs.lock();
+        cache.retain(|_, cached| cached.measured_at.elapsed() < CACHE_AGE_MAX);
+        cache.get(&queue.uid).map(|cached| cached.backlog)
     }
 
     async fn shard_backlog(
         &self,
         stream: &Stream,
-        shard: &Shard,
-        at: ShardCursor,
+        unfinished: Unfinished<'_>,
     ) -> Result<ShardBacklog, QueueError> {
-        let unread_from = |ordinal| ask(self.shards.unread(stream, shard, ordinal));
-        let undelivered = if at.cursor.is_drained() {
+        let Unfinished { shard, progress } = unfinished;
+        let unread_from = |ordinal| with_deadline(self.shards.unread(stream, shard, ordinal));
+        let undelivered = if progress.cursor.is_drained() {
             Unread::default()
         } else {
-            unread_from(at.cursor.next).await?
+            unread_from(progress.cursor.next).await?
         };
-        let oldest_normal = match at.first_normal {
+        let oldest_normal = match progress.first_normal {
             Some(first) => unread_from(first).await?.oldest_arrival,
             None => undelivered.oldest_arrival,
         };
-        let oldest = match at.first_kept {
-            Some(first) if at.first_kept != at.first_normal => {
+        let oldest = match progress.first_kept {
+            Some(first) if progress.first_kept != progress.first_normal => {
                 unread_from(first).await?.oldest_arrival
             }
             _ => oldest_normal,
@@ -165,50 +190,60 @@ impl Queues {
 
     /// Removes expired records from the state. A shard that fails does not stop the others.
     pub(crate) async fn trim(&self, stream: &Stream, queue: &Queue) -> Result<(), QueueError> {
-        let state = self.command(stream, queue, Command::Describe(true)).await?;
-        let shards = unfinished(stream, &state).into_iter();
-        let trims: Vec<_> = shards
-            .map(|(it, at)| self.needed_trim(stream, queue, it, at))
+        let state = self
+            .command(stream, queue, Command::describe(Detail::Cursors))
+            .await?;
+        let requests: Vec<_> = unfinished_shards(stream, &state)
+            .into_iter()
+            .map(|unfinished| self.needed_trim(stream, queue, unfinished))
             .collect();
-        let trims = stream::iter(trims).buffer_unordered(CONCURRENT_SHARDS);
-        let mut trims: Vec<_> = trims.collect().await;
-        for at in &state.cursors {
-            let is_noted = at.cursor.expired_at.is_some() && at.first_kept.is_none();
-            if !is_noted && self.has_expired(stream, at.shard) {
+        let mut trims: Vec<_> = stream::iter(requests)
+            .buffer_unordered(CONCURRENT_SHARDS)
+            .collect()
+            .await;
+
+        // Shards that have expired as a whole are no longer in the catalog.
+        for progress in &state.cursors {
+            let is_noted = progress.cursor.expired_at.is_some() && progress.first_kept.is_none();
+            if !is_noted && self.has_expired(stream, progress.shard) {
                 trims.push(Ok(Some(Trim {
-                    shard: at.shard,
+                    shard: progress.shard,
                     first: None,
                 })));
             }
         }
+
+        // The first failure is returned only after the other shards are trimmed.
         for trim in trims.iter().flatten().flatten() {
             let command = || self.command(stream, queue, Command::Trim(*trim));
             while command().await?.has_more {}
         }
-        trims.into_iter().try_for_each(|it| it.map(drop))
+        trims.into_iter().try_for_each(|result| result.map(drop))
     }
 
+    /// The trim that the state needs for a shard. `None` if no record that the state knows has expired.
     async fn needed_trim(
         &self,
         stream: &Stream,
         queue: &Queue,
-        shard: &Shard,
-        at: ShardCursor,
+        unfinished: Unfinished<'_>,
     ) -> Result<Option<Trim>, QueueError> {
-        // With its end, the state can count the records of a closed shard when it expires, and knows when it is drained.
+        let Unfinished { shard, progress } = unfinished;
+        // The state needs the end of a closed shard to know when the shard is drained, and to count its expired records.
         if shard.status.is_closed()
-            && !at.cursor.is_closed
-            && let Observed::Offer { offer, .. } =
-                self.observe(stream, queue, shard, at.cursor).await?
+            && !progress.cursor.is_closed
+            && let Observed::End(end) = self.observe(stream, queue, shard, progress.cursor).await?
         {
-            let nothing = Take {
-                offers: vec![offer],
+            // A `Take` with a limit of zero only passes the watermark on.
+            let take = Take {
+                watermarks: vec![end.watermark],
                 ..Take::default()
             };
-            self.command(stream, queue, Command::Take(nothing)).await?;
+            self.command(stream, queue, Command::Take(take)).await?;
         }
-        let first = ask(self.shards.locate(stream, shard, ReadFrom::TrimHorizon)).await?;
-        let is_needed = first.ordinal > at.first_kept.unwrap_or(at.cursor.next);
+
+        let first = with_deadline(self.shards.locate(stream, shard, ReadFrom::TrimHorizon)).await?;
+        let is_needed = first.ordinal > progress.first_kept.unwrap_or(progress.cursor.next);
         Ok(is_needed.then_some(Trim {
             shard: shard.id.index(),
             first: Some(first.ordinal),

@@ -3,53 +3,60 @@
 //! A receive claims records before it asks the state, so that one new record causes one request, however many receives wait.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::api::{IN_FLIGHT_MAX, Path, QueueError};
-use crate::protocol::{Cursor, Offer, Response};
-use crate::queues::lock;
+use crate::api::{IN_FLIGHT_MAX, QueueError};
+use crate::path::{Path, PerPath};
+use crate::protocol::{Cursor, Response, Watermark};
 
-/// Records that are claimed from one shard before the next has its turn. One read serves them.
-pub(crate) const TURN_RECORDS: u64 = 512;
+/// Shards are served round-robin, with this many records from each. One read serves such a batch.
+pub(crate) const SHARD_BATCH_RECORDS: u64 = 512;
 /// Time between attempts while the queue is at a limit.
 const LIMIT_PAUSE: Duration = Duration::from_millis(500);
 
+/// Shared by the receives of one queue in this process, and by its watchers.
 pub(crate) struct Feed {
     pub(crate) view: Mutex<View>,
-    /// For each path. Wakes one receive, which wakes the next when it has claimed records or leaves.
-    wake: [Notify; 2],
+    /// Wakes one waiting receive, which wakes the next when it has claimed records or leaves.
+    wake: PerPath<Notify>,
 }
 
 impl Feed {
     pub(crate) fn new(now: Instant) -> Self {
         Self {
             view: Mutex::new(View::new(now)),
-            wake: Default::default(),
+            wake: PerPath::default(),
         }
     }
 
     pub(crate) fn wake(&self, path: Path) -> &Notify {
-        &self.wake[path as usize]
+        &self.wake[path]
     }
 
     /// Changes the view, and lets a waiting receive look at it.
     pub(crate) fn change<T>(&self, change: impl FnOnce(&mut View) -> T) -> T {
-        let result = change(&mut lock(&self.view));
-        self.wake.iter().for_each(Notify::notify_one);
+        let result = change(&mut self.view.lock());
+        for path in Path::ALL {
+            self.wake[path].notify_one();
+        }
         result
     }
 }
 
+/// The gateway's estimate of the visible records.
 pub(crate) struct View {
+    /// By the index of the shard.
     pub(crate) shards: BTreeMap<u32, ShardView>,
-    /// The shards that may have unclaimed records, in the order of their turns.
-    turns: VecDeque<u32>,
-    turn_records: u64,
-    returned: [Returned; 2],
+    /// The shards that may have unclaimed records, in round-robin order.
+    ready: VecDeque<u32>,
+    /// The records that have been claimed from the first of `ready` since it became the first.
+    batch_records: u64,
+    redeliveries: PerPath<Redeliveries>,
     /// No new record is claimed before this time.
     paused_until: Option<Instant>,
     /// Why the state did not respond to the last request of the watchers.
@@ -57,13 +64,16 @@ pub(crate) struct View {
     pub(crate) last_receive: Instant,
 }
 
+/// The new records of one shard: those between the cursor and the watermark.
 #[derive(Default)]
 pub(crate) struct ShardView {
     pub(crate) cursor: Cursor,
     /// `None` while the watcher must ask the shard.
-    offer: Option<Offer>,
+    watermark: Option<Watermark>,
+    /// The records for which a request to the state is running.
     claimed: u64,
-    has_turn: bool,
+    /// Whether the shard is in [`View::ready`].
+    is_ready: bool,
     /// Wakes the shard's watcher.
     pub(crate) changed: Arc<Notify>,
 }
@@ -76,29 +86,45 @@ impl ShardView {
         }
     }
 
-    pub(crate) fn has_offer(&self) -> bool {
-        self.offer.is_some()
+    pub(crate) fn has_watermark(&self) -> bool {
+        self.watermark.is_some()
     }
 
     pub(crate) fn unclaimed(&self) -> u64 {
-        let end = self.offer.map_or(0, |it| it.end);
+        let end = self.watermark.map_or(0, |watermark| watermark.end);
         end.saturating_sub(self.cursor.next.saturating_add(self.claimed))
+    }
+
+    /// Learns from the cursor that the state has reported in response to `part`.
+    fn note_cursor(&mut self, reported: Cursor, part: &ClaimPart) {
+        let progress = |cursor: Cursor| (cursor.epoch, cursor.next, cursor.end);
+        let is_newer = progress(reported) >= progress(self.cursor);
+        // Responses arrive in any order, but a cursor is before where it was at the claim only if the state has gone back.
+        let has_gone_back = reported.next < part.next;
+        if is_newer || has_gone_back {
+            self.cursor = reported;
+        }
+
+        let was_rejected = reported.end < part.watermark.end && reported.next >= reported.end;
+        if was_rejected && self.watermark == Some(part.watermark) {
+            self.watermark = None;
+        }
     }
 }
 
-/// The records that have been delivered before.
+/// The records that have been delivered before, and may become visible again.
 #[derive(Clone, Copy, Default)]
-struct Returned {
-    /// When to ask for them. A response only moves this time forward, and only a claim clears it. So responses that arrive out of
-    /// order cannot hide a record.
+struct Redeliveries {
+    /// When to ask the state for them. A response can only make this time earlier, and only a claim clears it. So responses
+    /// that arrive out of order cannot hide a record.
     ask_at: Option<Instant>,
-    /// An estimate of the visible ones.
+    /// An estimate of how many of them are visible.
     unclaimed: u64,
 }
 
-impl Returned {
+impl Redeliveries {
     fn ask_by(&mut self, time: Instant) {
-        self.ask_at = Some(self.ask_at.map_or(time, |it| it.min(time)));
+        self.ask_at = Some(self.ask_at.map_or(time, |planned| planned.min(time)));
     }
 }
 
@@ -109,17 +135,18 @@ pub(crate) struct Claim {
     parts: Vec<ClaimPart>,
 }
 
+/// The new records that a claim has in one shard.
 #[derive(Debug)]
 struct ClaimPart {
-    offer: Offer,
+    watermark: Watermark,
     records: u64,
     /// The cursor at the time of the claim.
     next: u64,
 }
 
 impl Claim {
-    pub(crate) fn offers(&self) -> Vec<Offer> {
-        self.parts.iter().map(|it| it.offer).collect()
+    pub(crate) fn watermarks(&self) -> Vec<Watermark> {
+        self.parts.iter().map(|part| part.watermark).collect()
     }
 }
 
@@ -127,69 +154,75 @@ impl View {
     fn new(now: Instant) -> Self {
         Self {
             shards: BTreeMap::new(),
-            turns: VecDeque::new(),
-            turn_records: 0,
-            returned: Default::default(),
+            ready: VecDeque::new(),
+            batch_records: 0,
+            redeliveries: PerPath::default(),
             paused_until: None,
             failure: None,
             last_receive: now,
         }
     }
 
-    /// Claims up to `limit` records. Without any, returns when to try again at the latest.
+    /// Claims up to `limit` records. If there is nothing to claim, the error is the time at which that may change without a
+    /// wake-up, if there is such a time.
     pub(crate) fn claim(
         &mut self,
         path: Path,
         limit: u64,
         now: Instant,
     ) -> Result<Claim, Option<Instant>> {
-        let pause = self.paused_until.filter(|it| *it > now && !path.is_dead());
+        let pause = self
+            .paused_until
+            .filter(|until| *until > now && !path.is_dead());
         let parts = if path.is_dead() || pause.is_some() {
             Vec::new()
         } else {
             self.claim_new(limit)
         };
-        let returned = &mut self.returned[path as usize];
-        if returned.ask_at.is_some_and(|it| it <= now) {
-            returned.unclaimed = returned.unclaimed.saturating_sub(limit);
-            if returned.unclaimed == 0 {
-                returned.ask_at = None;
+
+        let redeliveries = &mut self.redeliveries[path];
+        if redeliveries.ask_at.is_some_and(|time| time <= now) {
+            redeliveries.unclaimed = redeliveries.unclaimed.saturating_sub(limit);
+            if redeliveries.unclaimed == 0 {
+                redeliveries.ask_at = None;
             }
         } else if parts.is_empty() {
-            return Err(returned.ask_at.into_iter().chain(pause).min());
+            return Err(redeliveries.ask_at.into_iter().chain(pause).min());
         }
         Ok(Claim { path, parts })
     }
 
+    /// Claims records that have never been delivered, from the ready shards in their order.
     fn claim_new(&mut self, mut wanted: u64) -> Vec<ClaimPart> {
         let mut parts = Vec::new();
         while wanted > 0
-            && let Some(id) = self.turns.pop_front()
+            && let Some(id) = self.ready.pop_front()
         {
             let Some(shard) = self.shards.get_mut(&id) else {
                 continue;
             };
             let records = shard.unclaimed().min(wanted);
-            if let Some(offer) = shard.offer.filter(|_| records > 0) {
+            if let Some(watermark) = shard.watermark.filter(|_| records > 0) {
                 let next = shard.cursor.next;
                 parts.push(ClaimPart {
-                    offer,
+                    watermark,
                     records,
                     next,
                 });
             }
             shard.claimed += records;
             wanted -= records;
-            self.turn_records += records;
-            shard.has_turn = shard.unclaimed() > 0;
-            if !shard.has_turn {
-                self.turn_records = 0;
+            self.batch_records += records;
+
+            shard.is_ready = shard.unclaimed() > 0;
+            if !shard.is_ready {
+                self.batch_records = 0;
                 shard.changed.notify_one();
-            } else if self.turn_records >= TURN_RECORDS {
-                self.turn_records = 0;
-                self.turns.push_back(id);
+            } else if self.batch_records >= SHARD_BATCH_RECORDS {
+                self.batch_records = 0;
+                self.ready.push_back(id);
             } else {
-                self.turns.push_front(id);
+                self.ready.push_front(id);
             }
         }
         parts
@@ -197,47 +230,35 @@ impl View {
 
     /// Ends a claim. `response` is `None` if the request has failed.
     pub(crate) fn finish(&mut self, claim: Claim, response: Option<&Response>, now: Instant) {
-        for ClaimPart {
-            offer,
-            records,
-            next,
-        } in claim.parts
-        {
-            let Some(shard) = self.shards.get_mut(&offer.shard) else {
+        for part in claim.parts {
+            let id = part.watermark.shard;
+            let Some(shard) = self.shards.get_mut(&id) else {
                 continue;
             };
-            shard.claimed = shard.claimed.saturating_sub(records);
-            let mut cursors = response.iter().flat_map(|it| &it.cursors);
-            if let Some(cursor) = cursors.find(|it| it.shard == offer.shard) {
-                let known = shard.cursor;
-                let cursor = cursor.cursor;
-                // Responses arrive in any order, but a cursor is before where it was at the claim only if the state has gone back.
-                let order = |it: Cursor| (it.epoch, it.next, it.end);
-                if order(cursor) >= order(known) || cursor.next < next {
-                    shard.cursor = cursor;
-                }
-                let was_refused = cursor.end < offer.end && cursor.next >= cursor.end;
-                if was_refused && shard.offer == Some(offer) {
-                    shard.offer = None;
-                }
+            shard.claimed = shard.claimed.saturating_sub(part.records);
+            let mut cursors = response.iter().flat_map(|response| &response.cursors);
+            if let Some(reported) = cursors.find(|reported| reported.shard == id) {
+                shard.note_cursor(reported.cursor, &part);
             }
             shard.changed.notify_one();
-            self.give_turn(offer.shard);
+            self.mark_ready(id);
         }
         match response {
             Some(response) => self.note_counts(response, now),
-            None => self.returned[claim.path as usize].ask_by(now),
+            None => self.redeliveries[claim.path].ask_by(now),
         }
     }
 
+    /// Learns from a response when records become visible again, and whether the queue is at a limit.
     pub(crate) fn note_counts(&mut self, response: &Response, now: Instant) {
-        for (path, counts) in Path::ALL.into_iter().zip([response.normal, response.dead]) {
+        for path in Path::ALL {
+            let counts = response.counts(path);
             let is_full = counts.in_flight >= IN_FLIGHT_MAX;
-            let returned = &mut self.returned[path as usize];
-            returned.unclaimed = if is_full { 0 } else { counts.visible };
+            let redeliveries = &mut self.redeliveries[path];
+            redeliveries.unclaimed = if is_full { 0 } else { counts.visible };
             if let Some(millis) = counts.visible_in {
                 let pause = if is_full { LIMIT_PAUSE } else { Duration::ZERO };
-                returned.ask_by(now + Duration::from_millis(millis).max(pause));
+                redeliveries.ask_by(now + Duration::from_millis(millis).max(pause));
             }
         }
         let is_full = response.normal.in_flight >= IN_FLIGHT_MAX || response.is_full;
@@ -246,31 +267,32 @@ impl View {
 
     pub(crate) fn forget_shards(&mut self) {
         self.shards.clear();
-        self.turns.clear();
+        self.ready.clear();
     }
 
-    pub(crate) fn offer(&mut self, offer: Offer) {
-        if let Some(shard) = self.shards.get_mut(&offer.shard) {
-            shard.offer = Some(offer);
-            self.give_turn(offer.shard);
+    pub(crate) fn set_watermark(&mut self, watermark: Watermark) {
+        if let Some(shard) = self.shards.get_mut(&watermark.shard) {
+            shard.watermark = Some(watermark);
+            self.mark_ready(watermark.shard);
         }
     }
 
     /// Claims no new records of a shard until its watcher has asked it again.
-    pub(crate) fn withdraw(&mut self, id: u32) {
+    pub(crate) fn clear_watermark(&mut self, id: u32) {
         if let Some(shard) = self.shards.get_mut(&id) {
-            shard.offer = None;
+            shard.watermark = None;
             shard.changed.notify_one();
         }
     }
 
-    fn give_turn(&mut self, id: u32) {
+    /// Adds a shard to the round-robin if it has unclaimed records.
+    fn mark_ready(&mut self, id: u32) {
         if let Some(shard) = self.shards.get_mut(&id)
-            && !shard.has_turn
+            && !shard.is_ready
             && shard.unclaimed() > 0
         {
-            shard.has_turn = true;
-            self.turns.push_back(id);
+            shard.is_ready = true;
+            self.ready.push_back(id);
         }
     }
 }
@@ -284,10 +306,10 @@ mod tests {
         let mut view = View::new(now);
         for (shard, end) in (0..).zip(ends.iter().copied()) {
             view.shards.insert(shard, ShardView::default());
-            view.offer(Offer {
+            view.set_watermark(Watermark {
                 shard,
                 end,
-                ..Offer::default()
+                ..Watermark::default()
             });
         }
         view
@@ -311,7 +333,7 @@ mod tests {
         assert_eq!(view.claim(Path::Normal, 10, now).err(), Some(None));
         view.finish(claim, None, now);
         let claim = view.claim(Path::Normal, 10, now).expect("the same record");
-        assert_eq!(claim.offers().len(), 1);
+        assert_eq!(claim.watermarks().len(), 1);
         view.finish(claim, Some(&at(1, 1)), now);
         assert_eq!(view.claim(Path::Normal, 10, now).err(), Some(None));
     }
@@ -321,7 +343,7 @@ mod tests {
         let now = Instant::now();
         let mut view = view(&[1_000_000, 1], now);
         let mut claims = (0..60).map(|_| view.claim(Path::Normal, 10, now).expect("records"));
-        assert!(claims.any(|it| it.offers()[0].shard == 1));
+        assert!(claims.any(|it| it.watermarks()[0].shard == 1));
     }
 
     #[test]
@@ -330,7 +352,7 @@ mod tests {
         let mut view = view(&[20], now);
         let claim = view.claim(Path::Normal, 10, now).expect("records");
         view.finish(claim, Some(&at(5, 5)), now);
-        assert!(!view.shards[&0].has_offer());
+        assert!(!view.shards[&0].has_watermark());
         assert!(view.claim(Path::Normal, 10, now).is_err());
     }
 
@@ -338,11 +360,14 @@ mod tests {
     fn a_late_response_does_not_hide_a_returned_record() {
         let now = Instant::now();
         let mut view = view(&[], now);
-        let mut response = Response::default();
-        response.dead = Counts {
+        let dead = Counts {
             visible: 0,
             in_flight: 1,
             visible_in: Some(1000),
+        };
+        let response = Response {
+            dead,
+            ..Response::default()
         };
         view.note_counts(&response, now);
         view.note_counts(&Response::default(), now);

@@ -1,21 +1,25 @@
 //! Prometheus metrics of the backlog of each queue.
 
 use std::collections::HashSet;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use anabranch_domain::catalog::Snapshot;
+use parking_lot::Mutex;
 use prometheus::{IntGaugeVec, Opts, Registry};
 
-use crate::api::Backlog;
-use crate::monitor::Measured;
-use crate::queues::lock;
+use crate::api::{Backlog, Measured};
 
-type Figure = fn(&Backlog) -> u64;
+/// A gauge, and the figure of a backlog that it shows.
+#[derive(Clone, Debug)]
+struct Figure {
+    gauge: IntGaugeVec,
+    value_of: fn(&Backlog) -> u64,
+}
 
 /// A queue whose backlog is unknown has only the series `anabranch_queue_measured`.
 #[derive(Clone, Debug)]
 pub struct QueueMetrics {
-    figures: [(IntGaugeVec, Figure); 9],
+    figures: [Figure; 9],
     measured: IntGaugeVec,
     /// The streams and queues that have series.
     shown: Arc<Mutex<HashSet<[String; 2]>>>,
@@ -30,69 +34,69 @@ impl QueueMetrics {
         };
         Ok(Self {
             figures: [
-                (
-                    gauge(
+                Figure {
+                    gauge: gauge(
                         "anabranch_queue_visible_records",
                         "Records that a queue can deliver now",
                     )?,
-                    |it| it.visible,
-                ),
-                (
-                    gauge(
+                    value_of: |backlog| backlog.visible,
+                },
+                Figure {
+                    gauge: gauge(
                         "anabranch_queue_in_flight_records",
                         "Records that are received and whose visibility timeout has not ended",
                     )?,
-                    |it| it.in_flight,
-                ),
-                (
-                    gauge(
+                    value_of: |backlog| backlog.in_flight,
+                },
+                Figure {
+                    gauge: gauge(
                         "anabranch_queue_dead_letter_visible_records",
                         "Dead letters that a queue can deliver now",
                     )?,
-                    |it| it.dead_visible,
-                ),
-                (
-                    gauge(
+                    value_of: |backlog| backlog.dead_visible,
+                },
+                Figure {
+                    gauge: gauge(
                         "anabranch_queue_dead_letter_in_flight_records",
                         "Dead letters that are received and whose visibility timeout has not ended",
                     )?,
-                    |it| it.dead_in_flight,
-                ),
-                (
-                    gauge(
+                    value_of: |backlog| backlog.dead_in_flight,
+                },
+                Figure {
+                    gauge: gauge(
                         "anabranch_queue_oldest_record_age_seconds",
                         "Age of the oldest record that is neither acknowledged nor a dead letter",
                     )?,
-                    |it| it.oldest_age.as_secs(),
-                ),
-                (
-                    gauge(
+                    value_of: |backlog| backlog.oldest_age.as_secs(),
+                },
+                Figure {
+                    gauge: gauge(
                         "anabranch_queue_expiry_seconds",
                         "Time until the oldest record that is not acknowledged expires, including dead letters. The retention period if there is none",
                     )?,
-                    |it| it.expires_in.as_secs(),
-                ),
-                (
-                    gauge(
+                    value_of: |backlog| backlog.expires_in.as_secs(),
+                },
+                Figure {
+                    gauge: gauge(
                         "anabranch_queue_state_bytes",
                         "Size of the state of a queue. At 128 MiB, the queue delivers no new records",
                     )?,
-                    |it| it.state_bytes,
-                ),
-                (
-                    gauge(
+                    value_of: |backlog| backlog.state_bytes,
+                },
+                Figure {
+                    gauge: gauge(
                         "anabranch_queue_expired_records",
                         "Records that have expired before their acknowledgement, since the queue began",
                     )?,
-                    |it| it.expired,
-                ),
-                (
-                    gauge(
+                    value_of: |backlog| backlog.expired,
+                },
+                Figure {
+                    gauge: gauge(
                         "anabranch_queue_limit_reached",
                         "1 if a queue has 120,000 records in flight or 128 MiB of state",
                     )?,
-                    |it| it.limit.is_some().into(),
-                ),
+                    value_of: |backlog| backlog.limit.is_some().into(),
+                },
             ],
             measured: gauge(
                 "anabranch_queue_measured",
@@ -113,17 +117,23 @@ impl QueueMetrics {
             let backlog = measured.backlog.as_ref().ok().and_then(Option::as_ref);
             let is_measured = self.measured.with_label_values(&labels);
             is_measured.set(backlog.is_some().into());
-            for (gauge, figure) in &self.figures {
-                match backlog.map(|it| i64::try_from(figure(it)).unwrap_or(i64::MAX)) {
+            for Figure { gauge, value_of } in &self.figures {
+                match backlog.map(|backlog| i64::try_from(value_of(backlog)).unwrap_or(i64::MAX)) {
                     Some(value) => gauge.with_label_values(&labels).set(value),
                     None => drop(gauge.remove_label_values(&labels)),
                 }
             }
             shown.insert(labels);
         }
-        let mut before = lock(&self.shown);
+
+        let mut before = self.shown.lock();
         for labels in before.difference(&shown) {
-            for gauge in self.figures.iter().map(|it| &it.0).chain([&self.measured]) {
+            for gauge in self
+                .figures
+                .iter()
+                .map(|figure| &figure.gauge)
+                .chain([&self.measured])
+            {
                 // A queue that was not measured has no series to remove.
                 let _ = gauge.remove_label_values(labels);
             }

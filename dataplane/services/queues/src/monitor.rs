@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
-use crate::api::{Backlog, QueueError};
+use crate::api::{Measured, QueueError};
 use crate::metrics::QueueMetrics;
 use crate::protocol::{Command, Id, Identity, Retain};
 use crate::queues::Queues;
@@ -23,15 +23,7 @@ const SHORT_INTERVAL: Duration = Duration::from_secs(1);
 const CLEANING_INTERVAL: Duration = Duration::from_secs(30);
 const CONCURRENT_QUEUES: usize = 8;
 
-#[derive(Clone, Debug)]
-pub struct Measured {
-    pub id: QueueId,
-    pub uid: QueueUid,
-    /// `None` while the queue is not open.
-    pub backlog: Result<Option<Backlog>, QueueError>,
-}
-
-/// One process of an installation runs it.
+/// Measures and cleans all queues. One process of an installation runs it.
 pub struct QueueMonitor {
     pub queues: Arc<Queues>,
     pub metrics: QueueMetrics,
@@ -46,27 +38,30 @@ impl QueueMonitor {
 
     async fn measure_regularly(&self, mut report: impl FnMut(&[Measured])) {
         let catalog = &self.queues.catalog;
-        let uids = |it: &Snapshot| it.queues().map(|it| it.1.uid).collect::<HashSet<_>>();
         loop {
             let snapshot = catalog.snapshot();
             let next_round = Instant::now() + INTERVAL;
-            let all: Vec<_> = snapshot.queues().map(|it| self.measure(it)).collect();
-            let all: Vec<_> = stream::iter(all)
+            let measurements: Vec<_> = snapshot
+                .queues()
+                .map(|(stream, queue)| self.measure(stream, queue))
+                .collect();
+            let all: Vec<_> = stream::iter(measurements)
                 .buffered(CONCURRENT_QUEUES)
                 .collect()
                 .await;
             self.metrics.show(&all, &snapshot);
             report(&all);
-            let measured = uids(&snapshot);
+
+            let measured = queue_uids(&snapshot);
             drop(snapshot);
             let unopened: Vec<_> = all
                 .iter()
-                .filter(|it| matches!(it.backlog, Ok(None)))
-                .map(|it| it.id)
+                .filter(|queue| matches!(queue.backlog, Ok(None)))
+                .map(|queue| queue.id)
                 .collect();
             sleep(SHORT_INTERVAL).await;
             while Instant::now() < next_round
-                && uids(&catalog.snapshot()) == measured
+                && queue_uids(&catalog.snapshot()) == measured
                 && !self.is_any_open(&unopened).await
             {
                 sleep(SHORT_INTERVAL).await;
@@ -90,7 +85,7 @@ impl QueueMonitor {
         false
     }
 
-    async fn measure(&self, (stream, queue): (&Arc<Stream>, &Queue)) -> Measured {
+    async fn measure(&self, stream: &Stream, queue: &Queue) -> Measured {
         let backlog = self.queues.backlog(stream, queue).await;
         if let Err(failure) = &backlog
             && !matches!(failure, QueueError::NotFound | QueueError::NotOpen(_))
@@ -118,6 +113,7 @@ impl QueueMonitor {
         }
     }
 
+    /// Tells each internal shard which queues exist, so that it removes the state of the others after a day.
     async fn mark_orphans(&self) {
         let queues = &self.queues;
         let internal = queues.internal_stream();
@@ -125,9 +121,11 @@ impl QueueMonitor {
             return;
         };
         let snapshot = queues.catalog.snapshot();
-        let ids = snapshot.queues().map(|it| Id::from(it.1.id.to_bits()));
+        let ids = snapshot
+            .queues()
+            .map(|(_, queue)| Id::from(queue.id.to_bits()));
         let retain = Retain { ids: ids.collect() };
-        // These IDs reach each shard once.
+        // An ID selects its shard by the remainder, so these IDs reach each shard once.
         for id in (0..internal.shards.len() as u128).map(QueueId::from_bits) {
             let command = Command::Retain(retain.clone());
             if let Err(failure) = queues.send_to(id, Identity::default(), command).await {
@@ -135,4 +133,8 @@ impl QueueMonitor {
             }
         }
     }
+}
+
+fn queue_uids(snapshot: &Snapshot) -> HashSet<QueueUid> {
+    snapshot.queues().map(|(_, queue)| queue.uid).collect()
 }

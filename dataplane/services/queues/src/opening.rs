@@ -17,8 +17,8 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
 use crate::api::QueueError;
-use crate::protocol::{Command, Cursor, Identity, Open, ShardCursor, Standing};
-use crate::queues::{CONCURRENT_SHARDS, Queues, TIME_LIMIT, ask};
+use crate::protocol::{Command, Cursor, Detail, Identity, Open, ShardCursor, Status};
+use crate::queues::{CONCURRENT_SHARDS, Queues, TIME_LIMIT, with_deadline};
 
 const STATE_STREAM: InternalStream = InternalStream {
     name: QUEUES_STREAM,
@@ -31,21 +31,39 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 const ROUND_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const CONCURRENT_QUEUES: usize = 8;
 
-/// The first record of a new queue in each shard, and its time.
-fn start(stream: &Stream, queue: &Queue, now: Timestamp) -> (ReadFrom, Timestamp) {
-    let earliest = trim_horizon(now, stream.retention_hours).max(stream.created);
-    let at = |time: Timestamp| (ReadFrom::Timestamp(time), time.max(earliest));
-    match queue.start {
-        QueueStart::AtTimestamp(time) => at(time),
-        QueueStart::Latest if queue.created > stream.created => {
-            if now.saturating_since(queue.created) > OPENING_DELAY_MAX {
-                at(queue.created)
-            } else {
-                (ReadFrom::Latest, now)
+/// Where a new queue begins.
+struct Start {
+    /// The first record in each shard.
+    from: ReadFrom,
+    /// The time that the queue reports as its beginning.
+    began: Timestamp,
+}
+
+impl Start {
+    fn of(stream: &Stream, queue: &Queue, now: Timestamp) -> Self {
+        let earliest = trim_horizon(now, stream.retention_hours).max(stream.created);
+        let at = |time: Timestamp| Self {
+            from: ReadFrom::Timestamp(time),
+            began: time.max(earliest),
+        };
+        match queue.start {
+            QueueStart::AtTimestamp(time) => at(time),
+            QueueStart::Latest if queue.created > stream.created => {
+                if now.saturating_since(queue.created) > OPENING_DELAY_MAX {
+                    at(queue.created)
+                } else {
+                    Self {
+                        from: ReadFrom::Latest,
+                        began: now,
+                    }
+                }
             }
+            // A queue that is not younger than its stream has all of its records.
+            QueueStart::Latest | QueueStart::TrimHorizon => Self {
+                from: ReadFrom::TrimHorizon,
+                began: earliest,
+            },
         }
-        // A queue that is not younger than its stream has all of its records.
-        QueueStart::Latest | QueueStart::TrimHorizon => (ReadFrom::TrimHorizon, earliest),
     }
 }
 
@@ -63,27 +81,30 @@ impl Queues {
     /// Creates the state of the queue unless it exists. Returns where the queue began.
     pub async fn open(&self, stream: &Stream, queue: &Queue) -> Result<Timestamp, QueueError> {
         let deadline = Instant::now() + TIME_LIMIT;
-        let internal =
-            STATE_STREAM.wait_or_create(&*self.catalog, &*self.shards, &*self.entropy, deadline);
-        let internal = internal.await;
-        internal.map_err(|it| QueueError::NotOpen(format!("queues are unavailable: {it}")))?;
+        STATE_STREAM
+            .wait_or_create(&*self.catalog, &*self.shards, &*self.entropy, deadline)
+            .await
+            .map_err(|error| QueueError::NotOpen(format!("queues are unavailable: {error}")))?;
         if let Some(began) = self.began(stream, queue).await? {
             return Ok(began);
         }
+
         // An outdated catalog may have an earlier incarnation of the queue.
         if !(stream.is_serving() && self.catalog.is_current()) {
             return Err(QueueError::NotOpen("waiting for its stream".to_owned()));
         }
         self.check_start_has_come(queue)?;
-        let (from, began) = start(stream, queue, self.clock.now());
-        let shards = stream.shards.values();
-        let cursors: Vec<_> = shards
-            .filter(|it| it.status != ShardStatus::Creating)
-            .map(|shard| self.first_cursor(stream, shard, from))
+
+        let start = Start::of(stream, queue, self.clock.now());
+        let requests: Vec<_> = stream
+            .shards
+            .values()
+            .filter(|shard| shard.status != ShardStatus::Creating)
+            .map(|shard| self.first_cursor(stream, shard, start.from))
             .collect();
-        let cursors = stream::iter(cursors).buffered(CONCURRENT_SHARDS);
+        let cursors = stream::iter(requests).buffered(CONCURRENT_SHARDS);
         let open = Open {
-            began: began.as_millis(),
+            began: start.began.as_millis(),
             created: queue.created.max(stream.created).as_millis(),
             cursors: cursors.try_collect().await?,
         };
@@ -108,10 +129,11 @@ impl Queues {
             ..Cursor::default()
         };
         if !is_closed {
-            let first = ask(self.shards.locate(stream, shard, from)).await?;
-            let end = ask(self.shards.high_watermark(stream, shard)).await?;
+            let first = with_deadline(self.shards.locate(stream, shard, from)).await?;
+            let end = with_deadline(self.shards.high_watermark(stream, shard)).await?;
             cursor.next = first.ordinal.min(end.next_ordinal);
-            (cursor.end, cursor.arrival) = (end.next_ordinal, end.last_arrival.as_millis());
+            cursor.end = end.next_ordinal;
+            cursor.arrival = end.last_arrival.as_millis();
         }
         Ok(ShardCursor {
             shard: shard.id.index(),
@@ -126,11 +148,13 @@ impl Queues {
         stream: &Stream,
         queue: &Queue,
     ) -> Result<Option<Timestamp>, QueueError> {
-        let response = self.send(stream, queue, Command::Describe(false)).await?;
-        match response.standing() {
-            Standing::Open => Ok(Some(Timestamp::from_millis(response.began))),
-            Standing::NotOpen => Ok(None),
-            Standing::Replaced => Err(QueueError::NotFound),
+        let response = self
+            .send(stream, queue, Command::describe(Detail::Counts))
+            .await?;
+        match response.status() {
+            Status::Open => Ok(Some(Timestamp::from_millis(response.began))),
+            Status::NotOpen => Ok(None),
+            Status::Replaced => Err(QueueError::NotFound),
         }
     }
 
@@ -146,25 +170,33 @@ impl Queues {
         stop.run_until_cancelled(self.open_all()).await;
     }
 
+    /// Opens new queues after each change of the catalog, and retries those that could not be opened.
     async fn open_all(&self) {
         let mut versions = self.catalog.subscribe();
         let mut open = HashSet::new();
         loop {
             versions.mark_unchanged();
             let snapshot = self.catalog.snapshot();
-            let keys = snapshot.queues().map(|(it, queue)| Identity::of(it, queue));
-            let keys: HashSet<_> = keys.collect();
-            open.retain(|it| keys.contains(it));
-            let new = snapshot.queues();
-            let openings: Vec<_> = new
+            let listed: HashSet<_> = snapshot
+                .queues()
+                .map(|(stream, queue)| Identity::of(stream, queue))
+                .collect();
+            open.retain(|identity| listed.contains(identity));
+
+            let attempts: Vec<_> = snapshot
+                .queues()
                 .filter(|(stream, queue)| !open.contains(&Identity::of(stream, queue)))
                 .map(|(stream, queue)| self.try_open(stream, queue))
                 .collect();
-            let openings = stream::iter(openings).buffer_unordered(CONCURRENT_QUEUES);
-            open.extend(openings.collect::<Vec<_>>().await.into_iter().flatten());
+            let opened: Vec<_> = stream::iter(attempts)
+                .buffer_unordered(CONCURRENT_QUEUES)
+                .collect()
+                .await;
+            open.extend(opened.into_iter().flatten());
             drop(snapshot);
+
             sleep(ROUND_INTERVAL_MIN).await;
-            let changed = if open.len() == keys.len() {
+            let changed = if open.len() == listed.len() {
                 versions.changed().await
             } else {
                 let changed = timeout(RETRY_INTERVAL, versions.changed()).await;
@@ -177,9 +209,12 @@ impl Queues {
     }
 
     async fn try_open(&self, stream: &Stream, queue: &Queue) -> Option<Identity> {
-        let opened = self.open(stream, queue).await;
-        let opened =
-            opened.inspect_err(|failure| debug!(queue = %queue.name, %failure, "queue not opened"));
-        opened.ok().map(|_| Identity::of(stream, queue))
+        match self.open(stream, queue).await {
+            Ok(_) => Some(Identity::of(stream, queue)),
+            Err(failure) => {
+                debug!(queue = %queue.name, %failure, "queue not opened");
+                None
+            }
+        }
     }
 }

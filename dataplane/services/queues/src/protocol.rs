@@ -5,11 +5,15 @@
 use anabranch_domain::catalog::{Queue, Stream};
 use prost::{Enumeration, Message, Oneof};
 
+use crate::path::Path;
+
 /// The `operation` of each `StateRequest`.
 pub const OPERATION: &str = "Queue";
-/// A shard that has lost records was down for longer than this. See [`Offer::checked_end`].
+/// The longest gap between two arrivals after which a cursor advances without a check. A shard that has lost records was
+/// down for longer. See [`Watermark::checked_end`].
 pub const UNCHECKED_GAP_MAX_MS: u64 = 500;
 
+/// An identifier of 128 bits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Message)]
 pub struct Id {
     #[prost(fixed64, tag = 1)]
@@ -67,7 +71,7 @@ pub struct Cursor {
     /// The shard is known to have the records before this ordinal. At least `next`.
     #[prost(uint64, tag = 2)]
     pub end: u64,
-    /// The record before `end` has not arrived later.
+    /// The record before `end` arrived at this time or earlier.
     #[prost(uint64, tag = 3)]
     pub arrival: u64,
     /// The number of rewinds. After one, an ordinal may belong to another record.
@@ -101,9 +105,10 @@ pub struct Request {
 pub enum Command {
     #[prost(message, tag = 2)]
     Open(Open),
-    /// Changes nothing. If true, the response has all cursors.
-    #[prost(bool, tag = 3)]
-    Describe(bool),
+    /// Changes nothing. See [`Command::describe`].
+    #[prost(enumeration = "Detail", tag = 3)]
+    Describe(i32),
+    /// Deletes the state of the queue.
     #[prost(message, tag = 4)]
     Remove(()),
     #[prost(message, tag = 5)]
@@ -121,8 +126,35 @@ pub enum Command {
     Retain(Retain),
 }
 
+impl Command {
+    /// Asks for the state of the queue.
+    pub fn describe(detail: Detail) -> Self {
+        Self::Describe(detail.into())
+    }
+
+    /// What a `Describe` asks for. `None` for other commands.
+    pub fn detail(&self) -> Option<Detail> {
+        match self {
+            Self::Describe(detail) => Some(Detail::try_from(*detail).unwrap_or(Detail::Cursors)),
+            _ => None,
+        }
+    }
+}
+
+/// How much the response to a `Describe` contains. Release 0.3 reads the value as a `bool`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
+#[repr(i32)]
+pub enum Detail {
+    /// Only what every response has.
+    Counts = 0,
+    /// Also the cursors of all shards.
+    Cursors = 1,
+}
+
+/// Creates the state of a queue, with its first cursors.
 #[derive(Clone, PartialEq, Message)]
 pub struct Open {
+    /// The time in the stream at which the queue begins.
     #[prost(uint64, tag = 1)]
     pub began: u64,
     /// When the queue or its stream was created, whichever is later. It orders incarnations.
@@ -135,28 +167,43 @@ pub struct Open {
 /// Puts visible records in flight.
 #[derive(Clone, PartialEq, Message)]
 pub struct Take {
+    /// Whether to take dead letters.
     #[prost(bool, tag = 1)]
     pub is_dead: bool,
     #[prost(uint32, tag = 2)]
     pub limit: u32,
+    /// The visibility timeout.
     #[prost(uint64, tag = 3)]
     pub visibility: u64,
     #[prost(uint32, optional, tag = 4)]
     pub max_receive_count: Option<u32>,
-    /// Random, and not zero.
+    /// Identifies this receive. It is random, and not zero.
     #[prost(fixed64, tag = 5)]
     pub token: u64,
+    /// The shards from which to take new records. The state does not read the shards itself.
     #[prost(message, repeated, tag = 6)]
-    pub offers: Vec<Offer>,
+    pub watermarks: Vec<Watermark>,
 }
 
-/// The high watermark of a shard.
+impl Take {
+    pub const fn path(&self) -> Path {
+        if self.is_dead {
+            Path::DeadLetter
+        } else {
+            Path::Normal
+        }
+    }
+}
+
+/// The high watermark of a shard, as a gateway has read it.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct Offer {
+pub struct Watermark {
     #[prost(uint32, tag = 1)]
     pub shard: u32,
+    /// The ordinal that the next record of the shard will get.
     #[prost(uint64, tag = 2)]
     pub end: u64,
+    /// When the last record arrived.
     #[prost(uint64, tag = 3)]
     pub arrival: u64,
     #[prost(bool, tag = 4)]
@@ -169,8 +216,8 @@ pub struct Offer {
     pub checked_end: u64,
 }
 
-impl Offer {
-    /// Whether the offer is known to continue the records that `cursor` has seen.
+impl Watermark {
+    /// Whether the watermark is known to continue the records that `cursor` has seen.
     pub const fn continues(&self, cursor: &Cursor) -> bool {
         cursor.end == 0
             || self.checked_end == cursor.end
@@ -185,16 +232,17 @@ pub struct Handle {
     pub shard: u32,
     #[prost(uint64, tag = 2)]
     pub ordinal: u64,
-    /// That of the `Take`.
+    /// The token of the `Take` that has delivered the record.
     #[prost(fixed64, tag = 3)]
     pub token: u64,
-    /// Tells the record from one that has its ordinal after a rewind.
+    /// Distinguishes the record from another record that has the same ordinal after a rewind.
     #[prost(uint64, tag = 4)]
     pub first_receive: u64,
     #[prost(bool, tag = 5)]
     pub is_dead: bool,
 }
 
+/// Ends or extends deliveries.
 #[derive(Clone, PartialEq, Message)]
 pub struct Settle {
     #[prost(message, repeated, tag = 1)]
@@ -207,7 +255,7 @@ pub struct Entry {
     pub handle: Handle,
     #[prost(enumeration = "Action", tag = 2)]
     pub action: i32,
-    /// For `SetVisibility` and `Release`.
+    /// For `SetVisibility` and `Release`: the time until the record is visible.
     #[prost(uint64, tag = 3)]
     pub visible_in: u64,
     /// For `Release`: the record itself is the cause, so the delivery counts as a receive.
@@ -225,6 +273,7 @@ pub enum Action {
     SetVisibility = 3,
 }
 
+/// The result of one [`Entry`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 #[repr(i32)]
 pub enum Outcome {
@@ -255,27 +304,28 @@ pub struct Rewind {
     pub end: u64,
 }
 
-/// Names the queues of the catalog. The state of another one is removed after a day. [`Request::queue`] is ignored.
+/// Names the queues of the catalog. The state of any other queue is removed after a day. [`Request::queue`] is ignored.
 #[derive(Clone, PartialEq, Message)]
 pub struct Retain {
     #[prost(message, repeated, tag = 1)]
     pub ids: Vec<Id>,
 }
 
+/// Whether the incarnation that a request names has a state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Enumeration)]
 #[repr(i32)]
-pub enum Standing {
+pub enum Status {
     NotOpen = 0,
     Open = 1,
     /// A later incarnation has the state.
     Replaced = 2,
 }
 
-/// Describes the queue after the command. Only `standing` is set unless the queue is open.
+/// Describes the queue after the command. Only `status` is set unless the queue is open.
 #[derive(Clone, PartialEq, Message)]
 pub struct Response {
-    #[prost(enumeration = "Standing", tag = 1)]
-    pub standing: i32,
+    #[prost(enumeration = "Status", tag = 1)]
+    pub status: i32,
     #[prost(uint64, tag = 2)]
     pub began: u64,
     #[prost(message, required, tag = 3)]
@@ -284,9 +334,10 @@ pub struct Response {
     pub dead: Counts,
     #[prost(uint64, tag = 5)]
     pub state_bytes: u64,
+    /// The number of records that have expired before their acknowledgement.
     #[prost(uint64, tag = 6)]
     pub expired: u64,
-    /// Those of the shards that the command concerns.
+    /// The cursors of the shards that the command concerns.
     #[prost(message, repeated, tag = 7)]
     pub cursors: Vec<ShardCursor>,
     #[prost(message, repeated, tag = 8)]
@@ -303,6 +354,15 @@ pub struct Response {
     /// When `expired` last grew.
     #[prost(uint64, optional, tag = 12)]
     pub last_expiry: Option<u64>,
+}
+
+impl Response {
+    pub const fn counts(&self, path: Path) -> Counts {
+        match path {
+            Path::Normal => self.normal,
+            Path::DeadLetter => self.dead,
+        }
+    }
 }
 
 /// The records before the cursors that are not acknowledged.
@@ -331,13 +391,14 @@ pub struct ShardCursor {
     pub first_normal: Option<u64>,
 }
 
+/// A record that a `Take` has put in flight.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Taken {
     #[prost(message, required, tag = 1)]
     pub handle: Handle,
     #[prost(uint32, tag = 2)]
     pub receive_count: u32,
-    /// That of the shard's cursor.
+    /// The epoch of the shard's cursor.
     #[prost(uint32, tag = 3)]
     pub epoch: u32,
 }

@@ -1,36 +1,38 @@
-//! Sends commands to the state of a queue.
+//! [`Queues`], the entry to this crate, and how it sends commands to the state of a queue.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_catalog::Catalog;
 use anabranch_domain::catalog::{Queue, Shard, Stream};
 use anabranch_domain::names::QUEUES_STREAM;
-use anabranch_domain::{QueueId, QueueUid};
+use anabranch_domain::{Backoff, QueueId, QueueUid};
 use anabranch_process::{Clock, Entropy};
 use anabranch_shard_api::{ReadError, ShardClient, StateClient, StateError, StateRequest};
+use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use crate::api::{Backlog, Path, QueueError, Settlement};
+use crate::api::{Backlog, QueueError, SettleEntry, Settlement};
 use crate::feed::Feed;
+use crate::path::Path;
 use crate::protocol::{
-    Action, Command, Entry, Identity, OPERATION, Outcome, Request, Response, Settle, Standing,
-    millis,
+    Action, Command, Entry, Identity, OPERATION, Outcome, Request, Response, Settle, Status, millis,
 };
-use crate::receipt::{Receipt, Rejection};
+use crate::receipt::Rejection;
 use crate::records::RecordCache;
 
-/// For a command with its retries. It covers an election.
+/// The time limit of a command with its retries. It is longer than an election.
 pub(crate) const TIME_LIMIT: Duration = Duration::from_secs(8);
 const SHARD_TIME_LIMIT: Duration = Duration::from_secs(10);
-/// Requests to the shards of one stream at a time.
+/// The most concurrent requests to the shards of one stream.
 pub(crate) const CONCURRENT_SHARDS: usize = 32;
 const BACKOFF: Duration = Duration::from_millis(20);
 const BACKOFF_MAX: Duration = Duration::from_millis(320);
+/// The most receives that may wait in one process.
 const CALLERS_MAX: usize = 20_000;
 
 /// The queues of an installation, as one process reaches them.
@@ -40,19 +42,23 @@ pub struct Queues {
     states: Arc<dyn StateClient>,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) entropy: Arc<dyn Entropy>,
+    /// One for each queue that has had a receive lately.
     pub(crate) feeds: Mutex<HashMap<Identity, Arc<Feed>>>,
-    pub(crate) backlogs: Mutex<HashMap<QueueUid, (Instant, Backlog)>>,
+    pub(crate) backlogs: Mutex<HashMap<QueueUid, CachedBacklog>>,
     pub(crate) records: RecordCache,
+    /// Each running receive holds one permit.
     pub(crate) callers: Semaphore,
     pub(crate) stopping: CancellationToken,
 }
 
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+/// A measurement that is reused for a moment.
+pub(crate) struct CachedBacklog {
+    pub backlog: Backlog,
+    pub measured_at: Instant,
 }
 
 /// Gives a request to a shard a deadline.
-pub(crate) async fn ask<T>(
+pub(crate) async fn with_deadline<T>(
     request: impl Future<Output = Result<T, ReadError>>,
 ) -> Result<T, QueueError> {
     let response = timeout(SHARD_TIME_LIMIT, request).await;
@@ -98,31 +104,18 @@ impl Queues {
         stream: &Stream,
         queue: &Queue,
         path: Path,
-        entries: &[(Receipt, Settlement)],
+        entries: &[SettleEntry],
     ) -> Result<Vec<Result<(), Rejection>>, QueueError> {
-        let checked = entries.iter().map(|(receipt, settlement)| {
-            if receipt.queue != queue.uid {
-                return Err(Rejection::OtherQueue);
-            }
-            if receipt.handle.is_dead != path.is_dead() {
-                return Err(Rejection::OtherPath);
-            }
-            let (action, visible_in) = match settlement {
-                Settlement::Acknowledge => (Action::Acknowledge, 0),
-                Settlement::Restore => (Action::Restore, 0),
-                Settlement::Visibility(time) => (Action::SetVisibility, millis(*time)),
-            };
-            Ok(Entry {
-                handle: receipt.handle,
-                action: action.into(),
-                visible_in,
-                is_counted: false,
-            })
+        let checked: Vec<_> = entries
+            .iter()
+            .map(|entry| check_entry(entry, queue, path))
+            .collect();
+        let command = Command::Settle(Settle {
+            entries: checked.iter().flatten().copied().collect(),
         });
-        let checked: Vec<_> = checked.collect();
-        let entries = checked.iter().flatten().copied().collect();
-        let command = Command::Settle(Settle { entries });
         let response = self.command(stream, queue, command).await?;
+
+        // The response has an outcome only for the entries that were sent.
         let mut outcomes = response.outcomes();
         let results = checked.into_iter().map(|entry| {
             entry.and_then(|_| match outcomes.next().unwrap_or_default() {
@@ -139,7 +132,7 @@ impl Queues {
     pub(crate) fn internal_stream(&self) -> Option<Arc<Stream>> {
         let snapshot = self.catalog.snapshot();
         let stream = snapshot.streams.get(QUEUES_STREAM);
-        stream.filter(|it| it.is_serving()).cloned()
+        stream.filter(|stream| stream.is_serving()).cloned()
     }
 
     /// Executes a command that may be repeated, and tells the waiting receives of this process what has changed.
@@ -149,14 +142,15 @@ impl Queues {
         queue: &Queue,
         command: Command,
     ) -> Result<Response, QueueError> {
-        let response = opened(self.send(stream, queue, command).await?)?;
-        let feed = lock(&self.feeds).get(&Identity::of(stream, queue)).cloned();
+        let response = require_open(self.send(stream, queue, command).await?)?;
+        let feed = self.feeds.lock().get(&Identity::of(stream, queue)).cloned();
         if let Some(feed) = feed {
             feed.change(|view| view.note_counts(&response, Instant::now()));
         }
         Ok(response)
     }
 
+    /// Sends a command to the state of `queue`. The response may say that the queue is not open.
     pub(crate) async fn send(
         &self,
         stream: &Stream,
@@ -180,8 +174,9 @@ impl Queues {
             operation: OPERATION.to_owned(),
             body: Request { queue, command }.encode_to_vec().into(),
         };
+
         let deadline = Instant::now() + TIME_LIMIT;
-        let mut pause = BACKOFF;
+        let mut backoff = Backoff::new(BACKOFF, BACKOFF_MAX);
         loop {
             let failure = match self.attempt(id, request.clone(), deadline).await {
                 Ok(response) => return Ok(response),
@@ -192,11 +187,11 @@ impl Queues {
                 StateError::OutcomeUnknown(_) => !may_repeat,
                 StateError::Failed(_) => true,
             };
+            let pause = backoff.next_delay();
             if is_final || Instant::now() + pause >= deadline {
                 return Err(failure);
             }
             sleep(pause).await;
-            pause = (pause * 2).min(BACKOFF_MAX);
         }
     }
 
@@ -207,27 +202,50 @@ impl Queues {
         deadline: Instant,
     ) -> Result<Response, StateError> {
         let Some(internal) = self.internal_stream() else {
+            // Without the internal stream, no queue is open. The default response says so.
             if self.catalog.is_current() {
                 return Ok(Response::default());
             }
             let text = "the catalog is not current".to_owned();
             return Err(StateError::Unavailable(text));
         };
-        let shard = state_shard(&internal, id);
-        let shard = shard.ok_or_else(|| StateError::Unavailable("it has no shard".to_owned()))?;
-        let response = timeout_at(deadline, self.states.execute(&internal, shard, request)).await;
-        let response =
-            response.map_err(|_| StateError::OutcomeUnknown("no response".to_owned()))??;
+        let shard = state_shard(&internal, id)
+            .ok_or_else(|| StateError::Unavailable("it has no shard".to_owned()))?;
+        let response = timeout_at(deadline, self.states.execute(&internal, shard, request))
+            .await
+            .map_err(|_| StateError::OutcomeUnknown("no response".to_owned()))??;
         Response::decode(response.body)
             .map_err(|error| StateError::Failed(format!("the response is invalid: {error}")))
     }
 }
 
+/// Converts an entry for the state, unless its receipt belongs to another queue or path.
+fn check_entry(entry: &SettleEntry, queue: &Queue, path: Path) -> Result<Entry, Rejection> {
+    let receipt = entry.receipt;
+    if receipt.queue != queue.uid {
+        return Err(Rejection::OtherQueue);
+    }
+    if receipt.handle.is_dead != path.is_dead() {
+        return Err(Rejection::OtherPath);
+    }
+    let (action, visible_in) = match entry.settlement {
+        Settlement::Acknowledge => (Action::Acknowledge, 0),
+        Settlement::Restore => (Action::Restore, 0),
+        Settlement::Visibility(time) => (Action::SetVisibility, millis(time)),
+    };
+    Ok(Entry {
+        handle: receipt.handle,
+        action: action.into(),
+        visible_in,
+        is_counted: false,
+    })
+}
+
 /// Fails unless the queue is open.
-pub(crate) fn opened(response: Response) -> Result<Response, QueueError> {
-    match response.standing() {
-        Standing::Open => Ok(response),
-        Standing::NotOpen => Err(not_open()),
-        Standing::Replaced => Err(QueueError::NotFound),
+pub(crate) fn require_open(response: Response) -> Result<Response, QueueError> {
+    match response.status() {
+        Status::Open => Ok(response),
+        Status::NotOpen => Err(not_open()),
+        Status::Replaced => Err(QueueError::NotFound),
     }
 }

@@ -15,9 +15,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{debug, warn};
 
 use crate::api::{Delivery, QueueError, Receive};
-use crate::feed::{Claim, Feed, TURN_RECORDS};
+use crate::feed::{Claim, Feed, SHARD_BATCH_RECORDS};
 use crate::protocol::{Action, Command, Entry, Handle, Rewind, Settle, Take, Taken, Trim, millis};
-use crate::queues::{Queues, ask, lock, opened};
+use crate::queues::{Queues, require_open, with_deadline};
 use crate::receipt::Receipt;
 use crate::records::{Found, Record};
 
@@ -35,7 +35,7 @@ enum Read {
     Damaged(ReadError),
 }
 
-/// One receive.
+/// One call of [`Queues::receive`].
 struct Call {
     queues: Arc<Queues>,
     feed: Arc<Feed>,
@@ -52,12 +52,15 @@ struct Undelivered {
 
 impl Drop for Undelivered {
     fn drop(&mut self) {
-        let handles = self.deliveries.iter().map(|it| it.receipt.handle);
+        let handles = self
+            .deliveries
+            .iter()
+            .map(|delivery| delivery.receipt.handle);
         self.call.release(handles, Duration::ZERO);
     }
 }
 
-/// Passes the watch over a feed to another waiting receive.
+/// Wakes another waiting receive when this one stops waiting, because the feed may have more records.
 struct WakeNext<'a>(&'a Notify);
 
 impl Drop for WakeNext<'_> {
@@ -74,8 +77,10 @@ impl Queues {
         queue: &Queue,
         receive: Receive,
     ) -> Result<Vec<Delivery>, QueueError> {
-        let permit = self.callers.try_acquire();
-        let _permit = permit.map_err(|_| QueueError::TooManyCallers)?;
+        let _permit = self
+            .callers
+            .try_acquire()
+            .map_err(|_| QueueError::TooManyCallers)?;
         let call = Arc::new(Call {
             queues: Arc::clone(self),
             feed: self.feed(stream, queue),
@@ -83,10 +88,11 @@ impl Queues {
             queue: queue.clone(),
             receive,
         });
+
         let deadline = Instant::now() + receive.wait;
         let mut failure = None;
         while let Some(claim) = call.claim(deadline).await? {
-            // A task goes on when the caller leaves, and then releases what it has taken.
+            // The task continues if the caller leaves, and then releases what it has taken.
             let taking = tokio::spawn(Arc::clone(&call).take(claim)).await;
             let stopped = |_| Err(QueueError::Unavailable("the server is stopping".to_owned()));
             match taking.unwrap_or_else(stopped) {
@@ -104,17 +110,20 @@ impl Queues {
                 break;
             }
         }
-        let failure = failure.or_else(|| lock(&call.feed.view).failure.clone());
-        let failure = failure.filter(|_| !self.stopping.is_cancelled());
-        failure.map_or(Ok(Vec::new()), Err)
+
+        match failure.or_else(|| call.feed.view.lock().failure.clone()) {
+            Some(failure) if !self.stopping.is_cancelled() => Err(failure),
+            _ => Ok(Vec::new()),
+        }
     }
 
     /// Undoes deliveries that have not reached their caller.
     pub fn give_back(self: &Arc<Self>, stream: &Arc<Stream>, queue: &Queue, receipts: &[Receipt]) {
-        let handles = receipts.iter().map(|it| it.handle);
+        let handles = receipts.iter().map(|receipt| receipt.handle);
         self.release(stream, queue, handles, Duration::ZERO);
     }
 
+    /// Makes records visible again after `pause`, without counting their delivery.
     fn release(
         self: &Arc<Self>,
         stream: &Arc<Stream>,
@@ -134,6 +143,7 @@ impl Queues {
         }
     }
 
+    /// Sends a command in the background.
     fn command_later(self: &Arc<Self>, stream: &Arc<Stream>, queue: &Queue, command: Command) {
         // A receive may be dropped together with the runtime.
         let Ok(runtime) = tokio::runtime::Handle::try_current() else {
@@ -159,7 +169,7 @@ impl Call {
         while !stopping.is_cancelled() {
             let now = Instant::now();
             let claimed = {
-                let mut view = lock(&self.feed.view);
+                let mut view = self.feed.view.lock();
                 if matches!(view.failure, Some(QueueError::NotFound)) {
                     return Err(QueueError::NotFound);
                 }
@@ -168,7 +178,7 @@ impl Call {
             let until = match claimed {
                 Ok(claim) => return Ok(Some(claim)),
                 Err(_) if now >= deadline => break,
-                Err(retry_at) => retry_at.map_or(deadline, |it| it.min(deadline)),
+                Err(retry_at) => retry_at.map_or(deadline, |time| time.min(deadline)),
             };
             let woken = timeout_at(until, wake.0.notified());
             stopping.run_until_cancelled(woken).await;
@@ -176,27 +186,29 @@ impl Call {
         Ok(None)
     }
 
+    /// Asks the state for the claimed records, and reads those that it has put in flight.
     async fn take(self: Arc<Self>, claim: Claim) -> Result<Undelivered, QueueError> {
-        let mut token = [0; 8];
-        self.queues.entropy.fill(&mut token);
-        let token = u64::from_be_bytes(token).max(1);
+        let mut random = [0; 8];
+        self.queues.entropy.fill(&mut random);
+        let token = u64::from_be_bytes(random).max(1);
         let attributes = self.attributes();
-        let default = Duration::from_secs(attributes.visibility_timeout_secs.into());
+        let default_visibility = Duration::from_secs(attributes.visibility_timeout_secs.into());
         let take = Command::Take(Take {
             is_dead: self.receive.path.is_dead(),
             limit: self.receive.limit,
-            visibility: millis(self.receive.visibility.unwrap_or(default)),
+            visibility: millis(self.receive.visibility.unwrap_or(default_visibility)),
             max_receive_count: attributes.max_receive_count,
             token,
-            offers: claim.offers(),
+            watermarks: claim.watermarks(),
         });
-        let response = self.queues.send(&self.stream, &self.queue, take).await;
-        if matches!(response, Err(StateError::OutcomeUnknown(_))) {
+
+        let sent = self.queues.send(&self.stream, &self.queue, take).await;
+        if matches!(sent, Err(StateError::OutcomeUnknown(_))) {
             let abandon = Command::Abandon(token);
             self.queues
                 .command_later(&self.stream, &self.queue, abandon);
         }
-        let response = response.map_err(QueueError::from).and_then(opened);
+        let response = sent.map_err(QueueError::from).and_then(require_open);
         self.feed
             .change(|view| view.finish(claim, response.as_ref().ok(), Instant::now()));
         self.read(&response?.taken).await
@@ -205,11 +217,14 @@ impl Call {
     /// The settings may have changed while the receive waited.
     fn attributes(&self) -> QueueAttributes {
         let snapshot = self.queues.catalog.snapshot();
-        let queue = snapshot.queue(self.queue.id).map_or(&self.queue, |it| it.1);
+        let queue = snapshot
+            .queue(self.queue.id)
+            .map_or(&self.queue, |(_, current)| current);
         queue.attributes
     }
 
-    /// Fails only if no record can be delivered, and never because of a damaged record.
+    /// Reads the taken records, and releases those that the caller does not get. Fails only if no record can be delivered,
+    /// and never because of a damaged record.
     async fn read(self: Arc<Self>, all: &[Taken]) -> Result<Undelivered, QueueError> {
         let mut deliveries = Vec::with_capacity(all.len());
         let mut bytes = 0;
@@ -234,7 +249,10 @@ impl Call {
                 Ok(Read::Delivery(delivery)) => {
                     bytes += delivery.data.len();
                     if bytes > self.receive.bytes_max && !deliveries.is_empty() {
-                        self.release(all[position..].iter().map(|it| it.handle), Duration::ZERO);
+                        self.release(
+                            all[position..].iter().map(|excess| excess.handle),
+                            Duration::ZERO,
+                        );
                         break;
                     }
                     deliveries.push(delivery);
@@ -243,13 +261,14 @@ impl Call {
                     // A missing key may concern one record only.
                     if !matches!(error, QueueError::Failed(_)) {
                         failed_shards.insert(shard);
-                        self.feed.change(|view| view.withdraw(shard));
+                        self.feed.change(|view| view.clear_watermark(shard));
                     }
                     unreadable.push(taken.handle);
                     failure = Some(error);
                 }
             }
         }
+
         self.release(unreadable.into_iter(), UNREADABLE_PAUSE);
         self.count_attempts(&damaged).await;
         match failure {
@@ -261,14 +280,15 @@ impl Call {
         }
     }
 
-    /// Releases damaged records with their attempts counted, so that they become dead letters like other records that always fail.
+    /// Releases damaged records with their attempts counted, so that they become dead letters like other records that
+    /// always fail.
     ///
     /// Waits for the state. Otherwise a receive with a visibility timeout of zero could take the records again at once.
     async fn count_attempts(&self, damaged: &[Taken]) {
         if damaged.is_empty() {
             return;
         }
-        let entries = damaged.iter().map(|taken| {
+        let releases = damaged.iter().map(|taken| {
             let pause = Duration::from_secs(taken.receive_count.into());
             Entry {
                 handle: taken.handle,
@@ -277,8 +297,9 @@ impl Call {
                 is_counted: true,
             }
         });
-        let entries = entries.collect();
-        let command = Command::Settle(Settle { entries });
+        let command = Command::Settle(Settle {
+            entries: releases.collect(),
+        });
         if let Err(failure) = self
             .queues
             .command(&self.stream, &self.queue, command)
@@ -288,13 +309,17 @@ impl Call {
         }
     }
 
+    /// Reads one record. If its shard no longer has the record, tells the state so. `remaining` begins with `taken`.
     async fn read_one(&self, taken: &Taken, remaining: &[Taken]) -> Result<Read, QueueError> {
         let queues = &self.queues;
         let index = taken.handle.shard;
         let snapshot = queues.catalog.snapshot();
-        let stream = snapshot.streams.get(&self.stream.name);
-        let stream = stream.filter(|it| it.uid == self.stream.uid);
-        let stream = stream.ok_or(QueueError::NotFound)?;
+        let stream = snapshot
+            .streams
+            .get(&self.stream.name)
+            .filter(|stream| stream.uid == self.stream.uid)
+            .ok_or(QueueError::NotFound)?;
+
         let trim = |first| {
             Command::Trim(Trim {
                 shard: index,
@@ -302,11 +327,18 @@ impl Call {
             })
         };
         let shard = ShardId::new(index).ok();
-        let command = match shard.and_then(|it| stream.shards.get(&it)) {
+        let command = match shard.and_then(|id| stream.shards.get(&id)) {
             Some(shard) => {
-                let source = (self.queue.uid.to_bits(), &**stream, &**shard);
                 let ahead = read_ahead(taken, remaining);
-                match ask(queues.records.get(&*queues.shards, source, taken, ahead)).await? {
+                let read = queues.records.get(
+                    &*queues.shards,
+                    self.queue.uid,
+                    stream,
+                    shard,
+                    taken,
+                    ahead,
+                );
+                match with_deadline(read).await? {
                     Found::Record(record) => {
                         return Ok(Read::Delivery(self.delivery(shard.uid, taken, record)));
                     }
@@ -326,23 +358,17 @@ impl Call {
             }
         };
         queues.command(stream, &self.queue, command).await?;
-        self.feed.change(|view| view.withdraw(index));
+        self.feed.change(|view| view.clear_watermark(index));
         Ok(Read::Gone)
     }
 
     fn delivery(&self, shard: ShardUid, taken: &Taken, record: Record) -> Delivery {
         let queue = self.queue.uid;
         let handle = taken.handle;
-        // A data directory that was restored by copying uses ordinals again, but for records that arrive later.
-        let shard = shard.to_bits() ^ u128::from(record.arrival.as_millis());
         let key = record.partition_key.as_deref().map(String::from_utf8_lossy);
         Delivery {
             receipt: Receipt { queue, handle },
-            record_id: format!(
-                "{:016x}{:016x}",
-                (shard >> 64) ^ (shard & u128::from(u64::MAX)),
-                handle.ordinal
-            ),
+            record_id: record_id(shard, handle.ordinal, record.arrival),
             partition_key: key.map(std::borrow::Cow::into_owned),
             data: record.data,
             arrival: record.arrival,
@@ -358,13 +384,24 @@ impl Call {
     }
 }
 
-/// How many records to read from `taken` on. The neighbours of single returned records are probably acknowledged.
+/// The ID includes the arrival time, because a data directory that was restored by copying uses ordinals again, for records
+/// that arrive later.
+fn record_id(shard: ShardUid, ordinal: u64, arrival: Timestamp) -> String {
+    let bits = shard.to_bits() ^ u128::from(arrival.as_millis());
+    let folded = (bits >> 64) ^ (bits & u128::from(u64::MAX));
+    format!("{folded:016x}{ordinal:016x}")
+}
+
+/// How many records to read from `taken` on. A few redelivered records are read alone, because the records that follow them
+/// are probably acknowledged.
 fn read_ahead(taken: &Taken, remaining: &[Taken]) -> usize {
     let Handle { shard, ordinal, .. } = taken.handle;
     let following = remaining.iter().zip(ordinal..);
-    let run = following.take_while(|(it, at)| (it.handle.shard, it.handle.ordinal) == (shard, *at));
-    match run.count() {
+    let consecutive = following.take_while(|(next, expected)| {
+        next.handle.shard == shard && next.handle.ordinal == *expected
+    });
+    match consecutive.count() {
         count @ ..5 if taken.receive_count > 1 => count,
-        _ => usize::try_from(TURN_RECORDS).unwrap_or(usize::MAX),
+        _ => usize::try_from(SHARD_BATCH_RECORDS).unwrap_or(usize::MAX),
     }
 }

@@ -3,17 +3,17 @@
 //! A log entry has up to 500 records, and a receive takes ten. So a read goes ahead, and the following receives share it.
 
 use std::collections::{HashMap, VecDeque};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use anabranch_domain::catalog::{Shard, Stream};
-use anabranch_domain::{ShardUid, Timestamp};
+use anabranch_domain::{QueueUid, ShardUid, Timestamp};
 use anabranch_shard_api::{ReadBatch, ReadError, ReadFrom, ReadLimits, Reader, ShardClient};
 use bytes::Bytes;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::protocol::Taken;
-use crate::queues::lock;
 
 const BLOCK_BYTES_MAX: usize = 1 << 20;
 const CACHE_BYTES_MAX: usize = 16 << 20;
@@ -28,6 +28,7 @@ pub(crate) struct Record {
     pub(crate) arrival: Timestamp,
 }
 
+/// What a shard has at an ordinal.
 pub(crate) enum Found {
     Record(Record),
     /// The shard now begins with this ordinal.
@@ -45,14 +46,15 @@ pub(crate) enum Found {
 /// The log that an ordinal refers to. Each queue counts its own epochs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Source {
-    queue: u128,
+    queue: QueueUid,
     shard: ShardUid,
     epoch: u32,
 }
 
-/// Records that follow each other.
+/// Consecutive records of one read.
 struct Block {
     source: Source,
+    /// The ordinal of the first record.
     first: u64,
     records: Vec<Record>,
     bytes: usize,
@@ -61,6 +63,7 @@ struct Block {
 
 #[derive(Default)]
 pub(crate) struct RecordCache {
+    /// The newest block is first.
     blocks: Mutex<VecDeque<Block>>,
     /// Receives that miss the same block wait for one read.
     reads: Mutex<HashMap<ShardUid, Weak<tokio::sync::Mutex<()>>>>,
@@ -71,7 +74,9 @@ impl RecordCache {
     pub(crate) async fn get(
         &self,
         shards: &dyn ShardClient,
-        (queue, stream, shard): (u128, &Stream, &Shard),
+        queue: QueueUid,
+        stream: &Stream,
+        shard: &Shard,
         taken: &Taken,
         ahead: usize,
     ) -> Result<Found, ReadError> {
@@ -84,10 +89,13 @@ impl RecordCache {
         if let Some(record) = self.cached(source, ordinal) {
             return Ok(Found::Record(record));
         }
+
+        // Another receive may be reading the same block.
         let _reading = self.read_lock(shard.uid).lock_owned().await;
         if let Some(record) = self.cached(source, ordinal) {
             return Ok(Found::Record(record));
         }
+
         let read = |records_max| self.read(shards, stream, shard, source, ordinal, records_max);
         let found = match read(ahead).await {
             // A read fails as a whole, so the damage may be in a later record.
@@ -117,10 +125,11 @@ impl RecordCache {
         };
         let mut from = ReadFrom::Ordinal(ordinal);
         loop {
-            let batch = shards.read(stream, shard, from, limits, Reader::Search);
-            let batch = batch.await?;
-            let first = batch.records().next().transpose()?;
-            let first = first.map_or(batch.next.ordinal, |it| it.ordinal);
+            let batch = shards
+                .read(stream, shard, from, limits, Reader::Search)
+                .await?;
+            let first_record = batch.records().next().transpose()?;
+            let first = first_record.map_or(batch.next.ordinal, |record| record.ordinal);
             let end = batch.high_watermark.next_ordinal;
             if first > ordinal {
                 return Ok(Found::Expired { first });
@@ -137,12 +146,12 @@ impl RecordCache {
     }
 
     fn cached(&self, source: Source, ordinal: u64) -> Option<Record> {
-        let mut blocks = lock(&self.blocks);
-        let is_old = |it: &Block| it.read_at.elapsed() > BLOCK_AGE_MAX;
+        let mut blocks = self.blocks.lock();
+        let is_old = |block: &Block| block.read_at.elapsed() > BLOCK_AGE_MAX;
         while blocks.back().is_some_and(is_old) {
             blocks.pop_back();
         }
-        let mut of_source = blocks.iter().filter(|it| it.source == source);
+        let mut of_source = blocks.iter().filter(|block| block.source == source);
         of_source.find_map(|block| {
             let position = usize::try_from(ordinal.checked_sub(block.first)?).ok()?;
             block.records.get(position).cloned()
@@ -150,19 +159,19 @@ impl RecordCache {
     }
 
     fn read_lock(&self, shard: ShardUid) -> Arc<tokio::sync::Mutex<()>> {
-        let mut reads = lock(&self.reads);
+        let mut reads = self.reads.lock();
         reads
             .get(&shard)
             .and_then(Weak::upgrade)
             .unwrap_or_else(|| {
-                reads.retain(|_, it| it.strong_count() > 0);
+                reads.retain(|_, lock| lock.strong_count() > 0);
                 let new = Arc::default();
                 reads.insert(shard, Arc::downgrade(&new));
                 new
             })
     }
 
-    /// Keeps the records of `batch` from `first` on. Returns the first.
+    /// Caches the records of `batch`. Returns the record with the ordinal `first`, if the batch begins with it.
     fn insert(
         &self,
         source: Source,
@@ -177,24 +186,30 @@ impl RecordCache {
             }
             records.push(Record {
                 data: record.share(record.data),
-                partition_key: record.partition_key.map(|it| record.share(it.as_bytes())),
+                partition_key: record.partition_key.map(|key| record.share(key.as_bytes())),
                 arrival: record.arrival,
             });
         }
+
         let wanted = records.first().cloned();
         if records.len() > 1 {
-            let mut blocks = lock(&self.blocks);
+            let mut blocks = self.blocks.lock();
             blocks.push_front(Block {
                 source,
                 first,
                 records,
                 // A record keeps its whole entry in memory.
-                bytes: batch.slices().map(|it| it.entry.payload().len()).sum(),
+                bytes: batch
+                    .slices()
+                    .map(|slice| slice.entry.payload().len())
+                    .sum(),
                 read_at: Instant::now(),
             });
+
+            // Evicts the oldest blocks.
             let mut bytes = 0;
-            let fitting = blocks.iter().take(CACHE_BLOCKS_MAX).take_while(|it| {
-                bytes += it.bytes;
+            let fitting = blocks.iter().take(CACHE_BLOCKS_MAX).take_while(|block| {
+                bytes += block.bytes;
                 bytes <= CACHE_BYTES_MAX
             });
             let count = fitting.count();

@@ -16,26 +16,28 @@ use tracing::debug;
 
 use crate::api::QueueError;
 use crate::feed::{Feed, ShardView};
-use crate::offers::Observed;
-use crate::protocol::{Command, Cursor, Identity, Offer, Response};
-use crate::queues::{CONCURRENT_SHARDS, Queues, ask, lock, not_open, state_shard};
+use crate::protocol::{Command, Cursor, Detail, Identity, Response};
+use crate::queues::{CONCURRENT_SHARDS, Queues, not_open, state_shard, with_deadline};
+use crate::watermarks::{Observed, ShardEnd};
 
 /// A feed ends after this time without a receive.
 const IDLE_MAX: Duration = Duration::from_mins(1);
-/// A watcher then asks again, because the leader that it waits on may have been replaced.
+/// The longest wait on a log. The watcher then asks again, because the leader that it waits on may have been replaced.
 const WAIT_MAX: Duration = Duration::from_secs(15);
-/// The watchers then start again from the cursors of the state, which go back in a recovery from a lost majority.
+/// After this time, the watchers start again from the cursors of the state, which go back in a recovery from a lost majority.
 const CURSORS_AGE_MAX: Duration = Duration::from_mins(2);
 const RETRY_PAUSE: Duration = Duration::from_millis(250);
 /// Bounds the work for a catalog or a state that changes all the time.
 const ROUND_INTERVAL_MIN: Duration = Duration::from_millis(200);
 
+/// The tasks that keep one feed current.
 struct Watchers {
     queues: Arc<Queues>,
     feed: Arc<Feed>,
     /// Only for its identity. Shards are looked up in the catalog.
     stream: Arc<Stream>,
     queue: Queue,
+    /// Limits the concurrent requests to the shards.
     requests: Semaphore,
 }
 
@@ -43,7 +45,7 @@ impl Queues {
     /// The feed of a queue. Starts it if it does not run.
     pub(crate) fn feed(self: &Arc<Self>, stream: &Arc<Stream>, queue: &Queue) -> Arc<Feed> {
         let now = Instant::now();
-        let mut feeds = lock(&self.feeds);
+        let mut feeds = self.feeds.lock();
         let feed = feeds.entry(Identity::of(stream, queue)).or_insert_with(|| {
             let feed = Arc::new(Feed::new(now));
             let watchers = Arc::new(Watchers {
@@ -56,17 +58,20 @@ impl Queues {
             tokio::spawn(watchers.run_until_panic());
             feed
         });
-        lock(&feed.view).last_receive = now;
+        feed.view.lock().last_receive = now;
         Arc::clone(feed)
     }
 }
 
 impl Watchers {
-    /// After a panic, the next receive starts a new feed. This one would never show another record.
+    /// After a panic, the next receive starts a new feed. The old feed would never show another record.
     async fn run_until_panic(self: Arc<Self>) {
         let running = AssertUnwindSafe(Arc::clone(&self).run());
         if running.catch_unwind().await.is_err() {
-            lock(&self.queues.feeds).remove(&Identity::of(&self.stream, &self.queue));
+            self.queues
+                .feeds
+                .lock()
+                .remove(&Identity::of(&self.stream, &self.queue));
         }
     }
 
@@ -75,20 +80,23 @@ impl Watchers {
             biased;
             () = self.queues.stopping.cancelled() => {}
             () = self.until_idle() => return,
-            () = async { while timeout(CURSORS_AGE_MAX, self.follow_catalog()).await.is_err() {} } => {
+            () = self.watch_shards() => {
                 self.feed.change(|view| view.failure = Some(QueueError::NotFound));
             }
             () = self.watch_state() => {}
         }
-        lock(&self.queues.feeds).remove(&Identity::of(&self.stream, &self.queue));
+        self.queues
+            .feeds
+            .lock()
+            .remove(&Identity::of(&self.stream, &self.queue));
     }
 
     /// Removes the feed when it is idle. No receive waits that long.
     async fn until_idle(&self) {
         loop {
             let end = {
-                let mut feeds = lock(&self.queues.feeds);
-                let end = lock(&self.feed.view).last_receive + IDLE_MAX;
+                let mut feeds = self.queues.feeds.lock();
+                let end = self.feed.view.lock().last_receive + IDLE_MAX;
                 if end <= Instant::now() {
                     feeds.remove(&Identity::of(&self.stream, &self.queue));
                     return;
@@ -107,39 +115,54 @@ impl Watchers {
         is_same.then(|| Arc::clone(stream))
     }
 
-    /// Opens the queue if it is not open.
-    async fn describe(&self, with_cursors: bool) -> Result<Response, QueueError> {
-        let described = async {
-            let stream = self.current_stream().ok_or(QueueError::NotFound)?;
-            let describe = || {
-                let command = Command::Describe(with_cursors);
-                self.queues.command(&stream, &self.queue, command)
-            };
-            match describe().await {
-                Err(failure @ QueueError::NotOpen(_)) => {
-                    lock(&self.feed.view).failure.get_or_insert(failure);
-                    self.queues.open(&stream, &self.queue).await?;
-                    describe().await
-                }
-                described => described,
-            }
-        };
-        let described = described.await;
+    /// Asks for the state of the queue, and tells the waiting receives whether that has failed.
+    async fn describe(&self, detail: Detail) -> Result<Response, QueueError> {
+        let described = self.describe_or_open(detail).await;
         let failure = described.as_ref().err().cloned();
         self.feed.change(|view| view.failure = failure);
         described
     }
 
+    async fn describe_or_open(&self, detail: Detail) -> Result<Response, QueueError> {
+        let stream = self.current_stream().ok_or(QueueError::NotFound)?;
+        let describe = || {
+            self.queues
+                .command(&stream, &self.queue, Command::describe(detail))
+        };
+        match describe().await {
+            Err(failure @ QueueError::NotOpen(_)) => {
+                self.feed.view.lock().failure.get_or_insert(failure);
+                self.queues.open(&stream, &self.queue).await?;
+                describe().await
+            }
+            described => described,
+        }
+    }
+
+    /// Watches the shards, and starts again at intervals. Returns when the queue is deleted.
+    async fn watch_shards(self: &Arc<Self>) {
+        while timeout(CURSORS_AGE_MAX, self.follow_catalog())
+            .await
+            .is_err()
+        {}
+    }
+
     /// Starts a watcher for each shard that may have new records. Returns when the queue is deleted.
     async fn follow_catalog(self: &Arc<Self>) {
         let cursors: BTreeMap<_, _> = loop {
-            match self.describe(true).await {
-                Ok(it) => break it.cursors.iter().map(|it| (it.shard, it.cursor)).collect(),
+            match self.describe(Detail::Cursors).await {
+                Ok(state) => {
+                    let reported = state.cursors.iter();
+                    break reported
+                        .map(|progress| (progress.shard, progress.cursor))
+                        .collect();
+                }
                 Err(QueueError::NotFound) => return,
                 Err(_) => sleep(RETRY_PAUSE).await,
             }
         };
-        lock(&self.feed.view).forget_shards();
+        self.feed.view.lock().forget_shards();
+
         let mut versions = self.queues.catalog.subscribe();
         let mut tasks = JoinSet::new();
         while let Some(stream) = self.current_stream() {
@@ -159,7 +182,7 @@ impl Watchers {
         cursors: &BTreeMap<u32, Cursor>,
         tasks: &mut JoinSet<()>,
     ) {
-        let mut view = lock(&self.feed.view);
+        let mut view = self.feed.view.lock();
         for shard in stream.shards.values() {
             let index = shard.id.index();
             if shard.status == ShardStatus::Creating || view.shards.contains_key(&index) {
@@ -173,19 +196,19 @@ impl Watchers {
             }
         }
         view.shards.retain(|index, _| {
-            ShardId::new(*index).is_ok_and(|it| stream.shards.contains_key(&it))
+            ShardId::new(*index).is_ok_and(|id| stream.shards.contains_key(&id))
         });
     }
 
-    /// Learns of records that return because of a call to another gateway.
+    /// Learns of records that become visible again because of a call to another gateway.
     async fn watch_state(&self) {
         loop {
             sleep(ROUND_INTERVAL_MIN).await;
             let round = async {
                 let internal = self.queues.internal_stream().ok_or_else(not_open)?;
                 let shard = state_shard(&internal, self.queue.id).ok_or_else(not_open)?;
-                let end = ask(self.queues.shards.high_watermark(&internal, shard)).await;
-                self.describe(false).await?;
+                let end = with_deadline(self.queues.shards.high_watermark(&internal, shard)).await;
+                self.describe(Detail::Counts).await?;
                 self.wait_past(&internal, shard, end?.end_index).await;
                 Ok::<_, QueueError>(())
             };
@@ -203,15 +226,18 @@ impl Watchers {
         waiting.await;
     }
 
-    /// Offers the records of a shard until its last one is delivered, or until it leaves the catalog.
+    /// Keeps the watermark of a shard current, until its last record is delivered or the shard leaves the catalog.
     async fn watch_shard(self: Arc<Self>, id: ShardId, changed: Arc<Notify>) {
         let index = id.index();
         let mut last_end = None;
         while let Some(stream) = self.current_stream()
             && let Some(shard) = stream.shards.get(&id)
-            && let Some(cursor) = self.with_shard(index, |it| it.cursor)
+            && let Some(cursor) = self.with_shard(index, |view| view.cursor)
         {
-            let (offer, end_index) = match self.observe(&stream, shard, cursor).await {
+            let ShardEnd {
+                watermark,
+                end_index,
+            } = match self.observe(&stream, shard, cursor).await {
                 Ok(observed) => observed,
                 Err(failure) => {
                     debug!(queue = %self.queue.name, shard = %id, %failure, "shard not watched");
@@ -219,28 +245,33 @@ impl Watchers {
                     continue;
                 }
             };
-            self.feed.change(|view| view.offer(offer));
-            // The shard is not asked again while the offer has records, and a closed one never.
-            let is_used = |it: &ShardView| it.unclaimed() == 0 && !offer.is_closed;
-            self.until(index, &changed, |it| !it.has_offer() || is_used(it))
+            self.feed.change(|view| view.set_watermark(watermark));
+
+            // The shard is not asked again while the watermark has unclaimed records. A closed shard is asked again only if
+            // its watermark is cleared.
+            let is_cleared = |view: &ShardView| !view.has_watermark();
+            let is_used_up = |view: &ShardView| view.unclaimed() == 0 && !watermark.is_closed;
+            self.until(index, &changed, |view| is_cleared(view) || is_used_up(view))
                 .await;
+
             if last_end.replace(end_index) == Some(end_index) {
-                // A wait may return at once.
-                let withdrawn = self.until(index, &changed, |it| !it.has_offer());
-                let _ = timeout(RETRY_PAUSE / 10, withdrawn).await;
+                // The last wait has ended although the log has not grown. The pause prevents a busy loop.
+                let cleared = self.until(index, &changed, is_cleared);
+                let _ = timeout(RETRY_PAUSE / 10, cleared).await;
             }
             tokio::select! {
                 biased;
-                () = self.until(index, &changed, |it| !it.has_offer()) => {}
+                () = self.until(index, &changed, is_cleared) => {}
                 () = self.wait_past(&stream, shard, end_index) => {}
             }
         }
     }
 
     fn with_shard<T>(&self, index: u32, read: impl FnOnce(&ShardView) -> T) -> Option<T> {
-        lock(&self.feed.view).shards.get(&index).map(read)
+        self.feed.view.lock().shards.get(&index).map(read)
     }
 
+    /// Waits until the view of a shard fulfils `holds`, or is removed.
     async fn until(&self, index: u32, changed: &Notify, holds: impl Fn(&ShardView) -> bool) {
         while self.with_shard(index, &holds) == Some(false) {
             // Nobody wakes the watcher of a shard that has expired.
@@ -248,25 +279,27 @@ impl Watchers {
         }
     }
 
-    /// Returns the offer of a shard, and the end of its log.
+    /// Reads the end of a shard. Fails after a rewind, so that the caller starts again with the new cursor.
     async fn observe(
         &self,
         stream: &Stream,
         shard: &Shard,
         cursor: Cursor,
-    ) -> Result<(Offer, u64), QueueError> {
+    ) -> Result<ShardEnd, QueueError> {
         let _permit = self.requests.acquire().await;
         match self
             .queues
             .observe(stream, &self.queue, shard, cursor)
             .await?
         {
-            Observed::Offer { offer, end_index } => Ok((offer, end_index)),
+            Observed::End(end) => Ok(end),
             Observed::Rewound(cursor) => {
                 let index = shard.id.index();
                 self.feed.change(|view| {
-                    view.withdraw(index);
-                    view.shards.entry(index).and_modify(|it| it.cursor = cursor);
+                    view.clear_watermark(index);
+                    view.shards
+                        .entry(index)
+                        .and_modify(|known| known.cursor = cursor);
                 });
                 Err(QueueError::Unavailable("the cursor was rewound".to_owned()))
             }

@@ -1,4 +1,4 @@
-//! Asks a shard for its end, and checks that it still has the records that a cursor has seen.
+//! Reads the high watermark of a shard, and checks that the shard still has the records that a cursor has seen.
 
 use std::time::Duration;
 
@@ -8,20 +8,25 @@ use anabranch_shard_api::{ReadFrom, ReadLimits, Reader};
 use tracing::warn;
 
 use crate::api::QueueError;
-use crate::protocol::{Command, Cursor, Offer, Rewind};
-use crate::queues::{Queues, ask};
+use crate::protocol::{Command, Cursor, Rewind, Watermark};
+use crate::queues::{Queues, with_deadline};
+
+/// The end of a shard.
+pub(crate) struct ShardEnd {
+    pub watermark: Watermark,
+    /// The end of the log, for waiting until the log grows.
+    pub end_index: u64,
+}
 
 pub(crate) enum Observed {
-    Offer {
-        offer: Offer,
-        end_index: u64,
-    },
-    /// The shard has lost records. This is the cursor now.
+    End(ShardEnd),
+    /// The shard has lost records, and the state has moved its cursor back to this one.
     Rewound(Cursor),
 }
 
 impl Queues {
-    /// `cursor` must be from before this call.
+    /// Reads the end of `shard`, and rewinds the queue if the shard has lost records. `cursor` must have been read before
+    /// this call.
     pub(crate) async fn observe(
         &self,
         stream: &Stream,
@@ -29,15 +34,15 @@ impl Queues {
         shard: &Shard,
         cursor: Cursor,
     ) -> Result<Observed, QueueError> {
-        let end = ask(self.shards.high_watermark(stream, shard)).await?;
-        let mut offer = Offer {
+        let end = with_deadline(self.shards.high_watermark(stream, shard)).await?;
+        let mut watermark = Watermark {
             shard: shard.id.index(),
             end: end.next_ordinal,
             arrival: end.last_arrival.as_millis(),
             is_closed: end.phase == ShardPhase::Closed,
             checked_end: 0,
         };
-        if offer.end < cursor.end || !offer.continues(&cursor) {
+        if watermark.end < cursor.end || !watermark.continues(&cursor) {
             let lost_from = match self.lost_from(stream, shard, cursor).await {
                 // A damaged record at the cursor is no sign of a loss, and must not block the records after it.
                 Err(QueueError::Failed(_)) => None,
@@ -45,21 +50,25 @@ impl Queues {
             };
             if let Some(end) = lost_from {
                 warn!(queue = %queue.name, shard = %shard.id, end, "shard has lost records, rewinding the queue");
-                let shard = offer.shard;
-                let epoch = cursor.epoch;
-                let rewind = Command::Rewind(Rewind { shard, epoch, end });
+                let rewind = Command::Rewind(Rewind {
+                    shard: watermark.shard,
+                    epoch: cursor.epoch,
+                    end,
+                });
                 let cursors = self.command(stream, queue, rewind).await?.cursors;
                 return Ok(Observed::Rewound(
-                    cursors.first().map_or(cursor, |it| it.cursor),
+                    cursors.first().map_or(cursor, |reported| reported.cursor),
                 ));
             }
-            offer.checked_end = cursor.end;
+            watermark.checked_end = cursor.end;
         }
-        let end_index = end.end_index;
-        Ok(Observed::Offer { offer, end_index })
+        Ok(Observed::End(ShardEnd {
+            watermark,
+            end_index: end.end_index,
+        }))
     }
 
-    /// The first of the records before `cursor.end` that the shard has lost.
+    /// The first of the records before `cursor.end` that the shard has lost. `None` if the shard has them all.
     async fn lost_from(
         &self,
         stream: &Stream,
@@ -69,21 +78,27 @@ impl Queues {
         let shards = &self.shards;
         let known = Timestamp::from_millis(cursor.arrival);
         let later = ReadFrom::Timestamp(known.plus(Duration::from_millis(1)));
-        let first_later = ask(shards.locate(stream, shard, later)).await?.ordinal;
+        // The cursor has seen no record that arrived later than `known`. If one has an ordinal before its end, it is a new one.
+        let first_later = with_deadline(shards.locate(stream, shard, later))
+            .await?
+            .ordinal;
         if first_later >= cursor.end {
             return Ok(None);
         }
-        // A replica that lags, or a corrected clock, looks the same so far. A needless rewind delivers acknowledged records.
+
+        // A replica that lags, or a corrected clock, gives the same result. A needless rewind would deliver acknowledged
+        // records again, so the last record that the cursor has seen decides.
         let one = ReadLimits {
             records_max: 1,
             bytes_max: 1,
         };
         let last = ReadFrom::Ordinal(cursor.end - 1);
-        let batch = ask(shards.read(stream, shard, last, one, Reader::Search)).await?;
+        let batch = with_deadline(shards.read(stream, shard, last, one, Reader::Search)).await?;
         if batch.may_be_behind {
             let text = "the shard has no leader".to_owned();
             return Err(QueueError::Unavailable(text));
         }
+
         let end = batch.high_watermark;
         let is_replaced = |arrival: Timestamp| arrival > known && arrival <= end.last_arrival;
         let is_lost =

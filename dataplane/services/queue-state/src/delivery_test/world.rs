@@ -22,11 +22,12 @@ use anabranch_domain::{
 use anabranch_process::{Clock, Entropy};
 use anabranch_queues::protocol::Request;
 use anabranch_queues::{
-    Backlog, Delivery, Path, QueueError, QueueMetrics, QueueMonitor, Queues, Receive, Settlement,
+    Backlog, Delivery, Path, QueueError, QueueMetrics, QueueMonitor, Queues, Receive, SettleEntry,
+    Settlement,
 };
 use anabranch_shard_api::{
-    AppendError, AppendResult, CallAttempt, Freshness, Put, PutPart, ReadBatch, ReadError,
-    ReadFrom, ReadLimits, Reader, ReplicaSelector, Resume, ServerProblem, ShardClient, StateClient,
+    AppendError, AppendResult, CallAttempt, Put, PutPart, ReadBatch, ReadError, ReadFrom,
+    ReadLimits, ReadMode, Reader, ReplicaSelector, Resume, ServerProblem, ShardClient, StateClient,
     StateError, StateRequest, StateResponse, Unread,
 };
 use anabranch_state::{Restore as _, StateMachine, Values};
@@ -318,7 +319,10 @@ impl World {
     /// A late settlement may be rejected, as that of a real worker.
     pub(super) async fn settle(&self, path: Path, delivery: &Delivery, settlement: Settlement) {
         let (stream, queue) = self.find(QUEUE);
-        let entries = [(delivery.receipt, settlement)];
+        let entries = [SettleEntry {
+            receipt: delivery.receipt,
+            settlement,
+        }];
         let settled = self.queues.settle(&stream, &queue, path, &entries).await;
         settled.expect("the state is available");
     }
@@ -484,7 +488,7 @@ impl ShardClient for Cluster {
         _: &Shard,
         _: ReadFrom,
         _: ReadLimits,
-        _: (Reader, Freshness),
+        _: ReadMode,
     ) -> Result<ReadBatch, ReadError> {
         unreachable!("not used by queues")
     }

@@ -1,6 +1,6 @@
 //! The log of an internal shard, as this crate uses it.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use anabranch_domain::{Record, Timestamp};
 use anabranch_shard::ShardHandle;
@@ -8,13 +8,14 @@ use anabranch_shard_api::{
     Append, AppendError, ReadBatch, ReadError, ReadFrom, ReadLimits, StateError,
 };
 use anabranch_store::entry::RecordKey;
+use parking_lot::Mutex;
 
 use crate::record::Stored;
 
 /// The size of one read, in bytes.
 const READ_BYTES_MAX: usize = 4 << 20;
 
-/// An append-only log with one leader. Shards implement it, and the tests.
+/// An append-only log with one leader. [`ShardLog`] implements it for a shard, and tests have one in memory.
 #[tonic::async_trait]
 pub trait StateLog: Send + Sync + 'static {
     /// Fails with `NotLeader` if another replica is known to lead.
@@ -33,7 +34,7 @@ pub trait StateLog: Send + Sync + 'static {
     /// Returns the ordinal of the next record, after a majority has confirmed that this replica leads.
     async fn confirm(&self) -> Result<u64, ReadError>;
 
-    /// Whether requests may block a thread. Simulations run everything on one.
+    /// Whether requests may block a thread. Simulations run everything on one thread.
     fn may_block(&self) -> bool {
         true
     }
@@ -55,13 +56,7 @@ impl ShardLog {
 
     /// Sets the key that encrypts new records. `None` if the internal stream is not encrypted.
     pub fn set_encryption_key(&self, key: Option<Arc<RecordKey>>) {
-        *self.encryption_key() = key;
-    }
-
-    fn encryption_key(&self) -> MutexGuard<'_, Option<Arc<RecordKey>>> {
-        self.encryption_key
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        *self.encryption_key.lock() = key;
     }
 }
 
@@ -80,7 +75,7 @@ impl StateLog for ShardLog {
             records,
             token: None,
             call: None,
-            encryption_key: self.encryption_key().clone(),
+            encryption_key: self.encryption_key.lock().clone(),
         };
         let appended = self.shard.append_at(first_ordinal, append).await?;
         Ok(appended.arrival)

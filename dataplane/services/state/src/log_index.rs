@@ -13,13 +13,20 @@ const SPARE_BYTES: u64 = 4 << 20;
 
 #[derive(Debug, Default)]
 pub(crate) struct LogIndex {
-    /// The newest record of each key, by ordinal, with its size.
-    needed: BTreeMap<u64, (Bytes, u64)>,
+    /// The newest record of each key, by ordinal.
+    needed: BTreeMap<u64, NeededRecord>,
+    /// The ordinal of the newest record of each key.
     ordinals: HashMap<Bytes, u64>,
     needed_bytes: u64,
     /// The appends since the oldest needed record, by the ordinal of their first record.
     appends: BTreeMap<u64, AppendSize>,
     log_bytes: u64,
+}
+
+#[derive(Debug)]
+struct NeededRecord {
+    key: Bytes,
+    bytes: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -33,15 +40,21 @@ impl LogIndex {
     pub(crate) fn set(&mut self, ordinal: u64, key: &Bytes, bytes: u64) {
         self.delete(key);
         self.ordinals.insert(key.clone(), ordinal);
-        self.needed.insert(ordinal, (key.clone(), bytes));
+        self.needed.insert(
+            ordinal,
+            NeededRecord {
+                key: key.clone(),
+                bytes,
+            },
+        );
         self.needed_bytes += bytes;
     }
 
     /// The key was deleted, so no record is needed for it.
     pub(crate) fn delete(&mut self, key: &Bytes) {
         let ordinal = self.ordinals.remove(key);
-        if let Some((_, bytes)) = ordinal.and_then(|ordinal| self.needed.remove(&ordinal)) {
-            self.needed_bytes -= bytes;
+        if let Some(record) = ordinal.and_then(|ordinal| self.needed.remove(&ordinal)) {
+            self.needed_bytes -= record.bytes;
         }
     }
 
@@ -50,6 +63,7 @@ impl LogIndex {
         self.appends
             .insert(first_ordinal, AppendSize { arrival, bytes });
         self.log_bytes += bytes;
+
         let oldest = self.needed.keys().next().copied().unwrap_or(u64::MAX);
         // An append is needed if the next one starts after the oldest needed record.
         while let Some((&second, _)) = self.appends.iter().nth(1)
@@ -79,12 +93,12 @@ impl LogIndex {
             return Vec::new();
         }
         let mut total = 0;
-        let oldest = self.needed.range(..ordinal).map(|(_, entry)| entry);
-        let chosen = oldest.take_while(|(_, bytes)| {
+        let oldest = self.needed.range(..ordinal).map(|(_, record)| record);
+        let chosen = oldest.take_while(|record| {
             let fits = total < bytes_max;
-            total += bytes;
+            total += record.bytes;
             fits
         });
-        chosen.map(|(key, _)| key.clone()).collect()
+        chosen.map(|record| record.key.clone()).collect()
     }
 }

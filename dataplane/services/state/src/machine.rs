@@ -21,14 +21,14 @@ pub struct Change {
 }
 
 impl Change {
-    /// At least the bytes that the change takes in the log.
+    /// An upper bound of the bytes that the change takes in the log.
     pub fn stored_len(&self) -> u64 {
         (RECORD_OVERHEAD_BYTES + self.key.len() + self.value.as_ref().map_or(0, Bytes::len)) as u64
     }
 }
 
-/// The result of a request. Changes of up to [`ATOMIC_BYTES_MAX`] are stored together or not at all. Of more, a first part may
-/// be stored.
+/// The result of a request. Changes of up to [`ATOMIC_BYTES_MAX`] are stored together or not at all. Of larger changes, only
+/// a first part may be stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Executed {
     pub response: StateResponse,
@@ -53,7 +53,7 @@ pub trait StateMachine: Send + 'static {
         false
     }
 
-    /// Removes what has expired. Called about once a minute. `now` has certainly come.
+    /// Removes what has expired. Called about once a minute. `now` is a lower bound of the real time.
     fn expire(&mut self, values: &Values, now: Timestamp) -> Vec<Change>;
 }
 

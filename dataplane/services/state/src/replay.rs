@@ -20,9 +20,9 @@ pub struct Replay<'a> {
     log: &'a dyn StateLog,
     keys: &'a KeyRing,
     omitted: Bytes,
-    /// The records in `log`.
+    /// The number of records in `log`.
     stored: u64,
-    /// The records in all entries so far.
+    /// The number of records in all entries so far.
     seen: u64,
     pending: Vec<Record>,
     pending_bytes: usize,
@@ -65,7 +65,7 @@ impl<'a> Replay<'a> {
             }
             self.pending_bytes += data.len();
             self.pending.push(match Stored::decode(data) {
-                // The time is one of the old log. With another clock, it could let needed records be trimmed.
+                // The time refers to the old log. With another clock, it could let needed records be trimmed.
                 Ok(Stored::NeededSince(_)) => Stored::NeededSince(Timestamp::EPOCH).encode(),
                 Ok(Stored::Change(Change { key, .. })) if key.starts_with(&self.omitted) => {
                     Stored::Change(Change { key, value: None }).encode()
@@ -90,7 +90,7 @@ impl<'a> Replay<'a> {
         if count > 0 {
             self.log.append(self.stored, records).await?;
         }
-        self.stored = self.stored + count;
+        self.stored += count;
         self.pending_bytes = 0;
         Ok(())
     }

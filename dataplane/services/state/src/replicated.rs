@@ -20,7 +20,7 @@ use crate::log_index::LogIndex;
 use crate::machine::{ATOMIC_BYTES_MAX, Change, Restore, StateMachine, Values};
 use crate::record::Stored;
 
-/// The requests in one append. A single request may be larger.
+/// The most bytes of changes in one append. A single request may be larger.
 const APPEND_BYTES_MAX: u64 = 4 << 20;
 /// An append writes as many bytes of old records again as it has new ones, within these bounds.
 const REWRITE_BYTES_MIN: u64 = 64 << 10;
@@ -44,6 +44,8 @@ pub struct ReplicatedState {
 /// State that was read from the log.
 struct Loaded {
     /// `None` after a failure, or after the state was idle.
+    ///
+    /// This is the lock of the standard library, because its poisoning discards a state that a panic has left half changed.
     state: Mutex<Option<State>>,
     has_requests: Notify,
 }
@@ -101,30 +103,34 @@ impl ReplicatedState {
             } else {
                 None
             };
-            let executed = if let Some(executed) = at_once {
-                executed
+            let execution = if let Some(execution) = at_once {
+                execution
             } else {
                 let executing = Arc::clone(&loaded);
                 let request = Arc::clone(&request);
                 let execute = move || executing.execute(executing.lock(), &request, now);
                 run(&*self.log, execute).await?
             };
-            let Some(executed) = executed else {
+            let Some(result) = execution else {
                 // The state was discarded in the meantime.
                 continue;
             };
-            let (response, committed) = executed?;
-            committed.await.unwrap_or_else(|_| Err(stopped()))?;
-            return Ok(response);
+            let uncommitted = result?;
+            uncommitted
+                .committed
+                .await
+                .unwrap_or_else(|_| Err(stopped()))?;
+            return Ok(uncommitted.response);
         }
     }
 
+    /// Returns the state in memory, and reads it from the log first if there is none.
     async fn loaded(&self) -> Result<Arc<Loaded>, StateError> {
         let mut slot = Arc::clone(&self.loaded).lock_owned().await;
         if let Some(loaded) = slot.as_ref().filter(|loaded| loaded.is_usable()) {
             return Ok(Arc::clone(loaded));
         }
-        // A task goes on when its request times out. Otherwise a large state would never be loaded.
+        // The task continues if its request times out. Otherwise a large state would never be loaded.
         let this = self.clone();
         let loading = tokio::spawn(async move {
             let loaded = Arc::new(Loaded {
@@ -183,9 +189,16 @@ fn stopped() -> StateError {
     StateError::OutcomeUnknown("the server is stopping, or the state has failed".to_owned())
 }
 
+/// Receives the result of the append that contains the changes of a request.
 type Committed = oneshot::Receiver<Result<(), StateError>>;
 /// `None` if the state was discarded.
-type Execution = Option<Result<(StateResponse, Committed), StateError>>;
+type Execution = Option<Result<Uncommitted, StateError>>;
+
+/// A response that may be sent only when the changes of its request are committed.
+struct Uncommitted {
+    response: StateResponse,
+    committed: Committed,
+}
 
 impl Loaded {
     /// A panic may have left the state half changed, so it is discarded. The requests that wait for an append then fail.
@@ -206,7 +219,8 @@ impl Loaded {
         }
     }
 
-    /// Executes a request unless another one is being executed.
+    /// Executes a request on the current thread. `None` if that could take long: another request is being executed, or the
+    /// state has large values.
     fn try_execute(&self, request: &StateRequest, now: Timestamp) -> Option<Execution> {
         let guard = self.state.try_lock().ok()?;
         let is_slow = (guard.as_ref()).is_some_and(|state| state.machine.has_large_values());
@@ -228,7 +242,10 @@ impl Loaded {
         let committed = state.add(executed.changes);
         drop(guard);
         self.has_requests.notify_one();
-        Some(Ok((executed.response, committed)))
+        Some(Ok(Uncommitted {
+            response: executed.response,
+            committed,
+        }))
     }
 
     /// Removes what has expired.
@@ -276,7 +293,7 @@ impl ExecutedRequest {
     }
 }
 
-/// The part of a state in the size of all states.
+/// What one state contributes to the gauge of the size of all states.
 struct StateSize {
     total: IntGauge,
     own: i64,
@@ -297,6 +314,7 @@ impl Drop for StateSize {
 }
 
 impl State {
+    /// Applies the changes of a request to the values, and queues them for the next appends.
     fn add(&mut self, changes: Vec<Change>) -> Committed {
         for Change { key, value } in &changes {
             match value {
@@ -304,6 +322,7 @@ impl State {
                 None => self.values.remove(key),
             };
         }
+
         let mut part = Vec::new();
         let mut bytes = 0;
         for change in changes {
@@ -337,14 +356,15 @@ impl State {
         if requests.is_empty() {
             return None;
         }
+
         let first_ordinal = self.next_ordinal;
         let mut records = Vec::new();
         for change in requests.iter().flat_map(|request| &request.changes) {
             self.record(first_ordinal, change.clone(), &mut records);
         }
         if !records.is_empty() {
-            // Other requests may have changed the values since. Writing them now would separate them from the other
-            // changes of these requests.
+            // Old records are written again only if no other request waits. Its changes are in the values already, and
+            // writing them now would separate them from its other changes.
             if self.executed.is_empty() {
                 let outdated = self.index.outdated(
                     first_ordinal,
@@ -358,6 +378,7 @@ impl State {
             let since = self.index.needed_since().unwrap_or(Timestamp::EPOCH);
             records.push(Stored::NeededSince(since).encode());
         }
+
         self.next_ordinal += records.len() as u64;
         self.size.set(self.index.needed_bytes());
         Some(PendingAppend {
@@ -367,6 +388,7 @@ impl State {
         })
     }
 
+    /// Encodes a change as the next of `records`, and notes it in the index.
     fn record(&mut self, first_ordinal: u64, change: Change, records: &mut Vec<Record>) {
         let ordinal = first_ordinal + records.len() as u64;
         let key = change.key.clone();
@@ -404,6 +426,7 @@ async fn write_changes(loaded: Arc<Loaded>, log: Arc<dyn StateLog>, clock: Arc<d
             debug!("state was idle and left the memory");
             return;
         }
+
         if Instant::now() >= next_expiry {
             let expiring = Arc::clone(&loaded);
             let now = clock.earliest();
@@ -412,6 +435,7 @@ async fn write_changes(loaded: Arc<Loaded>, log: Arc<dyn StateLog>, clock: Arc<d
             }
             next_expiry = Instant::now() + EXPIRE_INTERVAL;
         }
+
         while let Some(append) = with_state(&loaded, &*log, State::next_append)
             .await
             .flatten()
@@ -423,8 +447,10 @@ async fn write_changes(loaded: Arc<Loaded>, log: Arc<dyn StateLog>, clock: Arc<d
     }
 }
 
-/// Waits for a long request on a blocking thread: a shard pod may have one async thread for all its shards. `None` if the state
-/// was discarded.
+/// Runs `work` on the state. `None` if the state was discarded.
+///
+/// If a long request holds the lock, this waits on a blocking thread, because a shard pod may have one async thread for all its
+/// shards.
 async fn with_state<T: Send + 'static>(
     loaded: &Arc<Loaded>,
     log: &dyn StateLog,

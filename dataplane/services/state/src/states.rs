@@ -1,7 +1,7 @@
 //! The states of all internal shards of this process.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anabranch_domain::ShardUid;
 use anabranch_domain::catalog::{Shard, Stream};
@@ -11,6 +11,7 @@ use anabranch_shard_api::{
     KeyFile, ShardRef, StateClient, StateError, StateRequest, StateResponse,
 };
 use anabranch_store::entry::RecordKey;
+use parking_lot::Mutex;
 use prometheus::{IntGauge, Registry};
 
 use crate::log::{ShardLog, StateLog};
@@ -20,6 +21,7 @@ use crate::replicated::ReplicatedState;
 /// Executes requests on the states of the internal shards of this process. A state is created with its first request.
 pub struct LocalStates {
     registry: Arc<ShardRegistry>,
+    /// The kind of state for all operations that `other_kinds` does not list.
     restore: Arc<dyn Restore>,
     /// Other kinds of state, by the operation of their requests.
     other_kinds: HashMap<&'static str, Arc<dyn Restore>>,
@@ -68,8 +70,8 @@ impl LocalStates {
     }
 
     fn state(&self, shard: Arc<ShardHandle>, operation: &str) -> LocalState {
-        let mut by_shard = self.by_shard.lock().unwrap_or_else(PoisonError::into_inner);
-        // A replica that leaves this process and returns gets another handle. The earlier one fails for good.
+        let mut by_shard = self.by_shard.lock();
+        // A replica that leaves this process and returns gets another handle. The earlier handle fails permanently.
         if by_shard
             .get(&shard.uid())
             .is_some_and(|state| !Arc::ptr_eq(&state.shard, &shard))

@@ -75,7 +75,7 @@ fn fuzz_operations(operations: &[&str], examples: &[String]) {
 fn observed(state: &mut State) -> Vec<Value> {
     let mut seen = vec![state.ok("ListPipeState", &json!({ "Prefixes": [""] }))];
     let tables = state.ok("ListTables", &json!({}));
-    for table in crate::definition::elements(&tables["TableNames"]) {
+    for table in crate::tables::definition::elements(&tables["TableNames"]) {
         let request = json!({ "TableName": table });
         seen.extend(["DescribeTable", "Scan"].map(|it| state.ok(it, &request)));
     }

@@ -1,42 +1,35 @@
-//! The DynamoDB API for leases and other small state.
+//! The replicated state of an account's consumers: lease tables, fan-out positions, and the state of pipes.
 //!
-//! The library `dynoxide` executes requests on a database in memory. `anabranch_state` replicates the items and the
-//! definitions of the tables. After a change of the leader, the database is created again from them. So the library
-//! decides about new requests only, and another version of it cannot change the past.
+//! All of it shares one internal shard, and so one state machine. `machine` parses the `operation` of each request, and passes
+//! the request to the module that owns its keys:
 //!
-//! **Invariants:**
-//! * The stored values follow from the DynamoDB API, not from the library.
-//! * After each request, the database in memory is what a restart would create from the stored values.
+//! | module | state | operations |
+//! |---|---|---|
+//! | `tables` | lease tables | those of the DynamoDB API |
+//! | `fan_out_positions` | how far each enhanced fan-out consumer has read | `StorePositions` |
+//! | `pipe_state` | leases and positions of pipes, and console sign-outs | `ListPipeState`, `WritePipeState`, `UpdatePipe` |
+//! | `lease_listing` | none: it reads the other three | `ListLeases` |
+//!
+//! `stored_keys` keeps their keys apart, and `anabranch_state` replicates the values.
 
-mod condition_size;
-mod database;
-mod definition;
-mod error;
+mod fan_out_positions;
 #[cfg(test)]
 mod formats_test;
 #[cfg(test)]
 mod fuzz_test;
-mod item;
-mod item_key;
-mod key_text;
+mod lease_listing;
+mod machine;
+mod operation;
+mod output;
 mod pipe_state;
-mod positions;
-mod reads;
-mod renewals;
 #[cfg(test)]
 mod restart_test;
-mod sizes;
 mod stored_keys;
 #[cfg(test)]
 mod support_test;
-mod table_changes;
 mod tables;
 #[cfg(test)]
 mod tables_test;
-mod throughput;
-mod tokens;
-mod update_size;
-mod writes;
 
+pub use machine::RestoreTables;
 pub use pipe_state::pipe_identities;
-pub use tables::RestoreTables;

@@ -1,55 +1,116 @@
-//! The leases and positions of pipes, for their workers, and the commands of users.
+//! A map of JSON values with conditional writes. The workers of pipes keep their leases and positions in it, and users
+//! control the pipes through it. `anabranch_wire::pipe_state` lists the entries.
+//!
+//! The gateways also store console sign-outs here, under `sign-out/USER`. This module treats them like any other entry.
 
 use std::collections::BTreeMap;
 
-use anabranch_consumers::PIPE_POSITIONS;
-use anabranch_shard_api::StateResponse;
 use anabranch_state::{ATOMIC_BYTES_MAX, Change, Executed, Values};
 use anabranch_wire::pipe_limits::{
     self, ENTRY_BYTES_MAX, LISTED_BYTES_MAX, NAME_BYTES_MAX, PREFIXES_MAX, STATE_BYTES_MAX,
 };
 use anabranch_wire::pipe_state::{
-    FILES, IDENTITIES, LEASES, ListPipeStateInput, PAUSED, PipeLease, SKIPPED, UpdatePipeInput,
-    UpdatePipeOutput, WINDOWS, WritePipeStateInput, WritePipeStateOutput,
+    FILES, IDENTITIES, LEASES, ListPipeStateInput, PAUSED, PIPE_POSITIONS, PipeLease, SKIPPED,
+    UpdatePipeInput, UpdatePipeOutput, WINDOWS, WritePipeStateInput, WritePipeStateOutput,
 };
 use anabranch_wire::versioned_json::decode;
 use bytes::Bytes;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 
-use crate::sizes::Sizes;
-use crate::stored_keys;
+use crate::operation::PipeOperation;
+use crate::output::{Output, rejected};
+use crate::stored_keys::{self, StoredKey};
 
-/// The output and the changes of a request, or why it is invalid.
-type Changed = Result<(Bytes, Vec<Change>), String>;
+/// The error is the message for the client about its invalid request.
+type Outcome = Result<Output, String>;
 
-/// The prefix of the keys that a restore leaves out. It creates the pipes again, with other UIDs. A worker that found the old UID
-/// would take the pipe for a new one, and remove its position.
+/// The prefix of the keys that a restore leaves out. A restore creates the pipes again, with other UIDs. A worker
+/// that found the old UID would take the pipe for a new one, and remove its position.
 pub fn pipe_identities() -> Bytes {
     stored_keys::pipe_entry(IDENTITIES)
 }
 
-pub(crate) fn list(body: &[u8], values: &Values) -> Executed {
-    executed(body, |input| listed(&input, values))
+/// Executes the requests on the entries, and bounds their size.
+#[derive(Debug)]
+pub(crate) struct PipeState {
+    /// The size of the keys and values of all entries.
+    bytes: usize,
 }
 
-pub(crate) fn write(body: &[u8], values: &Values, sizes: &Sizes) -> Executed {
-    executed(body, |input| written(input, values, sizes))
+impl PipeState {
+    pub(crate) fn of(values: &Values) -> Self {
+        let sizes = stored("", values).map(|(key, value)| entry_bytes(key, Some(value)));
+        Self { bytes: sizes.sum() }
+    }
+
+    pub(crate) fn execute(
+        &mut self,
+        operation: PipeOperation,
+        body: &[u8],
+        values: &Values,
+    ) -> Executed {
+        let executed = match operation {
+            PipeOperation::List => list(body, values),
+            PipeOperation::Write => self.write(body, values),
+            PipeOperation::Update => update(body, values),
+        };
+        self.bytes = self.bytes_after(&executed.changes, values);
+        executed
+    }
+
+    fn write(&self, body: &[u8], values: &Values) -> Executed {
+        parse_and_run(body, |input| {
+            let output = write_entries(input, values)?;
+            // A state that is too large already may still shrink.
+            if self.bytes_after(&output.changes, values) > STATE_BYTES_MAX.max(self.bytes) {
+                return Err(format!(
+                    "the entries of all pipes may have {STATE_BYTES_MAX} bytes"
+                ));
+            }
+            Ok(output)
+        })
+    }
+
+    /// `values` are those before the changes.
+    fn bytes_after(&self, changes: &[Change], values: &Values) -> usize {
+        let mut bytes = self.bytes;
+        for Change { key, value } in changes {
+            bytes += entry_bytes(key, value.as_ref());
+            bytes = bytes.saturating_sub(entry_bytes(key, values.get(key)));
+        }
+        bytes
+    }
 }
 
-/// Pauses, moves or unblocks a pipe. Its worker notices the new lease.
-pub(crate) fn update(body: &[u8], values: &Values) -> Executed {
-    executed(body, |input| updated(input, values))
+/// Zero if there is no value, or if the key is not that of an entry.
+fn entry_bytes(key: &[u8], value: Option<&Bytes>) -> usize {
+    match (stored_keys::parse(key), value) {
+        (Some(StoredKey::PipeEntry { .. }), Some(value)) => key.len() + value.len(),
+        _ => 0,
+    }
+}
+
+fn list(body: &[u8], values: &Values) -> Executed {
+    parse_and_run(body, |input| list_entries(&input, values))
+}
+
+fn update(body: &[u8], values: &Values) -> Executed {
+    parse_and_run(body, |input| update_pipe(input, values))
 }
 
 /// Writes a `ListPipeStateOutput` without decoding the entries.
-fn listed(input: &ListPipeStateInput, values: &Values) -> Changed {
+fn list_entries(input: &ListPipeStateInput, values: &Values) -> Outcome {
     if input.prefixes.len() > PREFIXES_MAX {
         return Err(format!("a request may have {PREFIXES_MAX} prefixes"));
     }
     let mut entries = BTreeMap::new();
     let mut bytes = 0;
-    for (key, value) in input.prefixes.iter().flat_map(|it| stored(it, values)) {
+    for (key, value) in input
+        .prefixes
+        .iter()
+        .flat_map(|prefix| stored(prefix, values))
+    {
         if entries.insert(key, value).is_none() {
             bytes += key.len() + value.len();
         }
@@ -59,6 +120,7 @@ fn listed(input: &ListPipeStateInput, values: &Values) -> Changed {
             ));
         }
     }
+
     let mut output = br#"{"Entries":{"#.to_vec();
     for (position, (key, value)) in entries.into_iter().enumerate() {
         let separator = if position == 0 { "" } else { "," };
@@ -71,11 +133,12 @@ fn listed(input: &ListPipeStateInput, values: &Values) -> Changed {
         }
     }
     output.extend_from_slice(b"}}");
-    Ok((output.into(), Vec::new()))
+    Ok(Output::without_changes(output.into()))
 }
 
-fn written(input: WritePipeStateInput, values: &Values, sizes: &Sizes) -> Changed {
-    let output = |is_written| {
+/// Replaces entries, unless one of the conditions fails.
+fn write_entries(input: WritePipeStateInput, values: &Values) -> Outcome {
+    let body = |is_written| {
         json!(WritePipeStateOutput { is_written })
             .to_string()
             .into()
@@ -86,8 +149,9 @@ fn written(input: WritePipeStateInput, values: &Values, sizes: &Sizes) -> Change
     };
     let mut conditions = input.conditions.iter();
     if conditions.any(|(name, expected)| stored(name) != *expected) {
-        return Ok((output(false), Vec::new()));
+        return Ok(Output::without_changes(body(false)));
     }
+
     let mut changes = Vec::new();
     for (name, value) in input.entries {
         let value = match value {
@@ -113,15 +177,10 @@ fn written(input: WritePipeStateInput, values: &Values, sizes: &Sizes) -> Change
             "the entries of a request may have {ATOMIC_BYTES_MAX} bytes"
         ));
     }
-    if sizes
-        .overfull(&changes, values, |_| STATE_BYTES_MAX)
-        .is_some()
-    {
-        return Err(format!(
-            "the entries of all pipes may have {STATE_BYTES_MAX} bytes"
-        ));
-    }
-    Ok((output(true), changes))
+    Ok(Output {
+        body: body(true),
+        changes,
+    })
 }
 
 fn check_length(what: &str, text: &str) -> Result<(), String> {
@@ -131,21 +190,25 @@ fn check_length(what: &str, text: &str) -> Result<(), String> {
     Ok(())
 }
 
-fn updated(input: UpdatePipeInput, values: &Values) -> Changed {
+/// Pauses, moves or unblocks a pipe. Its worker notices the new lease.
+fn update_pipe(input: UpdatePipeInput, values: &Values) -> Outcome {
     let pipe = &input.pipe_name;
     check_length("PipeName", pipe)?;
     check_length("Start", input.start.as_deref().unwrap_or_default())?;
     if let Some(record) = &input.skip_record {
         check_length("SequenceNumber", &record.sequence_number)?;
     }
+
     let lease_name = format!("{LEASES}{pipe}");
-    let Some(lease) = values.get(&stored_keys::pipe_entry(&lease_name)) else {
+    let Some(stored_lease) = values.get(&stored_keys::pipe_entry(&lease_name)) else {
         // The message names no other pipes, because the caller may not be allowed to see them.
         return Err(format!(
             "no pipe {pipe} has run: `anabranch pipe list` lists the pipes"
         ));
     };
-    let lease: PipeLease = decode(&lease_name, &entry(lease)).map_err(|error| error.to_string())?;
+    let lease: PipeLease =
+        decode(&lease_name, &entry(stored_lease)).map_err(|error| error.to_string())?;
+
     let mut changes = Vec::new();
     let mut set = |prefix: &str, value: Value| {
         changes.push(Change {
@@ -168,15 +231,18 @@ fn updated(input: UpdatePipeInput, values: &Values) -> Changed {
         };
         set(LEASES, json!(moved));
         set(FILES, Value::Null);
-        let progress = [PIPE_POSITIONS, WINDOWS];
-        let progress = progress.map(|prefix| format!("{prefix}{pipe}/"));
-        let progress = progress.iter().flat_map(|prefix| stored(prefix, values));
-        changes.extend(progress.map(|(key, _)| Change {
-            key: key.clone(),
-            value: None,
-        }));
+        for prefix in [PIPE_POSITIONS, WINDOWS] {
+            let progress = stored(&format!("{prefix}{pipe}/"), values);
+            changes.extend(progress.map(|(key, _)| Change {
+                key: key.clone(),
+                value: None,
+            }));
+        }
     }
-    Ok((json!(UpdatePipeOutput {}).to_string().into(), changes))
+    Ok(Output {
+        body: json!(UpdatePipeOutput {}).to_string().into(),
+        changes,
+    })
 }
 
 /// The value of an entry. Bytes that are not JSON become a string, so that no worker takes the entry for absent.
@@ -192,17 +258,16 @@ fn stored<'a>(
     stored_keys::with_prefix(values, stored_keys::pipe_entry(prefix))
 }
 
-fn executed<T: DeserializeOwned>(body: &[u8], execute: impl FnOnce(T) -> Changed) -> Executed {
+fn parse_and_run<T: DeserializeOwned>(body: &[u8], execute: impl FnOnce(T) -> Outcome) -> Executed {
     let input = pipe_limits::check(body)
         .and_then(|()| serde_json::from_slice(body).map_err(|error| error.to_string()));
-    let outcome = input.and_then(execute);
-    let is_ok = outcome.is_ok();
-    let (body, changes) = outcome.unwrap_or_else(|message| {
-        let error = json!({ "__type": "ValidationException", "message": message });
-        (error.to_string().into(), Vec::new())
-    });
-    let response = StateResponse { is_ok, body };
-    Executed { response, changes }
+    match input.and_then(execute) {
+        Ok(output) => output.into(),
+        Err(message) => {
+            let error = json!({ "__type": "ValidationException", "message": message });
+            rejected(error.to_string().into())
+        }
+    }
 }
 
 #[cfg(test)]
@@ -210,7 +275,7 @@ mod tests {
     use super::*;
 
     fn write(body: &[u8], values: &Values) -> Executed {
-        super::write(body, values, &Sizes::of(values))
+        PipeState::of(values).write(body, values)
     }
 
     fn write_to(values: &mut Values, body: &Value) -> Value {

@@ -8,8 +8,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use fastrand::Rng;
 use serde_json::{Map, Value, json};
 
-use crate::definition::{GLOBAL_INDEXES, LOCAL_INDEXES, elements};
 use crate::support_test::State;
+use crate::tables::definition::{GLOBAL_INDEXES, LOCAL_INDEXES, elements};
 
 const TABLES: [&str; 6] = ["one", "one", "one", "two", "ONE", "_tables"];
 const ATTRIBUTES: [&str; 4] = ["a", "b", "ends", "r"];

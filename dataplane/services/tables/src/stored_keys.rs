@@ -5,11 +5,11 @@
 //! i  table name  0  length of the partition key (u32, big-endian)  partition key  sort key    item
 //! f  consumer name  0  lease key                               position of an enhanced fan-out consumer
 //! f  0  token                                                  `ClientRequestToken` of a transaction
-//! p  name                                                      entry of the pipes' state
+//! p  name                                                      entry of the pipes' state, or a console sign-out
 //! ```
 //!
-//! [`crate::key_text`] gives the form of partition and sort keys. A key of another kind is kept, and has no effect.
-//! Release 743f1a3 rejects such keys, but keeps positions that it cannot read. So a token is the position of a consumer without a
+//! `tables::key_text` gives the form of partition and sort keys. A key of another kind is kept, and has no effect.
+//! Release 0.2 rejects such keys, but keeps positions that it cannot read. So a token is the position of a consumer without a
 //! name.
 
 use anabranch_state::Values;

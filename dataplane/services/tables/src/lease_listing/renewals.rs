@@ -1,32 +1,53 @@
-//! Notices leases whose workers have stopped. A killed worker leaves its name in them.
+//! Notices leases whose workers have stopped. A killed worker leaves its name in its leases.
 //!
-//! What it has seen is in memory only. After a restart or a failover, each lease counts as just renewed.
+//! The observed renewals are in memory only. After a restart or a failover, each lease counts as just renewed.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
-use anabranch_consumers::Lease;
 use anabranch_domain::Timestamp;
+use anabranch_wire::lease::Lease;
 
 /// The KCL renews a lease three times in its `failoverTimeMillis`, which is 10 s by default.
 pub(crate) const STOPPED_AFTER: Duration = Duration::from_mins(1);
 
-/// The renewal of each lease by table and key, and when it was first seen.
+/// The last renewal of each lease with an owner.
 #[derive(Debug, Default)]
-pub(crate) struct Renewals(HashMap<(String, String), (String, Timestamp)>);
+pub(crate) struct Renewals(HashMap<LeaseId, Renewal>);
+
+#[derive(Debug, PartialEq, Eq, Hash)]
+struct LeaseId {
+    table: String,
+    key: String,
+}
+
+#[derive(Debug)]
+struct Renewal {
+    /// The value of [`Lease::renewal`].
+    value: String,
+    first_seen: Timestamp,
+}
 
 impl Renewals {
     /// Takes all leases of all tables, and removes the owners that no longer renew them.
     pub(crate) fn remove_stopped_owners(&mut self, leases: &mut [Lease], now: Timestamp) {
         let mut before = std::mem::take(&mut self.0);
         for lease in leases.iter_mut().filter(|it| it.owner.is_some()) {
-            let key = (lease.application.clone(), lease.key.clone());
-            let seen = before.remove(&key).filter(|(it, _)| *it == lease.renewal);
-            let seen = seen.unwrap_or_else(|| (lease.renewal.clone(), now));
-            if now.saturating_since(seen.1) >= STOPPED_AFTER {
+            let id = LeaseId {
+                table: lease.application.clone(),
+                key: lease.key.clone(),
+            };
+            let renewal = match before.remove(&id) {
+                Some(known) if known.value == lease.renewal => known,
+                _ => Renewal {
+                    value: lease.renewal.clone(),
+                    first_seen: now,
+                },
+            };
+            if now.saturating_since(renewal.first_seen) >= STOPPED_AFTER {
                 lease.owner = None;
             }
-            self.0.insert(key, seen);
+            self.0.insert(id, renewal);
         }
     }
 }

@@ -4,8 +4,8 @@ use std::collections::HashMap;
 
 use anabranch_wire::dynamodb::expression::tokens;
 
-use crate::error::Refusal;
-use crate::item;
+use super::error::Refusal;
+use super::item;
 
 /// The values that the conditions of a request read, each as often as its attribute is mentioned.
 const READ_VALUES_MAX: usize = 1_000_000;
@@ -21,13 +21,16 @@ impl<'a> Condition<'a> {
         names: Option<&'a HashMap<String, String>>,
     ) -> Self {
         let is_name = |token: &&str| {
-            token.starts_with(|first: char| first.is_ascii_alphabetic() || first == '#' || first == '_')
+            token.starts_with(|first: char| {
+                first.is_ascii_alphabetic() || first == '#' || first == '_'
+            })
         };
-        let words = tokens(expression.unwrap_or_default()).filter(is_name);
-        let words = words.map(|word| {
-            let name = names.and_then(|names| names.get(word));
-            name.map_or(word, String::as_str)
-        });
+        let words = tokens(expression.unwrap_or_default())
+            .filter(is_name)
+            .map(|word| {
+                let name = names.and_then(|names| names.get(word));
+                name.map_or(word, String::as_str)
+            });
         Self(words.collect())
     }
 

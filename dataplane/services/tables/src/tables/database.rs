@@ -13,10 +13,10 @@ use dynoxide::storage::{CreateTableMetadata, Storage};
 use dynoxide::{ImportOptions, Item};
 use serde_json::Value;
 
-use crate::definition::{Definition, GLOBAL_INDEXES, LOCAL_INDEXES, index_name, request};
-use crate::error::Refusal;
-use crate::item;
-use crate::item_key::ItemKey;
+use super::definition::{Definition, GLOBAL_INDEXES, LOCAL_INDEXES, index_name, request, to_value};
+use super::error::Refusal;
+use super::item;
+use super::item_key::ItemKey;
 
 /// The items that are decoded at a time, in bytes of JSON.
 const IMPORT_BYTES: usize = 1 << 20;
@@ -27,7 +27,7 @@ pub(crate) struct Database {
     pub vector_indexes: VectorIndexLifecycle,
 }
 
-/// Runs an action of the library. With `SQLite`, none waits.
+/// Runs an action of the library. With `SQLite`, no action ever waits.
 pub(crate) fn run<T>(action: impl Future<Output = dynoxide::Result<T>>) -> Result<T, Refusal> {
     match pin!(action).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(output) => Ok(output?),
@@ -50,7 +50,25 @@ impl Database {
         Ok(run(described)?.table)
     }
 
-    /// Whether `SQLite` takes the name for a new table. It ignores case, and it and the library have tables of their own.
+    /// Reads the definition of a table. `before` is its earlier definition.
+    pub(crate) fn definition(
+        &self,
+        table: &str,
+        before: Option<&Definition>,
+    ) -> Result<Definition, Refusal> {
+        let described = to_value(&self.describe(table)?)?;
+        let metadata = self.storage.get_table_metadata(table)?;
+        let time_to_live = metadata.and_then(|metadata| metadata.ttl_attribute);
+        let tags = self
+            .storage
+            .get_tags(table)?
+            .iter()
+            .map(to_value)
+            .collect::<Result<_, _>>()?;
+        Ok(Definition::of(&described, time_to_live, tags, before))
+    }
+
+    /// Whether `SQLite` takes the name for a new table. `SQLite` ignores case, and reserves some names, as does the library.
     pub(crate) fn is_name_free(&self, table: &str) -> Result<bool, Refusal> {
         let is_free = self.storage.create_data_table(table).is_ok();
         if is_free {
@@ -156,9 +174,12 @@ impl Database {
         if indexes.is_empty() {
             return import().map(drop);
         }
-        let others = definition.indexes(GLOBAL_INDEXES);
-        let others = others.filter(|index| !indexes.contains(&index_name(index)));
-        let others = others.cloned().collect::<Value>().to_string();
+        let others = definition
+            .indexes(GLOBAL_INDEXES)
+            .filter(|index| !indexes.contains(&index_name(index)))
+            .cloned()
+            .collect::<Value>()
+            .to_string();
         let attributes = definition.create["AttributeDefinitions"].to_string();
         self.storage
             .update_table_metadata(table, &attributes, Some(&others))?;
@@ -192,7 +213,7 @@ impl Database {
     }
 }
 
-/// Decodes a stored item. Release 743f1a3 let a transaction change or remove its key attributes: the stored key restores them.
+/// Decodes a stored item. Release 0.2 let a transaction change or remove its key attributes: the stored key restores them.
 fn keyed_item(
     table: &str,
     definition: &Definition,

@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 
-use crate::database::Database;
-use crate::error::Refusal;
-use crate::item::StoredItem;
+use super::error::Refusal;
+use super::item::StoredItem;
 
 pub(crate) const GLOBAL_INDEXES: &str = "GlobalSecondaryIndexes";
 pub(crate) const LOCAL_INDEXES: &str = "LocalSecondaryIndexes";
@@ -57,34 +56,39 @@ pub(crate) struct Definition {
 }
 
 impl Definition {
-    /// Reads the definition of a table. `before` is its earlier definition.
-    pub(crate) fn read(
-        database: &Database,
-        table: &str,
+    /// The definition of a table that the database has `described`. `before` is its earlier definition.
+    pub(crate) fn of(
+        described: &Value,
+        time_to_live: Option<String>,
+        tags: Vec<Value>,
         before: Option<&Self>,
-    ) -> Result<Self, Refusal> {
-        let described = to_value(&database.describe(table)?)?;
-        let metadata = database.storage.get_table_metadata(table)?;
-        let tags = database.storage.get_tags(table)?;
+    ) -> Self {
         let changes = CAPACITY_CHANGES.into_iter().filter_map(|name| {
             let number = described["ProvisionedThroughput"][name].as_f64()?;
             let whole = std::time::Duration::try_from_secs_f64(number).ok()?;
             (whole.as_secs() > 0).then(|| (name.to_owned(), whole.as_secs()))
         });
-        Ok(Self {
-            create: create_request(&described),
-            table_id: before.map_or_else(|| described["TableId"].clone(), |it| it.table_id.clone()),
+        Self {
+            create: create_request(described),
+            table_id: before.map_or_else(
+                || described["TableId"].clone(),
+                |earlier| earlier.table_id.clone(),
+            ),
             created: before.map_or_else(
                 || described["CreationDateTime"].clone(),
-                |it| it.created.clone(),
+                |earlier| earlier.created.clone(),
             ),
-            time_to_live: metadata.and_then(|it| it.ttl_attribute),
-            point_in_time_recovery: before.is_some_and(|it| it.point_in_time_recovery),
-            tags: tags.iter().map(to_value).collect::<Result<_, _>>()?,
+            time_to_live,
+            point_in_time_recovery: before.is_some_and(|earlier| earlier.point_in_time_recovery),
+            tags,
             capacity_changes: changes.collect(),
-            throughput: before.map(|it| it.throughput.clone()).unwrap_or_default(),
-            unknown: before.map(|it| it.unknown.clone()).unwrap_or_default(),
-        })
+            throughput: before
+                .map(|earlier| earlier.throughput.clone())
+                .unwrap_or_default(),
+            unknown: before
+                .map(|earlier| earlier.unknown.clone())
+                .unwrap_or_default(),
+        }
     }
 
     /// The partition key, then the sort key.
@@ -106,9 +110,11 @@ impl Definition {
     pub(crate) fn violated_indexes(&self, item: &StoredItem) -> Vec<&str> {
         let violates = |name: &str| {
             let mut attributes = elements(&self.create["AttributeDefinitions"]);
-            let declared = attributes.find(|attribute| attribute["AttributeName"] == name);
-            let declared = declared.and_then(|it| it["AttributeType"].as_str());
-            item.get(name).is_some_and(|value| value.key_type() != declared)
+            let declared = attributes
+                .find(|attribute| attribute["AttributeName"] == name)
+                .and_then(|attribute| attribute["AttributeType"].as_str());
+            item.get(name)
+                .is_some_and(|value| value.key_type() != declared)
         };
         self.indexes(GLOBAL_INDEXES)
             .filter(|index| attribute_names(&index["KeySchema"]).any(violates))
@@ -127,7 +133,7 @@ impl Definition {
 }
 
 pub(crate) fn request<T: serde::de::DeserializeOwned>(value: &Value) -> Result<T, Refusal> {
-    crate::error::parse(value.to_string().as_bytes())
+    super::error::parse(value.to_string().as_bytes())
 }
 
 pub(crate) fn to_value(value: &impl Serialize) -> Result<Value, Refusal> {

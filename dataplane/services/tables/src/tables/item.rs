@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use anabranch_wire::dynamodb::limits::{Size, binary_bytes, number_bytes};
 use serde::{Deserialize, Serialize};
 
-use crate::error::Refusal;
+use super::error::Refusal;
 
 pub(crate) type StoredItem = BTreeMap<String, Attribute>;
 

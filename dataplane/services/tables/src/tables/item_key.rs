@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use dynoxide::Item;
 
-use crate::definition::Definition;
-use crate::key_text::{key_text, key_value};
+use super::definition::Definition;
+use super::key_text::{key_text, key_value};
 use crate::stored_keys;
 
 #[derive(Debug)]
@@ -21,7 +21,8 @@ impl ItemKey {
     /// The key in an item. `None` if it has none.
     pub(crate) fn of_item(table: &str, definition: &Definition, item: &Item) -> Option<Self> {
         let mut attributes = Item::new();
-        let (mut texts, mut row) = <([String; 2], [String; 2])>::default();
+        let mut texts = <[String; 2]>::default();
+        let mut row = <[String; 2]>::default();
         for (position, name) in definition.key_names().enumerate() {
             let value = item.get(name)?;
             *texts.get_mut(position)? = key_text(value)?;
@@ -38,8 +39,10 @@ impl ItemKey {
 
     pub(crate) fn of_stored(table: &str, definition: &Definition, stored: &[u8]) -> Option<Self> {
         let texts = stored_keys::key_texts(table, stored)?;
-        let attributes = definition.key_names().zip(texts);
-        let attributes = attributes.map(|(name, text)| Some((name.to_owned(), key_value(text)?)));
+        let attributes = definition
+            .key_names()
+            .zip(texts)
+            .map(|(name, text)| Some((name.to_owned(), key_value(text)?)));
         Self::of_item(table, definition, &attributes.collect::<Option<_>>()?)
     }
 }

@@ -1,18 +1,39 @@
-//! Executes requests on all tables of an account. A failure stays within the tables that its request names.
+//! Lease tables: the DynamoDB API for leases and other small state.
+//!
+//! The library `dynoxide` executes requests on a database in memory. `anabranch_state` replicates the items and the
+//! definitions of the tables. After a change of the leader, the database is created again from them. So the library
+//! decides about new requests only, and another version of it cannot change the past.
+//!
+//! **Invariants:**
+//! * The stored values follow from the DynamoDB API, not from the library.
+//! * After each request, the database in memory is what a restart would create from the stored values.
+//! * A failure stays within the tables that its request names.
+
+mod condition_size;
+mod database;
+pub(crate) mod definition;
+mod error;
+mod item;
+mod item_key;
+mod key_text;
+mod reads;
+mod sizes;
+mod table_changes;
+mod throughput;
+mod tokens;
+mod update_size;
+mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::thread;
 
-use anabranch_consumers::{LIST_LEASES, STORE_POSITIONS};
 use anabranch_domain::{AccountId, Region, Timestamp};
-use anabranch_shard_api::{StateError, StateRequest, StateResponse};
-use anabranch_state::{Change, Executed, Restore, StateMachine, Values};
+use anabranch_shard_api::StateError;
+use anabranch_state::{Change, Executed, Values};
 use anabranch_wire::dynamodb::TableOperation;
 use anabranch_wire::dynamodb::limits::{self, CheckedRequest};
-use anabranch_wire::pipe_state::{LIST_PIPE_STATE, UPDATE_PIPE, WRITE_PIPE_STATE};
 use anabranch_wire::versioned_json::{Unreadable, decode};
-use bytes::Bytes;
 use dynoxide::actions::{
     delete_table, describe_table, describe_time_to_live, get_item, list_tables,
     list_tags_of_resource,
@@ -21,95 +42,91 @@ use serde::Serialize;
 use serde_json::json;
 use tracing::warn;
 
-use crate::database::{Database, run};
-use crate::definition::{Definition, to_value};
-use crate::error::{Refusal, parse, to_json};
-use crate::renewals::Renewals;
-use crate::sizes::Sizes;
+use self::database::{Database, run};
+use self::definition::{Definition, to_value};
+use self::error::{Refusal, parse, to_json};
+use self::sizes::Sizes;
+use self::table_changes::{deleted, named_table};
+use self::tokens::Tokens;
+use crate::output::{Output, rejected};
 use crate::stored_keys::{self, StoredKey};
-use crate::table_changes::{deleted, named_table};
-use crate::tokens::Tokens;
-use crate::{pipe_state, positions};
 
-/// A larger request moves to a blocking thread.
-pub(crate) const SHORT_BYTES_MAX: usize = 16 << 10;
 /// The library needs stack for each operator of an expression. A request with more gets a thread of its own.
 const OPERATORS_ON_ANY_STACK: usize = 32;
 /// Enough for the 1,024 operators that fit into an expression, also without optimisation. Only the used part takes memory.
 const STACK_BYTES: usize = 32 << 20;
 
-/// Restores the tables of an account.
-#[derive(Debug, Clone)]
-pub struct RestoreTables {
+pub(crate) struct Settings {
+    /// For the ARNs of the tables.
     pub account: AccountId,
     pub region: Region,
     /// The size limit of a table, in bytes of JSON.
     pub table_bytes_max: u64,
 }
 
+/// All tables of an account.
 pub(crate) struct Tables {
-    pub settings: RestoreTables,
-    pub database: Database,
-    pub definitions: BTreeMap<String, Definition>,
-    pub sizes: Sizes,
-    pub tokens: Tokens,
-    renewals: Renewals,
+    settings: Settings,
+    database: Database,
+    definitions: BTreeMap<String, Definition>,
+    sizes: Sizes,
+    tokens: Tokens,
     /// Tables that could not be restored. Their stored values stay until `DeleteTable`.
     unreadable: BTreeMap<String, Unreadable>,
 }
 
-/// The output of a request, and its changes: in the database in memory and not yet stored.
-pub(crate) type Changed = Result<(Bytes, Vec<Change>), Refusal>;
+/// The result of a request. Its changes are in the database in memory, and not yet stored.
+type Changed = Result<Output, Refusal>;
 
-impl Restore for RestoreTables {
-    fn restore(&self, values: &Values) -> Result<Box<dyn StateMachine>, StateError> {
-        let tables = Tables::restore(self.clone(), values);
-        Ok(Box::new(tables.map_err(Refusal::into_state_error)?))
+impl Tables {
+    /// Creates the database in memory from the stored values.
+    pub(crate) fn restore(settings: Settings, values: &Values) -> Result<Self, StateError> {
+        let mut tables = Self {
+            settings,
+            database: Database::new().map_err(Refusal::into_state_error)?,
+            definitions: BTreeMap::new(),
+            sizes: Sizes::of(values),
+            tokens: Tokens::of(values),
+            unreadable: BTreeMap::new(),
+        };
+        let stored_names = values
+            .keys()
+            .filter_map(|key| match stored_keys::parse(key)? {
+                StoredKey::Definition { table } | StoredKey::Item { table } => Some(table),
+                _ => None,
+            });
+        let mut names: Vec<_> = stored_names.collect::<BTreeSet<_>>().into_iter().collect();
+        // Of two names that differ only in case, only the first can be restored. That is the table with more items.
+        names.sort_by_key(|table| std::cmp::Reverse(tables.sizes.get(table).items));
+        for table in names {
+            tables.load(table, values);
+        }
+        Ok(tables)
     }
 
-    fn is_short(&self, request: &StateRequest) -> bool {
-        let operation = TableOperation::from_name(&request.operation);
-        let has_one_item = operation.is_some_and(TableOperation::has_one_item);
-        (has_one_item || request.operation == WRITE_PIPE_STATE)
-            && request.body.len() <= SHORT_BYTES_MAX
-    }
-}
-
-impl StateMachine for Tables {
-    fn execute(
+    pub(crate) fn execute(
         &mut self,
-        request: &StateRequest,
+        operation: TableOperation,
+        body: &[u8],
         values: &Values,
         now: Timestamp,
     ) -> Result<Executed, StateError> {
-        let body = &request.body;
-        let executed = match request.operation.as_str() {
-            LIST_LEASES => positions::leases(values, &mut self.renewals, now),
-            STORE_POSITIONS => positions::store(body),
-            LIST_PIPE_STATE => Ok(pipe_state::list(body, values)),
-            WRITE_PIPE_STATE => Ok(pipe_state::write(body, values, &self.sizes)),
-            UPDATE_PIPE => Ok(pipe_state::update(body, values)),
-            name => {
-                let unknown = || StateError::Failed(format!("unknown table operation {name}"));
-                let operation = TableOperation::from_name(name).ok_or_else(unknown)?;
-                let (is_ok, body, changes) = match self.run_checked(operation, body, values, now) {
-                    Ok((body, changes)) => (true, body, changes),
-                    Err(Refusal::Client(body)) => (false, body, Vec::new()),
-                    Err(internal) => return Err(internal.into_state_error()),
-                };
-                let response = StateResponse { is_ok, body };
-                Ok(Executed { response, changes })
+        match self.run_checked(operation, body, values, now) {
+            Ok(output) => {
+                self.sizes.add(&output.changes, values);
+                Ok(output.into())
             }
-        }?;
-        self.sizes.add(&executed.changes, values);
-        Ok(executed)
+            Err(Refusal::Client(body)) => Ok(rejected(body)),
+            Err(internal) => Err(internal.into_state_error()),
+        }
     }
 
-    fn has_large_values(&self) -> bool {
+    pub(crate) fn has_large_items(&self) -> bool {
         self.sizes.has_large_items()
     }
 
-    fn expire(&mut self, values: &Values, now: Timestamp) -> Vec<Change> {
+    /// Removes the items whose time to live has ended, and the tokens of old transactions.
+    pub(crate) fn expire(&mut self, values: &Values, now: Timestamp) -> Vec<Change> {
         let mut changes = Vec::new();
         for table in self.definitions.keys() {
             if let Err(error) = self.expire_items(table, values, now, &mut changes) {
@@ -118,36 +135,8 @@ impl StateMachine for Tables {
             }
         }
         changes.extend(self.tokens.expire(now));
-        changes.extend(positions::expire(values, now));
         self.sizes.add(&changes, values);
         changes
-    }
-}
-
-impl Tables {
-    fn restore(settings: RestoreTables, values: &Values) -> Result<Self, Refusal> {
-        let mut tables = Self {
-            settings,
-            database: Database::new()?,
-            definitions: BTreeMap::new(),
-            sizes: Sizes::of(values),
-            tokens: Tokens::of(values),
-            renewals: Renewals::default(),
-            unreadable: BTreeMap::new(),
-        };
-        let names = values
-            .keys()
-            .filter_map(|key| match stored_keys::parse(key)? {
-                StoredKey::Definition { table } | StoredKey::Item { table } => Some(table),
-                _ => None,
-            });
-        let mut names: Vec<_> = names.collect::<BTreeSet<_>>().into_iter().collect();
-        // Of two names that differ only in case, only the first can be restored.
-        names.sort_by_key(|table| std::cmp::Reverse(tables.sizes.get(table).items));
-        for table in names {
-            tables.load(table, values);
-        }
-        Ok(tables)
     }
 
     /// Replaces a table in memory with its stored values.
@@ -166,7 +155,7 @@ impl Tables {
         }
     }
 
-    /// After an error, the database may have a part of it.
+    /// Imports a stored table into the database. `name` is for errors. After an error, the database may have a part of the table.
     fn stored_table(
         &self,
         name: &str,
@@ -175,13 +164,15 @@ impl Tables {
     ) -> Result<Definition, Unreadable> {
         let failed = |error: Refusal| Unreadable::content(name, &error.into_state_error());
         self.database.remove(table).map_err(failed)?;
+
+        let stored = values
+            .get(&stored_keys::definition(table))
+            .ok_or_else(|| Unreadable::content(name, &"it has no definition"))?;
+        let json =
+            serde_json::from_slice(stored).map_err(|error| Unreadable::content(name, &error))?;
+        let definition: Definition = decode(name, &json)?;
+
         let items = stored_keys::with_prefix(values, stored_keys::items(table));
-        let definition = values.get(&stored_keys::definition(table));
-        let definition =
-            definition.ok_or_else(|| Unreadable::content(name, &"it has no definition"))?;
-        let definition = serde_json::from_slice(definition);
-        let definition = definition.map_err(|error| Unreadable::content(name, &error))?;
-        let definition: Definition = decode(name, &definition)?;
         self.database.create(table, &definition).map_err(failed)?;
         let imported = self.database.import(table, &definition, items);
         imported.map_err(failed)?;
@@ -202,8 +193,9 @@ impl Tables {
         if let Some(table) = tables.find(|table| self.unreadable.contains_key(*table)) {
             return self.run_on_unreadable(operation, table, body, values);
         }
+
         let execute = || self.run(operation, body, &checked, values, now);
-        let changed = if checked.operators <= OPERATORS_ON_ANY_STACK {
+        let unwound = if checked.operators <= OPERATORS_ON_ANY_STACK {
             catch_unwind(AssertUnwindSafe(execute))
         } else {
             thread::scope(|scope| {
@@ -214,8 +206,9 @@ impl Tables {
             })
             .map_err(|error| Refusal::Internal(format!("failed to start a thread: {error}")))?
         };
+
         let changed =
-            changed.unwrap_or_else(|_| Err(Refusal::Internal("the database failed".to_owned())));
+            unwound.unwrap_or_else(|_| Err(Refusal::Internal("the database failed".to_owned())));
         if let Err(Refusal::Internal(error)) = &changed {
             warn!(
                 operation = operation.name(),
@@ -233,6 +226,7 @@ impl Tables {
         changed
     }
 
+    /// An unreadable table can only be deleted.
     fn run_on_unreadable(
         &mut self,
         operation: TableOperation,
@@ -257,7 +251,10 @@ impl Tables {
         self.unreadable.remove(table);
         let output =
             json!({ "TableDescription": { "TableName": table, "TableStatus": "DELETING" } });
-        Ok((to_json(&output)?, deleted(table, values)))
+        Ok(Output {
+            body: to_json(&output)?,
+            changes: deleted(table, values),
+        })
     }
 
     fn run(
@@ -314,6 +311,6 @@ impl Tables {
 }
 
 /// The output of a request that changes nothing.
-pub(crate) fn read(output: &impl Serialize) -> Changed {
-    Ok((to_json(output)?, Vec::new()))
+fn read(output: &impl Serialize) -> Changed {
+    Ok(Output::without_changes(to_json(output)?))
 }

@@ -8,12 +8,12 @@ use dynoxide::actions::{batch_get_item, query, scan, transact_get_items};
 use memchr::memmem;
 use serde_json::json;
 
-use crate::condition_size::{Condition, check_reads};
-use crate::database::run;
-use crate::error::{Refusal, parse};
-use crate::item_key::ItemKey;
+use super::condition_size::{Condition, check_reads};
+use super::database::run;
+use super::error::{Refusal, parse};
+use super::item_key::ItemKey;
+use super::{Changed, Tables, read};
 use crate::stored_keys;
-use crate::tables::{Changed, Tables, read};
 
 /// The stored items that a batch or transaction reads: 16 MiB of JSON, and the attribute values in it.
 const READ_BYTES_MAX: usize = 16 << 20;
@@ -23,6 +23,14 @@ const FETCH_BYTES: usize = 4 << 20;
 /// A page ends before its filter has handled more operands. The library copies each operand for each item.
 const PAGE_OPERANDS_MAX: usize = 2_000_000;
 
+/// One attempt to fill a page of a query or scan.
+struct Fetched<T> {
+    page: T,
+    /// The number of rows that the library has scanned for it.
+    rows: usize,
+}
+
+/// The items that a batch or transaction has read so far.
 #[derive(Default)]
 struct ReadItems {
     bytes: usize,
@@ -56,11 +64,11 @@ pub(crate) fn check_transaction<'a>(
 }
 
 impl Tables {
-    pub(crate) fn transact_get(&self, body: &[u8], values: &Values) -> Changed {
+    pub(super) fn transact_get(&self, body: &[u8], values: &Values) -> Changed {
         let request: transact_get_items::TransactGetItemsRequest = parse(body)?;
         let gets = request.transact_items.iter().map(|it| &it.get);
         let keys: Vec<_> = gets
-            .filter_map(|it| self.key(&it.table_name, &it.key))
+            .filter_map(|get| self.key(&get.table_name, &get.key))
             .collect();
         check_transaction(keys.iter(), values)?;
         read(&run(transact_get_items::execute(
@@ -70,7 +78,7 @@ impl Tables {
     }
 
     /// Returns the keys of the items beyond the limits as `UnprocessedKeys`.
-    pub(crate) fn batch_get(&self, body: &[u8], values: &Values) -> Changed {
+    pub(super) fn batch_get(&self, body: &[u8], values: &Values) -> Changed {
         let mut request: batch_get_item::BatchGetItemRequest = parse(body)?;
         let mut items = ReadItems::default();
         let mut unprocessed = HashMap::new();
@@ -79,10 +87,10 @@ impl Tables {
                 self.key(table, key)
                     .is_none_or(|key| items.add(&key, values))
             };
-            let left;
-            (get.keys, left) = std::mem::take(&mut get.keys)
+            let (within, left) = std::mem::take(&mut get.keys)
                 .into_iter()
                 .partition::<Vec<_>, _>(fits);
+            get.keys = within;
             if left.is_empty() {
                 return true;
             }
@@ -104,7 +112,7 @@ impl Tables {
         read(&output)
     }
 
-    pub(crate) fn query(&self, body: &[u8], checked: &CheckedRequest, values: &Values) -> Changed {
+    pub(super) fn query(&self, body: &[u8], checked: &CheckedRequest, values: &Values) -> Changed {
         let request: query::QueryRequest = parse(body)?;
         let names = request.expression_attribute_names.as_ref();
         let filter = Condition::new(request.filter_expression.as_deref(), names);
@@ -113,11 +121,14 @@ impl Tables {
             let mut request: query::QueryRequest = parse(body)?;
             request.limit = limit(request.limit);
             let page = run(query::execute(&self.database.storage, request))?;
-            Ok((page.scanned_count, page))
+            Ok(Fetched {
+                rows: page.scanned_count,
+                page,
+            })
         })?)
     }
 
-    pub(crate) fn scan(&self, body: &[u8], checked: &CheckedRequest, values: &Values) -> Changed {
+    pub(super) fn scan(&self, body: &[u8], checked: &CheckedRequest, values: &Values) -> Changed {
         let request: scan::ScanRequest = parse(body)?;
         let names = request.expression_attribute_names.as_ref();
         let filter = Condition::new(request.filter_expression.as_deref(), names);
@@ -126,7 +137,10 @@ impl Tables {
             let mut request: scan::ScanRequest = parse(body)?;
             request.limit = limit(request.limit);
             let page = run(scan::execute(&self.database.storage, request))?;
-            Ok((page.scanned_count, page))
+            Ok(Fetched {
+                rows: page.scanned_count,
+                page,
+            })
         })?)
     }
 
@@ -145,12 +159,12 @@ impl Tables {
         large.try_for_each(|(_, item)| check_reads(filter.reads(item)?))
     }
 
-    /// Fetches more and more rows until they fill a page. `fetch` replaces the request's limit with the given function, and
-    /// returns the number of rows that it has used.
+    /// Fetches more and more rows until they fill a page. `fetch` gets a function that turns the request's limit into
+    /// the limit of this attempt.
     fn page<T>(
         &self,
         checked: &CheckedRequest,
-        fetch: impl Fn(&mut dyn FnMut(Option<usize>) -> Option<usize>) -> Result<(usize, T), Refusal>,
+        fetch: impl Fn(&mut dyn FnMut(Option<usize>) -> Option<usize>) -> Result<Fetched<T>, Refusal>,
     ) -> Result<T, Refusal> {
         let sizes = checked.tables.iter().map(|table| self.sizes.get(table));
         let size = sizes.max_by_key(|size| size.bytes).unwrap_or_default();
@@ -158,10 +172,11 @@ impl Tables {
         let operands =
             checked.operators + checked.operands.weight + checked.operands.bytes / 256 + stored;
         let rows_max = (PAGE_OPERANDS_MAX / (1 + operands)).max(1);
+
         let mut rows = (size.items.saturating_mul(FETCH_BYTES) / size.bytes.max(1)).max(1);
         loop {
             let mut is_guess = false;
-            let (used, page) = fetch(&mut |requested| {
+            let fetched = fetch(&mut |requested| {
                 let own = rows.min(rows_max);
                 if own >= size.items || requested.is_some_and(|requested| requested <= own) {
                     return requested;
@@ -169,8 +184,8 @@ impl Tables {
                 is_guess = rows < rows_max;
                 Some(own)
             })?;
-            if !is_guess || used < rows {
-                return Ok(page);
+            if !is_guess || fetched.rows < rows {
+                return Ok(fetched.page);
             }
             rows *= 4;
         }

@@ -1,19 +1,17 @@
-//! The sizes of the tables and of the pipes' state, as stored. Every change passes [`Sizes::add`].
+//! The sizes of the tables, as stored. Every change of an item passes [`Sizes::add`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_state::{Change, Values};
 use bytes::Bytes;
 
+use crate::operation::SHORT_BYTES_MAX;
 use crate::stored_keys::{self, StoredKey};
-use crate::tables::SHORT_BYTES_MAX;
 
-/// The name under which the entries of all pipes count. No table can have it.
-const PIPES: &str = "";
 /// A table and its indexes together may be this many times as large as the table alone may be. Each index counts as a copy.
 pub(crate) const COPIES_MAX: usize = 4;
 
-/// The size limit of a table with this many indexes. `setting` is that of a table without any.
+/// The size limit of a table with this many indexes. `setting` is the limit of a table without indexes.
 pub(crate) fn table_bytes_max(setting: u64, indexes: usize) -> usize {
     let alone = usize::try_from(setting).unwrap_or(usize::MAX);
     alone.min(alone.saturating_mul(COPIES_MAX) / (indexes + 1))
@@ -92,7 +90,7 @@ impl Sizes {
         if size.items == 0 {
             self.tables.remove(table);
             self.with_large_items.remove(table);
-        } else if bytes(after) > SHORT_BYTES_MAX && table != PIPES {
+        } else if bytes(after) > SHORT_BYTES_MAX {
             self.with_large_items.insert(table.to_owned());
         }
     }
@@ -101,7 +99,6 @@ impl Sizes {
 fn table_of(key: &[u8]) -> Option<&str> {
     match stored_keys::parse(key)? {
         StoredKey::Item { table } => Some(table),
-        StoredKey::PipeEntry { .. } => Some(PIPES),
-        StoredKey::Definition { .. } | StoredKey::Position => None,
+        StoredKey::Definition { .. } | StoredKey::Position | StoredKey::PipeEntry { .. } => None,
     }
 }

@@ -8,15 +8,15 @@ use dynoxide::actions::{
 use dynoxide::types::SseSpecification;
 use serde_json::{Value, json};
 
-use crate::database::run;
-use crate::definition::{
-    Definition, GLOBAL_INDEXES, LOCAL_INDEXES, elements, index_name, request, to_value,
-};
-use crate::error::{Refusal, parse, to_json};
-use crate::item_key::ItemKey;
-use crate::sizes::{COPIES_MAX, table_bytes_max};
-use crate::tables::{Changed, RestoreTables, Tables};
-use crate::{item, stored_keys, throughput};
+use super::database::run;
+use super::definition::{GLOBAL_INDEXES, LOCAL_INDEXES, elements, index_name, request, to_value};
+use super::error::{Refusal, parse, to_json};
+use super::item_key::ItemKey;
+use super::sizes::{COPIES_MAX, table_bytes_max};
+use super::{Changed, Settings, Tables};
+use super::{item, throughput};
+use crate::output::Output;
+use crate::stored_keys;
 
 /// The region and account in the ARNs of the library.
 const LIBRARY_ACCOUNT: &str = ":dynoxide:000000000000:";
@@ -27,7 +27,7 @@ const GLOBAL_INDEXES_MAX: usize = 20;
 const OWN_SETTINGS: [&str; 2] = ["SSESpecification", "WarmThroughput"];
 
 impl Tables {
-    pub(crate) fn change_table(
+    pub(super) fn change_table(
         &mut self,
         operation: TableOperation,
         body: &[u8],
@@ -40,17 +40,24 @@ impl Tables {
         if operation == Op::DeleteTable {
             let output = self.with_identity(output);
             self.definitions.remove(&table);
-            return Ok((to_json(&output)?, deleted(&table, values)));
+            return Ok(Output {
+                body: to_json(&output)?,
+                changes: deleted(&table, values),
+            });
         }
         // The database has changed. After an error, the table must be loaded again.
-        let change = self.redefine(operation, &table, &document, values);
-        let change = change.map_err(Refusal::into_internal)?;
+        let change = self
+            .redefine(operation, &table, &document, values)
+            .map_err(Refusal::into_internal)?;
         if operation == Op::UpdateContinuousBackups {
             output = self.continuous_backups(&table)?;
         } else if output.is_null() {
             output = json!({ "TableDescription": self.database.describe(&table)? });
         }
-        Ok((to_json(&self.with_identity(output))?, vec![change]))
+        Ok(Output {
+            body: to_json(&self.with_identity(output))?,
+            changes: vec![change],
+        })
     }
 
     /// Returns the library's output, or null if it has no part in the change.
@@ -82,8 +89,12 @@ impl Tables {
             Op::UpdateTable => {
                 let request = parse(body)?;
                 self.check_settings(table, document)?;
-                let members = document.as_object().into_iter().flatten();
-                let members: Vec<_> = members.filter(|(name, _)| *name != "TableName").collect();
+                let members: Vec<_> = document
+                    .as_object()
+                    .into_iter()
+                    .flatten()
+                    .filter(|(name, _)| *name != "TableName")
+                    .collect();
                 let is_own = |(name, _): &(&String, _)| OWN_SETTINGS.contains(&name.as_str());
                 if !members.is_empty() && members.iter().all(is_own) {
                     return self.database.describe(table).map(|_| Value::Null);
@@ -132,10 +143,11 @@ impl Tables {
             ));
         }
         request::<Option<SseSpecification>>(&document["SSESpecification"])?;
+
         let updates = elements(&document["GlobalSecondaryIndexUpdates"]);
         let added: Vec<_> = updates
-            .map(|it| &it["Create"])
-            .filter(|it| !it.is_null())
+            .map(|update| &update["Create"])
+            .filter(|index| !index.is_null())
             .collect();
         let existing = self.definitions.get(table).filter(|_| !added.is_empty());
         let before = existing.map_or(document, |definition| &definition.create);
@@ -153,6 +165,7 @@ impl Tables {
                 return Err(self.too_large(table, indexes));
             }
         }
+
         let indexes = elements(&before[GLOBAL_INDEXES]).chain(elements(&before[LOCAL_INDEXES]));
         let mut names: Vec<_> = indexes.chain(added).map(index_name).collect();
         names.sort_by_cached_key(|name| name.to_ascii_lowercase());
@@ -176,7 +189,9 @@ impl Tables {
         values: &Values,
     ) -> Result<Change, Refusal> {
         use TableOperation as Op;
-        let mut definition = Definition::read(&self.database, table, self.definitions.get(table))?;
+        let mut definition = self
+            .database
+            .definition(table, self.definitions.get(table))?;
         if operation == Op::UpdateContinuousBackups {
             let requested = &document["PointInTimeRecoverySpecification"];
             definition.point_in_time_recovery = requested["PointInTimeRecoveryEnabled"] == true;
@@ -206,7 +221,7 @@ impl Tables {
         Ok(Change { key, value })
     }
 
-    pub(crate) fn continuous_backups(&self, table: &str) -> Result<Value, Refusal> {
+    pub(super) fn continuous_backups(&self, table: &str) -> Result<Value, Refusal> {
         let definition = self.definitions.get(table).ok_or_else(|| {
             Refusal::new(
                 "TableNotFoundException",
@@ -225,7 +240,7 @@ impl Tables {
 
     /// Sets the ARNs, the ID and the creation time of the table that `output` describes. Those of the library change
     /// with each restart.
-    pub(crate) fn with_identity(&self, mut output: Value) -> Value {
+    pub(super) fn with_identity(&self, mut output: Value) -> Value {
         for member in ["Table", "TableDescription"] {
             let Some(described) = output.get_mut(member) else {
                 continue;
@@ -244,13 +259,17 @@ impl Tables {
     fn replace_arns(&self, value: &mut Value) {
         match value {
             Value::String(text) if text.starts_with("arn:aws:") => {
-                let RestoreTables {
+                let Settings {
                     account, region, ..
                 } = &self.settings;
                 *text = text.replacen(LIBRARY_ACCOUNT, &format!(":{region}:{account}:"), 1);
             }
-            Value::Array(values) => values.iter_mut().for_each(|it| self.replace_arns(it)),
-            Value::Object(members) => members.values_mut().for_each(|it| self.replace_arns(it)),
+            Value::Array(values) => values
+                .iter_mut()
+                .for_each(|element| self.replace_arns(element)),
+            Value::Object(members) => members
+                .values_mut()
+                .for_each(|member| self.replace_arns(member)),
             _ => {}
         }
     }

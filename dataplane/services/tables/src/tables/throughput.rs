@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use crate::definition::{Definition, GLOBAL_INDEXES, capacity, elements, index_name};
+use super::definition::{Definition, GLOBAL_INDEXES, capacity, elements, index_name};
 
 const WARM: [&str; 2] = ["ReadUnitsPerSecond", "WriteUnitsPerSecond"];
 const ON_DEMAND: [&str; 2] = ["MaxReadRequestUnits", "MaxWriteRequestUnits"];
@@ -14,8 +14,8 @@ const WARM_ON_DEMAND: [u64; 2] = [12_000, 4_000];
 
 /// Takes the settings of an accepted `CreateTable` or `UpdateTable`.
 pub(crate) fn update(definition: &mut Definition, request: &Value) {
-    let updates = elements(&request["GlobalSecondaryIndexUpdates"]);
-    let updates = updates.flat_map(|update| [&update["Create"], &update["Update"]]);
+    let updates = elements(&request["GlobalSecondaryIndexUpdates"])
+        .flat_map(|update| [&update["Create"], &update["Update"]]);
     let requested: Vec<_> = elements(&request[GLOBAL_INDEXES]).chain(updates).collect();
     let mut before = std::mem::take(&mut definition.throughput);
     let mut of_table = before.remove("").unwrap_or_default();
@@ -25,7 +25,10 @@ pub(crate) fn update(definition: &mut Definition, request: &Value) {
     for index in indexes.and_then(Value::as_array_mut).into_iter().flatten() {
         let name = index_name(index).to_owned();
         let mut units = before.remove(&name).unwrap_or_default();
-        for settings in requested.iter().filter(|settings| index_name(settings) == name) {
+        for settings in requested
+            .iter()
+            .filter(|settings| index_name(settings) == name)
+        {
             take(&mut units, &settings["WarmThroughput"], WARM);
             take(&mut units, &settings["OnDemandThroughput"], ON_DEMAND);
             let has_capacity = |index: &Value| index["ProvisionedThroughput"].is_object();
@@ -38,7 +41,7 @@ pub(crate) fn update(definition: &mut Definition, request: &Value) {
     definition.throughput.retain(|_, units| !units.is_empty());
 }
 
-/// -1 removes a setting.
+/// Copies the requested `members` into `units`. The value -1 removes a setting.
 fn take(units: &mut BTreeMap<String, u64>, requested: &Value, members: [&str; 2]) {
     for member in members {
         if let Some(number) = requested[member].as_u64() {
@@ -65,7 +68,7 @@ fn add(definition: &Definition, described: &mut Value) {
         .map(|name| described["ProvisionedThroughput"][name].as_u64());
     described["WarmThroughput"] = json!({ "Status": "ACTIVE" });
     for (side, provisioned) in provisioned.into_iter().enumerate() {
-        let warm = requested(WARM[side]).or(provisioned.filter(|&it| it > 0));
+        let warm = requested(WARM[side]).or(provisioned.filter(|&units| units > 0));
         described["WarmThroughput"][WARM[side]] = warm.unwrap_or(WARM_ON_DEMAND[side]).into();
         if let Some(most) = requested(ON_DEMAND[side]) {
             described["OnDemandThroughput"][ON_DEMAND[side]] = most.into();

@@ -12,8 +12,8 @@ use md5::{Digest as _, Md5};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::definition::to_value;
-use crate::error::{Refusal, to_json};
+use super::definition::to_value;
+use super::error::{Refusal, to_json};
 use crate::stored_keys;
 
 /// As in DynamoDB.

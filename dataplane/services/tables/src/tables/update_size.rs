@@ -8,19 +8,33 @@ use anabranch_wire::dynamodb::expression::tokens;
 use anabranch_wire::dynamodb::limits::{ITEM_BYTES_MAX, ITEM_WEIGHT_MAX, InvalidRequest, Size};
 use dynoxide::{AttributeValue, Item};
 
-use crate::error::{Refusal, to_json};
-use crate::item::{self, Attribute, StoredItem};
+use super::error::{Refusal, to_json};
+use super::item::{self, Attribute, StoredItem};
 
 /// The library compares each member that an update adds to a set, or deletes, with each member of the set.
 const SET_COMPARISONS_MAX: usize = 100_000_000;
 
 /// An update expression, and the item that it changes.
 pub(crate) struct Update<'a> {
-    /// Each with its clause, such as `SET`.
-    actions: Vec<(&'a str, Vec<&'a str>)>,
+    actions: Vec<Action<'a>>,
     names: Option<&'a HashMap<String, String>>,
     values: StoredItem,
     item: &'a StoredItem,
+}
+
+/// One action of an update expression, such as `a = :b`.
+struct Action<'a> {
+    /// `SET`, `REMOVE`, `ADD` or `DELETE`.
+    clause: &'a str,
+    tokens: Vec<&'a str>,
+}
+
+/// A path, a placeholder or one other token of an action.
+#[derive(Default)]
+struct Operand<'a> {
+    value: Option<&'a Attribute>,
+    /// The number of steps in the path.
+    level: usize,
 }
 
 impl<'a> Update<'a> {
@@ -30,17 +44,22 @@ impl<'a> Update<'a> {
         values: Option<&Item>,
         item: &'a StoredItem,
     ) -> Result<Self, Refusal> {
-        let mut actions: Vec<(&str, Vec<&str>)> = Vec::new();
-        let mut open = 0;
+        let mut actions: Vec<Action<'a>> = Vec::new();
+        let mut open_parentheses = 0;
         for token in tokens(expression) {
-            open += i32::from(token == "(") - i32::from(token == ")");
+            open_parentheses += i32::from(token == "(") - i32::from(token == ")");
             let mut clauses = ["SET", "REMOVE", "ADD", "DELETE"].into_iter();
-            let clause = clauses.find(|it| it.eq_ignore_ascii_case(token));
-            let next = actions.last().filter(|_| token == "," && open == 0);
-            if let Some(clause) = clause.or(next.map(|(clause, _)| *clause)) {
-                actions.push((clause, Vec::new()));
-            } else if let Some((_, action)) = actions.last_mut() {
-                action.push(token);
+            let clause = clauses.find(|clause| clause.eq_ignore_ascii_case(token));
+            let next = actions
+                .last()
+                .filter(|_| token == "," && open_parentheses == 0);
+            if let Some(clause) = clause.or(next.map(|action| action.clause)) {
+                actions.push(Action {
+                    clause,
+                    tokens: Vec::new(),
+                });
+            } else if let Some(action) = actions.last_mut() {
+                action.tokens.push(token);
             }
         }
         let values = values.map(|values| item::decode(&to_json(values)?));
@@ -54,19 +73,25 @@ impl<'a> Update<'a> {
 
     /// The attributes of the item that the update changes.
     pub(crate) fn targets(&self) -> impl Iterator<Item = &str> {
-        let first = self.actions.iter().filter_map(|(_, action)| action.first());
+        let first = self
+            .actions
+            .iter()
+            .filter_map(|action| action.tokens.first());
         first.map(|token| self.name(token))
     }
 
     pub(crate) fn check(&self) -> Result<(), Refusal> {
         let mut written = Size::default();
         let mut comparisons = 0;
-        for (clause, action) in &self.actions {
-            let mut rest = action.as_slice();
-            let (target, level) = self.operand(&mut rest);
-            if *clause != "SET" {
-                let members = self.operand(&mut rest).0.map_or(0, Attribute::set_members);
-                comparisons += set_comparisons(target, members);
+        for action in &self.actions {
+            let mut rest = action.tokens.as_slice();
+            let target = self.operand(&mut rest);
+            if action.clause != "SET" {
+                let members = self
+                    .operand(&mut rest)
+                    .value
+                    .map_or(0, Attribute::set_members);
+                comparisons += set_comparisons(target.value, members);
                 continue;
             }
             while let [token, after @ ..] = rest {
@@ -74,10 +99,10 @@ impl<'a> Update<'a> {
                 if is_default_function {
                     rest = after.get(1..).unwrap_or_default();
                 }
-                let Some(operand) = self.operand(&mut rest).0 else {
+                let Some(operand) = self.operand(&mut rest).value else {
                     continue;
                 };
-                written += operand.size(level);
+                written += operand.size(target.level);
                 // Appended lists lose their three bytes, and a sum is shorter than its numbers. An expression has more.
                 if written.bytes > ITEM_BYTES_MAX + 4096 {
                     return Err(Refusal::invalid(
@@ -100,16 +125,16 @@ impl<'a> Update<'a> {
         name.map_or(token, String::as_str)
     }
 
-    /// Takes a path, a placeholder or one other token. Returns its value, and the levels of the path.
-    fn operand(&self, rest: &mut &[&'a str]) -> (Option<&Attribute>, usize) {
+    /// Removes the next operand from `rest`, and looks up its value.
+    fn operand(&self, rest: &mut &[&'a str]) -> Operand<'_> {
         let Some(first) = rest.split_off_first() else {
-            return (None, 0);
+            return Operand::default();
         };
         let mut value = match first.as_bytes() {
             _ if rest.first() == Some(&"(") => None,
             [b':', ..] => self.values.get(*first),
             [b'#' | b'_' | b'a'..=b'z' | b'A'..=b'Z', ..] => self.item.get(self.name(first)),
-            _ => return (None, 0),
+            _ => return Operand::default(),
         };
         let mut level = 1;
         while let [".", step, after @ ..] | ["[", step, "]", after @ ..] = *rest {
@@ -117,7 +142,7 @@ impl<'a> Update<'a> {
             level += 1;
             *rest = after;
         }
-        (value, level)
+        Operand { value, level }
     }
 }
 
@@ -151,10 +176,10 @@ fn check_set_comparisons(comparisons: usize) -> Result<(), Refusal> {
 
 /// Skips to the end of the function call.
 fn skip_arguments(rest: &mut &[&str]) {
-    let mut open = 1;
-    while open > 0
+    let mut open_parentheses = 1;
+    while open_parentheses > 0
         && let Some(&token) = rest.split_off_first()
     {
-        open += i32::from(token == "(") - i32::from(token == ")");
+        open_parentheses += i32::from(token == "(") - i32::from(token == ")");
     }
 }

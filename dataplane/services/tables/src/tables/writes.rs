@@ -14,16 +14,17 @@ use dynoxide::actions::{
 };
 use serde::Serialize;
 
-use crate::condition_size::{Condition, check_reads};
-use crate::database::run;
-use crate::error::{Refusal, parse, to_json};
-use crate::item::{self, Attribute, StoredItem};
-use crate::item_key::ItemKey;
-use crate::sizes::{COPIES_MAX, table_bytes_max};
+use super::condition_size::{Condition, check_reads};
+use super::database::run;
+use super::error::{Refusal, parse, to_json};
+use super::item::{self, Attribute, StoredItem};
+use super::item_key::ItemKey;
+use super::sizes::{COPIES_MAX, table_bytes_max};
+use super::tokens::Attempt;
+use super::update_size::{Update, check_attribute_updates};
+use super::{Changed, Tables};
+use crate::output::Output;
 use crate::stored_keys;
-use crate::tables::{Changed, Tables};
-use crate::tokens::Attempt;
-use crate::update_size::{Update, check_attribute_updates};
 
 /// The size of an item as JSON. Only numbers with many zeros, such as `1e125`, make 400 KB so large.
 const ITEM_JSON_BYTES_MAX: usize = 4 << 20;
@@ -34,7 +35,7 @@ const EXPIRED_SECS_MAX: u64 = 5 * 365 * 24 * 60 * 60;
 const EXPIRED_ITEMS_MAX: usize = 20_000;
 
 impl Tables {
-    pub(crate) fn write_items(
+    pub(super) fn write_items(
         &mut self,
         operation: TableOperation,
         body: &[u8],
@@ -96,9 +97,9 @@ impl Tables {
                 let mut keys = Vec::new();
                 for (table, writes) in &request.request_items {
                     for write in writes {
-                        let item = write.put_request.as_ref().map(|it| &it.item);
-                        let item = item.or(write.delete_request.as_ref().map(|it| &it.key));
-                        keys.extend(item.map(|item| self.key(table, item)));
+                        let put = write.put_request.as_ref().map(|put| &put.item);
+                        let deleted = write.delete_request.as_ref().map(|delete| &delete.key);
+                        keys.extend(put.or(deleted).map(|item| self.key(table, item)));
                     }
                 }
                 self.store(
@@ -112,7 +113,7 @@ impl Tables {
     }
 
     /// `None` if the table or the key is invalid.
-    pub(crate) fn key(&self, table: &str, item: &Item) -> Option<ItemKey> {
+    pub(super) fn key(&self, table: &str, item: &Item) -> Option<ItemKey> {
         ItemKey::of_item(table, self.definitions.get(table)?, item)
     }
 
@@ -124,54 +125,46 @@ impl Tables {
     ) -> Changed {
         let actions = &request.transact_items;
         let token = request.client_request_token.as_deref();
-        let attempt = token.map(|token| Attempt::new(token, actions, now));
-        let attempt = attempt.transpose()?;
+        let attempt = token
+            .map(|token| Attempt::new(token, actions, now))
+            .transpose()?;
         if let Some(attempt) = &attempt
             && let Some(output) = self.tokens.earlier_output(attempt, values)?
         {
-            return Ok((output, Vec::new()));
+            return Ok(Output::without_changes(output));
         }
+
         let mut written = Vec::new();
         let mut checked = Vec::new();
         for action in actions {
-            written.extend(
-                action
-                    .put
-                    .iter()
-                    .map(|it| self.key(&it.table_name, &it.item)),
-            );
-            written.extend(
-                action
-                    .update
-                    .iter()
-                    .map(|it| self.key(&it.table_name, &it.key)),
-            );
-            written.extend(
-                action
-                    .delete
-                    .iter()
-                    .map(|it| self.key(&it.table_name, &it.key)),
-            );
-            checked.extend(
-                action
-                    .condition_check
-                    .iter()
-                    .map(|it| self.key(&it.table_name, &it.key)),
-            );
+            if let Some(put) = &action.put {
+                written.push(self.key(&put.table_name, &put.item));
+            }
+            if let Some(update) = &action.update {
+                written.push(self.key(&update.table_name, &update.key));
+            }
+            if let Some(delete) = &action.delete {
+                written.push(self.key(&delete.table_name, &delete.key));
+            }
+            if let Some(check) = &action.condition_check {
+                checked.push(self.key(&check.table_name, &check.key));
+            }
         }
-        crate::reads::check_transaction(written.iter().chain(&checked).flatten(), values)?;
+        super::reads::check_transaction(written.iter().chain(&checked).flatten(), values)?;
         self.check_transacted_conditions(&request, values)?;
         let updates = actions.iter().filter_map(|action| action.update.as_ref());
         self.check_transacted_updates(updates, values)?;
-        let output = run(transact_write_items::execute(
+
+        let transacted = run(transact_write_items::execute(
             &self.database.storage,
             request,
         ))?;
-        let (output, mut changes) = self.store(&output, written, values)?;
+        let mut output = self.store(&transacted, written, values)?;
         if let Some(attempt) = attempt {
-            changes.push(self.tokens.add(attempt, &output, values)?);
+            let token = self.tokens.add(attempt, &output.body, values)?;
+            output.changes.push(token);
         }
-        Ok((output, changes))
+        Ok(output)
     }
 
     fn check_transacted_conditions(
@@ -186,40 +179,40 @@ impl Tables {
             check_reads(all)
         };
         for action in &request.transact_items {
-            if let Some(it) = &action.put {
-                let expression = it.condition_expression.as_deref();
+            if let Some(put) = &action.put {
+                let expression = put.condition_expression.as_deref();
                 add(
-                    &it.table_name,
-                    &it.item,
+                    &put.table_name,
+                    &put.item,
                     expression,
-                    &it.expression_attribute_names,
+                    &put.expression_attribute_names,
                 )?;
             }
-            if let Some(it) = &action.update {
-                let expression = it.condition_expression.as_deref();
+            if let Some(update) = &action.update {
+                let expression = update.condition_expression.as_deref();
                 add(
-                    &it.table_name,
-                    &it.key,
+                    &update.table_name,
+                    &update.key,
                     expression,
-                    &it.expression_attribute_names,
+                    &update.expression_attribute_names,
                 )?;
             }
-            if let Some(it) = &action.delete {
-                let expression = it.condition_expression.as_deref();
+            if let Some(delete) = &action.delete {
+                let expression = delete.condition_expression.as_deref();
                 add(
-                    &it.table_name,
-                    &it.key,
+                    &delete.table_name,
+                    &delete.key,
                     expression,
-                    &it.expression_attribute_names,
+                    &delete.expression_attribute_names,
                 )?;
             }
-            if let Some(it) = &action.condition_check {
-                let expression = Some(it.condition_expression.as_str());
+            if let Some(check) = &action.condition_check {
+                let expression = Some(check.condition_expression.as_str());
                 add(
-                    &it.table_name,
-                    &it.key,
+                    &check.table_name,
+                    &check.key,
                     expression,
-                    &it.expression_attribute_names,
+                    &check.expression_attribute_names,
                 )?;
             }
         }
@@ -242,7 +235,10 @@ impl Tables {
             )?;
             update.check()?;
             // The library checks this only outside transactions.
-            if let Some(name) = update.targets().find(|it| request.key.contains_key(*it)) {
+            if let Some(name) = update
+                .targets()
+                .find(|name| request.key.contains_key(*name))
+            {
                 return Err(Refusal::invalid(&format!(
                     "One or more parameter values were invalid: Cannot update attribute {name}. This attribute is part of the key"
                 )));
@@ -258,10 +254,15 @@ impl Tables {
         keys: Vec<Option<ItemKey>>,
         values: &Values,
     ) -> Changed {
-        let keys: Option<Vec<_>> = keys.into_iter().collect();
-        let keys = keys.ok_or_else(|| Refusal::Internal("a written item has no key".to_owned()))?;
+        let keys = keys
+            .into_iter()
+            .collect::<Option<Vec<_>>>()
+            .ok_or_else(|| Refusal::Internal("a written item has no key".to_owned()))?;
         match self.changes(&keys, values) {
-            Ok(changes) => Ok((to_json(output)?, changes)),
+            Ok(changes) => Ok(Output {
+                body: to_json(output)?,
+                changes,
+            }),
             Err(refusal) => {
                 // An error here leaves the writes in place, so it must lead to a reload.
                 self.undo(&keys, values).map_err(Refusal::into_internal)?;
@@ -292,7 +293,7 @@ impl Tables {
         }
     }
 
-    pub(crate) fn too_large(&self, table: &str, indexes: usize) -> Refusal {
+    pub(super) fn too_large(&self, table: &str, indexes: usize) -> Refusal {
         let bytes = table_bytes_max(self.settings.table_bytes_max, indexes);
         let limit = if indexes < COPIES_MAX {
             format!("{} MiB", bytes >> 20)
@@ -339,7 +340,7 @@ impl Tables {
     }
 
     /// Deletes expired items of a table, and adds them to `changes`.
-    pub(crate) fn expire_items(
+    pub(super) fn expire_items(
         &self,
         table: &str,
         values: &Values,
@@ -376,7 +377,7 @@ impl Tables {
     }
 }
 
-/// Empty if there is none.
+/// The stored item with this key. Empty if there is none.
 fn stored_item(key: Option<&ItemKey>, values: &Values) -> Result<StoredItem, Refusal> {
     let stored = key.and_then(|key| values.get(&key.stored));
     stored.map_or_else(|| Ok(StoredItem::new()), |stored| item::decode(stored))
@@ -400,8 +401,11 @@ fn check_update(
         let operands = request.expression_attribute_values.as_ref();
         return Update::new(expression, names, operands, item)?.check();
     }
-    let updates = request.attribute_updates.iter().flatten();
-    let updates = updates.filter(|(_, update)| update.action != "PUT");
+    let updates = request
+        .attribute_updates
+        .iter()
+        .flatten()
+        .filter(|(_, update)| update.action != "PUT");
     let operands = updates.filter_map(|(name, update)| Some((name, update.value.as_ref()?)));
     check_attribute_updates(operands, item)
 }

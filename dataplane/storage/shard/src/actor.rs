@@ -23,13 +23,13 @@ use anabranch_store::LogError;
 use anabranch_store::entry::{Activate, Close, EntryBuilder, EntryPosition};
 
 use super::ShardLimits;
-use crate::backoff::Backoff;
 use crate::batcher::{BatchedAppend, Batcher};
 use crate::call_lookups::CallLookups;
 use crate::error::Failure;
 use crate::event::{Action, Control, Event, QueuedAppend};
 use crate::in_flight_dedup::InFlightDedup;
 use crate::reply::ControlReply;
+use crate::restart_backoff::RestartBackoff;
 
 /// State of the shard's Raft group, as seen by the actor.
 #[derive(Debug)]
@@ -108,7 +108,7 @@ pub(crate) struct Actor {
     dedup: InFlightDedup,
     lookups: CallLookups,
     /// Delays the restart of the group after a failure.
-    backoff: Backoff,
+    backoff: RestartBackoff,
     pending_action: Option<Action>,
     /// The shard was just closed: queued appends are refused, and the group can stop.
     just_closed: bool,
@@ -130,7 +130,7 @@ impl Actor {
             next_ticket: 0,
             dedup: InFlightDedup::default(),
             lookups: CallLookups::default(),
-            backoff: Backoff::new(limits.restart_backoff_max),
+            backoff: RestartBackoff::new(limits.restart_backoff_max),
             pending_action: None,
             just_closed: false,
             last_proposal: Timestamp::EPOCH,
@@ -330,9 +330,12 @@ impl Actor {
     fn answer_lookups(&mut self) {
         self.lookups.answer(|call| {
             let call = Some(call);
-            let is_queued = |it: &Queued| matches!(it, Queued::Append(it) if it.call() == call);
-            let is_proposed = |it: &InFlight| match &it.waiting {
-                Waiting::Appends { appends, .. } => appends.iter().any(|it| it.call == call),
+            let is_queued =
+                |queued: &Queued| matches!(queued, Queued::Append(append) if append.call() == call);
+            let is_proposed = |entry: &InFlight| match &entry.waiting {
+                Waiting::Appends { appends, .. } => {
+                    appends.iter().any(|append| append.call == call)
+                }
                 Waiting::Control { .. } => false,
             };
             self.queue.iter().any(is_queued) || self.in_flight.iter().any(is_proposed)

@@ -9,12 +9,13 @@
 
 use std::collections::{HashMap, HashSet};
 use std::ops::ControlFlow;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use anabranch_domain::ShardUid;
 use anabranch_shard_api::proto as pb;
 use anabranch_store::keys::CatalogKey;
 use anabranch_store::{Family, KeyRange, Order, Store, StoreError, WriteSet, commit};
+use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::sync::Notify;
 
@@ -64,7 +65,7 @@ impl Agreements {
     pub(crate) async fn lock(&self, shard: ShardUid) -> CreationLock<'_> {
         loop {
             let unlocked = self.unlocked.notified();
-            if guard(&self.locked).insert(shard) {
+            if self.locked.lock().insert(shard) {
                 return CreationLock {
                     agreements: self,
                     shard,
@@ -75,11 +76,11 @@ impl Agreements {
     }
 
     pub(crate) fn get(&self, shard: ShardUid) -> pb::Agreement {
-        let by_shard = guard(&self.by_shard);
+        let by_shard = self.by_shard.lock();
         by_shard.get(&shard).cloned().unwrap_or_default()
     }
 
-    /// Durable when this returns.
+    /// Stores the agreement. It is durable when this returns.
     pub(crate) async fn put(
         &self,
         shard: ShardUid,
@@ -88,7 +89,7 @@ impl Agreements {
         let mut set = WriteSet::new();
         set.put_critical(Family::Catalog, key(shard), agreement.encode_to_vec());
         commit(&*self.store, set).await?;
-        guard(&self.by_shard).insert(shard, agreement);
+        self.by_shard.lock().insert(shard, agreement);
         Ok(())
     }
 
@@ -100,20 +101,16 @@ impl Agreements {
     ) -> Result<(), StoreError> {
         set.delete(Family::Catalog, key(shard));
         commit(&*self.store, set).await?;
-        guard(&self.by_shard).remove(&shard);
+        self.by_shard.lock().remove(&shard);
         Ok(())
     }
 }
 
 impl Drop for CreationLock<'_> {
     fn drop(&mut self) {
-        guard(&self.agreements.locked).remove(&self.shard);
+        self.agreements.locked.lock().remove(&self.shard);
         self.agreements.unlocked.notify_waiters();
     }
-}
-
-fn guard<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn key(shard: ShardUid) -> Vec<u8> {

@@ -84,7 +84,7 @@ async fn assert_each_shard_has_its_own_result(is_earlier_release: bool) -> Vec<S
     let plain = created(&cluster, 3, &[0]).await;
     appended(cluster.append(&elsewhere, &["first"], 1).await);
     cluster
-        .shards
+        .connections
         .note_leader(&elsewhere, &pod(1), Some(pod(0)));
     let by_shard: [(_, &[_]); 4] = [
         (&missing, &[("a", "1")]),
@@ -192,7 +192,7 @@ async fn a_retry_finds_its_records_in_each_shard() {
         [0, 1]
     );
     cluster
-        .shards
+        .connections
         .note_leader(&shards[1], &pod(1), Some(pod(0)));
     let asked = [&missing, &shards[1], &unused, &shards[0]];
     let found = cluster
@@ -243,7 +243,7 @@ async fn a_malformed_request_writes_nothing() {
             }),
             ..pb::AppendManyRequest::default()
         };
-        let mut client = cluster.shards.client(&pod(0)).expect("a client");
+        let mut client = cluster.connections.client(&pod(0)).expect("a client");
         let response = client
             .append_many(request)
             .await
@@ -258,7 +258,7 @@ async fn a_malformed_request_writes_nothing() {
 #[tokio::test]
 async fn records_that_a_gateway_throttles_for_a_pod_count_as_its_overload() {
     let cluster = cluster(1, Limits::unlimited()).await;
-    let mut client = cluster.shards.client(&pod(0)).expect("a client");
+    let mut client = cluster.connections.client(&pod(0)).expect("a client");
     for throttled_records in [3, 0, 4] {
         let request = pb::AppendManyRequest {
             throttled_records,

@@ -4,11 +4,12 @@
 //! "archived/" ‖ stream uid ‖ "/" ‖ shard uid   anabranch.shard.v1.ArchivedShard
 //! ```
 //!
-//! Each volume has all of them. So one that cannot be decoded is skipped, and stored again from the catalog.
+//! Each volume has the entries of all archived shards. So an entry that cannot be decoded is skipped, and stored again from the
+//! catalog.
 
 use std::collections::HashMap;
 use std::ops::ControlFlow;
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+use std::sync::Arc;
 
 use anabranch_domain::tiering::Archive;
 use anabranch_domain::{ShardUid, StreamUid, Timestamp};
@@ -16,6 +17,7 @@ use anabranch_shard_api::{ArchivedShard, proto as pb};
 use anabranch_store::keys::CatalogKey;
 use anabranch_store::{Family, KeyRange, Order, Store, StoreError, WriteSet, commit};
 use bytes::Bytes;
+use parking_lot::{RwLock, RwLockReadGuard};
 use prost::Message as _;
 
 const PREFIX: &str = "archived/";
@@ -56,16 +58,16 @@ impl ArchiveCopy {
         Ok(Self { store, shards })
     }
 
-    /// Hold it only briefly.
+    /// Hold the guard only briefly, because updates wait for it.
     pub fn all(&self) -> RwLockReadGuard<'_, HashMap<ShardUid, StoredArchive>> {
-        self.shards.read().unwrap_or_else(PoisonError::into_inner)
+        self.shards.read()
     }
 
     pub fn get(&self, shard: ShardUid) -> Option<StoredArchive> {
         self.all().get(&shard).copied()
     }
 
-    /// Durable when this returns. Calls must not overlap.
+    /// Adds the shards `stored` and removes the shards `removed`. The change is durable when this returns. Calls must not overlap.
     pub async fn update(
         &self,
         stored: &[ArchivedShard],
@@ -75,9 +77,13 @@ impl ArchiveCopy {
             return Ok(());
         }
         let mut set = WriteSet::new();
-        for it in stored {
-            let bytes = it.to_message().encode_to_vec();
-            set.put_critical(Family::Catalog, key(it.stream_uid, it.shard.uid), bytes);
+        for archived in stored {
+            let bytes = archived.to_message().encode_to_vec();
+            set.put_critical(
+                Family::Catalog,
+                key(archived.stream_uid, archived.shard.uid),
+                bytes,
+            );
         }
         for uid in removed {
             if let Some(known) = self.get(*uid) {
@@ -85,7 +91,7 @@ impl ArchiveCopy {
             }
         }
         commit(&*self.store, set).await?;
-        let mut shards = self.shards.write().unwrap_or_else(PoisonError::into_inner);
+        let mut shards = self.shards.write();
         shards.extend(stored.iter().filter_map(StoredArchive::of));
         for uid in removed {
             shards.remove(uid);

@@ -1,13 +1,18 @@
 //! Archives a shard of one registry, and reads it through another one that has only the bucket.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use anabranch_bucket::{Backend as _, Bucket, MemoryBackend};
 use anabranch_domain::{InitialState, ShardId, StreamUid};
 use anabranch_process::Clock as _;
 use anabranch_shard_api::{CatalogEntry, ReadFrom};
 
 use super::*;
+use crate::Tiering;
 use crate::handle_test::{SHARD, World, everything, open, records, texts};
-use crate::{TierSettings, TierTarget};
+use crate::problems::problems_of;
+use crate::{ListedArchive, ShardHandle, ShardRegistry, TierSettings, TierTarget};
 
 const SETTINGS: TierSettings = TierSettings {
     local_retention: Duration::from_mins(1),
@@ -19,7 +24,7 @@ fn registry(world: &World, backend: &Arc<MemoryBackend>) -> ShardRegistry {
     let store = world.store.clone();
     let clock = world.clock.clone();
     let registry = ShardRegistry::new(store, world.limits, world.keys.clone(), clock);
-    registry.set_bucket(Bucket::over("memory", backend.clone()), SETTINGS);
+    Tiering::of(&registry).set_bucket(Bucket::over("memory", backend.clone()), SETTINGS);
     registry
 }
 
@@ -76,7 +81,7 @@ async fn every_position_is_served_without_a_log_until_it_expires() {
     let backend = MemoryBackend::new();
     let (archive, arrivals) = archived(&backend).await;
     let pod = registry(&World::new(), &backend);
-    let opened = async |archive, horizon| pod.open_archive(SHARD, archive, horizon).await;
+    let opened = async |archive, horizon| pod.archives().open(SHARD, archive, horizon).await;
     let shard = opened(archive, Timestamp::EPOCH).await.expect("opened");
     let read = async |from| ordinals(&shard, from).await.expect("readable");
     assert_eq!(
@@ -101,7 +106,7 @@ async fn every_position_is_served_without_a_log_until_it_expires() {
     let left = shard.unexpired_archive().await.expect("listed");
     assert!(left.start_index > archive.start_index);
     let other = registry(&World::new(), &backend);
-    let again = other.open_archive(SHARD, left, Timestamp::EPOCH).await;
+    let again = other.archives().open(SHARD, left, Timestamp::EPOCH).await;
     let again = ordinals(&again.expect("opened"), ReadFrom::TrimHorizon).await;
     assert_eq!(again.expect("readable"), (12..20).collect::<Vec<_>>());
 
@@ -124,13 +129,13 @@ async fn a_missing_chunk_fails_its_readers_and_stays_in_the_status() {
     let chunk = backend.objects().into_keys().nth(1).expect("several");
     backend.delete(&chunk).await.expect("deleted");
     let pod = registry(&World::new(), &backend);
-    let shard = pod.open_archive(SHARD, archive, Timestamp::EPOCH).await;
+    let shard = pod.archives().open(SHARD, archive, Timestamp::EPOCH).await;
     let shard = shard.expect("opened");
     assert!(!shard.has_all_chunks().await.expect("listed"));
     rounds(&pod, &[]).await;
     assert!(shard.has_unreadable_chunks());
     assert!(
-        pod.problems()
+        problems_of(&pod)
             .iter()
             .any(|it| it.text.contains("cannot be read"))
     );
@@ -143,7 +148,7 @@ async fn a_pod_starts_only_with_a_bucket_that_has_its_archived_shards() {
     let backend = MemoryBackend::new();
     let world = World::new();
     let (archive, _) = archived(&backend).await;
-    registry(&world, &backend)
+    Tiering::of(&registry(&world, &backend))
         .check_bucket(&[])
         .await
         .expect("the first one");
@@ -160,9 +165,12 @@ async fn a_pod_starts_only_with_a_bucket_that_has_its_archived_shards() {
     let starts = async |backend: Option<Arc<MemoryBackend>>| {
         let pod = world.registry();
         if let Some(backend) = backend {
-            pod.set_bucket(Bucket::over("other", backend), SETTINGS);
+            Tiering::of(&pod).set_bucket(Bucket::over("other", backend), SETTINGS);
         }
-        pod.check_bucket_of_archives(&manifest).await.is_ok()
+        Tiering::of(&pod)
+            .check_bucket_of_archives(&manifest)
+            .await
+            .is_ok()
     };
     assert!(starts(None).await, "the stream is deleted");
     let open = ShardUid::from_bits(99);
@@ -196,7 +204,7 @@ async fn a_pod_without_a_bucket_looks_only_for_shards_that_it_lacks_and_names_th
     let pod = world.registry();
     let manifest = ShardManifest::open(world.store.clone(), 1);
     let manifest = manifest.await.expect("opened");
-    pod.find_archives_with(move |_| {
+    pod.archives().find_with(move |_| {
         Some(ListedArchive {
             archive,
             horizon: Timestamp::EPOCH,
@@ -206,9 +214,16 @@ async fn a_pod_without_a_bucket_looks_only_for_shards_that_it_lacks_and_names_th
     let stored = crate::archive_copy::tests::archived(StreamUid::from_bits(7), SHARD.to_bits());
     let message = stored.to_message().shard.expect("set");
     let wanted = anabranch_shard_api::messages::shard_from(Some(&message)).expect("valid");
-    let shard = pod.archived(&manifest, &wanted).await.expect("opened");
+    let shard = pod
+        .archives()
+        .open_if_archived(&manifest, &wanted)
+        .await
+        .expect("opened");
     let read = ordinals(&shard.expect("listed"), ReadFrom::TrimHorizon).await;
     assert!(read.is_err_and(|error| error.to_string().contains("--object-store")));
     manifest.add(SHARD, message).await.expect("stored");
-    assert!(matches!(pod.archived(&manifest, &wanted).await, Ok(None)));
+    assert!(matches!(
+        pod.archives().open_if_archived(&manifest, &wanted).await,
+        Ok(None)
+    ));
 }

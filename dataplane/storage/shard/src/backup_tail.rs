@@ -14,8 +14,17 @@ use crate::{ShardHandle, ShardRegistry};
 /// Shards whose ends are confirmed at a time. Their messages to a peer are combined.
 const CONCURRENT_ENDS: usize = 256;
 pub(crate) const READ_BYTES: usize = 4 << 20;
-/// A shard with more outside of chunks is behind with them. Its history does not belong into tails.
+/// If a shard has more bytes than this that no chunk has, its uploads are behind. A tail is not meant for such a backlog.
 const SHARD_BYTES_MAX: usize = 128 << 20;
+
+/// A shard whose end is confirmed, before its entries are uploaded.
+struct Confirmed {
+    shard: Arc<ShardHandle>,
+    /// The bucket already has the entries before this index.
+    from: u64,
+    /// The end of the log. Its `last_checksum` is still that of the entry before `from`.
+    end: ShardEnd,
+}
 
 /// Confirms the end of each shard of `request`, and uploads through it. A shard that this process does not lead gets an error.
 pub async fn upload_tail(registry: &ShardRegistry, pod: &str, request: &TailRequest) -> TailReport {
@@ -23,6 +32,7 @@ pub async fn upload_tail(registry: &ShardRegistry, pod: &str, request: &TailRequ
 }
 
 /// A shard that has more than `bytes_max` to upload gets an error.
+#[tracing::instrument(name = "upload_tail", skip_all, fields(round = request.round))]
 pub(crate) async fn upload_tail_within(
     registry: &ShardRegistry,
     pod: &str,
@@ -30,7 +40,7 @@ pub(crate) async fn upload_tail_within(
     bytes_max: usize,
 ) -> TailReport {
     let Some(tier) = registry.tier() else {
-        let fail = |it: &BackedUp| (it.uid, Err(format!("{pod} has no bucket").into()));
+        let fail = |known: &BackedUp| (known.uid, Err(format!("{pod} has no bucket").into()));
         return request.shards.iter().map(fail).collect();
     };
     let confirmations: Vec<_> = (request.shards.iter())
@@ -40,9 +50,11 @@ pub(crate) async fn upload_tail_within(
         .buffered(CONCURRENT_ENDS)
         .collect()
         .await;
-    // A restore needs hours of tails for slow shards. Side by side, their blocks take one request.
+    // For slow shards, a restore needs the tails of many hours. If their blocks are adjacent, one request reads them all.
     confirmed.sort_by_key(|(known, confirmed)| {
-        let next_ordinal = confirmed.as_ref().map_or(0, |(.., end)| end.next_ordinal);
+        let next_ordinal = confirmed
+            .as_ref()
+            .map_or(0, |confirmed| confirmed.end.next_ordinal);
         next_ordinal.saturating_sub(known.span.next_ordinal)
     });
     let mut writer =
@@ -50,13 +62,20 @@ pub(crate) async fn upload_tail_within(
     let mut report = TailReport::new();
     for (known, confirmed) in confirmed {
         let end = match confirmed {
-            Ok((shard, from, end)) => add_entries(&shard, from, end, bytes_max, &mut writer).await,
+            Ok(Confirmed { shard, from, end }) => {
+                add_entries(&shard, from, end, bytes_max, &mut writer).await
+            }
             Err(error) => Err(error),
         };
         report.push((known.uid, end));
     }
     let mut failed = writer.finish().await;
-    let with_upload = |(uid, end)| (uid, failed.remove(&uid).map_or(end, |it| Err(it.into())));
+    let with_upload = |(uid, end)| {
+        (
+            uid,
+            failed.remove(&uid).map_or(end, |error| Err(error.into())),
+        )
+    };
     report.into_iter().map(with_upload).collect()
 }
 
@@ -64,12 +83,13 @@ fn tail_error(error: &ReadError) -> TailError {
     with_causes(error).into()
 }
 
-/// The shard, the index below which the bucket has its entries, and its end, but with the checksum of the entry before that index.
+/// Confirms the end of the shard as its leader, compares the log with the last restore point, and finds the first entry that the
+/// bucket lacks.
 async fn confirm(
     registry: &ShardRegistry,
     known: &BackedUp,
     round: u64,
-) -> Result<(Arc<ShardHandle>, u64, ShardEnd), TailError> {
+) -> Result<Confirmed, TailError> {
     let shard = registry
         .known(known.uid)
         .ok_or_else(|| "the pod has no replica of it".to_owned())?;
@@ -79,7 +99,8 @@ async fn confirm(
     let has_last_entry = (!may_rewind && known.is_unchanged(&end))
         || (shard.has_end_of(&known.span).await).map_err(|it| tail_error(&it))?;
     let mut continuity = known.continuity(&end, has_last_entry);
-    // A take-over accepts a loss, but has no span that shows it. The leader alone would wait for a point, which waits for it.
+    // Taking over a bucket accepts the loss of entries, but leaves no span that shows the loss. Without this check, the leader
+    // would wait for a restore point, and the restore point would wait for the leader.
     if may_rewind
         && known.span.end_index == 0
         && shard
@@ -108,18 +129,18 @@ async fn confirm(
     if known.resend_from.is_some() || rewind.is_some() {
         shard.forget_chunks();
     }
-    let backed_up = backed_up.min(known.resend_from.unwrap_or(u64::MAX));
-    let mut from = backed_up.max(end.start_index);
+    let resend_from = known.resend_from.unwrap_or(u64::MAX);
+    let mut from = backed_up.min(resend_from).max(end.start_index);
     if from < end.end_index {
         let chunked_end = shard.chunked_end().await.map_err(|it| tail_error(&it))?;
         if chunked_end > from {
-            // It also passes entries that have just expired without a chunk. The start must pass them too.
+            // `chunked_end` also passes entries that have just expired without a chunk, so the start of the log is read again.
             end = shard.committed_end().await.map_err(|it| tail_error(&it))?;
             from = chunked_end.max(end.start_index);
         }
     }
     let from = from.min(end.end_index);
-    // After a restore, this would take a listing for each closed shard.
+    // After a restore, looking up the checksum would take a listing for each closed shard.
     let is_restored = end.is_closed && from == end.end_index && known.span.end_index == 0;
     // The point of a rewind can fail, and a log that is trimmed before the next one no longer shows that it was rewound.
     let is_same_log = rewind.is_none() && (!end.is_closed || known.is_unchanged(&end));
@@ -130,10 +151,15 @@ async fn confirm(
     } else {
         (shard.checksum_before(from).await).map_err(|it| tail_error(&it))?
     };
-    Ok((shard, from, ShardEnd { rewind, ..end }))
+    Ok(Confirmed {
+        shard,
+        from,
+        end: ShardEnd { rewind, ..end },
+    })
 }
 
-/// Entries after the last record wait for the next one, as they do for a chunk. So the end that is returned leaves them out.
+/// Gives the entries from `from` to `end` to `writer`. Entries after the last record wait for the next record, as they do for a
+/// chunk, so the returned end leaves them out.
 async fn add_entries(
     shard: &ShardHandle,
     from: u64,
@@ -154,7 +180,7 @@ async fn add_entries(
             .first()
             .is_none_or(|first| first.key().index != next)
         {
-            // Also after a trim in this moment, which the next round knows.
+            // A concurrent trim has the same effect. The next round then starts after the trimmed entries.
             return Err(format!("neither its log nor a chunk has the entry {next}").into());
         }
         // An upload that fails at the limit would take the bandwidth that the chunks need to catch up, in each round.
@@ -165,8 +191,8 @@ async fn add_entries(
             }
         }
         for entry in entries {
-            next = next + 1;
-            bytes = bytes + entry.payload().len();
+            next += 1;
+            bytes += entry.payload().len();
             let has_records = entry.envelope().record_count > 0;
             without_records.push(entry);
             if has_records {

@@ -26,7 +26,14 @@ pub(crate) type LookupReply = Reply<(), AppendError>;
 pub(crate) struct CallLookups {
     waiting: Vec<(CallId, LookupReply)>,
     /// The oldest first.
-    fences: VecDeque<(Timestamp, CallAttempt)>,
+    fences: VecDeque<Fence>,
+}
+
+/// A lookup by `attempt`, after which the appends of earlier attempts are rejected.
+#[derive(Debug)]
+struct Fence {
+    attempt: CallAttempt,
+    set_at: Timestamp,
 }
 
 impl CallLookups {
@@ -38,12 +45,15 @@ impl CallLookups {
             return;
         }
         self.waiting.push((attempt.call, reply));
-        while let Some((at, _)) = self.fences.front()
-            && (*at < now.minus(FENCE_TIME) || self.fences.len() >= FENCES_MAX)
+        while let Some(oldest) = self.fences.front()
+            && (oldest.set_at < now.minus(FENCE_TIME) || self.fences.len() >= FENCES_MAX)
         {
             self.fences.pop_front();
         }
-        self.fences.push_back((now, attempt));
+        self.fences.push_back(Fence {
+            attempt,
+            set_at: now,
+        });
     }
 
     /// Whether a later attempt has looked the call up. A first attempt that reached its gateway after the lookup is not fenced:
@@ -51,8 +61,12 @@ impl CallLookups {
     pub(crate) fn is_fenced(&self, part: &CallPart) -> bool {
         let own = part.attempt;
         let applies = |at: Timestamp| own.number > 1 || at >= part.received;
-        let mut fences = self.fences.iter().rev().take_while(|(at, _)| applies(*at));
-        fences.any(|(_, other)| other.call == own.call && other.number > own.number)
+        let mut fences = self
+            .fences
+            .iter()
+            .rev()
+            .take_while(|fence| applies(fence.set_at));
+        fences.any(|fence| fence.attempt.call == own.call && fence.attempt.number > own.number)
     }
 
     pub(crate) fn is_waiting(&self) -> bool {

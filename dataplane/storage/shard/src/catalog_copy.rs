@@ -38,7 +38,7 @@ impl CatalogCopy {
         let mut take = |key: &[u8], bytes: Bytes| {
             if let Some(uid) = shard_of(key, ENTRY_PREFIX) {
                 let message = pb::CatalogEntry::decode(bytes).ok();
-                let entry = message.and_then(|it| CatalogEntry::from_message(&it).ok());
+                let entry = message.and_then(|message| CatalogEntry::from_message(&message).ok());
                 entries.extend(entry.map(|entry| (uid, entry)));
             } else if let Some(uid) = shard_of(key, DELETED_PREFIX) {
                 let order = <[u8; 8]>::try_from(&*bytes).map(u64::from_be_bytes);

@@ -10,9 +10,9 @@ use anabranch_domain::{PodName, ReplicaId, ShardId, ShardPhase, ShardUid, Timest
 use anabranch_shard_api::proto::command::Kind;
 use anabranch_shard_api::proto::creation_request::Step;
 use anabranch_shard_api::{
-    LogsError, PodAddresses, RemoteShards, ShardLogs as _, ShardTarget, messages, proto as pb,
+    LogsError, PodAddresses, RemoteLogs, ShardLogs as _, ShardPods, ShardTarget, messages,
+    proto as pb,
 };
-use anabranch_store::entry::KeyRing;
 use futures_util::future::join_all;
 use tokio::net::TcpListener;
 
@@ -51,18 +51,18 @@ fn addresses_without(cluster: &Cluster, absent: &[usize]) -> Vec<(PodName, Strin
 }
 
 /// A client for which the pods `absent` have no address, as if they had never started.
-fn without(cluster: &Cluster, absent: &[usize]) -> RemoteShards {
+fn without(cluster: &Cluster, absent: &[usize]) -> RemoteLogs {
     let addresses = addresses_without(cluster, absent);
-    RemoteShards::new(PodAddresses::Listed(addresses), KeyRing::new())
+    RemoteLogs::new(ShardPods::new(PodAddresses::Listed(addresses)))
 }
 
 /// A client for which one pod neither answers nor refuses, while the listener exists.
-async fn with_silent(cluster: &Cluster, ordinal: usize) -> (RemoteShards, TcpListener) {
+async fn with_silent(cluster: &Cluster, ordinal: usize) -> (RemoteLogs, TcpListener) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("bound");
     let mut addresses = addresses_without(cluster, &[ordinal]);
     let address = listener.local_addr().expect("bound");
     addresses.push((pod(ordinal), address.to_string()));
-    let client = RemoteShards::new(PodAddresses::Listed(addresses), KeyRing::new());
+    let client = RemoteLogs::new(ShardPods::new(PodAddresses::Listed(addresses)));
     (client, listener)
 }
 
@@ -74,7 +74,10 @@ async fn stored_members(cluster: &Cluster, shard: &Shard) -> BTreeMap<usize, Vec
             only_shard: shard.uid.to_bytes().to_vec().into(),
             ..pb::DescribeRequest::default()
         };
-        let mut client = cluster.logs.client(&pod(ordinal)).expect("an address");
+        let mut client = cluster
+            .connections
+            .client(&pod(ordinal))
+            .expect("an address");
         let described = client.describe(request).await.expect("the pod responds");
         let stored = described.into_inner().shards.into_iter();
         found.extend(stored.map(|it| (ordinal, it.initial_members)));
@@ -97,7 +100,7 @@ async fn until_ok<T>(attempt: impl AsyncFn() -> Result<T, LogsError>) -> T {
     }
 }
 
-async fn phase(logs: &RemoteShards, target: ShardTarget<'_>) -> Option<ShardPhase> {
+async fn phase(logs: &RemoteLogs, target: ShardTarget<'_>) -> Option<ShardPhase> {
     let facts = logs.facts(target).await.expect("a majority responds");
     facts.map(|it| it.phase)
 }
@@ -120,7 +123,10 @@ async fn step(
         ballot: 1,
     }));
     let commands = vec![pb::Command { kind }];
-    let mut client = cluster.logs.client(&pod(ordinal)).expect("an address");
+    let mut client = cluster
+        .connections
+        .client(&pod(ordinal))
+        .expect("an address");
     let response = client.commands(pb::CommandsRequest { commands }).await;
     let mut results = response.expect("the pod responds").into_inner();
     let mut response = results.message().await.expect("read").expect("a result");
@@ -173,11 +179,15 @@ async fn the_pods_that_missed_the_creation_join_later() {
     until_ok(async || logs.activate(target, 1, Timestamp::EPOCH).await).await;
     cluster.append_with_retries(&shard, "a", 1).await;
     for ordinal in [1, 3] {
-        logs.join(target, &pod(ordinal)).await.expect("prepared");
+        cluster
+            .replicas()
+            .join(target, &pod(ordinal))
+            .await
+            .expect("prepared");
     }
     let desired: Vec<_> = (0..5).map(disk).collect();
     let begun = Instant::now();
-    while !until_ok(async || logs.change_replicas(target, &desired).await).await {
+    while !until_ok(async || cluster.replicas().change_replicas(target, &desired).await).await {
         assert!(begun.elapsed() < TIME_LIMIT, "the voters do not change");
     }
     let joined = cluster.pods[3].get(shard.uid).expect("a log");
@@ -243,7 +253,7 @@ async fn a_first_member_that_missed_the_creation_gets_its_log_when_a_leader_is_n
     until_ok(async || logs.activate(activated, 1, Timestamp::EPOCH).await).await;
     let begun = Instant::now();
     let mut pods = vec![pod(1), pod(2)];
-    while until_ok(async || logs.roles(observed, &pods).await)
+    while until_ok(async || cluster.replicas().roles(observed, &pods).await)
         .await
         .is_none()
     {
@@ -281,7 +291,11 @@ async fn no_late_creation_brings_back_a_removed_voter() {
     let logs = &cluster.logs;
     cluster.create(&shard).await;
     until_ok(async || logs.activate(target, 1, Timestamp::EPOCH).await).await;
-    logs.remove(target, &pod(2)).await.expect("removed");
+    cluster
+        .replicas()
+        .remove(target, &pod(2))
+        .await
+        .expect("removed");
     for kind in [Step::Accept, Step::Create] {
         assert!(!step(&cluster, &shard, 2, kind, &[0, 1, 2].map(disk)).await);
     }

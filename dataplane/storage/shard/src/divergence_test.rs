@@ -10,6 +10,7 @@ use anabranch_store::keys::LogKey;
 use anabranch_store::{Family, KeyRange, LogError, MemoryStore, Order, Store, WriteSet};
 
 use crate::handle_test::{everything, records};
+use crate::problems::problems_of;
 use crate::replicated_test::{Cluster, SHARD, TIME_LIMIT};
 use crate::{Scrubber, ShardLimits};
 
@@ -45,7 +46,7 @@ fn wait_until(what: &str, holds: impl Fn() -> bool) {
 
 fn problems(cluster: &Cluster, slot: usize) -> Vec<ServerProblem> {
     let process = cluster.processes[slot].as_ref().expect("it runs");
-    process.registry.problems()
+    problems_of(&process.registry)
 }
 
 fn divergence(cluster: &Cluster, slot: usize) -> Option<Divergence> {

@@ -1,16 +1,17 @@
 //! Keeps a new leader from serving records that the old one has trimmed.
 //!
 //! Each replica trims once in a retention interval, at its own moment. So at its first read in a term, a replica hides what a
-//! trim would delete now. **Invariant:** it goes by its own guarded clock only, and its next trim deletes what it has hidden.
-
-use std::sync::{Mutex, MutexGuard, PoisonError};
+//! trim would delete now.
+//!
+//! **Invariant:** a replica uses only its own guarded clock for this, and its next trim deletes what it has hidden.
 
 use anabranch_raft::{Group, Journal};
 use anabranch_shard_api::{ReadError, ReadFrom, Resume};
 use anabranch_store::LogError;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::locate::locate;
-use crate::registry::Shared;
+use crate::shared::Shared;
 
 #[derive(Clone, Copy)]
 struct Hidden {
@@ -26,16 +27,19 @@ struct Hidden {
 pub(crate) struct Expiry(Mutex<Option<Hidden>>);
 
 impl Expiry {
-    fn lock(&self, journal: &Journal) -> MutexGuard<'_, Option<Hidden>> {
-        let mut hidden = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+    /// Locks the hidden records, and forgets them if the log was rewound since they were hidden.
+    fn lock_current(&self, journal: &Journal) -> MutexGuard<'_, Option<Hidden>> {
+        let mut hidden = self.0.lock();
         // After a rewind, new records have the indexes of the hidden ones.
-        hidden.take_if(|it| it.rewinds != journal.rewinds());
+        hidden.take_if(|hidden| hidden.rewinds != journal.rewinds());
         hidden
     }
 
-    /// The index after the hidden entries. A time would also cover the records that arrive after the clock is set back.
+    /// The index after the hidden entries. It is an index, because a time would also cover
+    /// the records that arrive after the clock is set back.
     pub(crate) fn hidden_end(&self, journal: &Journal) -> u64 {
-        self.lock(journal).map_or(0, |it| it.start.log_index)
+        self.lock_current(journal)
+            .map_or(0, |it| it.start.log_index)
     }
 
     /// Moves `resume` past the hidden records. The log must be loaded.
@@ -49,23 +53,24 @@ impl Expiry {
             return Ok(resume);
         };
         let journal = group.journal();
-        let is_current = self.lock(journal).is_some_and(|it| it.term >= term);
+        let is_current = self.lock_current(journal).is_some_and(|it| it.term >= term);
         if !is_current {
             self.hide(group, shared, term).await?;
         }
-        let hidden = *self.lock(journal);
+        let hidden = *self.lock_current(journal);
         Ok(hidden.map_or(resume, |it| later(resume, it.start)))
     }
 
     async fn hide(&self, group: &Group, shared: &Shared, term: u64) -> Result<(), ReadError> {
-        let Some(retention) = shared.retention(group.journal().shard()) else {
+        let Some(retention) = shared.retention.period(group.journal().shard()) else {
             return Ok(());
         };
         let horizon = shared.clock.horizon(retention);
         let journal = group.journal();
         let rewinds = journal.rewinds();
         if journal.cold_range().is_some_and(|it| it.newest < horizon) {
-            // No trim would store the end of the range. A disk that cannot write must not fail the read.
+            // The whole cold range has expired, and no later trim would store that. An error is ignored, because a disk that
+            // cannot write must not fail the read.
             let _ = group.expire_cold(horizon).await;
         }
         journal.expire_cold(horizon);
@@ -86,7 +91,7 @@ impl Expiry {
             Err(error) if error.is_damage() => nothing,
             located => located?,
         };
-        let mut hidden = self.lock(journal);
+        let mut hidden = self.lock_current(journal);
         *hidden = Some(match *hidden {
             None => Hidden {
                 term,

@@ -9,19 +9,19 @@ mod stored;
 mod superseded;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use anabranch_domain::ShardUid;
-use anabranch_raft::Damage;
+use anabranch_raft::{Damage, Group};
 use anabranch_shard_api::ServerProblem;
-use anabranch_store::entry::{EntryError, EntryFault, KeyFingerprint};
+use anabranch_store::entry::{EntryError, EntryFault, KeyFingerprint, KeyRing};
 use anabranch_store::keys::LogKey;
-use anabranch_store::{LogError, Store, Unwritable};
+use anabranch_store::{LogError, Store};
+use parking_lot::Mutex;
 use tracing::warn;
 
 pub(crate) use self::differences::Difference;
-use crate::ShardRegistry;
 
 /// Entries of one kind in a shard. The latest are kept, because they are trimmed last. The scrubber finds the others again.
 const ENTRIES_MAX: usize = 16;
@@ -37,7 +37,7 @@ enum Kind {
     Unchecked,
 }
 
-/// By the index of the log entry, if it is known.
+/// The faults of one kind in one shard, by the index of the log entry if it is known.
 type Entries = BTreeMap<Option<u64>, ServerProblem>;
 
 #[derive(Default)]
@@ -53,10 +53,11 @@ struct State {
     is_saving: bool,
 }
 
+/// The known faults of this process and of its shards.
 pub struct Faults {
     store: Arc<dyn Store>,
     state: Mutex<State>,
-    /// Each put reads it, so it is outside of the lock.
+    /// Each put reads this flag, so it is outside of the lock.
     is_superseded: AtomicBool,
 }
 
@@ -74,10 +75,6 @@ impl Faults {
             }
         });
         faults
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Notes that loading the log or starting its group has failed.
@@ -113,7 +110,12 @@ impl Faults {
         }
     }
 
-    fn note_unreadable(self: &Arc<Self>, shard: ShardUid, index: Option<u64>, error: &LogError) {
+    pub(crate) fn note_unreadable(
+        self: &Arc<Self>,
+        shard: ShardUid,
+        index: Option<u64>,
+        error: &LogError,
+    ) {
         let problem = ServerProblem::error(
             format!("Damaged records cannot be read ({error})."),
             "Restore a backup, or move the consumers past these records. `anabranch check` lists the damage.",
@@ -133,7 +135,7 @@ impl Faults {
 
     /// Notes the result of a step of the scrubber.
     pub(crate) fn note_scrub(&self, failure: Option<&LogError>) {
-        self.lock().of_scrubber = failure.map(|error| {
+        self.state.lock().of_scrubber = failure.map(|error| {
             let text = format!("The check of the disk cannot continue ({error}).");
             ServerProblem::warning(text, CHECK_ADVICE)
         });
@@ -147,7 +149,7 @@ impl Faults {
         index: Option<u64>,
         problem: ServerProblem,
     ) -> bool {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let kinds = state.of_shards.entry(shard).or_default();
         let entries = kinds.entry(kind).or_default();
         let is_first = entries.is_empty();
@@ -163,9 +165,9 @@ impl Faults {
         is_first
     }
 
-    /// The next start removes the entry from the store.
+    /// Ends the faults of an entry that was replaced by an intact copy. The next start removes its index from the store.
     fn note_replaced(&self, entry: LogKey) {
-        if let Some(kinds) = self.lock().of_shards.get_mut(&entry.shard) {
+        if let Some(kinds) = self.state.lock().of_shards.get_mut(&entry.shard) {
             // The next load shows whether this entry was the only cause.
             kinds.remove(&Kind::Unusable);
             if let Some(entries) = kinds.get_mut(&Kind::Unreadable) {
@@ -175,14 +177,15 @@ impl Faults {
     }
 
     fn end(&self, shard: ShardUid, kind: Kind) {
-        if let Some(kinds) = self.lock().of_shards.get_mut(&shard) {
+        if let Some(kinds) = self.state.lock().of_shards.get_mut(&shard) {
             kinds.remove(&kind);
         }
     }
 
+    /// Forgets the faults of a deleted shard.
     pub(crate) fn forget(self: &Arc<Self>, shard: ShardUid) {
-        self.lock().differences.remove(&shard);
-        let known = self.lock().of_shards.remove(&shard);
+        self.state.lock().differences.remove(&shard);
+        let known = self.state.lock().of_shards.remove(&shard);
         if known.is_some() {
             self.save_soon(shard);
         }
@@ -196,74 +199,81 @@ fn index_of(error: &LogError) -> Option<u64> {
     error.damaged_entry().map(|entry| entry.index)
 }
 
-impl ShardRegistry {
+/// A copy of the known faults, so that the caller can lock shards while it looks at them.
+pub(crate) struct KnownFaults {
+    pub of_process: Vec<ServerProblem>,
+    /// The latest fault of each kind in each shard.
+    pub of_shards: Vec<ShardFault>,
+}
+
+pub(crate) struct ShardFault {
+    pub shard: ShardUid,
+    pub problem: ServerProblem,
+    kind: Kind,
+    index: Option<u64>,
+}
+
+impl ShardFault {
+    /// Whether the state of the shard's `group` shows that the fault has ended: the entry is trimmed, or the group runs again.
+    pub(crate) fn has_ended_in(&self, group: &Group) -> bool {
+        let journal = group.journal();
+        let local_start = journal.visible().map(|visible| visible.start);
+        let cold_start = journal.cold_range().map(|cold| cold.start_index);
+        let start = match self.kind {
+            // The copy in the bucket needs the same key.
+            Kind::MissingKey(_) => cold_start.or(local_start),
+            Kind::Unusable | Kind::Unreadable | Kind::Unchecked => local_start,
+        };
+
+        let is_trimmed = self
+            .index
+            .zip(start)
+            .is_some_and(|(index, start)| index < start);
+        is_trimmed || (self.kind == Kind::Unusable && group.is_running())
+    }
+
+    /// Whether the fault is a missing key that `keys` has.
+    pub(crate) fn is_ended_by(&self, keys: &KeyRing) -> bool {
+        self.kind.is_ended_by(keys)
+    }
+}
+
+impl Faults {
     /// Shows what the start has found in the status of all streams, until the process ends.
     pub fn report_start(&self, problem: ServerProblem) {
-        self.faults().lock().of_start = Some(problem);
+        self.state.lock().of_start = Some(problem);
     }
 
-    /// Shows a doubt about the owner of the bucket in the status of all streams, or ends it.
+    /// Shows a doubt about the owner of the bucket in the status of all streams. `None` ends the doubt.
     pub fn report_owner(&self, problem: Option<ServerProblem>) {
-        self.faults().lock().of_owner = problem;
+        self.state.lock().of_owner = problem;
     }
 
-    /// What keeps the store from writing, and single shards from working.
-    pub(crate) fn problems(&self) -> Vec<ServerProblem> {
-        let store = self.store().unwritable().map(|why| of_store(&why));
-        let mut problems = Vec::from_iter(store);
-        problems.extend(self.budget().problem());
-        problems.extend(self.faults().is_superseded().then(|| {
-            let advice = "Send the clients to the installation that was restored from the bucket.";
-            ServerProblem::error(format!("Puts fail: {SUPERSEDED}."), advice)
-        }));
-        problems.extend(self.tier().into_iter().flat_map(|it| it.problems(self)));
-        problems.extend(self.differing_replicas());
-        // A copy, so that no lock of a shard is taken under this one.
-        let mut latest = Vec::new();
-        let state = self.faults().lock();
+    pub(crate) fn known(&self) -> KnownFaults {
+        let state = self.state.lock();
         let of_process = [
             &state.of_scrubber,
             &state.of_start,
             &state.of_recall,
             &state.of_owner,
         ];
-        problems.extend(of_process.into_iter().flatten().cloned());
-        for (uid, kinds) in &state.of_shards {
-            latest.extend(kinds.iter().filter_map(|(kind, entries)| {
-                let (index, problem) = entries.last_key_value()?;
-                Some((*uid, *kind, *index, problem.clone()))
-            }));
-        }
-        drop(state);
-        for (uid, kind, index, problem) in latest {
-            let is_over = self.get(uid).is_some_and(|shard| {
-                let local = shard.journal().visible().map(|visible| visible.start);
-                // The copy in the bucket needs the same key.
-                let cold = shard.journal().cold_range().map(|it| it.start_index);
-                let first = cold
-                    .filter(|_| matches!(kind, Kind::MissingKey(_)))
-                    .or(local);
-                let is_trimmed = index.zip(first).is_some_and(|(at, first)| at < first);
-                is_trimmed || (kind == Kind::Unusable && shard.group().is_running())
-            });
-            // A read that began before the key came back can note its fault afterwards.
-            if !is_over && !kind.is_ended_by(&self.keys()) {
-                problems.push(problem);
+
+        let mut of_shards = Vec::new();
+        for (shard, kinds) in &state.of_shards {
+            for (kind, entries) in kinds {
+                if let Some((index, problem)) = entries.last_key_value() {
+                    of_shards.push(ShardFault {
+                        shard: *shard,
+                        problem: problem.clone(),
+                        kind: *kind,
+                        index: *index,
+                    });
+                }
             }
         }
-        problems
-    }
-}
-
-fn of_store(why: &Unwritable) -> ServerProblem {
-    let advice = match (why.error.is_retryable(), why.needs_restart) {
-        (true, true) => "Raise the limit of open files or of memory. Writes then continue.",
-        (true, false) => "Add disk space or quota. Writes then continue.",
-        (false, true) => "Check the disk, and restart the process.",
-        (false, false) => {
-            "The file system accepts no changes. Stop the process, repair the file system, and start it again."
+        KnownFaults {
+            of_process: of_process.into_iter().flatten().cloned().collect(),
+            of_shards,
         }
-    };
-    let text = format!("The store cannot write, so puts fail ({}).", why.error);
-    ServerProblem::error(text, advice)
+    }
 }

@@ -25,15 +25,15 @@ async fn polling_reads_are_redirected_to_the_leader_and_counted_once() {
         panic!("three replicas")
     };
     cluster
-        .logs
+        .connections
         .note_leader(&shard, leader, Some(follower.clone()));
     let batch = cluster.poll(&shard).await.expect("read");
     assert_eq!((batch.len(), batch.may_be_behind), (1, false));
-    assert_eq!(cluster.logs.leader_of(&shard).as_ref(), Some(leader));
+    assert_eq!(cluster.connections.leader_of(&shard).as_ref(), Some(leader));
     let read = |pod: usize, role| has_read(&cluster.registries[pod], role);
     assert!(read(0, "leader") && !read(1, "follower") && !read(2, "follower"));
     cluster
-        .logs
+        .connections
         .note_leader(&shard, leader, Some(follower.clone()));
     let again = cluster.poll(&shard).await;
     assert!(
@@ -41,11 +41,11 @@ async fn polling_reads_are_redirected_to_the_leader_and_counted_once() {
         "the limit of one call per second applies to all replicas together"
     );
     cluster
-        .logs
+        .connections
         .note_leader(&shard, leader, Some(follower.clone()));
     let high_watermark = cluster.shards.high_watermark(&cluster.stream, &shard).await;
     assert_eq!(high_watermark.expect("a high watermark").next_ordinal, 1);
-    assert_eq!(cluster.logs.leader_of(&shard).as_ref(), Some(leader));
+    assert_eq!(cluster.connections.leader_of(&shard).as_ref(), Some(leader));
 }
 
 /// The first initial member presumes that it leads. It cannot reach the others, and they do not lead.
@@ -74,7 +74,7 @@ async fn the_leader_is_observed_and_not_presumed() {
         panic!("three replicas")
     };
     cluster
-        .logs
+        .connections
         .note_leader(&shard, leader, Some(follower.clone()));
     let observed = health(&cluster, &shard).await;
     assert_eq!(observed.leader.as_ref(), Some(leader));
@@ -110,7 +110,9 @@ async fn a_shard_without_records_shows_the_pod_that_the_leader_cannot_reach() {
 async fn health(cluster: &Cluster, shard: &Shard) -> ShardHealth {
     let mut pods = BTreeMap::new();
     for pod in &shard.replicas {
-        let report = cluster.logs.pod_report(pod).await;
+        let report = anabranch_shard_api::RemoteHealth::new(cluster.connections.clone())
+            .pod_report(pod)
+            .await;
         pods.insert(pod.clone(), report.expect("a report"));
     }
     let question = ShardQuestion {

@@ -4,33 +4,46 @@
 //! another task already does. So the actor needs no task of its own: an append from a single producer is encoded and
 //! proposed on the producer's task, and an idle shard costs only its memory.
 
+mod batch_window;
+mod factory;
+mod running_groups;
+mod tail;
+
 use std::collections::VecDeque;
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
 use std::time::Duration;
 
 use anabranch_domain::shard_state::StoredRun;
-use anabranch_domain::{HighWatermark, ReplicaId, ShardId, ShardUid, Timestamp};
+use anabranch_domain::{HighWatermark, Record, ReplicaId, ShardId, ShardUid, Timestamp};
 use anabranch_raft::{Group, Journal, RepairAttempts};
 use anabranch_shard_api::{
     Append, AppendError, Appended, CallAttempt, ReadBatch, ReadError, ReadFrom, ReadLimits, Resume,
     ShardSummary, Unread,
 };
 use anabranch_store::LogError;
+use bytes::Bytes;
+use parking_lot::Mutex;
 
-use super::{ControlError, Tail, Trimmed, locate, tier, trim};
+use self::batch_window::BatchWindow;
+pub(crate) use self::factory::{HandleFactory, SINGLE_REPLICA};
+pub(crate) use self::running_groups::RunningGroups;
+pub use self::tail::Tail;
+use super::{ControlError, Trimmed, locate, tier, trim};
 use crate::actor::{Actor, Context};
 use crate::admission::{Budget, Permit};
+use crate::background::in_background;
 use crate::batcher::fits;
 use crate::error::Failure;
 use crate::event::{Action, Control, Event, QueuedAppend};
 use crate::expiry::Expiry;
 use crate::faults::SUPERSEDED;
-use crate::registry::{Shared, in_background};
 use crate::reply::Reply;
+use crate::shared::Shared;
 use crate::tier::SlowRead;
 
+/// Appends to one shard and reads from it. [`ShardRegistry`](crate::ShardRegistry) returns the handle of a shard.
 pub struct ShardHandle {
     group: Arc<Group>,
     budget: Arc<Budget>,
@@ -41,30 +54,37 @@ pub struct ShardHandle {
     has_load_failed: AtomicBool,
     expiry: Expiry,
     shared: Arc<Shared>,
+    running_groups: Arc<RunningGroups>,
+    batch_window: Arc<BatchWindow>,
 }
 
 impl ShardHandle {
-    pub fn new(group: Arc<Group>, shared: Arc<Shared>) -> Arc<Self> {
-        let uid = group.journal().shard();
-        Arc::new(Self {
-            group,
-            budget: Arc::new(Budget::new(shared.limits.shard_inflight_bytes_max)),
-            inbox: Mutex::default(),
-            actor: Mutex::new(Actor::new(uid, shared.limits)),
-            is_batching: AtomicBool::new(false),
-            has_load_failed: AtomicBool::new(false),
-            expiry: Expiry::default(),
-            shared,
-        })
-    }
-
     pub fn uid(&self) -> ShardUid {
         self.group.journal().shard()
     }
 
     /// False if the first attempt of `append` must be throttled, because the process or the shard's queue is full.
     pub(crate) fn has_room_for(&self, append: &mut Append) -> bool {
-        self.shared.budget.has_room_for(self, &self.budget, append)
+        let pod = &self.shared.budget;
+        let bytes = append.stored_len();
+        // A record is a slice of a message for many shards. In a stalled queue, it would keep that whole message in memory.
+        if self.budget.is_stalled(pod) {
+            append.records.iter_mut().for_each(copy_bytes);
+        }
+
+        // A full shard does not count as an overload of the pod.
+        if !self.budget.has_room_for(bytes) {
+            return false;
+        }
+        let Err(cause) = pod.admit(&**self.journal().store(), bytes) else {
+            return true;
+        };
+        // A follower stores nothing: it only redirects the append to the leader.
+        if self.check_leading().is_err() {
+            return true;
+        }
+        pod.note_throttled_append(cause, append.records.len() as u64);
+        false
     }
 
     /// Appends records. They are durable, applied and readable when this returns.
@@ -181,7 +201,7 @@ impl ShardHandle {
         wanted: &[ReplicaId],
     ) -> Result<bool, ControlError> {
         // Registers the group, so that it is stopped when idle.
-        self.shared.group_started(self);
+        self.running_groups.add(self);
         Ok(self.group.membership_change().step(wanted).await?)
     }
 
@@ -190,7 +210,7 @@ impl ShardHandle {
         self: &Arc<Self>,
         transfer_target: u64,
     ) -> Result<(), ControlError> {
-        self.shared.group_started(self);
+        self.running_groups.add(self);
         Ok(self.group.leadership_transfer().to(transfer_target).await?)
     }
 
@@ -318,7 +338,7 @@ impl ShardHandle {
             before,
             hidden_end: self.expiry.hidden_end(self.journal()),
             // `Timestamp::MAX` trims a number of entries, whatever their age.
-            is_age: before < Timestamp::MAX && self.shared.retention(self.uid()).is_some(),
+            is_age: before < Timestamp::MAX && self.shared.retention.period(self.uid()).is_some(),
         };
         trim::trim(&self.group, horizon, reads_max).await
     }
@@ -332,7 +352,7 @@ impl ShardHandle {
         let is_left = self.journal().with(|state| {
             state
                 .cold
-                .is_some_and(|it| it.newest <= state.shard.last_arrival)
+                .is_some_and(|cold| cold.newest <= state.shard.last_arrival)
         });
         is_left.ok_or(LogError::Reloading)
     }
@@ -390,7 +410,7 @@ impl ShardHandle {
             let this = self.clone();
             in_background(async move {
                 this.group.stop().await;
-                this.shared.group_stopped(this.uid());
+                this.running_groups.remove(this.uid());
             });
         }
     }
@@ -410,7 +430,7 @@ impl ShardHandle {
     pub async fn destroy(self: &Arc<Self>) -> Result<(), LogError> {
         self.post(Event::Destroyed);
         let destroyed = self.group.destroy().await;
-        self.shared.group_stopped(self.uid());
+        self.running_groups.remove(self.uid());
         destroyed?;
         let store = Arc::clone(self.group.journal().store());
         let release = move || Ok(store.release()?);
@@ -425,39 +445,35 @@ impl ShardHandle {
 
     fn stopped(self: &Arc<Self>) {
         // Unregister before the actor sees the event, because the next start registers the group again.
-        self.shared.group_stopped(self.uid());
+        self.running_groups.remove(self.uid());
         self.post(Event::Stopped);
     }
 
-    /// The holder of the actor must process the events that others have posted meanwhile.
+    /// Reads the state of the actor. Then processes the events that other tasks have posted while the actor was locked.
     pub(crate) fn look_at_actor<T>(self: &Arc<Self>, look: impl FnOnce(&Actor) -> T) -> T {
-        let seen = look(&self.actor.lock().unwrap_or_else(PoisonError::into_inner));
+        let seen = look(&self.actor.lock());
         self.drain_inbox();
         seen
     }
 
-    fn inbox(&self) -> MutexGuard<'_, VecDeque<Event>> {
-        self.inbox.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Posts an event, and processes the inbox unless another task does.
     fn post(self: &Arc<Self>, event: Event) {
-        self.inbox().push_back(event);
+        self.inbox.lock().push_back(event);
         self.drain_inbox();
     }
 
-    /// Posts an append. If the shard's last entry had several, it waits for others in the [`BatchWindow`](crate::batch_window).
+    /// Posts an append. If the shard's last entry had several, it waits for others in the [`BatchWindow`].
     /// A single producer does not wait.
     fn post_batched(self: &Arc<Self>, event: Event) {
         let waiting = {
-            let mut inbox = self.inbox();
+            let mut inbox = self.inbox.lock();
             inbox.push_back(event);
             inbox.len()
         };
         if waiting > 1 {
-            self.shared.batch_window.note_joined();
+            self.batch_window.note_joined();
         } else if self.is_batching.load(Ordering::Relaxed) {
-            self.shared.batch_window.add(self);
+            self.batch_window.add(self);
         } else {
             self.drain_inbox();
         }
@@ -465,11 +481,9 @@ impl ShardHandle {
 
     pub(crate) fn drain_inbox(self: &Arc<Self>) {
         // The task that holds the actor checks the inbox again after it releases the lock, so no event is left behind.
-        while !self.inbox().is_empty() {
-            let mut actor = match self.actor.try_lock() {
-                Ok(actor) => actor,
-                Err(TryLockError::Poisoned(poisoned)) => poisoned.into_inner(),
-                Err(TryLockError::WouldBlock) => return,
+        while !self.inbox.lock().is_empty() {
+            let Some(mut actor) = self.actor.try_lock() else {
+                return;
             };
             self.process_events(&mut actor);
         }
@@ -478,7 +492,7 @@ impl ShardHandle {
     fn process_events(self: &Arc<Self>, actor: &mut Actor) {
         loop {
             // One by one, so that the inbox keeps its memory.
-            let next_event = || self.inbox().pop_front();
+            let next_event = || self.inbox.lock().pop_front();
             let mut events = std::iter::from_fn(next_event).peekable();
             if events.peek().is_none() {
                 return;
@@ -517,7 +531,7 @@ impl ShardHandle {
                 this.post(Event::ProposalFinished { ticket, outcome });
             }),
             Action::Start => {
-                self.shared.group_started(self);
+                self.running_groups.add(self);
                 in_background(async move {
                     let started = this.group.start().await;
                     // Callers only learn that the outcome is unknown, so the cause is logged here.
@@ -547,6 +561,11 @@ impl ShardHandle {
             }
         }
     }
+}
+
+fn copy_bytes(record: &mut Record) {
+    record.data = Bytes::copy_from_slice(&record.data);
+    record.partition_key = record.partition_key.as_deref().map(Into::into);
 }
 
 /// Events that the actor takes before it acts. Other threads may keep adding more.

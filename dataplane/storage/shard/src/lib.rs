@@ -1,7 +1,16 @@
 //! Serves shards: ordered appends that are acknowledged when durable, and reads.
 //!
-//! [`ShardRegistry`] returns a [`ShardHandle`] for each shard of this process. Knows no streams, routing or requests.
-//! [`anabranch_raft`] replicates the log entries and makes them durable.
+//! This crate knows no streams, routing or API requests. [`anabranch_raft`] replicates the log entries and makes them durable.
+//!
+//! | Type | Job |
+//! |---|---|
+//! | [`ShardHandle`] | Appends to one shard and reads from it. |
+//! | [`ShardRegistry`] | The set of open shards. It creates a handle at the first use of a shard. |
+//! | [`ServedShards`], [`LocalLogs`] | The clients for callers in this process. The first adds per-shard limits and metrics. |
+//! | [`ShardServer`] | The gRPC service of a shard pod. |
+//! | [`PodBudget`], [`Faults`] | What all shards share: memory under overload, and the known faults of the disk. |
+//! | [`Elections`], [`Sweeper`], [`Scrubber`], [`StartCheck`] | Background work on all shards. |
+//! | [`Tier`], [`Tiering`], [`ArchivedShards`], [`upload_tail`] | Tiered storage, archived shards and backup. |
 //!
 //! ```text
 //!  append ─► admission ─► Actor: queue ─► Batcher ─► Group ─► … ─► Actor: reply
@@ -12,14 +21,14 @@ mod actor;
 mod admission;
 mod agreements;
 mod archive_copy;
+mod archived_shards;
 mod archives;
-mod backoff;
+mod background;
 mod backup_tail;
-mod batch_window;
 mod batcher;
 mod call_lookups;
 mod catalog_copy;
-mod client;
+mod elections;
 mod error;
 mod event;
 mod expiry;
@@ -29,31 +38,32 @@ mod in_flight_dedup;
 mod limits;
 mod load_histories;
 mod load_meters;
+mod load_recorder;
 mod load_sketches;
-mod local_appends;
+mod local_logs;
 mod local_shards;
 mod locate;
 mod metrics;
 mod pod_budget;
+mod problems;
 mod read;
 mod registry;
-mod registry_logs;
 mod reply;
+mod restart_backoff;
 mod retention;
-mod scrape;
+mod retention_rules;
 mod scrub;
 mod server;
 mod shard_manifest;
+mod shared;
 mod slots;
 mod start_check;
 mod state_host;
 mod store_metrics;
-mod stored_replicas;
-mod tail;
 mod throttles;
 mod tier;
+mod token_expiry;
 mod trim;
-mod tuning;
 
 #[cfg(test)]
 mod append_many_test;
@@ -98,24 +108,30 @@ mod serving_test;
 mod slots_test;
 
 pub use archive_copy::{ArchiveCopy, StoredArchive};
-pub use archives::ListedArchive;
+pub use archived_shards::{ArchivedShards, ListedArchive};
+pub use archives::ArchiveCleanup;
 pub use backup_tail::upload_tail;
 pub use catalog_copy::CatalogCopy;
+pub use elections::Elections;
 pub use error::ControlError;
-pub use handle::ShardHandle;
+pub use faults::Faults;
+pub use handle::{ShardHandle, Tail};
 pub use limits::ShardLimits;
-pub use load_histories::record_load_history;
+pub use load_recorder::record_load_history;
+pub use local_logs::LocalLogs;
 pub use local_shards::ServedShards;
 pub use metrics::ShardMetrics;
-pub use pod_budget::{PodBudget, expire_tokens};
-pub use registry::ShardRegistry;
+pub use pod_budget::PodBudget;
+pub use registry::{ShardRegistry, StoredShard};
 pub use retention::{RetentionTarget, Sweeper};
+pub use retention_rules::RetentionRules;
 pub use scrub::{Scrubbed, Scrubber};
 pub use server::{ArchiveServer, ShardServer};
 pub use shard_manifest::ShardManifest;
+pub use start_check::StartCheck;
 pub use state_host::StateHost;
 pub use store_metrics::StoreMetrics;
-pub use tail::Tail;
 pub use throttles::Throttles;
-pub use tier::{BucketMismatch, Round, ServedFrom, Tier, TierSettings, TierTarget};
+pub use tier::{BucketMismatch, Round, ServedFrom, Tier, TierSettings, TierTarget, Tiering};
+pub use token_expiry::expire_tokens;
 pub use trim::Trimmed;

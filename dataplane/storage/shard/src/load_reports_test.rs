@@ -23,7 +23,10 @@ async fn cluster(pods: u64) -> Cluster {
 
 async fn report(cluster: &Cluster, pod: usize, shard: &Shard) -> Option<LoadReport> {
     let name = format!("pool-{pod}").parse().expect("a pod's name");
-    let reports = cluster.shards.reports(&name).await.expect("a response");
+    let reports = anabranch_shard_api::RemoteLoads::new(cluster.connections.clone())
+        .reports(&name)
+        .await
+        .expect("a response");
     let reports = reports.expect("the current release");
     assert_eq!(reports.reporter, name.as_str());
     reports.by_shard.get(&shard.uid).copied()
@@ -104,7 +107,9 @@ async fn a_follower_counts_no_put_and_exports_no_counters() {
     // The gateway takes a follower for the leader. It is redirected, or tries the replicas in turn.
     let leader = &shard.replicas[0];
     let follower = shard.replicas[1].clone();
-    cluster.shards.note_leader(&shard, leader, Some(follower));
+    cluster
+        .connections
+        .note_leader(&shard, leader, Some(follower));
     for _ in &shard.replicas {
         if let Some(Ok(_)) = cluster.append(&shard, &["b"], 2).await.outcome {
             break;

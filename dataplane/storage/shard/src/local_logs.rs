@@ -10,13 +10,29 @@ use futures_util::future::BoxFuture;
 
 use super::{ControlError, ShardHandle, ShardRegistry};
 
-impl ShardLogs for ShardRegistry {
+/// Creates, closes, activates and deletes logs for a caller in the same process.
+#[derive(Clone, Debug)]
+pub struct LocalLogs {
+    registry: Arc<ShardRegistry>,
+}
+
+impl LocalLogs {
+    pub fn new(registry: Arc<ShardRegistry>) -> Self {
+        Self { registry }
+    }
+
+    fn handle(&self, shard: &Shard) -> Arc<ShardHandle> {
+        self.registry.shard(shard.uid, InitialState::of(shard))
+    }
+}
+
+impl ShardLogs for LocalLogs {
     fn facts<'a>(
         &'a self,
         target: ShardTarget<'a>,
     ) -> BoxFuture<'a, Result<Option<ShardFacts>, LogsError>> {
         Box::pin(async move {
-            let summary = served(self, target.shard).summary().await.map_err(failed)?;
+            let summary = self.handle(target.shard).summary().await.map_err(failed)?;
             Ok(Some(ShardFacts {
                 phase: summary.phase,
                 last_arrival: summary.last_arrival,
@@ -29,7 +45,7 @@ impl ShardLogs for ShardRegistry {
         Box::pin(async move {
             // A new stream may have thousands of shards, which should cost nothing before their first use.
             if target.shard.parent.is_some() {
-                served(self, target.shard)
+                self.handle(target.shard)
                     .high_watermark()
                     .await
                     .map_err(failed)?;
@@ -45,7 +61,8 @@ impl ShardLogs for ShardRegistry {
         children: &'a [ShardId],
     ) -> BoxFuture<'a, Result<(), LogsError>> {
         Box::pin(async move {
-            let closed = served(self, target.shard)
+            let closed = self
+                .handle(target.shard)
                 .close(epoch, children.to_vec())
                 .await;
             closed.map(|_| ()).map_err(of_control)
@@ -59,7 +76,7 @@ impl ShardLogs for ShardRegistry {
         floor: Timestamp,
     ) -> BoxFuture<'a, Result<(), LogsError>> {
         Box::pin(async move {
-            let activated = served(self, target.shard).activate(epoch, floor).await;
+            let activated = self.handle(target.shard).activate(epoch, floor).await;
             activated.map(|_| ()).map_err(of_control)
         })
     }
@@ -69,7 +86,7 @@ impl ShardLogs for ShardRegistry {
         target: ShardTarget<'a>,
     ) -> BoxFuture<'a, Result<bool, LogsError>> {
         Box::pin(async move {
-            match served(self, target.shard).has_records().await {
+            match self.handle(target.shard).has_records().await {
                 Err(ReadError::Gone) => Ok(false),
                 // A log that cannot be loaded is never trimmed. Only its deletion frees the disk.
                 Err(ReadError::Log(error)) if error.is_damage() => Ok(false),
@@ -80,12 +97,8 @@ impl ShardLogs for ShardRegistry {
 
     fn destroy<'a>(&'a self, target: ShardTarget<'a>) -> BoxFuture<'a, Result<(), LogsError>> {
         let uid = target.shard.uid;
-        Box::pin(async move { ShardRegistry::destroy(self, uid).await.map_err(failed) })
+        Box::pin(async move { self.registry.destroy(uid).await.map_err(failed) })
     }
-}
-
-fn served(shards: &ShardRegistry, shard: &Shard) -> Arc<ShardHandle> {
-    shards.shard(shard.uid, InitialState::of(shard))
 }
 
 fn failed(error: impl std::error::Error + Send + Sync + 'static) -> LogsError {

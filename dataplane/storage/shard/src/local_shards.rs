@@ -3,6 +3,11 @@
 //! Owns the order of these steps in a request: first the limits, then the log, then the counters. Knows no catalog.
 //! Used by standalone nodes and by the gRPC service of shard pods.
 
+mod appends;
+mod client;
+mod scrape;
+mod tuning;
+
 use std::collections::HashSet;
 use std::fmt;
 use std::sync::Arc;
@@ -12,10 +17,12 @@ use anabranch_domain::load_meter::{LoadReport, Read};
 use anabranch_domain::{HighWatermark, ShardPhase, ShardUid};
 use anabranch_process::Clock;
 use anabranch_shard_api::{
-    Freshness, ReadBatch, ReadError, ReadFrom, ReadLimits, Reader, Resume, ShardRef, Unread,
+    Freshness, ReadBatch, ReadError, ReadFrom, ReadLimits, ReadMode, Reader, Resume, ShardRef,
+    Unread,
 };
 use tokio::time::{Instant, timeout_at};
 
+pub(crate) use self::appends::{IfThrottled, SlotAppend};
 use super::{ShardHandle, ShardRegistry};
 use crate::load_histories::LoadHistories;
 use crate::metrics::{Role, ShardMetrics};
@@ -23,6 +30,7 @@ use crate::slots::{Slot, Slots};
 use crate::throttles::Throttles;
 use crate::tier::SlowRead;
 
+/// The client of the shards of this process: it adds rate limits, load measurements and metrics to their handles.
 pub struct ServedShards {
     pub registry: Arc<ShardRegistry>,
     pub(crate) slots: Slots,
@@ -69,20 +77,21 @@ impl ServedShards {
         shard_ref: ShardRef<'_>,
         from: ReadFrom,
         limits: ReadLimits,
-        mode: (Reader, Freshness),
+        mode: ReadMode,
     ) -> Result<ReadBatch, ReadError> {
         let slot = self.slots.of(shard_ref);
         let handle = slot.handle(&self.registry);
-        self.read_from((&slot, &handle), from, limits, mode).await
+        self.read_from(&slot, &handle, from, limits, mode).await
     }
 
     /// Like [`Self::read`], from a replica or an archived shard.
     pub(crate) async fn read_from(
         &self,
-        (slot, handle): (&Slot, &ShardHandle),
+        slot: &Slot,
+        handle: &ShardHandle,
         from: ReadFrom,
         limits: ReadLimits,
-        (reader, freshness): (Reader, Freshness),
+        ReadMode { reader, freshness }: ReadMode,
     ) -> Result<ReadBatch, ReadError> {
         let uid = slot.shard.uid;
         if freshness != Freshness::Applied {
@@ -100,12 +109,12 @@ impl ServedShards {
             .read_with(ReadFrom::Resume(start), limits, if_slow)
             .await?;
         if reader == Reader::Polling {
-            batch = self.registry.unless_withheld(uid, start, batch);
+            batch = self.registry.retention().unless_withheld(uid, start, batch);
         }
         if freshness == Freshness::Current && batch.is_at_end() && !batch.is_at_end_of_closed() {
             let confirmed = handle.confirm_current().await;
             if confirmed.is_err() && reader == Reader::Polling {
-                let mut state = slot.lock();
+                let mut state = slot.state.lock();
                 let limiters = state.limiters(&self.throttles, uid, self.clock.now());
                 limiters.read.give_back_call();
             }
@@ -131,7 +140,7 @@ impl ServedShards {
     /// Counts a `GetRecords` call against the shard's limit.
     fn admit_poll(&self, slot: &Slot, from: ReadFrom) -> Result<(), ReadError> {
         let now = self.clock.now();
-        let mut state = slot.lock();
+        let mut state = slot.state.lock();
         let limiters = state.limiters(&self.throttles, slot.shard.uid, now);
         if limiters.read.admit_call(now).is_ok() {
             return Ok(());
@@ -163,7 +172,7 @@ impl ServedShards {
             polled_bytes,
         };
         let now = self.clock.now();
-        let mut state = slot.lock();
+        let mut state = slot.state.lock();
         let limits = state.limiters(&self.throttles, slot.shard.uid, now).limits;
         state.meter(&limits).read(read, now);
     }
@@ -185,7 +194,7 @@ impl ServedShards {
     /// False if the shard is known to be closed, or to be led by another replica or by none.
     pub(crate) fn takes_puts(&self, shard: ShardUid) -> bool {
         let handle = self.registry.get(shard);
-        handle.is_none_or(|it| !is_closed(&it) && may_lead(&it))
+        handle.is_none_or(|handle| !is_closed(&handle) && may_lead(&handle))
     }
 
     pub async fn high_watermark(
@@ -220,7 +229,7 @@ impl ServedShards {
     pub fn charge_read(&self, shard_ref: ShardRef<'_>, bytes: u64, records: u64) {
         let now = self.clock.now();
         let slot = self.slots.of(shard_ref);
-        let mut state = slot.lock();
+        let mut state = slot.state.lock();
         let limiters = state.limiters(&self.throttles, shard_ref.uid, now);
         limiters.read.charge(now, bytes);
         drop(state);
@@ -238,7 +247,7 @@ impl ServedShards {
     pub fn admit_iterator(&self, shard_ref: ShardRef<'_>) -> Result<(), ReadError> {
         let now = self.clock.now();
         let slot = self.slots.of(shard_ref);
-        let mut state = slot.lock();
+        let mut state = slot.state.lock();
         let limiters = state.limiters(&self.throttles, shard_ref.uid, now);
         let admitted = limiters.read.admit_iterator_call(now);
         admitted.map_err(|_| ReadError::Throttled)

@@ -52,16 +52,18 @@ async fn at_time(
     let found = read_log(journal, visible.start, move |journal| {
         let time_of = |index| {
             let envelope = journal.envelope(index)?;
-            Ok(envelope.map(|it| it.time).filter(|time| *time <= latest))
+            Ok(envelope
+                .map(|header| header.time)
+                .filter(|time| *time <= latest))
         };
         let mut start = visible.start;
         loop {
-            let found = partition(journal, start..visible.end, |it| it.time < time)?;
+            let found = partition(journal, start..visible.end, |header| header.time < time)?;
             if found >= visible.end || time_of(found)?.is_some() {
                 return Ok(found);
             }
             match first_after(found, visible.end, time_of)? {
-                Some((next, arrival)) if arrival < time => start = next,
+                Some(next) if next.time < time => start = next.index,
                 _ => return Ok(found),
             }
         }
@@ -69,13 +71,20 @@ async fn at_time(
     at_index(journal, high_watermark, found.await?).await
 }
 
-/// The entry that ends a run of entries without a known time, which includes `index`, and its time. If there are several
+/// An entry whose arrival time is known.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct TimedEntry {
+    pub index: u64,
+    pub time: Timestamp,
+}
+
+/// The entry that ends a run of entries without a known time, which includes `index`. If there are several
 /// such runs before `end`, it may be that of a later one.
 pub(crate) fn first_after(
     index: u64,
     end: u64,
     time_of: impl Fn(u64) -> Result<Option<Timestamp>, LogError>,
-) -> Result<Option<(u64, Timestamp)>, LogError> {
+) -> Result<Option<TimedEntry>, LogError> {
     let mut unknown = index;
     let mut step = 1_u64;
     let mut known = loop {
@@ -84,15 +93,20 @@ pub(crate) fn first_after(
         }
         let probe = unknown.saturating_add(step).min(end - 1);
         if let Some(time) = time_of(probe)? {
-            break (probe, time);
+            break TimedEntry { index: probe, time };
         }
         unknown = probe;
         step = step.saturating_mul(2);
     };
-    while unknown + 1 < known.0 {
-        let middle = unknown.midpoint(known.0);
+    while unknown + 1 < known.index {
+        let middle = unknown.midpoint(known.index);
         match time_of(middle)? {
-            Some(time) => known = (middle, time),
+            Some(time) => {
+                known = TimedEntry {
+                    index: middle,
+                    time,
+                }
+            }
             None => unknown = middle,
         }
     }

@@ -1,13 +1,14 @@
 //! Shard-level metrics with the meaning of CloudWatch's enhanced metrics.
 
 use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use anabranch_domain::LoadCounts;
 use anabranch_domain::ids::ShardUid;
 use anabranch_domain::names::StreamName;
 use anabranch_domain::shard_id::ShardId;
+use parking_lot::Mutex;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::{Metric, MetricFamily};
 use prometheus::{IntCounter, IntCounterVec, Opts, Registry};
@@ -48,7 +49,7 @@ struct Families {
     read_throttled: IntCounterVec,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Series {
     labels: [String; 2],
     counters: Arc<ShardCounters>,
@@ -106,15 +107,18 @@ impl ShardMetrics {
     /// followers and closed shards would be most of all series. The counters of writes appear together, and so do those
     /// of reads, because queries add them.
     pub(crate) fn collect(&self, takes_puts: impl Fn(ShardUid) -> bool) -> Vec<MetricFamily> {
-        let all: Vec<_> = {
-            let by_shard = self.by_shard.lock().unwrap_or_else(PoisonError::into_inner);
-            let all = by_shard.iter();
-            all.map(|(uid, it)| (*uid, it.labels.clone(), Arc::clone(&it.counters)))
-                .collect()
-        };
+        // A copy, so that `takes_puts` does not run under the lock.
+        let by_shard = self.by_shard.lock().clone();
         let mut written = HashSet::new();
         let mut read = HashSet::new();
-        for (uid, [stream, shard], counters) in &all {
+        for (
+            uid,
+            Series {
+                labels: [stream, shard],
+                counters,
+            },
+        ) in &by_shard
+        {
             let labels = (stream.as_str(), shard.as_str());
             let takes_puts = takes_puts(*uid);
             if takes_puts || counters.incoming_records.get() + counters.refused_records.get() > 0 {
@@ -138,7 +142,7 @@ impl ShardMetrics {
 
     /// Returns the counters of a shard. They are created at its first use, so 10,000 idle streams have none.
     pub fn of(&self, uid: ShardUid, stream: &StreamName, shard: ShardId) -> Arc<ShardCounters> {
-        let mut by_shard = self.by_shard.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut by_shard = self.by_shard.lock();
         let series = by_shard.entry(uid).or_insert_with(|| {
             let labels = [stream.as_str().to_owned(), shard.to_string()];
             let counters = Arc::new(self.families.counters(&labels));
@@ -148,13 +152,12 @@ impl ShardMetrics {
     }
 
     pub fn uids(&self) -> Vec<ShardUid> {
-        let by_shard = self.by_shard.lock().unwrap_or_else(PoisonError::into_inner);
-        by_shard.keys().copied().collect()
+        self.by_shard.lock().keys().copied().collect()
     }
 
     /// Removes the write metrics of a closed shard. Its reads continue.
     pub fn close(&self, uid: ShardUid) {
-        let by_shard = self.by_shard.lock().unwrap_or_else(PoisonError::into_inner);
+        let by_shard = self.by_shard.lock();
         let Some(closed) = by_shard.get(&uid) else {
             return;
         };
@@ -169,7 +172,7 @@ impl ShardMetrics {
     /// Removes the metrics of deleted shards. If a stream was deleted and created again, a new shard may have the same
     /// labels as a deleted one. Its metrics stay.
     pub fn remove_deleted(&self, deleted: &HashSet<ShardUid>) {
-        let mut by_shard = self.by_shard.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut by_shard = self.by_shard.lock();
         let deleted: Vec<Series> = deleted
             .iter()
             .filter_map(|uid| by_shard.remove(uid))
@@ -192,8 +195,8 @@ fn series_of(families: &[&IntCounterVec], shards: &HashSet<(&str, &str)>) -> Vec
         let label = |name: &str| {
             let mut labels = series.get_label().iter();
             labels
-                .find(|it| it.name() == name)
-                .map_or("", |it| it.value())
+                .find(|label| label.name() == name)
+                .map_or("", |label| label.value())
         };
         shards.contains(&(label("stream"), label("shard")))
     };

@@ -2,37 +2,33 @@
 //!
 //! Invariant: only the first attempt of an append is throttled here, before any of it is stored.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use anabranch_autoscale::Overloaded;
-use anabranch_domain::Record;
-use anabranch_domain::shard_state::{BytesByAge, RecentCalls, RetryWindow};
+use anabranch_domain::health::OVERLOADED_AFTER;
+use anabranch_domain::shard_state::{BytesByAge, RetryWindow};
 use anabranch_process::{Admission, Overload};
-use anabranch_shard_api::{Append, ReadLimits, ServerProblem};
-use anabranch_store::StoreError;
-use bytes::Bytes;
+use anabranch_shard_api::{ReadLimits, ServerProblem};
+use anabranch_store::{Store, StoreError};
 use prometheus::{IntCounterVec, IntGauge, Opts, Registry};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use crate::admission::Budget;
-use crate::{ShardHandle, ShardLimits, ShardRegistry};
+use crate::ShardLimits;
 
 /// A third of the time after which a gateway sends an append again.
 const DELAY_TARGET: Duration = Duration::from_millis(500);
 /// Five such reads a second keep up with a shard at its write limit.
 const READ_BYTES_MIN: usize = 256 << 10;
-const TICK: Duration = Duration::from_secs(1);
+/// The value of the label `cause` if the memory for append tokens is full.
 const TOKENS: &str = "tokens";
 
 #[derive(Debug)]
 pub struct PodBudget {
-    /// Its limit is four fifths of `append_bytes_max`.
+    /// Admits first attempts. Its limit is four fifths of `append_bytes_max`.
     pub(crate) appends: Admission,
     pub(crate) append_bytes_max: usize,
     token_bytes_max: usize,
-    /// Until the next tick.
+    /// How many appends may still get a token before the retry window is computed again.
     tokens_left: AtomicUsize,
     read_bytes_max: usize,
     running_reads: AtomicUsize,
@@ -99,7 +95,7 @@ impl PodBudget {
     }
 
     pub(crate) fn problem(&self) -> Option<ServerProblem> {
-        (self.overloaded_for() >= Overloaded::AFTER).then(|| {
+        (self.overloaded_for() >= OVERLOADED_AFTER).then(|| {
             ServerProblem::warning(
                 "The process is overloaded, and throttles puts that their shards have room for.".to_owned(),
                 "More shards do not help. Give it more CPU, memory or disk throughput. In a cluster, more pods help too.",
@@ -111,40 +107,18 @@ impl PodBudget {
         u64::try_from((time - self.created).as_millis()).unwrap_or(u64::MAX)
     }
 
-    /// Whether the first attempt of `append` may go on to the shard of `handle`, whose budget is `shard`.
-    pub(crate) fn has_room_for(
-        &self,
-        handle: &ShardHandle,
-        shard: &Budget,
-        append: &mut Append,
-    ) -> bool {
-        let bytes = append.stored_len();
-        // A record is a slice of a message for many shards, and would keep all of it in memory.
-        if shard.is_stalled(self) {
-            append.records.iter_mut().for_each(copy_bytes);
-        }
-        // The shard is full then, not the pod.
-        if !shard.has_room_for(bytes) {
-            return false;
-        }
-        let Err(cause) = self.check(handle, bytes) else {
-            return true;
-        };
-        // A follower only names the leader.
-        if handle.check_leading().is_err() {
-            return true;
-        }
+    /// Counts the `records` of an append that was throttled for `cause`.
+    pub(crate) fn note_throttled_append(&self, cause: &'static str, records: u64) {
         self.appends.note_refused();
-        let throttled = self.throttled.with_label_values(&[cause]);
-        throttled.inc_by(append.records.len() as u64);
-        false
+        self.throttled.with_label_values(&[cause]).inc_by(records);
     }
 
-    fn check(&self, handle: &ShardHandle, bytes: usize) -> Result<(), &'static str> {
+    /// Admits the first attempt of an append with `bytes`. The error is the value of the metric's label `cause`.
+    pub(crate) fn admit(&self, store: &dyn Store, bytes: usize) -> Result<(), &'static str> {
         let fits = self.appends.check(bytes + Admission::OVERHEAD_BYTES);
         fits.map_err(Overload::name)?;
-        // The entries of followers wait there too.
-        if let Err(StoreError::Overloaded { .. }) = handle.journal().store().admits(bytes) {
+        // The queue of the store also has the entries of shards that other pods lead.
+        if let Err(StoreError::Overloaded { .. }) = store.admits(bytes) {
             return Err(Overload::Memory.name());
         }
         let left = &self.tokens_left;
@@ -152,7 +126,20 @@ impl PodBudget {
         taken.map(drop).map_err(|_| TOKENS)
     }
 
-    /// Makes a read smaller if others run. The n-th gets 1/4n of the budget, so thirty fit.
+    /// The retry window in which the tokens and calls with these `ages` fit into their budget. Limits the next appends to it.
+    pub(crate) fn fit_retry_window(&self, ages: &BytesByAge) -> Duration {
+        let window = RetryWindow::within(self.token_bytes_max, ages);
+        self.tokens_left.store(window.appends, Relaxed);
+        window.length
+    }
+
+    /// Sets the metrics of the retry window.
+    pub(crate) fn report_retry_window(&self, length: Duration, bytes: usize) {
+        self.window_seconds.set(length.as_secs().cast_signed());
+        self.window_bytes.set((bytes as u64).cast_signed());
+    }
+
+    /// Makes a read smaller if others run. The n-th concurrent read gets 1/(4n) of the budget, so thirty reads fit.
     pub(crate) fn share_read(&self, limits: ReadLimits) -> (ReadLimits, RunningRead<'_>) {
         let running = self.running_reads.fetch_add(1, Relaxed) + 1;
         let share = READ_BYTES_MIN.max(self.read_bytes_max / 4 / running);
@@ -168,41 +155,6 @@ impl Drop for RunningRead<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Relaxed);
     }
-}
-
-fn copy_bytes(record: &mut Record) {
-    record.data = Bytes::copy_from_slice(&record.data);
-    record.partition_key = record.partition_key.as_deref().map(Into::into);
-}
-
-/// Ages the tokens and calls of all shards, and keeps them within their budget. Runs until dropped.
-pub async fn expire_tokens(shards: Arc<ShardRegistry>) {
-    let mut window = RecentCalls::AGE_MAX;
-    loop {
-        window = tick(&shards, window);
-        // Not an interval: ticks must never be less than a second apart.
-        sleep(TICK).await;
-    }
-}
-
-/// Returns the window of the next tick.
-fn tick(shards: &ShardRegistry, window: Duration) -> Duration {
-    let mut ages = BytesByAge::default();
-    let mut bytes = 0;
-    for shard in shards.handles() {
-        shard.journal().with_mut(|state| {
-            state.shard.recent.tick(window, &mut ages);
-            bytes += state.shard.recent.bytes();
-        });
-    }
-    let budget = shards.budget();
-    let next = RetryWindow::within(budget.token_bytes_max, &ages);
-    budget.tokens_left.store(next.appends, Relaxed);
-    // What was dropped does not come back, even if it would fit now.
-    let length = next.length.min(window + TICK);
-    budget.window_seconds.set(length.as_secs().cast_signed());
-    budget.window_bytes.set((bytes as u64).cast_signed());
-    length
 }
 
 #[cfg(test)]

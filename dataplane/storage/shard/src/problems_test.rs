@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anabranch_domain::catalog::{Account, Snapshot, Stream};
 use anabranch_domain::quota::Limits;
 use anabranch_shard_api::{
-    AppendError, PodAddresses, RemoteShards, ServerProblem, ShardClient as _, messages,
+    AppendError, PodAddresses, RemoteShards, ServerProblem, ShardClient as _, ShardPods, messages,
 };
 use anabranch_store::entry::KeyRing;
 use tokio::net::TcpListener;
@@ -36,7 +36,10 @@ async fn a_pod_that_does_not_answer_has_an_unknown_state() {
         (Vec::new(), "has no address"),
         (vec![(pod.clone(), address)], "unknown"),
     ] {
-        let gateway = RemoteShards::new(PodAddresses::Listed(addresses), KeyRing::new());
+        let gateway = RemoteShards::new(
+            ShardPods::new(PodAddresses::Listed(addresses)),
+            KeyRing::new(),
+        );
         let found = problems(&gateway, &cluster.stream).await;
         assert!(
             matches!(&found[..], [it] if it.pod.as_ref() == Some(&pod) && !it.is_error && it.text.contains(reason)),
@@ -52,7 +55,10 @@ async fn a_gateway_reports_a_key_that_only_the_pod_has() {
     cluster.create(&shard).await;
     Arc::make_mut(&mut cluster.stream).encryption = Some("alias/any".parse().expect("a key id"));
     appended(cluster.append(&shard, &["secret"], 1).await);
-    cluster.shards = Arc::new(RemoteShards::new(cluster.addresses.clone(), KeyRing::new()));
+    cluster.shards = Arc::new(RemoteShards::new(
+        ShardPods::new(cluster.addresses.clone()),
+        KeyRing::new(),
+    ));
     assert!(cluster.poll(&shard).await.is_err());
     let found = problems(&cluster.shards, &cluster.stream).await;
     assert!(

@@ -10,6 +10,7 @@ use anabranch_store::{DiskMode, Family, FaultyStore, WriteSet, commit};
 
 use super::{Scrubber, *};
 use crate::handle_test::{World, open, records};
+use crate::problems::problems_of;
 use crate::replicated_test::{Cluster, SHARD};
 
 /// Damage to a log entry.
@@ -91,7 +92,8 @@ fn a_read_repairs_the_disk_from_another_replica() {
         cluster.wait_for(slot, &appended);
         assert!(is_intact(&cluster, slot));
         let process = cluster.processes[slot].as_ref().expect("it runs");
-        assert_eq!(process.registry.damage().counts(), (3, 3));
+        let counts = process.registry.damage().counts();
+        assert_eq!((counts.found, counts.replaced), (3, 3));
     }
 }
 
@@ -323,11 +325,15 @@ fn damage_is_reported_across_restarts_until_that_entry_is_replaced() {
     cluster.start(2);
     let second = registry(&cluster);
     let recalled = cluster.run(2, |_| async move {
-        second.recall_faults(&[(SHARD, ANY_STATE)]).await
+        let stored = StoredShard {
+            uid: SHARD,
+            initial_state: ANY_STATE,
+        };
+        StartCheck::new(second).recall_faults(&[stored]).await
     });
     recalled.expect("readable");
     let names = |cluster: &Cluster, index: u64| {
-        let problems = registry(cluster).problems();
+        let problems = problems_of(&registry(cluster));
         problems
             .iter()
             .any(|it| it.text.contains(&format!("entry {index}")))
@@ -336,7 +342,7 @@ fn damage_is_reported_across_restarts_until_that_entry_is_replaced() {
         assert!(
             names(&cluster, index),
             "{:?}",
-            registry(&cluster).problems()
+            problems_of(&registry(&cluster))
         );
         cluster.start(slot_with_copy);
         let begun = std::time::Instant::now();
@@ -348,7 +354,7 @@ fn damage_is_reported_across_restarts_until_that_entry_is_replaced() {
             repaired.expect("readable");
         }
     }
-    assert_eq!(registry(&cluster).problems(), []);
+    assert_eq!(problems_of(&registry(&cluster)), []);
 }
 
 #[tokio::test]
@@ -359,15 +365,19 @@ async fn a_check_that_cannot_read_the_disk_says_so_until_it_can() {
         ..World::new()
     };
     let registry = Arc::new(world.registry());
-    let shards = [1, 2].map(|uid| (ShardUid::from_bits(uid), ANY_STATE));
+    let shards = [1, 2].map(|uid| StoredShard {
+        uid: ShardUid::from_bits(uid),
+        initial_state: ANY_STATE,
+    });
+    let check = StartCheck::new(Arc::clone(&registry));
     let mut scrubber = Scrubber::new(Arc::clone(&registry));
     disk.set(DiskMode::FailsScans);
-    let unchecked = registry.check_log_ends(shards.to_vec()).await;
+    let unchecked = check.check_log_ends(shards.to_vec()).await;
     scrubber.step().await.expect_err("unreadable");
-    let named: Vec<_> = registry.problems().iter().map(|it| it.shard).collect();
-    assert_eq!(named, [None, Some(shards[0].0), Some(shards[1].0)]);
+    let named: Vec<_> = problems_of(&registry).iter().map(|it| it.shard).collect();
+    assert_eq!(named, [None, Some(shards[0].uid), Some(shards[1].uid)]);
     disk.set(DiskMode::Normal);
-    assert!(registry.check_log_ends(unchecked).await.is_empty());
+    assert!(check.check_log_ends(unchecked).await.is_empty());
     scrubber.step().await.expect("readable");
-    assert_eq!(registry.problems(), []);
+    assert_eq!(problems_of(&registry), []);
 }

@@ -55,7 +55,10 @@ async fn subscribe(
     let mut from = ReadFrom::TrimHorizon;
     let mut received = Vec::new();
     while received.len() < count {
-        let mode = (Reader::FanOut, Freshness::Leading);
+        let mode = anabranch_shard_api::ReadMode {
+            reader: Reader::FanOut,
+            freshness: Freshness::Leading,
+        };
         let read = cluster
             .shards
             .follow(selector, &cluster.stream, shard, from, limits, mode);
@@ -139,7 +142,7 @@ async fn a_subscription_survives_the_move_of_its_replica() {
     assert_eq!((received, selector.pod()), (texts(0..10), pods().get(1)));
     let target = ShardTarget::of(&cluster.stream, &shard);
     cluster
-        .logs
+        .replicas()
         .remove(target, &pods()[1])
         .await
         .expect("removed");

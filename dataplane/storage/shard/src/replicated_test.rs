@@ -168,7 +168,7 @@ impl Cluster {
                     .serve_with_incoming(TcpIncoming::from(listener));
                 serving.await.expect("served");
             });
-            tokio::spawn(registry.clone().lead_leaderless_shards());
+            tokio::spawn(Elections::new(registry.clone()).lead_leaderless_shards());
             (registry, peers)
         });
         self.processes[slot] = Some(Process {
@@ -269,7 +269,7 @@ impl Cluster {
             let peers = process.peers;
             process.runtime.block_on(async move {
                 peers.leave().await;
-                registry.transfer_leadership().await;
+                Elections::new(registry.clone()).transfer_leadership().await;
                 registry.stop().await;
             });
             process.runtime.shutdown_timeout(Duration::from_secs(5));
@@ -649,7 +649,10 @@ fn a_new_leader_does_not_serve_what_the_old_one_has_trimmed() {
     const RETENTION: Duration = Duration::from_secs(5);
     let mut cluster = Cluster::new();
     for process in cluster.processes.iter().flatten() {
-        process.registry.set_retentions([(SHARD, RETENTION)].into());
+        process
+            .registry
+            .retention()
+            .set_periods([(SHARD, RETENTION)].into());
     }
     let expired = vec![cluster.append("expired")];
     let has_it = |slot| {

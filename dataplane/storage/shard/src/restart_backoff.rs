@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anabranch_domain::Timestamp;
+use anabranch_domain::{Backoff, Timestamp};
 
 use crate::error::Failure;
 
@@ -10,8 +10,8 @@ use crate::error::Failure;
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
 
 #[derive(Debug)]
-pub(crate) struct Backoff {
-    pause_max: Duration,
+pub(crate) struct RestartBackoff {
+    pauses: Backoff,
     last: Option<LastFailure>,
 }
 
@@ -22,23 +22,23 @@ struct LastFailure {
     pause: Duration,
 }
 
-impl Backoff {
+impl RestartBackoff {
     pub(crate) fn new(pause_max: Duration) -> Self {
         Self {
-            pause_max,
+            pauses: Backoff::new(BACKOFF_MIN, pause_max),
             last: None,
         }
     }
 
     /// Records a failure of the group.
     pub(crate) fn failed(&mut self, failure: Failure, at: Timestamp) {
-        let doubled = |last: &LastFailure| (last.pause * 2).min(self.pause_max);
-        let pause = self.last.as_ref().map_or(BACKOFF_MIN, doubled);
+        let pause = self.pauses.next_delay();
         self.last = Some(LastFailure { failure, at, pause });
     }
 
     /// Resets the backoff after a committed entry.
     pub(crate) fn succeeded(&mut self) {
+        self.pauses.reset();
         self.last = None;
     }
 
@@ -57,7 +57,7 @@ mod tests {
     #[test]
     fn pauses_double_up_to_the_maximum_until_a_success() {
         let at = Timestamp::from_millis(1_000);
-        let mut backoff = Backoff::new(Duration::from_millis(25));
+        let mut backoff = RestartBackoff::new(Duration::from_millis(25));
         for pause_ms in [10, 20, 25, 25] {
             backoff.failed(Failure::OutcomeUnknown, at);
             assert!(
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn a_clock_that_jumps_back_ends_the_pause() {
-        let mut backoff = Backoff::new(Duration::from_secs(2));
+        let mut backoff = RestartBackoff::new(Duration::from_secs(2));
         backoff.failed(Failure::OutcomeUnknown, Timestamp::from_millis(5_000));
         assert!(
             backoff

@@ -1,20 +1,21 @@
 //! Trims expired log entries in bounded rounds, and frees their disk space.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use anabranch_domain::retention::CLOCK_SKEW_MAX;
 use anabranch_domain::{InitialState, ShardUid, Timestamp};
 use anabranch_shard_api::ReadError;
 use anabranch_store::{Reserve, run_blocking};
+use parking_lot::Mutex;
 use tracing::{debug, warn};
 
 use super::{ShardRegistry, Trimmed};
 
 /// Entries per shard and round whose header is read.
 const SHARD_ENTRIES_MAX: u64 = 4_096;
-/// The same over all shards. Takes the disk a few seconds at most.
+/// Headers that one round reads over all shards. The disk needs a few seconds at most for them.
 const ROUND_ENTRIES_MAX: u64 = 65_536;
 
 /// A shard and its trim horizon.
@@ -40,11 +41,19 @@ pub struct Swept {
     pub has_more: bool,
 }
 
+/// The end of a log at the moment when a round first saw that its last entry has a time in the future.
+#[derive(Clone, Copy, Debug)]
+struct FutureEnd {
+    seen_at: Timestamp,
+    end_index: u64,
+}
+
+/// Trims the expired entries of all shards, one round at a time.
 #[derive(Debug)]
 pub struct Sweeper {
     registry: Arc<ShardRegistry>,
-    /// Logs that ended with a time in the future: when that was seen, and their end index then.
-    future: Mutex<HashMap<ShardUid, (Timestamp, u64)>>,
+    /// The logs whose last entry had a time in the future.
+    future: Mutex<HashMap<ShardUid, FutureEnd>>,
     /// Where the last round ran out of reads.
     next_target: AtomicUsize,
 }
@@ -61,8 +70,7 @@ impl Sweeper {
     /// Trims entries with a time in the future that no entry follows, so that [`Self::sweep`] cannot tell their age. They
     /// arrived before they were first seen here. Not for replicated state, whose horizon says nothing about age.
     pub async fn sweep_future(&self, targets: &[RetentionTarget]) -> Swept {
-        let future = || self.future.lock().unwrap_or_else(PoisonError::into_inner);
-        let earlier = std::mem::take(&mut *future());
+        let earlier = std::mem::take(&mut *self.future.lock());
         let mut swept = Swept::default();
         for target in targets {
             let shard = self.registry.shard(target.shard, target.initial_state);
@@ -73,8 +81,11 @@ impl Sweeper {
             let now = self.registry.clock().now();
             let is_future = end.last_arrival > now.plus(CLOCK_SKEW_MAX);
             let seen = earlier.get(&target.shard).copied();
-            let Some((seen_at, end_index)) = seen.or(is_future.then_some((now, end.end_index)))
-            else {
+            let seen_now = is_future.then_some(FutureEnd {
+                seen_at: now,
+                end_index: end.end_index,
+            });
+            let Some(FutureEnd { seen_at, end_index }) = seen.or(seen_now) else {
                 continue;
             };
             let _start_is_fixed = self.registry.shared().offloads.write().await;
@@ -82,7 +93,9 @@ impl Sweeper {
             if first >= end_index {
                 continue;
             }
-            future().insert(target.shard, (seen_at, end_index));
+            self.future
+                .lock()
+                .insert(target.shard, FutureEnd { seen_at, end_index });
             if seen_at < target.horizon {
                 let entries = (end_index - first).min(SHARD_ENTRIES_MAX);
                 if let Ok(trimmed) = shard.trim(Timestamp::MAX, entries).await {
@@ -106,8 +119,8 @@ impl Sweeper {
         let mut reads = 0;
         // Otherwise busy shards at the front could take every round, and a segment is free only when all its shards are trimmed.
         let first = self.next_target.swap(0, Ordering::Relaxed);
-        let in_turn = targets.iter().enumerate().cycle().skip(first);
-        for (offset, target) in in_turn.take(targets.len()) {
+        let rotated = targets.iter().enumerate().cycle().skip(first);
+        for (offset, target) in rotated.take(targets.len()) {
             let entries_left = ROUND_ENTRIES_MAX.saturating_sub(reads);
             if entries_left == 0 {
                 swept.has_more = true;

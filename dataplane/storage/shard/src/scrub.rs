@@ -4,7 +4,7 @@
 //! Scans the disk, not the shards, and so also finds entries that no consumer reads. The caller controls the pace.
 //!
 //! It also compares the last entry of each step, of each leader and of each log with the other replicas. A header has the checksum
-//! of its records and the number of all earlier ones, and logs that have parted stay apart at least until the leader changes.
+//! of its records and the number of all earlier ones, and logs that have diverged stay different at least until the leader changes.
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -18,6 +18,7 @@ use anabranch_store::{Family, KeyRange, LogError, Order, StoreError, run_blockin
 
 use super::ShardRegistry;
 use crate::faults::Difference;
+use crate::start_check::try_keys;
 
 /// A step ends after reading this many bytes.
 const STEP_BYTES_ENOUGH: usize = 1 << 20;
@@ -97,8 +98,7 @@ impl Scrubber {
             ScanEnd::StepComplete(next) => self.next_key = Some(next),
             ScanEnd::Damaged(key) => {
                 let repaired = match self.registry.repair(key).await {
-                    // The end of the log is unreadable as well. [`ShardRegistry::lead_leaderless_shards`] repairs that
-                    // first.
+                    // The end of the log is unreadable as well. `Elections::lead_leaderless_shards` repairs that first.
                     Err(error) if error.damaged_entry().is_some() => Some(RepairOutcome::Lost),
                     repaired => repaired?,
                 };
@@ -170,7 +170,7 @@ fn scan(registry: &ShardRegistry, next_key: Option<LogKey>) -> Result<Scan, LogE
             end = Some(ScanEnd::Damaged(key));
             return ControlFlow::Break(());
         };
-        registry.try_keys(&entry);
+        try_keys(registry, &entry);
         let position = entry.envelope().position;
         let has_same_leader =
             position.term == last_position.term && position.leader == last_position.leader;

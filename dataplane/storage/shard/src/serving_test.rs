@@ -18,9 +18,9 @@ use anabranch_process::{Clock, SystemEntropy};
 use anabranch_raft::{Peers, RaftServer};
 use anabranch_shard_api::{
     AppendError, AppendResult, Appended, Attempt, CallAttempt, KeyFile, KeyedRecord, PodAddresses,
-    Put, PutPart, ReadBatch, ReadError, ReadFrom, ReadLimits, Reader, RemoteShards,
-    ReplicaSelector, ShardClient as _, ShardLogs, ShardTarget, StateError, StateRequest,
-    StateResponse, messages, proto as pb,
+    Put, PutPart, ReadBatch, ReadError, ReadFrom, ReadLimits, Reader, ReceivedAttempt, RemoteLogs,
+    RemoteReplicas, RemoteShards, ReplicaSelector, ShardClient as _, ShardLogs, ShardPods,
+    ShardTarget, StateError, StateRequest, StateResponse, messages, proto as pb,
 };
 use anabranch_store::entry::RecordKey;
 use anabranch_store::{FaultyStore, Store};
@@ -87,7 +87,8 @@ impl CallRecorder {
 /// Shard pods, and a gateway that knows their addresses.
 pub(crate) struct Cluster {
     pub shards: Arc<RemoteShards>,
-    pub logs: Arc<RemoteShards>,
+    pub logs: RemoteLogs,
+    pub connections: Arc<ShardPods>,
     pub stream: Arc<Stream>,
     pub addresses: PodAddresses,
     processes: Vec<JoinHandle<()>>,
@@ -159,11 +160,11 @@ pub(crate) async fn connected(pods: u64, limits: Limits, sees: fn(u64, u64) -> b
         registries.push(registry);
     }
     let addresses = PodAddresses::Listed(addresses);
-    let logs = RemoteShards::new(addresses.clone(), keys.ring());
-    let logs = Arc::new(logs);
+    let connections = ShardPods::new(addresses.clone());
     Cluster {
-        shards: logs.clone(),
-        logs,
+        shards: Arc::new(RemoteShards::new(connections.clone(), keys.ring())),
+        logs: RemoteLogs::new(connections.clone()),
+        connections,
         stream: Arc::new(stream()),
         addresses,
         processes,
@@ -273,6 +274,10 @@ fn stream() -> Stream {
 }
 
 impl Cluster {
+    pub(crate) fn replicas(&self) -> RemoteReplicas {
+        RemoteReplicas::new(self.connections.clone())
+    }
+
     pub(crate) fn shard(&self, index: u32) -> Arc<Shard> {
         Arc::clone(&self.stream.shards[&ShardId::new(index).expect("small")])
     }
@@ -340,7 +345,10 @@ impl Cluster {
         let put = Put {
             stream: &self.stream,
             records: &records,
-            call: Some((call_attempt(token, 1), Timestamp::EPOCH)),
+            call: Some(ReceivedAttempt {
+                attempt: call_attempt(token, 1),
+                received: Timestamp::EPOCH,
+            }),
             encryption_key: None,
         };
         self.shards.append_many(put, &parts).await
@@ -629,14 +637,14 @@ async fn a_replica_without_the_shard_is_skipped() {
     let without_address = "pool-9".parse().expect("a pod's name");
     let mut placed = Shard::clone(&other);
     placed.replicas.push(without_address);
-    let pod = cluster.logs.leader_of(&placed);
+    let pod = cluster.connections.leader_of(&placed);
     assert_eq!(pod.as_ref(), other.replicas.first());
     assert!(
         cluster.read(&placed).await.is_err(),
         "the pod does not have the shard"
     );
     assert_ne!(
-        cluster.logs.leader_of(&placed),
+        cluster.connections.leader_of(&placed),
         pod,
         "the next replica is presumed to lead"
     );
@@ -651,14 +659,23 @@ async fn a_read_that_fails_on_one_replica_succeeds_on_the_next() {
     cluster.create(&shard).await;
     cluster.append_with_retries(&shard, "a", 1).await;
     let target = ShardTarget::of(&cluster.stream, &shard);
-    cluster.logs.remove(target, &pod(1)).await.expect("removed");
-    let leader = cluster.logs.leader_of(&shard).expect("the shard has pods");
-    cluster.logs.note_leader(&shard, &leader, Some(pod(1)));
+    cluster
+        .replicas()
+        .remove(target, &pod(1))
+        .await
+        .expect("removed");
+    let leader = cluster
+        .connections
+        .leader_of(&shard)
+        .expect("the shard has pods");
+    cluster
+        .connections
+        .note_leader(&shard, &leader, Some(pod(1)));
     assert!(
         cluster.read(&shard).await.is_ok(),
         "another replica responds"
     );
-    assert_ne!(cluster.logs.leader_of(&shard), Some(pod(1)));
+    assert_ne!(cluster.connections.leader_of(&shard), Some(pod(1)));
 }
 
 #[tokio::test]
@@ -668,11 +685,13 @@ async fn a_named_leader_is_used_even_if_it_is_not_a_desired_replica() {
     for placed in [vec![pod(0)], vec![pod(0), pod(1), pod(2)]] {
         let mut shard = Shard::clone(&cluster.shard(0));
         shard.replicas = placed;
-        let leader = || cluster.logs.leader_of(&shard);
+        let leader = || cluster.connections.leader_of(&shard);
         assert_eq!(leader(), Some(pod(0)));
-        cluster.logs.note_leader(&shard, &pod(0), Some(pod(9)));
+        cluster
+            .connections
+            .note_leader(&shard, &pod(0), Some(pod(9)));
         assert_eq!(leader(), Some(pod(9)));
-        cluster.logs.note_leader(&shard, &pod(9), None);
+        cluster.connections.note_leader(&shard, &pod(9), None);
         assert_eq!(leader(), Some(pod(0)), "back to the desired replicas");
     }
 }
@@ -696,7 +715,7 @@ async fn a_child_exists_once_a_majority_of_its_replicas_does() {
     };
     let target = ShardTarget::of(&cluster.stream, &child);
     let create_at = |ordinal| {
-        let client = cluster.logs.client(&pod(ordinal));
+        let client = cluster.connections.client(&pod(ordinal));
         let request = request.clone();
         async move {
             let answer = client.expect("a client").create(request).await;

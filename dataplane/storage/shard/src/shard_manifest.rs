@@ -11,13 +11,14 @@
 
 use std::collections::HashMap;
 use std::ops::ControlFlow;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use anabranch_domain::{ShardUid, node_of_disk};
 use anabranch_shard_api::proto as pb;
 use anabranch_store::keys::CatalogKey;
 use anabranch_store::{Family, Order, Store, StoreError, WriteSet, commit};
 use bytes::Bytes;
+use parking_lot::RwLock;
 use prost::Message as _;
 
 use crate::agreements::Agreements;
@@ -98,24 +99,21 @@ impl ShardManifest {
     }
 
     pub fn get(&self, shard: ShardUid) -> Option<pb::Shard> {
-        let shards = self.shards.read().unwrap_or_else(PoisonError::into_inner);
-        shards.get(&shard).cloned()
+        self.shards.read().get(&shard).cloned()
     }
 
     pub fn has(&self, shard: ShardUid) -> bool {
-        let shards = self.shards.read().unwrap_or_else(PoisonError::into_inner);
-        shards.contains_key(&shard)
+        self.shards.read().contains_key(&shard)
     }
 
     /// Like [`Self::has`], under one lock.
     pub(crate) fn has_each(&self, uids: impl Iterator<Item = ShardUid>) -> Vec<bool> {
-        let shards = self.shards.read().unwrap_or_else(PoisonError::into_inner);
+        let shards = self.shards.read();
         uids.map(|uid| shards.contains_key(&uid)).collect()
     }
 
     pub fn all(&self) -> Vec<pb::Shard> {
-        let shards = self.shards.read().unwrap_or_else(PoisonError::into_inner);
-        shards.values().cloned().collect()
+        self.shards.read().values().cloned().collect()
     }
 
     /// Adds a shard. Durable when this returns.
@@ -135,8 +133,7 @@ impl ShardManifest {
         // One commit stores the entry and deletes the agreement on the initial members, which the entry now names.
         self.agreements.end_with(uid, set).await?;
         prepare();
-        let mut shards = self.shards.write().unwrap_or_else(PoisonError::into_inner);
-        shards.insert(uid, shard);
+        self.shards.write().insert(uid, shard);
         Ok(())
     }
 
@@ -145,8 +142,7 @@ impl ShardManifest {
         let mut set = WriteSet::new();
         set.delete(Family::Catalog, key(uid));
         self.agreements.end_with(uid, set).await?;
-        let mut shards = self.shards.write().unwrap_or_else(PoisonError::into_inner);
-        shards.remove(&uid);
+        self.shards.write().remove(&uid);
         Ok(())
     }
 }

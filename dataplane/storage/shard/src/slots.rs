@@ -4,13 +4,14 @@
 //! created at their first use. Invariant: deleting a shard removes its slot.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockReadGuard, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use anabranch_domain::load_meter::LoadReport;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::{ShardUid, Timestamp};
 use anabranch_shard_api::{OwnedShardRef, ShardRef};
+use parking_lot::{Mutex, RwLock};
 
 use crate::load_meters::Meter;
 use crate::load_sketches::SampledSketch;
@@ -24,7 +25,8 @@ pub(crate) struct Slots(RwLock<HashMap<ShardUid, Arc<Slot>>>);
 pub(crate) struct Slot {
     pub(crate) shard: OwnedShardRef,
     counters: OnceLock<Arc<ShardCounters>>,
-    state: Mutex<SlotState>,
+    /// Never held across an `await`.
+    pub(crate) state: Mutex<SlotState>,
 }
 
 #[derive(Default)]
@@ -39,21 +41,21 @@ pub(crate) struct SlotState {
 
 impl Slots {
     pub(crate) fn get(&self, shard: ShardUid) -> Option<Arc<Slot>> {
-        self.read().get(&shard).cloned()
+        self.0.read().get(&shard).cloned()
     }
 
     pub(crate) fn get_each(
         &self,
         shards: impl Iterator<Item = ShardUid>,
     ) -> Vec<Option<Arc<Slot>>> {
-        let slots = self.read();
+        let slots = self.0.read();
         shards.map(|shard| slots.get(&shard).cloned()).collect()
     }
 
     /// Creates the slot if it is missing.
     pub(crate) fn of(&self, shard: ShardRef<'_>) -> Arc<Slot> {
         self.get(shard.uid).unwrap_or_else(|| {
-            let mut slots = self.0.write().unwrap_or_else(PoisonError::into_inner);
+            let mut slots = self.0.write();
             let slot = slots.entry(shard.uid).or_insert_with(|| {
                 Arc::new(Slot {
                     shard: shard.owned(),
@@ -65,37 +67,29 @@ impl Slots {
         })
     }
 
-    /// A copy, so that a new shard does not wait for a round over all slots.
+    /// Returns a copy, so that a new shard does not wait for a round over all slots.
     pub(crate) fn all(&self) -> Vec<Arc<Slot>> {
-        self.read().values().cloned().collect()
+        self.0.read().values().cloned().collect()
     }
 
     pub(crate) fn remove(&self, deleted: &HashSet<ShardUid>) {
-        let mut slots = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut slots = self.0.write();
         for shard in deleted {
             slots.remove(shard);
         }
     }
-
-    fn read(&self) -> RwLockReadGuard<'_, HashMap<ShardUid, Arc<Slot>>> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Slot {
-    /// Never held across an `await`. A poisoned lock is safe to use: a partly updated limiter, meter or sketch is still valid.
-    pub(crate) fn lock(&self) -> MutexGuard<'_, SlotState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// The registry marks a handle as destroyed before it replaces it.
+    /// The current handle of the shard. The cached one serves unless it is marked as destroyed, which the registry does before
+    /// it replaces a handle.
     pub(crate) fn handle(&self, registry: &ShardRegistry) -> Arc<ShardHandle> {
-        let known = self.lock().handle.upgrade();
+        let known = self.state.lock().handle.upgrade();
         known
-            .filter(|it| !it.journal().is_destroyed())
+            .filter(|handle| !handle.journal().is_destroyed())
             .unwrap_or_else(|| {
                 let handle = registry.shard(self.shard.uid, self.shard.initial_state);
-                self.lock().handle = Arc::downgrade(&handle);
+                self.state.lock().handle = Arc::downgrade(&handle);
                 handle
             })
     }
@@ -114,21 +108,21 @@ impl Slot {
 
     /// `None` if the shard is idle.
     pub(crate) fn report(&self, now: Timestamp) -> Option<LoadReport> {
-        self.lock().meter.as_ref()?.report(now)
+        self.state.lock().meter.as_ref()?.report(now)
     }
 
     /// `None` if the shard had no writes.
     pub(crate) fn sketch(&self) -> Option<LoadSketch> {
-        Some(self.lock().sketch.as_ref()?.sketch().clone())
+        Some(self.state.lock().sketch.as_ref()?.sketch().clone())
     }
 
     pub(crate) fn free_idle_meter(&self, now: Timestamp) {
-        self.lock().meter.take_if(|meter| meter.is_idle(now));
+        self.state.lock().meter.take_if(|meter| meter.is_idle(now));
     }
 
     /// The next request starts with the current limits, and with full buckets.
     pub(crate) fn reset_limiters(&self) {
-        self.lock().limiters = None;
+        self.state.lock().limiters = None;
     }
 }
 

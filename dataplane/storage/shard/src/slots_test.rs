@@ -9,7 +9,7 @@ use anabranch_process::Clock;
 use anabranch_shard_api::{AppendError, AppendResult, Attempt, ShardRef, ShardTuning as _};
 
 use crate::handle_test::{World, records};
-use crate::local_appends::{IfThrottled, SlotAppend};
+use crate::local_shards::{IfThrottled, SlotAppend};
 use crate::serving_test::appended;
 use crate::{ServedShards, ShardMetrics, Throttles};
 

@@ -3,11 +3,11 @@
 //! The arithmetic is in `anabranch_domain::throttle`. A restart fills all buckets, as AWS's own failover does.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::{Mutex, PoisonError};
 
 use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::throttle::{ReadThrottle, WriteThrottle};
 use anabranch_domain::{ShardUid, Timestamp};
+use parking_lot::Mutex;
 
 #[derive(Debug)]
 pub struct Throttles {
@@ -52,22 +52,18 @@ impl Throttles {
 
     /// The limits of one shard.
     pub(crate) fn limits_of(&self, shard: ShardUid) -> ShardLimits {
-        let overrides = self
-            .overrides
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let overrides = self.overrides.lock();
         overrides.get(&shard).copied().unwrap_or(self.fallback)
     }
 
     /// Replaces the limits of individual shards. Returns the shards whose limits have changed.
     pub(crate) fn replace(&self, overrides: HashMap<ShardUid, ShardLimits>) -> HashSet<ShardUid> {
-        let mut known = self
-            .overrides
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.overrides.lock();
         let either = known.keys().chain(overrides.keys());
-        let changed = either.filter(|shard| known.get(*shard) != overrides.get(*shard));
-        let changed = changed.copied().collect();
+        let changed = either
+            .filter(|shard| known.get(*shard) != overrides.get(*shard))
+            .copied()
+            .collect();
         *known = overrides;
         changed
     }

@@ -14,13 +14,13 @@ use anabranch_shard_api::ReadError;
 use anabranch_store::LogError;
 use anabranch_store::entry::{Envelope, HEADER_LEN};
 
-use crate::locate::first_after;
+use crate::locate::{TimedEntry, first_after};
 
 /// The entries of one leap: the first length that fits.
 const LEAPS: [u64; 2] = [256, 16];
 /// A trim leaps only after this many reads, so a small one counts its bytes exactly.
 const READS_BEFORE_LEAPS: u64 = 32;
-/// The longest time between the ends of a leap. A clock that went back in between would have had to land in it.
+/// The longest time between the ends of a leap. A clock that went back in between must have stopped within this time.
 const LEAP_TIME_MAX: Duration = Duration::from_mins(1);
 
 /// What has expired.
@@ -54,19 +54,26 @@ pub(crate) async fn trim(
 ) -> Result<Trimmed, ReadError> {
     let journal = group.journal().clone();
     let find = move || expired(&journal, horizon, reads_max);
-    let (trimmed, first) = group.journal().read_blocking(find).await?;
+    let Expired {
+        first_index,
+        trimmed,
+    } = group.journal().read_blocking(find).await?;
     if trimmed.entries > 0 {
-        group.trim_through(first + trimmed.entries - 1).await?;
+        group
+            .trim_through(first_index + trimmed.entries - 1)
+            .await?;
     }
     Ok(trimmed)
 }
 
-/// What to trim, and the index of its first entry.
-fn expired(
-    journal: &Journal,
-    horizon: Horizon,
-    reads_max: u64,
-) -> Result<(Trimmed, u64), LogError> {
+/// The expired entries at the start of a log.
+struct Expired {
+    first_index: u64,
+    trimmed: Trimmed,
+}
+
+/// Finds the entries to trim. Blocks.
+fn expired(journal: &Journal, horizon: Horizon, reads_max: u64) -> Result<Expired, LogError> {
     let Horizon {
         before,
         hidden_end,
@@ -75,7 +82,11 @@ fn expired(
     let visible = journal.visible().ok_or(LogError::Reloading)?;
     let high_watermark = journal.high_watermark().ok_or(LogError::Reloading)?;
     let latest = high_watermark.last_arrival.max(before);
-    let known = |envelope: Option<Envelope>| envelope.map(|it| it.time).filter(|it| *it <= latest);
+    let known = |envelope: Option<Envelope>| {
+        envelope
+            .map(|header| header.time)
+            .filter(|time| *time <= latest)
+    };
     let mut trimmed = Trimmed::default();
     let mut passed = Trimmed::default();
     let mut expired_until = visible.start;
@@ -94,35 +105,44 @@ fn expired(
             None if index < expired_until => true,
             None => {
                 let time_of = |index| Ok(known(readable(journal, index)?));
-                let next = first_after(index, visible.end, time_of)?;
-                let next = next.filter(|(_, time)| *time < before);
-                expired_until = next.map_or(index, |(index, _)| index);
+                let next =
+                    first_after(index, visible.end, time_of)?.filter(|next| next.time < before);
+                expired_until = next.map_or(index, |next| next.index);
                 next.is_some()
             }
         };
         if !is_expired || (is_cut && passed.reads >= reads_max) {
             trimmed.has_more = is_expired;
-            return Ok((trimmed, visible.start));
+            return Ok(Expired {
+                first_index: visible.start,
+                trimmed,
+            });
         }
         passed.entries += 1;
         passed.reads += 1;
-        passed.bytes += envelope.map_or(0, |it| HEADER_LEN as u64 + u64::from(it.payload_len));
+        passed.bytes += envelope.map_or(0, |header| {
+            HEADER_LEN as u64 + u64::from(header.payload_len)
+        });
         follows_readable = envelope.is_some();
         if let Some(time) = known(envelope).filter(|_| is_age && passed.reads > READS_BEFORE_LEAPS)
         {
-            let entries = leap(journal, (index, time), (visible.end, before))?;
+            let entries = leap(journal, TimedEntry { index, time }, visible.end, before)?;
             passed.bytes += passed.bytes / passed.entries * entries;
             passed.entries += entries;
         }
     }
-    Ok((passed, visible.start))
+    Ok(Expired {
+        first_index: visible.start,
+        trimmed: passed,
+    })
 }
 
 /// How many entries after the one at `index` and `time` have expired, as the last of them shows.
 fn leap(
     journal: &Journal,
-    (index, time): (u64, Timestamp),
-    (end, before): (u64, Timestamp),
+    TimedEntry { index, time }: TimedEntry,
+    end: u64,
+    before: Timestamp,
 ) -> Result<u64, LogError> {
     let expired = time..before.min(time.plus(LEAP_TIME_MAX));
     for entries in LEAPS.into_iter().filter(|entries| index + entries < end) {

@@ -79,7 +79,7 @@ impl Log {
 
     fn expire_by_age(&self) {
         let retention = (self.shard.uid(), Duration::from_hours(24));
-        self.registry.set_retentions([retention].into());
+        self.registry.retention().set_periods([retention].into());
     }
 
     /// Trims in rounds of two entries.

@@ -1,44 +1,49 @@
 //! Reports replicas whose log differs from that of the others.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_domain::ShardUid;
-use anabranch_raft::Divergence;
+use anabranch_raft::{Divergence, Journal};
 use anabranch_shard_api::ServerProblem;
 
 use super::Faults;
-use crate::{ShardHandle, ShardRegistry};
 
-/// What the scrub has found.
+/// An entry that differs from that of the other replicas, as the scrubber has found.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Difference {
     pub index: u64,
-    /// As [`Journal::rewinds`](anabranch_raft::Journal::rewinds) before the comparison.
+    /// As [`Journal::rewinds`] before the comparison.
     pub rewinds: u64,
 }
 
 impl Faults {
     pub(crate) fn note_difference(&self, shard: ShardUid, difference: Difference) {
-        self.lock().differences.insert(shard, difference);
+        self.state.lock().differences.insert(shard, difference);
     }
 
     /// A round of the scrub has found differences only in `shards`.
     pub(crate) fn keep_differences(&self, shards: &BTreeSet<ShardUid>) {
-        let differences = &mut self.lock().differences;
+        let differences = &mut self.state.lock().differences;
         differences.retain(|shard, _| shards.contains(shard));
+    }
+
+    pub(crate) fn differences(&self) -> Differences {
+        Differences(self.state.lock().differences.clone())
     }
 }
 
-impl ShardRegistry {
-    pub(super) fn differing_replicas(&self) -> Vec<ServerProblem> {
-        let scrubbed = self.faults().lock().differences.clone();
-        let problem = |shard: &ShardHandle| match shard.journal().divergence() {
-            Some(divergence) => Some(of_divergence(divergence)),
-            None => of_scrub(shard, *scrubbed.get(&shard.uid())?),
+/// A copy of the differences that the scrubber has found.
+pub(crate) struct Differences(BTreeMap<ShardUid, Difference>);
+
+impl Differences {
+    /// The problem of the replica with this `journal`, if Raft or the scrubber has found that it differs from the others.
+    pub(crate) fn problem_of(&self, journal: &Journal) -> Option<ServerProblem> {
+        let shard = journal.shard();
+        let problem = match journal.divergence() {
+            Some(divergence) => of_divergence(divergence),
+            None => of_scrub(journal, *self.0.get(&shard)?)?,
         };
-        let shards = self.handles().into_iter();
-        let problems = shards.filter_map(|shard| Some(problem(&shard)?.in_shard(shard.uid())));
-        problems.collect()
+        Some(problem.in_shard(shard))
     }
 }
 
@@ -57,8 +62,7 @@ fn of_divergence(divergence: Divergence) -> ServerProblem {
 }
 
 /// `None` once the entry is replaced or trimmed.
-fn of_scrub(shard: &ShardHandle, difference: Difference) -> Option<ServerProblem> {
-    let journal = shard.journal();
+fn of_scrub(journal: &Journal, difference: Difference) -> Option<ServerProblem> {
     let index = difference.index;
     let is_left = journal.rewinds() == difference.rewinds && journal.visible()?.start <= index;
     is_left.then(|| {

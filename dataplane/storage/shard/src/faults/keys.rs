@@ -1,9 +1,10 @@
 //! Ends the faults of records whose key has come back into the key file.
 
+use std::sync::Arc;
+
 use anabranch_store::entry::KeyRing;
 
-use super::Kind;
-use crate::ShardRegistry;
+use super::{Faults, Kind};
 
 impl Kind {
     pub(super) fn is_ended_by(self, keys: &KeyRing) -> bool {
@@ -11,34 +12,32 @@ impl Kind {
     }
 }
 
-impl ShardRegistry {
-    /// Replaces the keys that decrypt records. The faults of keys that are still missing remain.
-    pub fn reload_keys(&self, keys: KeyRing) {
-        self.set_keys(keys);
-        let keys = self.keys();
+impl Faults {
+    /// Ends the faults of the missing keys that `keys` has. The faults of other keys remain.
+    pub(crate) fn end_missing_keys(self: &Arc<Self>, keys: &KeyRing) {
         let mut changed = Vec::new();
-        for (uid, kinds) in &mut self.faults().lock().of_shards {
+        for (uid, kinds) in &mut self.state.lock().of_shards {
             let before = kinds.len();
-            kinds.retain(|kind, _| !kind.is_ended_by(&keys));
+            kinds.retain(|kind, _| !kind.is_ended_by(keys));
             if kinds.len() < before {
                 changed.push(*uid);
             }
         }
         for uid in changed {
-            self.faults().save_soon(uid);
+            self.save_soon(uid);
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
 
     use anabranch_shard_api::{Append, ReadFrom};
     use anabranch_store::entry::RecordKey;
 
     use super::*;
     use crate::handle_test::{World, everything, open, records};
+    use crate::problems::problems_of;
 
     #[tokio::test]
     async fn a_missing_key_is_reported_without_a_gap_until_it_is_back() {
@@ -52,15 +51,15 @@ mod tests {
         shard.append(append).await.expect("it appends");
         let read = shard.read(ReadFrom::TrimHorizon, everything()).await;
         assert!(read.is_err());
-        let reported = registry.problems();
+        let reported = problems_of(&registry);
         assert_eq!(reported.len(), 1);
 
         let mut keys = KeyRing::new();
         keys.add(other);
         registry.reload_keys(keys.clone());
-        assert_eq!(registry.problems(), reported);
+        assert_eq!(problems_of(&registry), reported);
         keys.add(needed);
         registry.reload_keys(keys);
-        assert_eq!(registry.problems(), []);
+        assert_eq!(problems_of(&registry), []);
     }
 }

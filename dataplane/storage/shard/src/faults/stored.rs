@@ -1,4 +1,4 @@
-//! Stores which entries of a shard have a fault, and reads these entries again after a start.
+//! Stores which entries of a shard have a fault, so that the [`StartCheck`](crate::StartCheck) can read them again.
 //!
 //! ```text
 //! key     CatalogKey::Installation("faults/" ‖ shard uid)
@@ -7,12 +7,12 @@
 //!
 //! The value only says where to look. A release that ignores it loses nothing else.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::{InitialState, ShardUid};
+use anabranch_domain::ShardUid;
 use anabranch_shard_api::ServerProblem;
 use anabranch_store::keys::CatalogKey;
 use anabranch_store::{Family, KeyRange, Order, Store, StoreError, WriteSet, commit, run_blocking};
@@ -20,8 +20,7 @@ use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::Faults;
-use crate::ShardRegistry;
-use crate::registry::in_background;
+use crate::background::in_background;
 
 const KEY_PREFIX: &str = "faults/";
 const VERSION: u8 = 1;
@@ -29,12 +28,11 @@ const VERSION: u8 = 1;
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// A store that waits for space must not keep the process from ending.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
-/// The start waits for the reads, so a disk that hangs on a damaged entry must not keep the other shards from serving.
-const RECALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Faults {
-    pub(super) fn save_soon(self: &Arc<Self>, shard: ShardUid) {
-        let mut state = self.lock();
+    /// Stores the faults of `shard` in the background, at most once in a [`SAVE_INTERVAL`].
+    pub(crate) fn save_soon(self: &Arc<Self>, shard: ShardUid) {
+        let mut state = self.state.lock();
         state.unsaved.insert(shard);
         if std::mem::replace(&mut state.is_saving, true) {
             return;
@@ -44,7 +42,7 @@ impl Faults {
         in_background(async move {
             while let Some(faults) = weak.upgrade() {
                 {
-                    let mut state = faults.lock();
+                    let mut state = faults.state.lock();
                     state.is_saving = !state.unsaved.is_empty();
                     if !state.is_saving {
                         return;
@@ -69,12 +67,14 @@ impl Faults {
     }
 
     fn take_changes(&self) -> Option<WriteSet> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let mut changes = None::<WriteSet>;
         for shard in std::mem::take(&mut state.unsaved) {
             let kinds = state.of_shards.get(&shard).into_iter().flatten();
-            let indexes = kinds.flat_map(|(_, entries)| entries.keys().flatten());
-            let indexes: BTreeSet<u64> = indexes.copied().collect();
+            let indexes: BTreeSet<u64> = kinds
+                .flat_map(|(_, entries)| entries.keys().flatten())
+                .copied()
+                .collect();
             let key = CatalogKey::Installation(format!("{KEY_PREFIX}{shard}")).encode();
             let set = changes.get_or_insert_with(WriteSet::new);
             if indexes.is_empty() {
@@ -85,52 +85,21 @@ impl Faults {
         }
         changes
     }
-}
 
-impl ShardRegistry {
-    /// Reads the entries again that had a fault before the start. `shards` are all shards on this disk.
-    pub async fn recall_faults(
-        &self,
-        shards: &[(ShardUid, InitialState)],
-    ) -> Result<(), StoreError> {
-        self.recall_within(RECALL_TIMEOUT, shards).await
+    /// The indexes of the entries that had a fault in an earlier process, by shard.
+    pub(crate) async fn stored_indexes(&self) -> Result<Vec<(ShardUid, Vec<u64>)>, StoreError> {
+        let store = Arc::clone(&self.store);
+        run_blocking(&*self.store, move || read_all(&*store)).await?
     }
 
-    async fn recall_within(
-        &self,
-        limit: Duration,
-        shards: &[(ShardUid, InitialState)],
-    ) -> Result<(), StoreError> {
-        timeout(limit, self.recall(shards)).await.unwrap_or_else(|_| {
-            warn!(?limit, "entries with earlier faults not read in time");
-            self.faults().lock().of_recall = Some(ServerProblem::warning(
-                format!("The disk was too slow at the start to check earlier damage and missing keys within {limit:?}."),
-                "They are reported again when a read meets them. Check the disk, and restart the process.",
-            ));
-            Ok(())
-        })
-    }
-
-    async fn recall(&self, shards: &[(ShardUid, InitialState)]) -> Result<(), StoreError> {
-        let store = Arc::clone(self.store());
-        let stored = run_blocking(&**self.store(), move || read_all(&*store)).await??;
-        let shards: HashMap<_, _> = shards.iter().copied().collect();
-        for (uid, indexes) in stored {
-            if let Some(initial_state) = shards.get(&uid) {
-                let shard = self.shard(uid, *initial_state);
-                // The shard notes a failure.
-                let _ = shard.load().await;
-                for index in indexes {
-                    match shard.group().repair().read_entry(index).await {
-                        Ok(Some(entry)) => self.try_keys(&entry),
-                        Ok(None) => {}
-                        Err(error) => self.faults().note_unreadable(uid, Some(index), &error),
-                    }
-                }
-            }
-            self.faults().save_soon(uid);
-        }
-        Ok(())
+    /// Notes that the start has not read these entries again within `limit`.
+    pub(crate) fn note_recall_timeout(&self, limit: Duration) {
+        warn!(?limit, "entries with earlier faults not read in time");
+        let text = format!(
+            "The disk was too slow at the start to check earlier damage and missing keys within {limit:?}."
+        );
+        let advice = "They are reported again when a read meets them. Check the disk, and restart the process.";
+        self.state.lock().of_recall = Some(ServerProblem::warning(text, advice));
     }
 }
 
@@ -145,7 +114,7 @@ fn read_all(store: &dyn Store) -> Result<Vec<(ShardUid, Vec<u64>)>, StoreError> 
         Order::Forward,
         &mut |key, value| {
             let shard = str::from_utf8(&key[prefix.len()..]).ok();
-            all.extend(shard.and_then(|it| it.parse().ok()).zip(decode(&value)));
+            all.extend(shard.and_then(|uid| uid.parse().ok()).zip(decode(&value)));
             ControlFlow::Continue(())
         },
     )?;
@@ -165,11 +134,13 @@ fn decode(bytes: &[u8]) -> Option<Vec<u64>> {
 
 #[cfg(test)]
 mod tests {
-    use anabranch_domain::Timestamp;
+    use anabranch_domain::{InitialState, Timestamp};
     use anabranch_store::{DiskMode, FaultyStore};
 
     use super::*;
     use crate::handle_test::{SHARD, World, open, records};
+    use crate::problems::problems_of;
+    use crate::{StartCheck, StoredShard};
 
     #[tokio::test]
     async fn a_start_does_not_wait_forever_for_a_damaged_entry() {
@@ -185,14 +156,19 @@ mod tests {
         set.put_critical(Family::Catalog, key, encode(&[1].into()));
         commit(&*disk, set).await.expect("written");
 
-        let registry = world.registry();
-        let shards = [(SHARD, InitialState::open(Timestamp::EPOCH))];
+        let registry = Arc::new(world.registry());
+        let shards = [StoredShard {
+            uid: SHARD,
+            initial_state: InitialState::open(Timestamp::EPOCH),
+        }];
         disk.set(DiskMode::HangsInGets);
         let limit = Duration::from_millis(50);
-        let recalled = registry.recall_within(limit, &shards).await;
+        let recalled = StartCheck::new(Arc::clone(&registry))
+            .recall_within(limit, &shards)
+            .await;
         disk.set(DiskMode::Normal);
         recalled.expect("the start continues");
-        let problems = registry.problems();
+        let problems = problems_of(&registry);
         assert!(matches!(&problems[..], [it] if it.text.contains("too slow")));
         assert_eq!(read_all(&*disk).expect("readable"), [(SHARD, vec![1])]);
     }

@@ -11,7 +11,6 @@ use anabranch_store::keys::CatalogKey;
 use anabranch_store::{Family, StoreError, WriteSet, commit};
 
 use super::Faults;
-use crate::ShardRegistry;
 
 fn key() -> Vec<u8> {
     CatalogKey::Installation("superseded".to_owned()).encode()
@@ -21,24 +20,22 @@ impl Faults {
     pub(crate) fn is_superseded(&self) -> bool {
         self.is_superseded.load(Ordering::Relaxed)
     }
-}
 
-impl ShardRegistry {
     fn is_stored_as_superseded(&self) -> Result<bool, StoreError> {
-        Ok(self.store().get(Family::Catalog, &key())?.is_some())
+        Ok(self.store.get(Family::Catalog, &key())?.is_some())
     }
 
-    /// Call it before the first put.
+    /// Reads from the store whether the installation is superseded. Call this before the first put.
     pub fn recall_superseded(&self) -> Result<(), StoreError> {
-        let flag = &self.faults().is_superseded;
-        flag.store(self.is_stored_as_superseded()?, Ordering::Relaxed);
+        self.is_superseded
+            .store(self.is_stored_as_superseded()?, Ordering::Relaxed);
         Ok(())
     }
 
-    /// While it is set, all puts fail. After an error, it holds only for this process.
+    /// Sets whether a restore has replaced this installation. While it has, all puts fail. If the write to the store fails, the
+    /// change holds only until this process ends.
     pub async fn set_superseded(&self, is_superseded: bool) -> Result<(), StoreError> {
-        let flag = &self.faults().is_superseded;
-        flag.store(is_superseded, Ordering::Relaxed);
+        self.is_superseded.store(is_superseded, Ordering::Relaxed);
         if self.is_stored_as_superseded()? == is_superseded {
             return Ok(());
         }
@@ -48,26 +45,31 @@ impl ShardRegistry {
         } else {
             set.delete(Family::Catalog, key());
         }
-        commit(&**self.store(), set).await
+        commit(&*self.store, set).await
     }
 }
 
 #[cfg(test)]
 mod tests {
     use crate::handle_test::{World, open, records};
+    use crate::problems::problems_of;
 
     #[tokio::test]
     async fn a_superseded_pod_refuses_puts_after_a_restart_until_it_owns_the_prefix() {
         let world = World::new();
         for is_superseded in [true, false] {
             let before = world.registry();
-            before.set_superseded(is_superseded).await.expect("stored");
+            before
+                .faults()
+                .set_superseded(is_superseded)
+                .await
+                .expect("stored");
             before.stop().await;
             let pod = world.registry();
-            pod.recall_superseded().expect("read");
+            pod.faults().recall_superseded().expect("read");
             let appended = open(&pod).append(records(&["a"])).await;
             assert_eq!(appended.is_err(), is_superseded);
-            assert_eq!(pod.problems().len(), usize::from(is_superseded));
+            assert_eq!(problems_of(&pod).len(), usize::from(is_superseded));
         }
     }
 }

@@ -3,11 +3,13 @@
 //! One task waits for all shards. It yields to the other ready tasks, and repeats this while appends join those that wait. On
 //! an idle machine, one yield only polls the sockets. On a busy machine, larger batches form.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::ShardHandle;
-use crate::registry::in_background;
+use parking_lot::Mutex;
+
+use super::ShardHandle;
+use crate::background::in_background;
 
 /// More appends arrive only while the processors are busy, and each round is long then.
 const YIELDS_MAX: usize = 8;
@@ -23,7 +25,7 @@ pub(crate) struct BatchWindow {
 impl BatchWindow {
     /// Processes the inbox of `shard` when the window closes.
     pub(crate) fn add(self: &Arc<Self>, shard: &Arc<ShardHandle>) {
-        let mut shards = self.shards();
+        let mut shards = self.shards.lock();
         shards.push(shard.clone());
         let is_first = shards.len() == 1;
         drop(shards);
@@ -34,10 +36,6 @@ impl BatchWindow {
 
     pub(crate) fn note_joined(&self) {
         self.joined.fetch_add(1, Ordering::Relaxed);
-    }
-
-    fn shards(&self) -> MutexGuard<'_, Vec<Arc<ShardHandle>>> {
-        self.shards.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -58,7 +56,7 @@ impl CloseOnDrop {
 
 impl Drop for CloseOnDrop {
     fn drop(&mut self) {
-        let shards = std::mem::take(&mut *self.0.shards());
+        let shards = std::mem::take(&mut *self.0.shards.lock());
         for shard in shards {
             shard.drain_inbox();
         }

@@ -13,9 +13,9 @@ use anabranch_shard_api::{Append, AppendError, AppendResult, Appended, Attempt, 
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, timeout_at};
 
+use super::{ServedShards, is_closed, may_lead};
 use crate::ShardHandle;
 use crate::load_sketches::SampledSketch;
-use crate::local_shards::{ServedShards, is_closed, may_lead};
 use crate::slots::Slot;
 
 pub(crate) struct SlotAppend {
@@ -47,17 +47,17 @@ impl ServedShards {
         let mut appends = appends.into_iter();
         let all = poll_fn(|context| {
             let is_woken = !results.is_empty();
-            for mut it in appends.by_ref() {
-                let handle = it.slot.handle(&self.registry);
-                let throttled = match it.attempt {
-                    Attempt::First => self.throttle(&it.slot, &handle, &mut it.append, now),
+            for mut part in appends.by_ref() {
+                let handle = part.slot.handle(&self.registry);
+                let throttled = match part.attempt {
+                    Attempt::First => self.throttle(&part.slot, &handle, &mut part.append, now),
                     Attempt::Repeated => Vec::new(),
                 };
                 let is_withheld =
                     if_throttled == IfThrottled::AppendNothing && !throttled.is_empty();
                 let mut outcome = None;
-                if !it.append.records.is_empty() && !is_withheld {
-                    let mut append = Box::pin(self.append_admitted(it, handle));
+                if !part.append.records.is_empty() && !is_withheld {
+                    let mut append = Box::pin(self.append_admitted(part, handle));
                     match append.as_mut().poll(context) {
                         Poll::Ready(ready) => outcome = Some(ready),
                         Poll::Pending => running.push((results.len(), append)),
@@ -119,7 +119,7 @@ impl ServedShards {
             Err(error) if attempt == Attempt::First && error.retry() == Retry::Later => {
                 let now = self.clock.now();
                 let may_lead = may_lead(&handle);
-                let mut state = slot.lock();
+                let mut state = slot.state.lock();
                 let limiters = state.limiters(&self.throttles, slot.shard.uid, now);
                 limiters.write.give_back(records, bytes);
                 let limits = limiters.limits;
@@ -153,7 +153,7 @@ impl ServedShards {
         }
         let records = &append.records;
         let may_lead = may_lead(handle);
-        let mut state = slot.lock();
+        let mut state = slot.state.lock();
         let new_sketch = || SampledSketch::new(slot.shard.range, self.throttles.limits(), now);
         let sketch = state.sketch.get_or_insert_with(|| Box::new(new_sketch()));
         sketch.offer(records, now);

@@ -11,15 +11,15 @@ use anabranch_domain::shard_state::StoredRun;
 use anabranch_domain::{HighWatermark, LoadPeriod, Resolution, ShardUid, Timestamp};
 use anabranch_shard_api::{
     AppendError, AppendResult, CallAttempt, Freshness, Put, PutPart, ReadBatch, ReadError,
-    ReadFrom, ReadLimits, Reader, ReplicaSelector, Resume, ServerProblem, ShardClient, ShardRef,
-    Unread,
+    ReadFrom, ReadLimits, ReadMode, Reader, ReplicaSelector, Resume, ServerProblem, ShardClient,
+    ShardRef, Unread,
 };
 use anabranch_store::Reserve;
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
-use crate::local_appends::{IfThrottled, SlotAppend};
-use crate::local_shards::ServedShards;
+use super::{IfThrottled, ServedShards, SlotAppend};
+use crate::problems::problems_of;
 
 #[tonic::async_trait]
 impl ShardClient for ServedShards {
@@ -56,7 +56,10 @@ impl ShardClient for ServedShards {
         limits: ReadLimits,
         reader: Reader,
     ) -> Result<ReadBatch, ReadError> {
-        let mode = (reader, Freshness::Current);
+        let mode = ReadMode {
+            reader,
+            freshness: Freshness::Current,
+        };
         Self::read(self, ShardRef::of(stream, shard), from, limits, mode).await
     }
 
@@ -68,7 +71,7 @@ impl ShardClient for ServedShards {
         shard: &Shard,
         from: ReadFrom,
         limits: ReadLimits,
-        mode: (Reader, Freshness),
+        mode: ReadMode,
     ) -> Result<ReadBatch, ReadError> {
         Self::read(self, ShardRef::of(stream, shard), from, limits, mode).await
     }
@@ -136,7 +139,7 @@ impl ShardClient for ServedShards {
 
     async fn server_problems(&self, _: &Snapshot) -> Vec<ServerProblem> {
         let doubt = self.registry.clock().doubt();
-        let clock = doubt.map(|it| ServerProblem::warning(it.to_string(), it.advice()));
+        let clock = doubt.map(|doubt| ServerProblem::warning(doubt.to_string(), doubt.advice()));
         let disk = match self.registry.store().usage() {
             Ok(usage) => (usage.reserve == Reserve::Low).then(ServerProblem::of_low_disk),
             Err(error) => Some(ServerProblem::warning(
@@ -144,7 +147,7 @@ impl ShardClient for ServedShards {
                 "Check that the data directory is still mounted and readable.",
             )),
         };
-        let others = self.registry.problems();
+        let others = problems_of(&self.registry);
         clock.into_iter().chain(disk).chain(others).collect()
     }
 

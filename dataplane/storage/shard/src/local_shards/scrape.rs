@@ -9,7 +9,7 @@ use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{GaugeVec, IntGaugeVec, Opts, Registry};
 
-use crate::local_shards::ServedShards;
+use super::ServedShards;
 use crate::metrics::ShardMetrics;
 
 struct ShardCollector {
@@ -61,11 +61,11 @@ fn reports(served: &ServedShards) -> Result<Vec<MetricFamily>, prometheus::Error
     let reporter = served.reporter.as_str();
     let count_of_reporter = count.with_label_values(&[reporter]);
     for (slot, report) in served.reports() {
-        let it = &slot.shard;
-        let shard = it.id.to_string();
-        let uid = it.uid.to_string();
+        let stream = slot.shard.stream.as_str();
+        let shard = slot.shard.id.to_string();
+        let uid = slot.shard.uid.to_string();
         for (signal, value) in SIGNALS.into_iter().zip(values_of(&report)) {
-            let labels = [it.stream.as_str(), &shard, &uid, reporter, signal];
+            let labels = [stream, &shard, &uid, reporter, signal];
             loads.with_label_values(&labels).set(value);
         }
         count_of_reporter.inc();

@@ -9,7 +9,8 @@ use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::quota::ShardLimits;
 use anabranch_shard_api::ShardTuning;
 
-use crate::local_shards::ServedShards;
+use super::ServedShards;
+use crate::Tiering;
 
 impl ShardTuning for ServedShards {
     fn report(&self, shard: ShardUid) -> Option<LoadReport> {
@@ -37,6 +38,6 @@ impl ShardTuning for ServedShards {
     }
 
     fn set_local_retention(&self, retentions: HashMap<ShardUid, Duration>) {
-        self.registry.set_local_retentions(retentions);
+        Tiering::of(&self.registry).set_local_retentions(retentions);
     }
 }

@@ -18,8 +18,7 @@ use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tonic::{Status, Streaming};
 
-use crate::local_appends::{IfThrottled, SlotAppend};
-use crate::local_shards::ServedShards;
+use crate::local_shards::{IfThrottled, ServedShards, SlotAppend};
 use crate::server::refusals::{RequestError, encryption_key};
 use crate::shard_manifest::ShardManifest;
 use crate::slots::Slot;
@@ -113,8 +112,11 @@ impl AppendService {
                 }
             });
         }
-        let results = self.served.append_all(appends, if_throttled, deadline);
-        let mut results = results.await.into_iter();
+        let mut results = self
+            .served
+            .append_all(appends, if_throttled, deadline)
+            .await
+            .into_iter();
         let responses = refusals.into_iter().map(|refusal| match refusal {
             Some(error) => pb::AppendResponse {
                 throttled: Vec::new(),
@@ -134,7 +136,9 @@ impl AppendService {
                 *slot = None;
             } else if slot.is_none() {
                 let shard = messages::shard_from(self.manifest.get(uid).as_ref());
-                *slot = shard.ok().map(|it| self.served.slots.of(it.borrowed()));
+                *slot = shard
+                    .ok()
+                    .map(|shard| self.served.slots.of(shard.borrowed()));
             }
         }
         slots
@@ -147,8 +151,11 @@ impl AppendService {
     ) -> Result<pb::FindCallResponse, Malformed> {
         let deadline = Instant::now() + Duration::from_millis(request.time_limit_ms.into());
         let attempt = calls::attempt_from(request.attempt.as_ref())?;
-        let uids = request.uids.iter().map(|uid| messages::uid_from(uid));
-        let uids: Vec<_> = uids.collect::<Result<_, _>>()?;
+        let uids: Vec<_> = request
+            .uids
+            .iter()
+            .map(|uid| messages::uid_from(uid))
+            .collect::<Result<_, _>>()?;
         let mut lookups = Vec::with_capacity(uids.len());
         for (slot, uid) in self.slots_of(uids.iter().copied()).into_iter().zip(uids) {
             let handle = slot.map(|slot| slot.handle(&self.served.registry));
@@ -193,7 +200,7 @@ impl AppendService {
         responses.map_ok(|responses| pb::AppendManyResponses { responses })
     }
 
-    /// The same for a gateway of an earlier release.
+    /// Like [`Self::stream_of_many`], for a gateway of an earlier release.
     pub(super) fn stream(
         self,
         calls: Streaming<pb::AppendCalls>,
@@ -230,8 +237,11 @@ fn response_of(result: AppendResult) -> pb::AppendResponse {
         }),
         Err(refusal) => Outcome::Refused(messages::append_error_to(&refusal)),
     });
-    let throttled = result.throttled.into_iter();
-    let throttled = throttled.map(u32::try_from).map_while(Result::ok);
+    let throttled = result
+        .throttled
+        .into_iter()
+        .map(u32::try_from)
+        .map_while(Result::ok);
     pb::AppendResponse {
         throttled: throttled.collect(),
         outcome,

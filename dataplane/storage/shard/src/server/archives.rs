@@ -14,7 +14,7 @@ use tonic::{Request, Response, Status};
 use super::{RpcResult, ShardServer, malformed};
 use crate::{ShardManifest, ShardRegistry};
 
-/// Less than a megabyte.
+/// The shards in one response, which then has less than a megabyte.
 const PAGE: usize = 2_000;
 
 pub struct ArchiveServer {
@@ -32,12 +32,15 @@ impl ShardServer {
 }
 
 impl ArchiveServer {
+    /// What the bucket has of a shard that is archived, or that could be. With `is_audit`, the chunks of an archived shard are
+    /// listed first, so that a missing one shows in the status.
     async fn archive_of(
         &self,
         shard: &OwnedShardRef,
         is_audit: bool,
     ) -> Result<Option<Archive>, ReadError> {
-        if let Some(archived) = self.registry.archived(&self.manifest, shard).await? {
+        let archives = self.registry.archives();
+        if let Some(archived) = archives.open_if_archived(&self.manifest, shard).await? {
             if is_audit {
                 archived.has_all_chunks().await?;
             }
@@ -58,14 +61,16 @@ impl ArchiveService for ArchiveServer {
     ) -> RpcResult<pb::DescribeArchiveResponse> {
         let request = request.into_inner();
         let shard = messages::shard_from(request.shard.as_ref()).map_err(malformed)?;
-        let listed = self.registry.archives.listed(&shard);
+        let listed = self.registry.archives().listed(&shard);
         if listed.is_some_and(|it| it.retention_hours < request.retention_hours) {
             return Err(Status::unavailable(
                 "its catalog has an outdated retention period",
             ));
         }
-        let archive = self.archive_of(&shard, request.is_audit).await;
-        let archive = archive.map_err(|error| Status::unavailable(with_causes(&error)))?;
+        let archive = self
+            .archive_of(&shard, request.is_audit)
+            .await
+            .map_err(|error| Status::unavailable(with_causes(&error)))?;
         Ok(Response::new(pb::DescribeArchiveResponse {
             archive: archive.map(Into::into),
         }))
@@ -81,8 +86,10 @@ impl ArchiveService for ArchiveServer {
         let after = messages::uid_from(&request.after).ok();
         let manifest = Arc::clone(&self.manifest);
         let read = move || manifest.archive_copy().page(stream, after, PAGE);
-        let page = run_blocking(&**self.registry.store(), read).await.flatten();
-        let page = page.map_err(|error| Status::unavailable(error.to_string()))?;
+        let page = run_blocking(&**self.registry.store(), read)
+            .await
+            .flatten()
+            .map_err(|error| Status::unavailable(error.to_string()))?;
         Ok(Response::new(pb::ListArchivesResponse {
             shards: page.iter().map(ArchivedShard::to_message).collect(),
         }))

@@ -12,7 +12,7 @@ use tonic::{Request, Status};
 
 use super::ShardServer;
 
-/// About 100 KiB.
+/// Limits a response to about 100 KiB.
 const RESULTS_PER_MESSAGE_MAX: usize = 512;
 
 impl ShardServer {
@@ -25,8 +25,7 @@ impl ShardServer {
         for (index, command) in (0..).zip(request.commands) {
             let server = Arc::clone(&server);
             running.push(async move {
-                let result = server.run_command(command).await;
-                let result = result.unwrap_or_else(|status| {
+                let result = server.run_command(command).await.unwrap_or_else(|status| {
                     Some(refused(Reason::Failed, status.message())).into()
                 });
                 pb::CommandResult { index, ..result }
@@ -41,14 +40,27 @@ impl ShardServer {
         self: Arc<Self>,
         command: pb::Command,
     ) -> Result<pb::CommandResult, Status> {
-        let kind = command.kind;
-        let refused = match kind.ok_or_else(|| Status::unimplemented("unknown command"))? {
-            Kind::Facts(it) => return Ok(self.facts(Request::new(it)).await?.into_inner().into()),
-            Kind::Creation(it) => return self.creation_step(it).await,
-            Kind::Create(it) => self.create(Request::new(it)).await?.into_inner().refused,
-            Kind::Close(it) => self.close(Request::new(it)).await?.into_inner().refused,
-            Kind::Activate(it) => self.activate(Request::new(it)).await?.into_inner().refused,
+        let Some(kind) = command.kind else {
+            return Err(Status::unimplemented("unknown command"));
         };
-        Ok(refused.into())
+        match kind {
+            Kind::Creation(request) => self.creation_step(request).await,
+            Kind::Facts(request) => {
+                let response = self.facts(Request::new(request)).await?;
+                Ok(response.into_inner().into())
+            }
+            Kind::Create(request) => {
+                let response = self.create(Request::new(request)).await?;
+                Ok(response.into_inner().refused.into())
+            }
+            Kind::Close(request) => {
+                let response = self.close(Request::new(request)).await?;
+                Ok(response.into_inner().refused.into())
+            }
+            Kind::Activate(request) => {
+                let response = self.activate(Request::new(request)).await?;
+                Ok(response.into_inner().refused.into())
+            }
+        }
     }
 }

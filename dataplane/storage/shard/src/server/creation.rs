@@ -79,7 +79,8 @@ impl ShardServer {
         }
         let agreements = self.manifest.agreements();
         let before = agreements.get(uid);
-        let is_member = |members: &[pb::Replica]| members.iter().any(|it| it.node == self.own.node);
+        let is_member =
+            |members: &[pb::Replica]| members.iter().any(|member| member.node == self.own.node);
         let after = match request.step() {
             Step::Promise if ballot > before.promised => pb::Agreement {
                 promised: ballot,

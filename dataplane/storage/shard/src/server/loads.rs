@@ -12,11 +12,11 @@ pub(super) fn loads(
     served: &ServedShards,
     request: &pb::LoadsRequest,
 ) -> Result<pb::LoadsResponse, Malformed> {
-    let requested = request
+    let requested: HashSet<_> = request
         .sketches_of
         .iter()
-        .map(|uid| messages::uid_from(uid));
-    let requested: HashSet<_> = requested.collect::<Result<_, _>>()?;
+        .map(|uid| messages::uid_from(uid))
+        .collect::<Result<_, _>>()?;
     let slots = if request.is_only_sketched {
         let slots = served.slots.get_each(requested.iter().copied());
         slots.into_iter().flatten().collect()
@@ -29,11 +29,15 @@ pub(super) fn loads(
         let sketch = requested.contains(&uid).then(|| slot.sketch()).flatten();
         Some(messages::load_to(uid, counts, sketch.as_ref()))
     });
-    let reports = request.with_reports.then(|| served.reports());
-    let reports = reports.iter().flatten();
+    let reports = if request.with_reports {
+        served.reports()
+    } else {
+        Vec::new()
+    };
     Ok(pb::LoadsResponse {
         loads: loads.collect(),
         reports: reports
+            .iter()
             .map(|(slot, report)| load_reports::to_message(slot.shard.uid, report))
             .collect(),
         reporter: served.reporter.clone(),

@@ -22,8 +22,8 @@ use anabranch_shard_api::proto::read_response;
 use anabranch_shard_api::proto::refused::Reason;
 use anabranch_shard_api::proto::shard_service_server::{ShardService, ShardServiceServer};
 use anabranch_shard_api::{
-    KeyFile, Malformed, OwnedShardRef, ReadBatch, ReadError, Reader, StateRequest, StateResponse,
-    messages, proto as pb, refused,
+    KeyFile, Malformed, OwnedShardRef, ReadBatch, ReadError, ReadMode, Reader, StateRequest,
+    StateResponse, messages, proto as pb, refused,
 };
 use anabranch_store::{Reserve, Store};
 use futures_util::StreamExt as _;
@@ -35,6 +35,7 @@ use tonic::{Request, Response, Status, Streaming};
 pub use self::archives::ArchiveServer;
 use super::{ControlError, ShardHandle};
 use crate::local_shards::{self, ServedShards};
+use crate::problems::problems_of;
 use crate::server::appends::AppendService;
 use crate::server::refusals::{RequestError, encryption_key, shard_ref};
 use crate::server::replica_facts::{facts_from_disk, facts_in_memory, silent_peers};
@@ -100,8 +101,11 @@ impl ShardServer {
         shard: Option<&pb::Shard>,
     ) -> Result<(OwnedShardRef, Arc<ShardHandle>), RequestError> {
         let shard_ref = messages::shard_from(shard)?;
-        let archived = self.served.registry.archived(&self.manifest, &shard_ref);
-        let handle = match archived.await.map_err(RequestError::Log)? {
+        let registry = &self.served.registry;
+        let opening = registry
+            .archives()
+            .open_if_archived(&self.manifest, &shard_ref);
+        let handle = match opening.await.map_err(RequestError::Log)? {
             Some(archived) => archived,
             None if self.manifest.has(shard_ref.uid) => self.served.handle(shard_ref.borrowed()),
             None => return Err(RequestError::NoReplica(shard_ref.uid)),
@@ -200,11 +204,14 @@ impl ShardService for ShardServer {
             (_, true) => Reader::Search,
             _ => Reader::FanOut,
         };
-        let mode = (reader, messages::freshness_from(request.freshness()));
+        let mode = ReadMode {
+            reader,
+            freshness: messages::freshness_from(request.freshness()),
+        };
         let outcome = match self.readable(request.shard.as_ref()).await {
             Ok((shard_ref, handle)) => {
                 let slot = self.served.slots.of(shard_ref.borrowed());
-                let read = self.served.read_from((&slot, &handle), from, limits, mode);
+                let read = self.served.read_from(&slot, &handle, from, limits, mode);
                 match read.await {
                     Ok(batch) => {
                         if reader == Reader::Polling {
@@ -229,8 +236,8 @@ impl ShardService for ShardServer {
         &self,
         request: Request<pb::AdmitIteratorRequest>,
     ) -> RpcResult<pb::AdmitIteratorResponse> {
-        let shard_ref = messages::shard_from(request.into_inner().shard.as_ref());
-        let shard_ref = shard_ref.map_err(malformed)?;
+        let shard_ref =
+            messages::shard_from(request.into_inner().shard.as_ref()).map_err(malformed)?;
         let is_admitted = self.served.admit_iterator(shard_ref.borrowed()).is_ok();
         Ok(Response::new(pb::AdmitIteratorResponse { is_admitted }))
     }
@@ -328,9 +335,12 @@ impl ShardService for ShardServer {
         request: Request<pb::ChangeReplicasRequest>,
     ) -> RpcResult<pb::ChangeReplicasResponse> {
         let request = request.into_inner();
-        let desired = request.desired.iter().map(messages::replica_from);
-        let desired: Result<Vec<_>, _> = desired.collect();
-        let desired = desired.map_err(malformed)?;
+        let desired: Vec<_> = request
+            .desired
+            .iter()
+            .map(messages::replica_from)
+            .collect::<Result<_, _>>()
+            .map_err(malformed)?;
         let response = match self.shard_ref(request.shard.as_ref()) {
             Ok(shard_ref) => {
                 let handle = self.served.handle(shard_ref.borrowed());
@@ -376,9 +386,12 @@ impl ShardService for ShardServer {
 
     async fn close(&self, request: Request<pb::CloseRequest>) -> RpcResult<pb::ControlResponse> {
         let request = request.into_inner();
-        let children = request.children.iter().map(|&id| ShardId::new(id));
-        let children: Result<Vec<_>, _> = children.collect();
-        let children = children.map_err(|_| malformed(Malformed("children")))?;
+        let children: Vec<_> = request
+            .children
+            .iter()
+            .map(|&id| ShardId::new(id))
+            .collect::<Result<_, _>>()
+            .map_err(|_| malformed(Malformed("children")))?;
         let response = match self.shard_ref(request.shard.as_ref()) {
             Ok(shard_ref) => {
                 let handle = self.served.handle(shard_ref.borrowed());
@@ -417,8 +430,10 @@ impl ShardService for ShardServer {
         &self,
         request: Request<pb::DestroyRequest>,
     ) -> RpcResult<pb::DestroyResponse> {
-        let refused = self.delete_log(request.get_ref()).await;
-        let refused = refused.map_err(malformed)?;
+        let refused = self
+            .delete_log(request.get_ref())
+            .await
+            .map_err(malformed)?;
         Ok(Response::new(pb::DestroyResponse { refused }))
     }
 
@@ -430,8 +445,10 @@ impl ShardService for ShardServer {
         &self,
         request: Request<pb::ForceLeaderRequest>,
     ) -> RpcResult<pb::ControlResponse> {
-        let refused = self.become_only_voter(request.get_ref()).await;
-        let refused = refused.map_err(malformed)?;
+        let refused = self
+            .become_only_voter(request.get_ref())
+            .await
+            .map_err(malformed)?;
         Ok(Response::new(pb::ControlResponse { refused }))
     }
 
@@ -483,11 +500,13 @@ impl ShardService for ShardServer {
         &self,
         request: Request<pb::DescribeRequest>,
     ) -> RpcResult<pb::DescribeResponse> {
-        let usage = self.store.usage();
-        let usage = usage.map_err(|failed| Status::unavailable(failed.to_string()))?;
+        let usage = self
+            .store
+            .usage()
+            .map_err(|failed| Status::unavailable(failed.to_string()))?;
         let doubt = self.served.registry.clock().doubt();
         let problems = if request.get_ref().with_problems {
-            self.served.registry.problems()
+            problems_of(&self.served.registry)
         } else {
             Vec::new()
         };
@@ -496,8 +515,9 @@ impl ShardService for ShardServer {
             Err(_) => self.manifest.all(),
         };
         let requested = shards.iter().filter(|_| request.get_ref().with_replicas);
-        let replicas = requested.map(|shard| facts_in_memory(&self.served.registry, shard));
-        let replicas: Vec<_> = replicas.collect();
+        let replicas: Vec<_> = requested
+            .map(|shard| facts_in_memory(&self.served.registry, shard))
+            .collect();
         Ok(Response::new(pb::DescribeResponse {
             silent_peers: silent_peers(&self.served.registry, &replicas),
             replicas,
@@ -505,7 +525,9 @@ impl ShardService for ShardServer {
             is_unwritable: self.store.unwritable().is_some(),
             problems: problems.into_iter().map(Into::into).collect(),
             clock_problem: doubt.map(|it| it.to_string()).unwrap_or_default(),
-            clock_advice: doubt.map(|it| it.advice().to_owned()).unwrap_or_default(),
+            clock_advice: doubt
+                .map(|doubt| doubt.advice().to_owned())
+                .unwrap_or_default(),
             disk_uid: self.manifest.disk().to_be_bytes().to_vec().into(),
             pod: self.own.pod.as_str().to_owned(),
             shards,

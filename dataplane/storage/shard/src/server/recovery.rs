@@ -46,7 +46,8 @@ impl ShardServer {
             if let Ok(summary) = handle.summary().await {
                 let voters = handle.group().leadership().roles().voters;
                 let last = handle.journal().with(|state| state.last).flatten();
-                (log.last_term, log.last_index) = last.map_or((0, 0), |it| (it.term, it.index));
+                log.last_term = last.map_or(0, |last| last.term);
+                log.last_index = last.map_or(0, |last| last.index);
                 if log.entry.is_none() {
                     log.activated_ms = activated_at(handle.journal())
                         .await
@@ -78,8 +79,9 @@ impl ShardServer {
     ) -> Result<Option<pb::Refused>, Malformed> {
         let uid = messages::uid_from(&request.uid)?;
         let closing = request.close.as_ref().map(Closing::from_message);
-        let close = closing.transpose()?;
-        let close = close.map(|Closing { epoch, children }| Close { epoch, children });
+        let close = closing
+            .transpose()?
+            .map(|Closing { epoch, children }| Close { epoch, children });
         let Some(shard) = self.manifest.get(uid) else {
             let text = format!("shard {uid} is not in this pod's shard manifest");
             return Ok(Some(refused(Reason::NoReplica, text)));

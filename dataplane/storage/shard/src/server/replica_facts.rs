@@ -8,7 +8,7 @@ use anabranch_shard_api::{ReadError, ShardSummary, messages, proto as pb, refuse
 
 use crate::{ShardHandle, ShardRegistry};
 
-/// All facts but `has_records`, which may need the disk.
+/// The facts that are in memory: all but `has_records`.
 pub(super) fn facts_of(shard: &ShardHandle, summary: &ShardSummary) -> pb::Facts {
     let roles = shard.group().leadership().roles();
     pb::Facts {
@@ -19,15 +19,15 @@ pub(super) fn facts_of(shard: &ShardHandle, summary: &ShardSummary) -> pb::Facts
     }
 }
 
-/// All facts. See `FactsRequest` for `needs_leader`.
+/// Loads the log and returns all facts. See `FactsRequest` for `needs_leader`.
 pub(super) async fn facts_from_disk(shard: &ShardHandle, needs_leader: bool) -> Outcome {
     let summary = match shard.summary().await {
         Ok(summary) => summary,
         Err(gone @ ReadError::Gone) => return Outcome::Refused(refused(Reason::NoReplica, gone)),
         Err(failed) => return Outcome::Refused(refused(Reason::Failed, failed)),
     };
-    let election = shard.group().election();
-    if needs_leader && let Err(failed) = election.replace_missing_first_member().await {
+
+    if needs_leader && let Err(failed) = shard.group().replace_missing_first_member().await {
         return Outcome::Refused(refused(Reason::Failed, failed));
     }
     let has_records = shard.has_records().await;
@@ -41,8 +41,9 @@ pub(super) async fn facts_from_disk(shard: &ShardHandle, needs_leader: bool) -> 
 
 /// Neither reads the disk nor starts a group. A pod loads every log after its start, and keeps its state in memory.
 pub(super) fn facts_in_memory(registry: &ShardRegistry, shard: &pb::Shard) -> pb::FactsResponse {
-    let handle = messages::uid_from(&shard.uid).ok();
-    let handle = handle.and_then(|uid| registry.get(uid));
+    let handle = messages::uid_from(&shard.uid)
+        .ok()
+        .and_then(|uid| registry.get(uid));
     let facts = handle.as_ref().and_then(|handle| {
         let summary = handle.journal().with_shard(ShardSummary::of)?;
         Some(Outcome::Facts(facts_of(handle, &summary)))
@@ -66,7 +67,7 @@ pub(super) fn silent_peers(
     let Some(peers) = registry.peers() else {
         return Vec::new();
     };
-    let voters = replicas.iter().flat_map(|it| match &it.outcome {
+    let voters = replicas.iter().flat_map(|replica| match &replica.outcome {
         Some(Outcome::Facts(facts)) => facts.voters.as_slice(),
         _ => &[],
     });

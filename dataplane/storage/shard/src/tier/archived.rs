@@ -1,72 +1,15 @@
-//! What the bucket has of a closed shard: whether it can do without its replicas, and what is left of one that does (ADR 31).
+//! Decides whether a closed shard can be archived, and describes what is left of an archived one (ADR 31).
+//!
+//! A shard can be archived once the bucket has all its records. It then needs no replicas.
 
-use std::collections::HashSet;
-
+use anabranch_domain::ShardPhase;
 use anabranch_domain::retention::CLOCK_SKEW_MAX;
 use anabranch_domain::tiering::Archive;
-use anabranch_domain::{ShardPhase, ShardUid, Timestamp};
 use anabranch_shard_api::ReadError;
-use anabranch_store::keys::CatalogKey;
-use anabranch_store::{Family, LogError};
-use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use anabranch_store::LogError;
 
-use super::audit::BUCKET_KEY;
-use super::{BucketMismatch, Tier, TierError, upload};
-use crate::{ShardHandle, ShardManifest, ShardRegistry};
-
-const CONCURRENT_LISTINGS: usize = 32;
-
-impl ShardRegistry {
-    /// Like [`Self::check_bucket`] for archived shards, and before it. Only for streams with a log on this volume: the copies of a
-    /// deleted stream outlast its chunks.
-    pub async fn check_bucket_of_archives(
-        &self,
-        manifest: &ShardManifest,
-    ) -> Result<(), BucketMismatch> {
-        let key = CatalogKey::Installation(BUCKET_KEY.to_owned()).encode();
-        let Some(earlier) = self.store().get(Family::Catalog, &key)? else {
-            return Ok(());
-        };
-        let earlier = String::from_utf8_lossy(&earlier).into_owned();
-        if self.tier().is_some_and(|it| it.bucket.url() == earlier) {
-            return Ok(());
-        }
-        let entries = manifest.catalog_copy().entries().await;
-        let logs = entries.iter().filter(|(uid, _)| manifest.has(**uid));
-        let streams: HashSet<_> = logs.map(|(_, entry)| entry.stream_uid).collect();
-        let mut needed = manifest.archive_copy().all().clone();
-        needed.retain(|_, it| streams.contains(&it.stream) && it.archive.has_records());
-        if needed.is_empty() {
-            return Ok(());
-        }
-        let Some(tier) = self.tier() else {
-            return Err(BucketMismatch::NoBucket(earlier));
-        };
-        let mut checks = Vec::new();
-        for (uid, stored) in needed {
-            checks.push(self.check_archive(tier, uid, stored.archive));
-        }
-        let checks = stream::iter(checks).buffer_unordered(CONCURRENT_LISTINGS);
-        checks
-            .try_collect::<()>()
-            .await
-            .map_err(|cause| BucketMismatch::OtherBucket {
-                earlier,
-                now: tier.bucket.url().to_owned(),
-                cause: cause.to_string(),
-            })
-    }
-
-    async fn check_archive(
-        &self,
-        tier: &Tier,
-        uid: ShardUid,
-        archive: Archive,
-    ) -> Result<(), TierError> {
-        let shard = Box::pin(self.open_archive(uid, archive, Timestamp::EPOCH)).await?;
-        Box::pin(tier.check_whole_listing(shard.journal())).await
-    }
-}
+use super::{TierError, upload};
+use crate::ShardHandle;
 
 impl ShardHandle {
     /// Whether the volume has a record, committed or not.
@@ -74,8 +17,8 @@ impl ShardHandle {
         self.load().await?;
         let is_applied = self
             .journal()
-            .with(|state| state.entry_position.first_ordinal <= state.shard.next_ordinal);
-        let is_applied = is_applied.ok_or(LogError::Reloading)?;
+            .with(|state| state.entry_position.first_ordinal <= state.shard.next_ordinal)
+            .ok_or(LogError::Reloading)?;
         Ok(!is_applied || upload::has_local_records(self.group()).await?)
     }
 
@@ -85,12 +28,12 @@ impl ShardHandle {
         if shared
             .tier
             .get()
-            .is_none_or(|it| it.lock().paused.is_some())
+            .is_none_or(|tier| tier.state.lock().paused.is_some())
         {
             return Ok(None);
         }
         let end = self.high_watermark().await?;
-        // Only a log lets records expire that have a time from a wrong clock.
+        // Records with a time in the future, from a wrong clock, can expire only while they have a log.
         let is_future = end.last_arrival > shared.clock.now().plus(CLOCK_SKEW_MAX);
         if end.phase != ShardPhase::Closed || is_future || self.has_local_records().await? {
             return Ok(None);
@@ -98,10 +41,16 @@ impl ShardHandle {
         Ok(Some(self.cold_part()?))
     }
 
+    /// Describes the cold range as an archive.
     fn cold_part(&self) -> Result<Archive, LogError> {
         let archive = self.journal().with(|state| Archive {
-            start_index: state.cold.map_or(state.first_index(), |it| it.start_index),
-            expired_before: state.cold.map(|it| it.expired_before).unwrap_or_default(),
+            start_index: state
+                .cold
+                .map_or(state.first_index(), |cold| cold.start_index),
+            expired_before: state
+                .cold
+                .map(|cold| cold.expired_before)
+                .unwrap_or_default(),
             end_index: state.first_index(),
             next_ordinal: state.shard.next_ordinal,
             last_arrival: state.shard.last_arrival,
@@ -129,9 +78,10 @@ impl ShardHandle {
         }
     }
 
+    /// Whether the shard has a cold range and a finding.
     pub(crate) fn has_unreadable_chunks(&self) -> bool {
         let tier = self.shared().tier.get();
         self.journal().cold_range().is_some()
-            && tier.is_some_and(|it| it.lock().unreadable.contains_key(&self.uid()))
+            && tier.is_some_and(|tier| tier.state.lock().unreadable.contains_key(&self.uid()))
     }
 }

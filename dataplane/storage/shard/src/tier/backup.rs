@@ -1,40 +1,47 @@
-//! What backups and restores need from a shard.
+//! What a backup round reads from a shard: its confirmed end, the entries that no chunk has, and their checksums.
 
 use std::ops::Range;
 
 use anabranch_domain::tiering::ShardEnd;
-use anabranch_domain::{InitialState, ShardPhase, ShardUid, Timestamp};
+use anabranch_domain::{ShardPhase, Timestamp};
 use anabranch_shard_api::ReadError;
 use anabranch_store::LogError;
 use anabranch_store::entry::Entry;
 
 use super::{TierError, local};
+use crate::ShardHandle;
 use crate::backup_tail::READ_BYTES;
-use crate::{ShardHandle, ShardRegistry};
 
 impl ShardHandle {
-    /// The log, with everything that was acknowledged before this call. It survives a power loss of all replicas. Fails with
+    /// Describes the log with everything that was acknowledged before this call, and makes that part survive a power loss of all
+    /// replicas. Fails with
     /// [`NotLeader`](LogError::NotLeader) on a follower.
     pub async fn committed_end(&self) -> Result<ShardEnd, ReadError> {
         self.confirm_current().await?;
         let journal = self.journal();
-        let end = journal.with(|state| ShardEnd {
-            start_index: state.cold.map_or(state.first_index(), |it| it.start_index),
-            start_ordinal: if state.cold.is_none() && state.first_index() >= state.visible_end() {
-                state.shard.next_ordinal
-            } else {
-                0
-            },
-            expired_before: state.cold.map_or(Timestamp::EPOCH, |it| it.expired_before),
-            end_index: state.visible_end(),
-            next_ordinal: state.shard.next_ordinal,
-            last_arrival: state.shard.last_arrival,
-            is_closed: state.shard.phase == ShardPhase::Closed,
-            epoch: state.shard.epoch,
-            children: state.shard.children.clone(),
-            ..ShardEnd::default()
-        });
-        let mut end = end.ok_or(LogError::Reloading)?;
+        let mut end = journal
+            .with(|state| ShardEnd {
+                start_index: state
+                    .cold
+                    .map_or(state.first_index(), |cold| cold.start_index),
+                start_ordinal: if state.cold.is_none() && state.first_index() >= state.visible_end()
+                {
+                    state.shard.next_ordinal
+                } else {
+                    0
+                },
+                expired_before: state
+                    .cold
+                    .map_or(Timestamp::EPOCH, |cold| cold.expired_before),
+                end_index: state.visible_end(),
+                next_ordinal: state.shard.next_ordinal,
+                last_arrival: state.shard.last_arrival,
+                is_closed: state.shard.phase == ShardPhase::Closed,
+                epoch: state.shard.epoch,
+                children: state.shard.children.clone(),
+                ..ShardEnd::default()
+            })
+            .ok_or(LogError::Reloading)?;
         if (1..end.end_index).contains(&end.start_index)
             && let Some(first) = local::header(journal, end.start_index).await?
         {
@@ -57,25 +64,32 @@ impl ShardHandle {
         }
     }
 
+    /// The end of the entries that are in chunks. The inner error is that of the listing, or of its comparison with the log.
     async fn compare_chunks(&self) -> Result<Result<u64, TierError>, ReadError> {
         self.load().await?;
-        let tier = self.shared().tier.get();
-        let tier = tier.ok_or_else(|| ReadError::Unavailable("no bucket is set".to_owned()))?;
+        let tier = self
+            .shared()
+            .tier
+            .get()
+            .ok_or_else(|| ReadError::Unavailable("no bucket is set".to_owned()))?;
         let known = tier
+            .state
             .lock()
             .progress
             .get(&self.uid())
             .and_then(|it| it.uploaded);
-        Ok(match known.filter(|it| it.is_current(self.group())) {
-            Some(uploaded) => Ok(uploaded.end_index),
-            None => (tier.list_uploaded(self.group()).await).map(|it| it.end_index),
-        })
+        Ok(
+            match known.filter(|uploaded| uploaded.is_current(self.group())) {
+                Some(uploaded) => Ok(uploaded.end_index),
+                None => (tier.list_uploaded(self.group()).await).map(|it| it.end_index),
+            },
+        )
     }
 
-    /// The bucket may have lost chunks, so the next upload lists them again.
+    /// Makes the next upload list the chunks again, because the bucket may have lost some.
     pub(crate) fn forget_chunks(&self) {
         if let Some(tier) = self.shared().tier.get()
-            && let Some(progress) = tier.lock().progress.get_mut(&self.uid())
+            && let Some(progress) = tier.state.lock().progress.get_mut(&self.uid())
         {
             progress.uploaded = None;
         }
@@ -93,9 +107,13 @@ impl ShardHandle {
         let Some(tier) = self.shared().tier.get().filter(|_| is_cold) else {
             return Ok(None);
         };
-        let chunks = tier.bucket.chunks(self.uid(), last, 1).await;
-        let mut chunks = chunks.map_err(TierError::from)?.into_iter();
-        Ok(chunks.find_map(|it| (it.end_index == end_index).then_some(it.last_checksum)))
+        let mut chunks = tier
+            .bucket
+            .chunks(self.uid(), last, 1)
+            .await
+            .map_err(TierError::from)?
+            .into_iter();
+        Ok(chunks.find_map(|chunk| (chunk.end_index == end_index).then_some(chunk.last_checksum)))
     }
 
     /// Whether the payloads of the committed entries `indexes` exceed `bytes_max`. It reads them only if an estimate suggests
@@ -115,12 +133,16 @@ impl ShardHandle {
                 return Ok(false);
             };
             indexes.start = last.key().index + 1;
-            bytes += entries.iter().map(|it| it.payload().len()).sum::<usize>();
+            bytes += entries
+                .iter()
+                .map(|entry| entry.payload().len())
+                .sum::<usize>();
         }
         Ok(true)
     }
 
-    /// The first committed entries of `indexes` that the local log has, without a gap, until they have `bytes_max`.
+    /// Reads the committed entries of `indexes` from the local log, starting at the first one that is not trimmed. Stops once
+    /// they have `bytes_max`.
     pub async fn entries(
         &self,
         indexes: Range<u64>,
@@ -137,26 +159,10 @@ impl ShardHandle {
             let start = indexes.start.max(local_start()?);
             let entries =
                 local::entries(self.group(), start..indexes.end, bytes_max as u64).await?;
+            // An empty result is repeated if a trim has moved the start meanwhile.
             if !entries.is_empty() || local_start()? <= start {
                 return Ok(entries);
             }
         }
-    }
-}
-
-impl ShardRegistry {
-    /// Stores a closed shard without a log, which the bucket serves up to `end`. Call it before the first use of the shard.
-    /// Idempotent.
-    pub async fn adopt_archived(
-        &self,
-        uid: ShardUid,
-        initial_state: InitialState,
-        end: &ShardEnd,
-    ) -> Result<(), LogError> {
-        self.note_bucket_needed().await?;
-        self.shard(uid, initial_state)
-            .group()
-            .adopt_archived(end)
-            .await
     }
 }

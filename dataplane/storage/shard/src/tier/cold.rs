@@ -1,7 +1,8 @@
 //! Finds and reads the entries of a cold range.
 //!
 //! **Invariant:** a reader passes an entry only if it has read it, if the entry precedes its start, or if the entry has
-//! expired. It reads nothing from the local start on: there the bucket may have a part of the log that was lost.
+//! expired. It reads nothing at or after the start of the local log, because chunks there may belong to a history that the log
+//! has lost.
 
 use std::sync::Arc;
 
@@ -15,9 +16,17 @@ use anabranch_store::entry::KeyRing;
 
 use super::{Tier, TierError, local};
 
-/// Hides the latency of the bucket at some hundred MB/s.
+/// Enough to hide the latency of the bucket from a reader of a few hundred MB/s.
 const READ_AHEAD_BYTES: u64 = 16 << 20;
+/// How many damaged headers at the start of the local log are skipped to find its first ordinal.
 const DAMAGED_HEADERS_MAX: usize = 16;
+
+/// Whether a reader is likely to need the blocks after the one that it asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Access {
+    Sequential,
+    Random,
+}
 
 /// Where the cold range of a log starts and ends, at one moment.
 #[derive(Clone, Copy, Debug)]
@@ -43,6 +52,7 @@ impl Boundary {
             let (Some(range), first, next_ordinal, end) = state.ok_or(LogError::Reloading)? else {
                 return Ok(None);
             };
+
             let mut ordinal = next_ordinal;
             for index in (first..end).take(DAMAGED_HEADERS_MAX) {
                 if let Some(header) = local::header(journal, index).await? {
@@ -50,6 +60,8 @@ impl Boundary {
                     break;
                 }
             }
+
+            // If a trim has moved the start meanwhile, the values do not belong together, and are read again.
             if journal.visible().is_some_and(|it| it.start == first) {
                 return Ok(Some(Self {
                     range,
@@ -77,6 +89,7 @@ impl Boundary {
     }
 }
 
+/// Reads the cold range of one log, as it was at `boundary`.
 pub(super) struct Cold<'a> {
     pub tier: &'a Tier,
     pub journal: &'a Journal,
@@ -107,9 +120,13 @@ impl Cold<'_> {
                 break;
             }
             let ordinal = batch.next.ordinal;
-            let is_sequential = limits.records_max > 1;
+            let access = if limits.records_max > 1 {
+                Access::Sequential
+            } else {
+                Access::Random
+            };
             let block = self
-                .block_at(index, |it| it.next_ordinal > ordinal, is_sequential)
+                .block_at(index, |it| it.next_ordinal > ordinal, access)
                 .await?;
             for entry in block.copies_from(index) {
                 let entry = entry?;
@@ -126,12 +143,15 @@ impl Cold<'_> {
         Ok(())
     }
 
-    /// An unexpired entry from which the next record of `position` is in the same chunk. Or one that is missing.
+    /// Returns the index at which a read from `position` starts: an unexpired entry in the chunk with the next record. If that
+    /// chunk is missing, it is an index that no chunk has.
     async fn seek(&self, position: Resume) -> Result<u64, BucketError> {
         let Boundary { range, local, .. } = self.boundary;
         let mut index = position.log_index.max(range.start_index);
         let chunks = self.chunks(index).await?;
         let mut chunk = chunks.into_iter().find(|it| it.contains(index));
+
+        // The index of `position` is only a hint. If its chunk ends before the record, the ordinal decides.
         if chunk.is_none_or(|it| it.next_ordinal <= position.ordinal) {
             index = self
                 .search(Target::Ordinal(position.ordinal), index, local.ordinal)
@@ -145,12 +165,15 @@ impl Cold<'_> {
                 .into_iter()
                 .find(|it| it.contains(index));
         }
+
+        // The chunk may begin with expired entries.
         if chunk.is_none_or(|it| it.previous_time < range.expired_before) {
             index = index.max(self.first_unexpired().await?);
         }
         Ok(index)
     }
 
+    /// Searches the listings from the index `from` on. `end_value` is the ordinal or the time at the end of the cold range.
     async fn search(&self, target: Target, from: u64, end_value: u64) -> Result<u64, BucketError> {
         let mut search = Search::new(target, from..self.boundary.local.log_index, end_value);
         while let Some(from) = search.next_listing() {
@@ -159,12 +182,14 @@ impl Cold<'_> {
         Ok(search.found())
     }
 
-    /// The block with entry `index`, or the first later one of its chunk that `is_wanted`. Any intact chunk serves.
+    /// Downloads the first block that `is_wanted`, from the one with entry `index` to the last one of the same chunk.
+    ///
+    /// Chunks may overlap. If one with the entry is damaged, the next is tried.
     async fn block_at(
         &self,
         index: u64,
         is_wanted: impl Fn(&Block) -> bool,
-        reads_ahead: bool,
+        access: Access,
     ) -> Result<Arc<BlockEntries>, BucketError> {
         let downloads = &self.tier.downloads;
         let shard = self.shard();
@@ -178,10 +203,11 @@ impl Cold<'_> {
             let read = async {
                 let footer = downloads.footer(chunk).await?;
                 let mut blocks = footer.blocks.iter().filter(|it| it.end_index > index);
-                let block = blocks.find(|it| is_wanted(it) || it.end_index == chunk.end_index);
-                let block = *block.ok_or_else(|| missing(shard, index))?;
+                let found =
+                    blocks.find(|block| is_wanted(block) || block.end_index == chunk.end_index);
+                let block = *found.ok_or_else(|| missing(shard, index))?;
                 let entries = downloads.block(chunk, block).await?;
-                if reads_ahead {
+                if access == Access::Sequential {
                     let end = self.boundary.local.log_index;
                     downloads.read_ahead(shard, block.end_index, end, READ_AHEAD_BYTES);
                 }
@@ -194,15 +220,22 @@ impl Cold<'_> {
                 read => return read,
             }
         }
+
+        // No chunk has served the entry. That is a finding, unless the chunk was deleted because it has expired.
         downloads.forget_listings(shard);
-        if !(matches!(failure, BucketError::Missing { .. }) && self.pass_deleted(index).await?) {
+        let has_expired =
+            matches!(failure, BucketError::Missing { .. }) && self.pass_deleted(index).await?;
+        if !has_expired {
             self.tier.note_unreadable(shard, index, &failure);
         }
         Err(failure)
     }
 
-    /// For an entry whose chunk is missing. If it has expired by the horizon of another replica, moves the start of the range past
-    /// it and returns true. This replica never reaches that horizon if the retention period has grown since.
+    /// Returns whether entry `index`, whose chunk is missing, has expired according to the newest restore point. If so, moves
+    /// the start of the range past it.
+    ///
+    /// The restore point has the trim horizon of another replica. This replica never reaches that horizon itself if the
+    /// retention period has grown since.
     pub(super) async fn pass_deleted(&self, index: u64) -> Result<bool, BucketError> {
         let expired_end = self.tier.downloads.expired_end(self.shard()).await?;
         if index < expired_end {
@@ -215,7 +248,7 @@ impl Cold<'_> {
     /// Whether a read that has failed may have needed only entries that are now known to have expired.
     pub(super) fn has_start_moved(&self) -> bool {
         let range = self.journal.cold_range();
-        range.is_none_or(|it| it.start_index > self.boundary.range.start_index)
+        range.is_none_or(|range| range.start_index > self.boundary.range.start_index)
     }
 
     /// Moves the start of the range past the chunks that have expired.
@@ -225,27 +258,29 @@ impl Cold<'_> {
             high_watermark,
             mut range,
         } = self.boundary;
-        let newest = self.journal.cold_range().map(|it| it.start_index);
-        range.start_index = range.start_index.max(newest.unwrap_or(0));
+        // Another reader may have moved the start since the boundary was taken.
+        let current_start = self.journal.cold_range().map_or(0, |it| it.start_index);
+        range.start_index = range.start_index.max(current_start);
+
         let mut scan = ExpiryScan::new(range, high_watermark.last_arrival);
         let mut from = range.start_index;
-        let mut goes_on = range.expired_before > Timestamp::EPOCH;
-        while goes_on && from < local.log_index {
+        let mut may_have_more = range.expired_before > Timestamp::EPOCH;
+        while may_have_more && from < local.log_index {
             let chunks = self.chunks(from).await?;
-            goes_on = !chunks.is_empty();
+            may_have_more = !chunks.is_empty();
             for chunk in &chunks {
                 // The horizon says nothing about entries that are not in the range yet.
                 if chunk.first_index >= local.log_index {
-                    goes_on = false;
+                    may_have_more = false;
                     break;
                 }
-                goes_on = scan.pass_chunk(chunk);
+                may_have_more = scan.pass_chunk(chunk);
                 // Entries without records at the end of a log may have no chunk.
                 if scan.start_index >= chunk.end_index && chunk.next_ordinal >= local.ordinal {
                     scan.start_index = scan.start_index.max(local.log_index);
                 }
                 from = chunk.end_index;
-                if !goes_on {
+                if !may_have_more {
                     break;
                 }
             }
@@ -255,6 +290,7 @@ impl Cold<'_> {
         Ok(scan)
     }
 
+    /// Moves the start of the range past all expired entries, also those within a chunk. Returns the new start.
     async fn first_unexpired(&self) -> Result<u64, BucketError> {
         let Boundary { local, range, .. } = self.boundary;
         let mut scan = self.pass_expired_chunks().await?;
@@ -265,18 +301,19 @@ impl Cold<'_> {
         let chunks = self.chunks(index).await?;
         if chunks
             .iter()
-            .any(|it| it.contains(index) && it.previous_time < range.expired_before)
+            .any(|chunk| chunk.contains(index) && chunk.previous_time < range.expired_before)
         {
-            let is_unexpired = |it: &Block| it.last_time >= range.expired_before;
-            match self.block_at(index, is_unexpired, false).await {
+            // The horizon is within this chunk, so the headers of its entries decide.
+            let is_unexpired = |block: &Block| block.last_time >= range.expired_before;
+            match self.block_at(index, is_unexpired, Access::Random).await {
                 Ok(block) => {
                     if let Some(first) = block.envelopes().next() {
                         scan.start_index = index.max(first.position.index);
                     }
                     let mut rest = block.envelopes().filter(|it| it.position.index >= index);
-                    let _ = rest.all(|it| scan.pass(it.position.index + 1, it.time));
+                    let _ = rest.all(|header| scan.pass(header.position.index + 1, header.time));
                 }
-                // It fails the readers of this block only.
+                // The damage must fail only the readers of this block.
                 Err(error) if error.is_damage() => {}
                 Err(error) => return Err(error),
             }
@@ -295,7 +332,7 @@ impl Cold<'_> {
         if index > range.start_index && index < local.log_index {
             // Entries without records at the end of a log may have no chunk.
             let is_last =
-                |it: &ChunkName| it.end_index == index && it.next_ordinal >= local.ordinal;
+                |chunk: &ChunkName| chunk.end_index == index && chunk.next_ordinal >= local.ordinal;
             let is_listed = self
                 .chunks(index)
                 .await?
@@ -307,7 +344,7 @@ impl Cold<'_> {
         }
         while index < local.log_index {
             let block = self
-                .block_at(index, |it| it.last_time >= time, false)
+                .block_at(index, |it| it.last_time >= time, Access::Random)
                 .await?;
             let from = index;
             for envelope in block.envelopes().filter(|it| it.position.index >= from) {
@@ -331,6 +368,7 @@ impl Cold<'_> {
     }
 }
 
+/// The error for an entry that no chunk has.
 pub(super) fn missing(shard: ShardUid, index: u64) -> BucketError {
     BucketError::Missing {
         name: format!("in {} with entry {index}", ChunkName::folder(shard)),

@@ -1,10 +1,10 @@
-//! What readers have fetched from the bucket, or are fetching: listings, footers and blocks, within one memory budget.
+//! Downloads and caches what readers need from the bucket: listings, footers and blocks, within one memory budget.
 //!
 //! A download is a task of its own. Readers share it, and it goes on when they give up, so that their next call finds it.
 
 use std::collections::BTreeMap;
 use std::panic::AssertUnwindSafe;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_backup::{BackupError, list_points, newest_point, read_point};
@@ -13,25 +13,30 @@ use anabranch_domain::ShardUid;
 use anabranch_domain::tiering::{ChunkName, ShardEnd};
 use anabranch_store::{Store, run_blocking};
 use futures_util::FutureExt as _;
+use parking_lot::Mutex;
 use prometheus::IntGauge;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use crate::registry::in_background;
+use crate::background::in_background;
 
 /// The chunks of one listing: 2 GiB of a busy shard, or two months of a slow one.
 pub(super) const PAGE: usize = 256;
-/// What any download counts at least. It bounds their number.
+/// Each download counts with at least this size in the budget, which bounds the number of downloads.
 const BYTES_MIN: usize = 32 << 10;
-/// Enough for 20,000 shards.
+/// The size with which the spans of a restore point count in the budget. It is enough for 20,000 shards.
 const SPANS_BYTES: usize = 1 << 20;
 /// The memory of an entry in a block, besides its bytes.
 const ENTRY_BYTES: usize = 128;
 /// After this time, nobody waits any more for a result that was never taken.
 const ABANDONED_AFTER: Duration = Duration::from_secs(15);
-/// New leaders, and readers of a chunk that is really missing, look for the newest restore point so often.
+/// How long the spans of the newest restore point are cached. New leaders need them, and so do readers of a missing chunk.
 const SPANS_AGE_MAX: Duration = Duration::from_mins(1);
+/// How many earlier restore points are tried if the newest one cannot be read.
 const UNREADABLE_POINTS_MAX: usize = 8;
+
+/// A block counts with at least this size when reading ahead, because each block takes a request.
+const READ_AHEAD_BLOCK_BYTES_MIN: u64 = 256 << 10;
 
 /// The entries of a shard in a restore point.
 #[derive(Clone, Copy, Default)]
@@ -42,17 +47,28 @@ pub(super) struct Span {
     pub has_diverged: bool,
 }
 
+/// Identifies a download in the cache.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Key {
     /// The chunks that end after an index.
     Page(ShardUid, u64),
     Footer(ChunkName),
-    /// By its first index.
+    /// A block of a chunk, by its first index.
     Block(ChunkName, u64),
-    /// The span of each shard in the newest restore point, in one period.
+    /// The span of each shard in the newest restore point. The number changes after each [`SPANS_AGE_MAX`].
     Spans(u64),
 }
 
+/// Why a download is started.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    /// A reader waits for it.
+    Read,
+    /// A reader will probably need it next.
+    ReadAhead,
+}
+
+/// Like a [`Key`], with all that the request needs.
 #[derive(Clone, Copy)]
 enum Wanted {
     Page(ShardUid, u64),
@@ -69,6 +85,7 @@ enum Value {
     Spans(Arc<BTreeMap<ShardUid, Span>>),
 }
 
+/// The result of a download. It is `None` while the download runs.
 type Outcome = watch::Receiver<Option<Result<Value, BucketError>>>;
 
 /// A download that the bucket has refused.
@@ -77,6 +94,7 @@ struct Refused {
     error: BucketError,
 }
 
+/// A running or finished download in the cache.
 struct Slot {
     outcome: Outcome,
     bytes: usize,
@@ -91,7 +109,7 @@ pub(super) struct Downloads {
     store: Arc<dyn Store>,
     bytes_max: usize,
     slots: Mutex<BTreeMap<Key, Slot>>,
-    /// The last one, until the bucket serves that request.
+    /// The last refused download, until the bucket serves that request.
     refused: Mutex<Option<Refused>>,
     finished: Notify,
     bytes: IntGauge,
@@ -108,6 +126,7 @@ impl Wanted {
         }
     }
 
+    /// An estimate of the memory that the download needs.
     fn bytes(self) -> usize {
         let block = match self {
             Self::Block(_, block) => block,
@@ -116,7 +135,8 @@ impl Wanted {
         };
         let raw = u64::from(block.raw_bytes());
         let stored = block.range();
-        let compressed = Some(stored.end - stored.start).filter(|it| *it != raw);
+        // A compressed block is in memory twice while it is decoded.
+        let compressed = Some(stored.end - stored.start).filter(|len| *len != raw);
         let entries = block.end_index.saturating_sub(block.first_index);
         let bytes = raw + compressed.unwrap_or(0) + entries.min(raw) * ENTRY_BYTES as u64;
         usize::try_from(bytes).unwrap_or(usize::MAX).max(BYTES_MIN)
@@ -128,6 +148,7 @@ impl Slot {
         self.outcome.borrow().is_none()
     }
 
+    /// Whether a reader may still come for the result.
     fn is_awaited(&self) -> bool {
         self.is_running() || (!self.is_taken && self.touched.elapsed() < ABANDONED_AFTER)
     }
@@ -163,43 +184,36 @@ impl Downloads {
         self.bytes.clone()
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, Slot>> {
-        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn refused(&self) -> MutexGuard<'_, Option<Refused>> {
-        self.refused.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Why the bucket refuses to serve old records.
     pub(super) fn refusal(&self) -> Option<BucketError> {
-        self.refused().as_ref().map(|it| it.error.clone())
+        self.refused.lock().as_ref().map(|it| it.error.clone())
     }
 
     /// Repeats the refused download, so that the refusal ends without a reader.
     pub(super) async fn retry_refused(&self) {
-        let wanted = self.refused().as_ref().map(|it| it.wanted);
+        let wanted = self.refused.lock().as_ref().map(|it| it.wanted);
         if let Some(wanted) = wanted {
             let result = self.fetch(wanted).await;
             self.note_result(wanted, result.as_ref().err());
         }
     }
 
+    /// Remembers a refusal by the bucket, or ends the refusal of the same request.
     fn note_result(&self, wanted: Wanted, error: Option<&BucketError>) {
-        let mut refused = self.refused();
+        let mut refused = self.refused.lock();
         match error {
-            // Leaders read the newest point also without old records.
+            // Leaders read the newest restore point even if no record is cold, so its refusal says nothing about old records.
             _ if matches!(wanted, Wanted::Spans(_)) => {}
             Some(error) if error.is_refusal() => {
                 let error = error.clone();
                 *refused = Some(Refused { wanted, error });
             }
             Some(BucketError::Unreachable(_)) => {}
-            _ => drop(refused.take_if(|it| it.wanted.key() == wanted.key())),
+            _ => drop(refused.take_if(|earlier| earlier.wanted.key() == wanted.key())),
         }
     }
 
-    /// The first chunks that end after `index`. An earlier listing serves only if it has the entry.
+    /// The first chunks that end after `index`. A cached listing is used only if it has a chunk with that entry.
     pub(super) async fn chunks(
         self: &Arc<Self>,
         shard: ShardUid,
@@ -212,20 +226,20 @@ impl Downloads {
             unreachable!("the key decides the kind of the value");
         };
         if !page.iter().any(|it| it.contains(index)) {
-            self.lock().remove(&Key::Page(shard, index));
+            self.slots.lock().remove(&Key::Page(shard, index));
         }
         Ok(page.to_vec())
     }
 
     fn known_chunks(&self, shard: ShardUid, index: u64) -> Option<Vec<ChunkName>> {
-        let mut slots = self.lock();
+        let mut slots = self.slots.lock();
         let earlier = slots.range_mut(Key::Page(shard, 0)..=Key::Page(shard, index));
         earlier.rev().find_map(|(_, slot)| {
             let Value::Page(page) = slot.value()? else {
                 return None;
             };
-            let rest = &page[page.partition_point(|it| it.end_index <= index)..];
-            rest.iter().any(|it| it.contains(index)).then(|| {
+            let rest = &page[page.partition_point(|chunk| chunk.end_index <= index)..];
+            rest.iter().any(|chunk| chunk.contains(index)).then(|| {
                 slot.is_taken = true;
                 slot.touched = Instant::now();
                 rest.to_vec()
@@ -236,7 +250,7 @@ impl Downloads {
     /// Makes the next reader list again, because the bucket has changed.
     pub(super) fn forget_listings(&self, shard: ShardUid) {
         let is_page = |key: &Key| matches!(key, Key::Page(of, _) if *of == shard);
-        self.lock().retain(|key, _| !is_page(key));
+        self.slots.lock().retain(|key, _| !is_page(key));
     }
 
     /// The index before which the entries of `shard` have expired, according to the newest restore point.
@@ -287,39 +301,49 @@ impl Downloads {
     ) {
         while from < end {
             let Some(chunks) = self.known_chunks(shard, from) else {
-                self.start(Wanted::Page(shard, from), false);
+                self.start(Wanted::Page(shard, from), Purpose::ReadAhead);
                 return;
             };
             let Some(chunk) = chunks.into_iter().find(|it| it.contains(from)) else {
                 return;
             };
-            let footer = self.start(Wanted::Footer(chunk), false);
-            let Some(Ok(Value::Footer(footer))) = footer.and_then(|it| it.borrow().clone()) else {
+            let footer = self.start(Wanted::Footer(chunk), Purpose::ReadAhead);
+            let Some(Ok(Value::Footer(footer))) =
+                footer.and_then(|outcome| outcome.borrow().clone())
+            else {
                 return;
             };
             let blocks = footer.blocks.iter();
-            for block in blocks.filter(|it| it.end_index > from && it.first_index < end) {
-                if bytes == 0 || self.start(Wanted::Block(chunk, *block), false).is_none() {
+            for block in blocks.filter(|block| block.end_index > from && block.first_index < end) {
+                if bytes == 0
+                    || self
+                        .start(Wanted::Block(chunk, *block), Purpose::ReadAhead)
+                        .is_none()
+                {
                     return;
                 }
-                // Small blocks take a request each.
-                bytes = bytes.saturating_sub(u64::from(block.raw_bytes()).max(256 << 10));
+                let counted = u64::from(block.raw_bytes()).max(READ_AHEAD_BLOCK_BYTES_MIN);
+                bytes = bytes.saturating_sub(counted);
             }
             from = chunk.end_index;
         }
     }
 
+    /// Waits for room in the budget, and then for the result of the download.
     async fn get(self: &Arc<Self>, wanted: Wanted) -> Result<Value, BucketError> {
         let mut outcome = loop {
             let finished = self.finished.notified();
-            match self.start(wanted, true) {
+            match self.start(wanted, Purpose::Read) {
                 Some(outcome) => break outcome,
                 None => finished.await,
             }
         };
-        let result = outcome.wait_for(Option::is_some).await;
-        let result = result.ok().and_then(|it| it.clone());
-        let mut slots = self.lock();
+        let result = outcome
+            .wait_for(Option::is_some)
+            .await
+            .ok()
+            .and_then(|it| it.clone());
+        let mut slots = self.slots.lock();
         match slots.get_mut(&wanted.key()) {
             // The next reader tries again.
             Some(slot) if slot.has_failed() => drop(slots.remove(&wanted.key())),
@@ -330,22 +354,23 @@ impl Downloads {
     }
 
     /// Finds or starts a download. `None` if there is no room.
-    fn start(self: &Arc<Self>, wanted: Wanted, is_needed: bool) -> Option<Outcome> {
-        let mut slots = self.lock();
+    fn start(self: &Arc<Self>, wanted: Wanted, purpose: Purpose) -> Option<Outcome> {
+        let mut slots = self.slots.lock();
         let key = wanted.key();
         match slots.get_mut(&key) {
             Some(slot) if slot.has_failed() && !slot.is_awaited() => drop(slots.remove(&key)),
             Some(slot) => {
-                if is_needed {
+                if purpose == Purpose::Read {
                     slot.touched = Instant::now();
                 }
                 return Some(slot.outcome.clone());
             }
             None => {}
         }
-        if !self.make_room(&mut slots, wanted.bytes(), is_needed) {
+        if !self.make_room(&mut slots, wanted.bytes(), purpose) {
             return None;
         }
+
         let (sender, outcome) = watch::channel(None);
         let slot = Slot {
             outcome: outcome.clone(),
@@ -356,7 +381,8 @@ impl Downloads {
         slots.insert(key, slot);
         let this = Arc::clone(self);
         in_background(async move {
-            // A download changes nothing, and the object that has caused its panic must not end each pod that reads it.
+            // A panic is caught here. A download changes nothing, and an object that causes a panic must not abort every pod that
+            // reads it.
             let panicked = |_| {
                 Err(BucketError::Unreachable(
                     "the download has panicked".to_owned(),
@@ -365,7 +391,7 @@ impl Downloads {
             let fetching = AssertUnwindSafe(this.fetch(wanted)).catch_unwind();
             let result = fetching.await.unwrap_or_else(panicked);
             this.note_result(wanted, result.as_ref().err());
-            if let Some(slot) = this.lock().get_mut(&key) {
+            if let Some(slot) = this.slots.lock().get_mut(&key) {
                 slot.touched = Instant::now();
             }
             sender.send_replace(Some(result));
@@ -374,16 +400,18 @@ impl Downloads {
         Some(outcome)
     }
 
+    /// Evicts finished downloads until `bytes` fit, the least recently used first. Returns false if the download must wait.
+    ///
     /// Reading ahead may fill half of the budget. A block that is larger than the budget is fetched alone.
-    fn make_room(&self, slots: &mut BTreeMap<Key, Slot>, bytes: usize, is_needed: bool) -> bool {
+    fn make_room(&self, slots: &mut BTreeMap<Key, Slot>, bytes: usize, purpose: Purpose) -> bool {
         let total = |counts: fn(&Slot) -> bool| -> usize {
             slots
                 .values()
-                .filter(|it| counts(it))
-                .map(|it| it.bytes)
+                .filter(|slot| counts(slot))
+                .map(|slot| slot.bytes)
                 .sum()
         };
-        let fits = if is_needed {
+        let fits = if purpose == Purpose::Read {
             let running = total(Slot::is_running);
             running == 0 || running.saturating_add(bytes) <= self.bytes_max
         } else {
@@ -392,6 +420,7 @@ impl Downloads {
         if !fits {
             return false;
         }
+
         let mut used = total(|_| true).saturating_add(bytes);
         while used > self.bytes_max {
             let finished = slots.iter().filter(|(_, slot)| !slot.is_running());
@@ -418,9 +447,9 @@ impl Downloads {
             Wanted::Block(chunk, block) => {
                 let name = chunk.to_string();
                 let stored = bucket.get_range(&name, block.range()).await?;
-                let decoded =
-                    run_blocking(&*self.store, move || block.decode(&name, &stored)).await;
-                let decoded = decoded.map_err(|error| BucketError::Unreachable(error.to_string()));
+                let decoded = run_blocking(&*self.store, move || block.decode(&name, &stored))
+                    .await
+                    .map_err(|error| BucketError::Unreachable(error.to_string()));
                 Value::Block(decoded??.into())
             }
             Wanted::Spans(_) => Value::Spans(newest_spans(bucket).await?.into()),
@@ -428,7 +457,7 @@ impl Downloads {
     }
 }
 
-/// Those of the newest point that can be read.
+/// The spans of the newest restore point that can be read. They are empty if there is no such point.
 async fn newest_spans(bucket: &Bucket) -> Result<BTreeMap<ShardUid, Span>, BucketError> {
     let reading = async {
         let Some(newest) = newest_point(bucket).await? else {

@@ -1,11 +1,13 @@
-//! Keeps what reads and audits have found until the object is back, and when each audit is due. Both survive a restart.
+//! Remembers the chunks that reads and audits have found missing or damaged, and checks again until they are back. Also
+//! remembers when each audit is due. Both survive a restart.
 //!
 //! ```text
 //! "unreadable/" ‖ shard uid   for each object: version 1 (1) ‖ log index (8) ‖ name ‖ if damaged, a newline and the reason ‖ 0 (1)
 //! "audit/" ‖ shard uid        version 1 (1) ‖ the time at which it is due, in milliseconds (8)
 //! ```
 //!
-//! A shard keeps one missing object, because the end of a finding makes its audit due. Listings show no damage, so it keeps more of those.
+//! A shard keeps only one finding of a missing object: when a finding ends, an audit runs and finds the next one. An audit sees
+//! no damage, because it reads only listings, so a shard keeps several findings of damaged objects.
 
 use std::collections::{BTreeSet, HashMap};
 use std::ops::{ControlFlow, Range};
@@ -21,7 +23,7 @@ use anabranch_store::{Family, KeyRange, Order, Store, StoreError, WriteSet, comm
 use tokio::time::{Instant, timeout};
 use tracing::{debug, error, warn};
 
-use super::audit::OWED;
+use super::audit::AuditDue;
 use super::cold::Boundary;
 use super::downloads::PAGE;
 use super::{State, Tier, TierError};
@@ -33,13 +35,24 @@ const VERSION: u8 = 1;
 /// A store that waits for space must not stop the rechecks.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
 const RECHECK_INTERVAL: Duration = Duration::from_mins(1);
-/// In each interval. One costs a listing, and for a damaged chunk its download.
+/// The shards that are checked again in each interval. A check costs a listing, and for a damaged chunk a download.
 const RECHECKS_MAX: usize = 4;
-/// Of one shard. A read finds the others again.
+/// The findings that one shard keeps. Reads find the others again.
 const FINDINGS_MAX: usize = 16;
 
 /// An entry that the bucket could not serve, and why.
-pub(super) type Finding = (u64, BucketError);
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Finding {
+    pub index: u64,
+    pub error: BucketError,
+}
+
+/// When findings were last checked again, and the last shard of that check.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LastRecheck {
+    at: Instant,
+    shard: ShardUid,
+}
 
 /// How a process serves a shard.
 #[derive(Clone, Copy, Debug)]
@@ -49,12 +62,14 @@ pub enum ServedFrom {
 }
 
 impl State {
-    /// With what the last process has stored.
+    /// The state with the findings and audit times that the last process has stored. Blocks.
     pub(super) fn recalled(store: &dyn Store) -> Self {
         let read = || {
             Ok::<_, StoreError>(Self {
                 unreadable: read_all(store, UNREADABLE_PREFIX, decode_findings)?,
-                audits: read_all(store, AUDIT_PREFIX, decode_time)?,
+                audits: read_all(store, AUDIT_PREFIX, |bytes| {
+                    decode_time(bytes).map(AuditDue::at)
+                })?,
                 ..Self::default()
             })
         };
@@ -64,12 +79,13 @@ impl State {
         })
     }
 
-    pub(super) fn schedule_audit(&mut self, shard: ShardUid, due_at: Timestamp) {
-        if self.audits.insert(shard, due_at) != Some(due_at) {
+    pub(super) fn schedule_audit(&mut self, shard: ShardUid, due: AuditDue) {
+        if self.audits.insert(shard, due) != Some(due) {
             self.unsaved.insert(shard);
         }
     }
 
+    /// Forgets the shards that this process no longer serves.
     fn forget_removed(&mut self, served: &HashMap<ShardUid, ServedFrom>) {
         let known = self.unreadable.keys().chain(self.audits.keys());
         let removed = known.filter(|it| !served.contains_key(it));
@@ -80,103 +96,143 @@ impl State {
         }
     }
 
-    /// The shards take turns. Rounds do not audit archived shards, so that happens here.
+    /// The shards whose findings are checked now. Each call continues after the last shard of the previous one.
+    ///
+    /// Rounds do not audit archived shards, so the result includes the archived shards whose audit is due.
     fn take_rechecks(&mut self, served: &HashMap<ShardUid, ServedFrom>) -> Vec<ShardUid> {
         let last = self.last_recheck;
-        if last.is_some_and(|(at, _)| at.elapsed() < RECHECK_INTERVAL) {
+        if last.is_some_and(|last| last.at.elapsed() < RECHECK_INTERVAL) {
             return Vec::new();
         }
-        let is_archived = |shard| matches!(served.get(shard), Some(ServedFrom::Archive(_)));
-        let owed = (self.audits.iter()).filter(|it| *it.1 == OWED && is_archived(it.0));
-        let all = self.unreadable.keys().chain(owed.map(|it| it.0));
-        let all: BTreeSet<_> = all.copied().collect();
-        let mut due: Vec<_> = all.into_iter().collect();
-        let passed = due.partition_point(|it| last.is_some_and(|(_, shard)| *it <= shard));
-        due.rotate_left(passed);
-        due.truncate(RECHECKS_MAX);
-        self.last_recheck = due.last().map(|it| (Instant::now(), *it));
-        due
+
+        let mut candidates: BTreeSet<ShardUid> = self.unreadable.keys().copied().collect();
+        for (shard, due) in &self.audits {
+            let is_archived = matches!(served.get(shard), Some(ServedFrom::Archive(_)));
+            if is_archived && *due == AuditDue::Immediately {
+                candidates.insert(*shard);
+            }
+        }
+
+        let mut shards = Vec::from_iter(candidates);
+        let passed = last.map_or(0, |last| {
+            shards.partition_point(|shard| *shard <= last.shard)
+        });
+        shards.rotate_left(passed);
+        shards.truncate(RECHECKS_MAX);
+
+        self.last_recheck = shards.last().map(|shard| LastRecheck {
+            at: Instant::now(),
+            shard: *shard,
+        });
+        shards
     }
 }
 
 impl Tier {
+    /// Adds the finding that the bucket cannot serve entry `index`, unless the shard has the same finding or too many.
     pub(super) fn note_unreadable(&self, shard: ShardUid, index: u64, error: &BucketError) {
-        let mut state = self.lock();
-        let all = state.unreadable.entry(shard).or_default();
-        if all.iter().any(|it| it.1 == *error) {
+        let mut state = self.state.lock();
+        let findings = state.unreadable.entry(shard).or_default();
+        if findings.iter().any(|known| known.error == *error) {
             return;
         }
-        all.retain(|it| !(is_missing(error) && is_missing(&it.1)));
-        if all.len() < FINDINGS_MAX {
-            // The status has the first, and an earlier finding about the same entry may be outdated.
-            let same = all.iter().position(|it| it.0 == index);
-            all.insert(same.unwrap_or(all.len()), (index, error.clone()));
-            state.unsaved.insert(shard);
-            drop(state);
-            self.findings_changed.notify_one();
-            error!(%shard, index, %error, "records in the bucket are unreadable");
+        if is_missing(error) {
+            findings.retain(|known| !is_missing(&known.error));
         }
+        if findings.len() >= FINDINGS_MAX {
+            return;
+        }
+
+        // The status shows the first finding. An earlier one about the same entry may be outdated, so the new one goes before it.
+        let same_entry = findings.iter().position(|known| known.index == index);
+        let finding = Finding {
+            index,
+            error: error.clone(),
+        };
+        findings.insert(same_entry.unwrap_or(findings.len()), finding);
+        state.unsaved.insert(shard);
+        drop(state);
+
+        self.findings_changed.notify_one();
+        error!(%shard, index, %error, "records in the bucket are unreadable");
     }
 
+    /// Ends the findings about the entries `indexes`, which were read or have expired.
     pub(super) fn note_readable(&self, shard: ShardUid, indexes: Range<u64>) {
-        self.end_findings(shard, |it| indexes.contains(&it.0));
+        self.end_findings(shard, |finding| indexes.contains(&finding.index));
     }
 
-    /// A listing shows that a missing object is back, but not that a damaged one is.
+    /// Ends the findings that the entries `indexes` are missing. A listing does not show that a damaged object is repaired.
     pub(super) fn note_listed(&self, shard: ShardUid, indexes: Range<u64>) {
-        self.end_findings(shard, |it| indexes.contains(&it.0) && is_missing(&it.1));
+        self.end_findings(shard, |finding| {
+            indexes.contains(&finding.index) && is_missing(&finding.error)
+        });
     }
 
-    fn end_findings(&self, shard: ShardUid, is_over: impl Fn(&Finding) -> bool) {
-        let mut state = self.lock();
-        let all = state.unreadable.get_mut(&shard);
-        let Some(all) = all.filter(|all| all.iter().any(&is_over)) else {
+    /// If a finding ends, the audit of the shard is due immediately.
+    fn end_findings(&self, shard: ShardUid, has_ended: impl Fn(&Finding) -> bool) {
+        let mut state = self.state.lock();
+        let Some(findings) = state.unreadable.get_mut(&shard) else {
             return;
         };
-        all.retain(|it| !is_over(it));
-        if all.is_empty() {
+        if !findings.iter().any(&has_ended) {
+            return;
+        }
+
+        findings.retain(|finding| !has_ended(finding));
+        if findings.is_empty() {
             state.unreadable.remove(&shard);
         }
-        state.audits.insert(shard, OWED);
+        state.audits.insert(shard, AuditDue::Immediately);
         state.unsaved.insert(shard);
         self.findings_changed.notify_one();
     }
 
-    /// The first of each shard, without those whose entries are known to have expired.
+    /// The first finding of each shard whose entry is not known to have expired.
     pub(super) fn findings(&self, registry: &ShardRegistry) -> HashMap<ShardUid, Finding> {
-        let all = self.lock().unreadable.clone();
-        let first = all.into_iter().filter_map(|(shard, findings)| {
-            let served = (registry.archives.get(shard)).or_else(|| registry.get(shard));
-            let loaded = served.and_then(|it| it.journal().with(|state| state.cold));
-            let is_needed = |(index, _): &Finding| {
-                loaded.is_none_or(|cold| cold.is_some_and(|it| it.start_index <= *index))
+        let unreadable = self.state.lock().unreadable.clone();
+        let mut first_findings = HashMap::new();
+        for (shard, findings) in unreadable {
+            let handle = registry
+                .archives()
+                .get(shard)
+                .or_else(|| registry.get(shard));
+            let cold_range = handle.and_then(|handle| handle.journal().with(|state| state.cold));
+            let is_needed = |finding: &Finding| match cold_range {
+                // The log is not loaded, so nothing is known to have expired.
+                None => true,
+                Some(None) => false,
+                Some(Some(cold)) => cold.start_index <= finding.index,
             };
-            Some((shard, findings.into_iter().find(is_needed)?))
-        });
-        first.collect()
+            if let Some(first) = findings.into_iter().find(is_needed) {
+                first_findings.insert(shard, first);
+            }
+        }
+        first_findings
     }
 
-    /// Returns when [`Self::review_findings`] should not wait.
+    /// Resolves when a finding was added or has ended, so that [`Self::review_findings`] should run soon.
     pub async fn findings_changed(&self) {
         self.findings_changed.notified().await;
     }
 
-    /// Stores the changes, and looks whether objects are back. `served` is `None` while the catalog may lack shards. Calls must not
-    /// overlap.
+    /// Stores the changed findings, and checks whether their objects are back. Calls must not overlap.
+    ///
+    /// `served` has all shards of this process. It is `None` while the catalog may be incomplete.
     pub async fn review_findings(
         &self,
         registry: &ShardRegistry,
         served: Option<&HashMap<ShardUid, ServedFrom>>,
     ) {
         if let Some(served) = served {
-            self.lock().forget_removed(served);
+            self.state.lock().forget_removed(served);
         }
         self.save_findings(&**registry.store()).await;
         Box::pin(self.downloads.retry_refused()).await;
         let Some(served) = served else {
             return;
         };
-        let due = self.lock().take_rechecks(served);
+        let due = self.state.lock().take_rechecks(served);
         for shard in due {
             if let Some(from) = served.get(&shard)
                 && let Err(error) = Box::pin(self.recheck(registry, shard, *from)).await
@@ -186,6 +242,7 @@ impl Tier {
         }
     }
 
+    /// Checks the first finding of a shard again. An archived shard without findings is then audited.
     async fn recheck(
         &self,
         registry: &ShardRegistry,
@@ -195,33 +252,41 @@ impl Tier {
         let archive = match from {
             ServedFrom::Archive(archive) => archive,
             ServedFrom::Log => {
-                // The next round opens and loads it.
+                // If the shard is not open yet, the next round opens and loads it.
                 let Some(shard) = registry.get(uid) else {
                     return Ok(());
                 };
                 return self.recheck_finding(shard.journal()).await;
             }
         };
-        let shard = Box::pin(registry.open_archive(uid, archive, Timestamp::EPOCH)).await?;
+        let shard = Box::pin(registry.archives().open(uid, archive, Timestamp::EPOCH)).await?;
         self.recheck_finding(shard.journal()).await?;
-        if !self.lock().unreadable.contains_key(&uid) {
+        if !self.state.lock().unreadable.contains_key(&uid) {
             self.check_whole_listing(shard.journal()).await?;
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             state.audits.remove(&uid);
             state.unsaved.insert(uid);
         }
         Ok(())
     }
 
+    /// Ends the first finding of the shard if its entry has expired, or if the bucket has the object again.
     async fn recheck_finding(&self, journal: &Arc<Journal>) -> Result<(), TierError> {
         let shard = journal.shard();
-        let first = (self.lock().unreadable.get(&shard)).and_then(|it| it.first().cloned());
-        let Some((index, error)) = first else {
+        let first = self
+            .state
+            .lock()
+            .unreadable
+            .get(&shard)
+            .and_then(|findings| findings.first().cloned());
+        let Some(Finding { index, error }) = first else {
             return Ok(());
         };
-        let start = Boundary::of(journal).await?.map(|it| it.range.start_index);
-        if start.is_none_or(|it| index < it) {
-            self.note_readable(shard, 0..start.unwrap_or(u64::MAX));
+
+        let boundary = Boundary::of(journal).await?;
+        let cold_start = boundary.map(|boundary| boundary.range.start_index);
+        if cold_start.is_none_or(|start| index < start) {
+            self.note_readable(shard, 0..cold_start.unwrap_or(u64::MAX));
         } else if is_missing(&error) {
             self.check_listing(journal, index).await?;
         } else {
@@ -235,15 +300,18 @@ impl Tier {
         Ok(())
     }
 
+    /// Stores the findings and audit times that have changed. After a failure, the next call tries again.
     pub(crate) async fn save_findings(&self, store: &dyn Store) {
         let mut set = WriteSet::new();
         let unsaved = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             for shard in &state.unsaved {
-                let finding = (state.unreadable.get(shard))
-                    .map(|it| it.iter().flat_map(encode_finding).collect());
-                let due_at = state.audits.get(shard).copied().map(encode_time);
-                for (prefix, value) in [(UNREADABLE_PREFIX, finding), (AUDIT_PREFIX, due_at)] {
+                let findings = state
+                    .unreadable
+                    .get(shard)
+                    .map(|findings| findings.iter().flat_map(encode_finding).collect());
+                let due_at = state.audits.get(shard).map(|due| encode_time(due.time()));
+                for (prefix, value) in [(UNREADABLE_PREFIX, findings), (AUDIT_PREFIX, due_at)] {
                     let key = CatalogKey::Installation(format!("{prefix}{shard}")).encode();
                     match value {
                         Some(value) => set.put_critical(Family::Catalog, key, value),
@@ -258,16 +326,8 @@ impl Tier {
             && let Ok(Err(error)) = timeout(SAVE_TIMEOUT, commit(store, set)).await
         {
             warn!(%error, "failed to store the findings about the bucket, retrying");
-            self.lock().unsaved.extend(unsaved);
+            self.state.lock().unsaved.extend(unsaved);
         }
-    }
-}
-
-impl ShardRegistry {
-    /// Why a read or the audit has not found unexpired records in the bucket.
-    pub fn unreadable_in_bucket(&self) -> Option<String> {
-        let findings = self.tier()?.findings(self).into_values();
-        findings.map(|(_, error)| error.to_string()).min()
     }
 }
 
@@ -275,7 +335,7 @@ fn is_missing(error: &BucketError) -> bool {
     matches!(error, BucketError::Missing { .. })
 }
 
-/// Ignores the values of another version. Blocks.
+/// Reads the value of each shard under `prefix`, and ignores the values of another version. Blocks.
 fn read_all<T>(
     store: &dyn Store,
     prefix: &str,
@@ -289,8 +349,8 @@ fn read_all<T>(
         &range,
         Order::Forward,
         &mut |key, value| {
-            let shard = str::from_utf8(&key[prefix.len()..]).ok();
-            let shard = shard.and_then(|it| it.parse::<ShardUid>().ok());
+            let name = str::from_utf8(&key[prefix.len()..]).ok();
+            let shard = name.and_then(|name| name.parse::<ShardUid>().ok());
             all.extend(shard.zip(decode(&value)));
             ControlFlow::Continue(())
         },
@@ -312,10 +372,11 @@ fn encode_time(time: Timestamp) -> Vec<u8> {
 }
 
 fn decode_time(bytes: &[u8]) -> Option<Timestamp> {
-    Some(Timestamp::from_millis(decode(bytes)?.0))
+    let (millis, _) = decode(bytes)?;
+    Some(Timestamp::from_millis(millis))
 }
 
-fn encode_finding((index, error): &Finding) -> Vec<u8> {
+fn encode_finding(Finding { index, error }: &Finding) -> Vec<u8> {
     let text = match error {
         BucketError::Missing { name } => name.clone(),
         BucketError::Damaged { name, reason } => format!("{name}\n{reason}"),
@@ -328,6 +389,7 @@ fn encode_finding((index, error): &Finding) -> Vec<u8> {
 }
 
 fn decode_findings(mut bytes: &[u8]) -> Option<Vec<Finding>> {
+    // The text follows the version and the index, which may contain zero bytes themselves.
     const TEXT_START: usize = 9;
     let mut all = Vec::new();
     while all.is_empty() || !bytes.is_empty() {
@@ -346,7 +408,7 @@ fn decode_finding(bytes: &[u8]) -> Option<Finding> {
             name: text.to_owned(),
         },
     };
-    Some((index, error))
+    Some(Finding { index, error })
 }
 
 #[cfg(test)]

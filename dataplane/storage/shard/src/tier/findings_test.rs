@@ -6,6 +6,7 @@ use anabranch_shard_api::ReadFrom;
 use bytes::Bytes;
 
 use super::*;
+use crate::Tiering;
 use crate::handle_test::{SHARD, World, everything};
 use crate::tier::tier_test::{Server, chunks_in};
 
@@ -26,7 +27,7 @@ async fn work(server: &Server) {
 
 /// Restarts without the save at the stop, so that only what a review has stored remains.
 async fn crashed(server: Server) -> Server {
-    server.tier().lock().unsaved.clear();
+    server.tier().state.lock().unsaved.clear();
     server.restarted().await
 }
 
@@ -55,7 +56,7 @@ async fn read_damaged_chunk(server: &Server) -> (ChunkName, Bytes) {
 
 /// Whether the status of the server and that of its backup have `text`.
 fn reports(server: &Server, text: &str) -> bool {
-    let of_backup = server.registry.unreadable_in_bucket();
+    let of_backup = Tiering::of(&server.registry).unreadable_in_bucket();
     let has_it = of_backup.is_some_and(|it| it.contains(text));
     assert_eq!(server.problems().contains(text), has_it);
     has_it
@@ -108,7 +109,7 @@ async fn a_missing_chunk_that_comes_back_does_not_end_the_damage_of_another() {
     server.world.pass_ms(DAY_MS);
     work(&server).await;
     let server = crashed(server).await;
-    assert_eq!(server.tier().lock().unreadable[&SHARD].len(), 2);
+    assert_eq!(server.tier().state.lock().unreadable[&SHARD].len(), 2);
     put_back(&server, later);
     for _ in 0..2 {
         work(&server).await;
@@ -164,7 +165,10 @@ async fn the_finding_of_an_archived_shard_survives_a_restart_and_ends_with_the_s
     let pod = Server::on(World::new(), Arc::clone(&server.backend));
     let _ = take(&pod, 3);
     let first = take(&pod, 1);
-    let opened = pod.registry.open_archive(SHARD, archive, Timestamp::EPOCH);
+    let opened = pod
+        .registry
+        .archives()
+        .open(SHARD, archive, Timestamp::EPOCH);
     let is_whole = opened.await.expect("opened").has_all_chunks().await;
     assert!(!is_whole.expect("listed"));
     review(&pod, from).await;
@@ -195,7 +199,7 @@ fn the_stored_forms_are_stable_and_another_version_is_ignored() {
             b"\x01\0\0\0\0\0\0\x01\x02a\nb\0",
         ),
     ] {
-        let finding = (258, error);
+        let finding = Finding { index: 258, error };
         assert_eq!(encode_finding(&finding), golden);
         assert_eq!(decode_findings(&golden.repeat(2)), Some(vec![finding; 2]));
     }

@@ -12,6 +12,7 @@ use tokio::time::sleep;
 
 use super::TierTarget;
 use super::tier_test::{DOWN, SETTINGS};
+use crate::Tiering;
 use crate::replica_selector_test::replicated;
 use crate::serving_test::{Cluster, connected};
 
@@ -22,7 +23,7 @@ async fn tiered() -> (Cluster, Shard, Arc<MemoryBackend>) {
     let backend = MemoryBackend::new();
     cluster.append_with_retries(&shard, "a", 1).await;
     let leader = &cluster.pods[0];
-    let tier = leader.set_bucket(Bucket::over("memory", backend.clone()), SETTINGS);
+    let tier = Tiering::of(leader).set_bucket(Bucket::over("memory", backend.clone()), SETTINGS);
     let target = TierTarget {
         shard: shard.uid,
         initial_state: InitialState::of(&shard),
@@ -50,7 +51,7 @@ async fn a_bucket_that_is_down_or_slow_does_not_make_the_gateway_forget_the_lead
         assert_eq!(located.expect("found").ordinal, 0);
     };
     let forgotten = async {
-        while cluster.shards.leader_of(&shard).as_ref() == shard.replicas.first() {
+        while cluster.connections.leader_of(&shard).as_ref() == shard.replicas.first() {
             sleep(Duration::from_millis(1)).await;
         }
     };
@@ -72,8 +73,7 @@ async fn a_leader_that_has_lost_entries_refuses_puts_and_reports_it() {
         matches!(refused, Some(Err(AppendError::Failed(_)))),
         "{refused:?}"
     );
-    let report = cluster
-        .logs
+    let report = anabranch_shard_api::RemoteHealth::new(cluster.connections.clone())
         .pod_report(&shard.replicas[0])
         .await
         .expect("a report");

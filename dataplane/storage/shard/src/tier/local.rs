@@ -1,4 +1,4 @@
-//! What uploads and their verification read from the local log.
+//! Reads the local log for uploads, and compares it with chunks and restore points.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -34,7 +34,8 @@ pub(super) async fn intact_header(group: &Group, index: u64) -> Result<Envelope,
         .ok_or(LogError::Reloading)
 }
 
-/// The first of the committed entries `indexes`, until they have `bytes_max`. None if the first is trimmed.
+/// Reads the committed entries `indexes` until they have `bytes_max`, and repairs damaged ones. The result is empty if the first
+/// entry is trimmed.
 pub(super) async fn entries(
     group: &Group,
     indexes: Range<u64>,
@@ -48,10 +49,10 @@ pub(super) async fn entries(
     while !rest.is_empty() && bytes < bytes_max {
         let journal = Arc::clone(group.journal());
         let wanted = rest.clone();
-        let read = group
+        let reading = group
             .journal()
             .read_blocking(move || journal.first_entries(wanted));
-        let read = match read.await {
+        let read = match reading.await {
             Ok(read) if read.is_empty() => break,
             Ok(read) => read,
             Err(error) if group.repair().repair_after(&error, &mut attempts).await => continue,
@@ -69,7 +70,7 @@ pub(super) async fn entries(
     Ok(all)
 }
 
-/// About the size of the entries `indexes`.
+/// Estimates the size of the entries `indexes` from a sample of their headers.
 pub(super) async fn estimate_bytes(
     journal: &Arc<Journal>,
     indexes: Range<u64>,
@@ -88,8 +89,10 @@ pub(super) async fn estimate_bytes(
     journal.read_blocking(estimate).await
 }
 
-/// Whether the entry before `end_index` has `checksum`, so that the log has all entries up to there. An entry that is trimmed
-/// counts as there, unless a log `has_diverged` at it.
+/// Whether the log has the entries before `end_index` that a restore point has. `checksum` is that of the point's last entry.
+///
+/// If the checksum is unknown or the entry is trimmed, a log that is long enough counts as having them, unless the restore
+/// point says that the log `has_diverged`.
 pub(super) async fn has_entry(
     group: &Group,
     end_index: u64,

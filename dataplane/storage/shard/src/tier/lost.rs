@@ -1,4 +1,5 @@
-//! A log that has lost entries which the bucket has: after a forced recovery, or on volumes that were rolled back (ADR 29).
+//! Handles a log that has lost entries which the bucket has. This happens after a forced recovery, and on volumes that were rolled
+//! back (ADR 29).
 //!
 //! Such a log uploads nothing, so a restore still gets what it has lost. An open shard also refuses puts, because new records would
 //! get the ordinals of lost ones. A closed or internal shard sets the chunks of the lost entries aside, and uploads its own: by
@@ -21,9 +22,9 @@ use crate::ShardHandle;
 /// What has shown that an open shard has lost entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Evidence {
-    /// A listing or the newest restore point. It ends when both fit the log.
+    /// A listing or the newest restore point differs from the log. The loss ends when both match the log again.
     Bucket,
-    /// A round of the backup.
+    /// A backup round has found that the last restore point has entries that the log lacks.
     Round,
 }
 
@@ -33,8 +34,9 @@ pub(super) fn is_closed(group: &Group) -> bool {
 }
 
 impl Tier {
+    /// Makes the shard refuse puts. Stronger evidence replaces weaker evidence.
     pub(super) fn note_loss(&self, shard: ShardUid, evidence: Evidence) {
-        let losses = &mut self.lock().losses;
+        let losses = &mut self.state.lock().losses;
         if !losses.contains_key(&shard) {
             error!(%shard, "the bucket has entries that the log has lost, refusing puts");
         }
@@ -43,9 +45,10 @@ impl Tier {
         self.had_loss.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn note_fitting_listing(&self, shard: ShardUid) {
+    /// Ends a loss that only the bucket had shown, because the bucket now matches the log.
+    pub(super) fn note_matching_listing(&self, shard: ShardUid) {
         if self.had_loss.load(Ordering::Relaxed) {
-            let losses = &mut self.lock().losses;
+            let losses = &mut self.state.lock().losses;
             if losses.get(&shard) == Some(&Evidence::Bucket) {
                 losses.remove(&shard);
             }
@@ -55,14 +58,14 @@ impl Tier {
     /// Fails if the leader's log lacks entries of the newest restore point, which may be in no chunk yet.
     pub(super) async fn check_continues_backup(&self, group: &Group) -> Result<(), TierError> {
         let shard = group.journal().shard();
-        if self.lock().rewound.get(&shard) == Some(&group.replicated_term()) {
+        if self.state.lock().rewound.get(&shard) == Some(&group.replicated_term()) {
             return Ok(());
         }
         let span = self.downloads.newest_span(shard).await?;
         let has_end =
             || local::has_entry(group, span.end_index, span.last_checksum, span.has_diverged);
         if !has_end().await? {
-            // A new leader may not have applied it yet.
+            // A new leader may not have applied the entry yet.
             group.read_index().confirm().await?;
             if !has_end().await? {
                 return Err(TierError::Diverged("the newest restore point".to_owned()));
@@ -71,18 +74,20 @@ impl Tier {
         Ok(())
     }
 
-    /// Marks the chunks of the local log that have other entries. Only the leader can tell that a chunk is ahead of the log.
+    /// Writes a marker for each chunk whose entries differ from the local log, so that listings leave the chunk out. Only the
+    /// leader can tell that a chunk is ahead of the log.
     pub(super) async fn set_aside(&self, group: &Group) -> Result<(), TierError> {
         let journal = group.journal();
         let mut from = journal.visible().ok_or(LogError::Reloading)?.start;
-        let mut seen = String::new();
+        let mut last_name = String::new();
         loop {
             let mut chunks = self.bucket.chunks(journal.shard(), from, PAGE).await?;
-            chunks.retain(|it| it.to_string() > seen);
+            chunks.retain(|chunk| chunk.to_string() > last_name);
             let Some(last) = chunks.last().copied() else {
                 return Ok(());
             };
-            // After the listing, so that the log has all that its own leaders have uploaded.
+
+            // The leadership is confirmed after the listing, so that the log has every entry that a leader of it has uploaded.
             group.read_index().confirm().await?;
             let end = journal.visible().ok_or(LogError::Reloading)?.end;
             group.sync_through(end).await?;
@@ -97,9 +102,10 @@ impl Tier {
                 self.bucket.put(&chunk.lost_marker(), Bytes::new()).await?;
                 warn!(%chunk, "set aside a chunk with entries that the log has lost");
             }
-            // The next page may have more chunks with that end.
+
+            // The next page may have more chunks with the same end, so the listings overlap.
             from = last.end_index - 1;
-            seen = last.to_string();
+            last_name = last.to_string();
         }
     }
 }
@@ -112,7 +118,7 @@ impl ShardHandle {
         Ok(local::has_entry(self.group(), index, checksum, span.has_diverged).await?)
     }
 
-    /// A restore point has entries that this log lacks. The shard refuses puts and uploads nothing, until it is closed.
+    /// Notes that a restore point has entries that this log lacks. The shard refuses puts and uploads nothing, until it is closed.
     pub fn note_lost_entries(&self) {
         if let Some(tier) = self.shared().tier.get()
             && !is_closed(self.group())
@@ -126,7 +132,7 @@ impl ShardHandle {
         self.shared().tier.get().is_some_and(|tier| {
             tier.had_loss.load(Ordering::Relaxed)
                 && !is_closed(self.group())
-                && tier.lock().losses.contains_key(&self.uid())
+                && tier.state.lock().losses.contains_key(&self.uid())
         })
     }
 
@@ -134,11 +140,16 @@ impl ShardHandle {
     /// no chunk has. Returns the index before which the entries are in chunks.
     pub async fn rechunk(&self) -> Result<u64, ReadError> {
         self.load().await?;
-        let tier = self.shared().tier.get();
-        let tier = tier.ok_or_else(|| ReadError::Unavailable("no bucket is set".to_owned()))?;
+        let tier = self
+            .shared()
+            .tier
+            .get()
+            .ok_or_else(|| ReadError::Unavailable("no bucket is set".to_owned()))?;
         tier.set_aside(self.group()).await?;
         let term = self.group().replicated_term();
-        tier.lock().rewound.insert(self.uid(), term);
+        tier.state.lock().rewound.insert(self.uid(), term);
+
+        // With a chunk size of zero, every record is due for its upload.
         let at_once = TierPolicy {
             local_retention: tier.settings.local_retention,
             space: Space::Enough,

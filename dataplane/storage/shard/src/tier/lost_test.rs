@@ -8,6 +8,7 @@ use super::TierTarget;
 use super::local::has_entry;
 use super::tier_test::{Records, Server, TARGET, chunks_in, numbered};
 use super::upload::has_local_records;
+use crate::Tiering;
 use crate::handle_test::{SHARD, World, records};
 
 /// The bucket has the records 0 to 59. The log has the first 20 of them, of which some are cold, and then `new` others.
@@ -48,9 +49,7 @@ async fn rolled_back(new: u64) -> (Server, Records) {
 async fn records_in_bucket(server: &Server) -> Records {
     let end = server.shard().committed_end().await.expect("it leads");
     let restored = Server::on(World::new(), server.backend.clone());
-    let adopted = restored
-        .registry
-        .adopt_archived(SHARD, TARGET.initial_state, &end);
+    let adopted = Tiering::of(&restored.registry).adopt_archived(SHARD, TARGET.initial_state, &end);
     adopted.await.expect("adopted");
     restored.read(ReadFrom::TrimHorizon).await
 }

@@ -1,4 +1,4 @@
-//! Each replica trims whole chunks from its log, right after it has read them back from the bucket.
+//! Offloads entries: each replica trims whole chunks from its log, right after it has read them back from the bucket.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,16 +13,17 @@ use anabranch_store::entry::Entry;
 use tracing::warn;
 
 use super::cold::missing;
-use super::rounds::Progress;
+use super::upload::Uploaded;
 use super::{Tier, TierError, local, upload};
 use crate::ShardHandle;
 
-/// Chunks of one shard in one round.
+/// How many chunks of one shard a round trims.
 const TRIMS_MAX: usize = 8;
 /// The chunks of one listing.
 const PAGE: usize = 64;
-/// A follower that waits for a chunk lists at growing intervals, up to these.
+/// A follower that waits for a chunk lists the bucket at growing intervals, up to this one.
 const WAIT_MAX: Duration = Duration::from_mins(10);
+/// Replaces [`WAIT_MAX`] while disk space is low.
 const WAIT_MAX_IF_LOW: Duration = Duration::from_secs(10);
 
 /// What a replica knows of the chunk at the start of its log.
@@ -31,12 +32,18 @@ pub(super) struct NextTrim {
     first_index: u64,
     /// The chunk's last time, or an earlier one. `None` if the log had no records.
     time: Option<Timestamp>,
-    /// That of the shard when this was found.
+    /// The next ordinal of the shard when `time` was read.
     next_ordinal: u64,
-    /// When listings first and last lacked the chunk.
-    missed: Option<(Timestamp, Timestamp)>,
+    missed: Option<Missed>,
     /// The last listing, if it has the chunk. A listing costs as much as an upload.
     listed: Option<Arc<[ChunkName]>>,
+}
+
+/// When the first and the last listing lacked a usable chunk.
+#[derive(Clone, Copy, Debug)]
+struct Missed {
+    first: Timestamp,
+    last: Timestamp,
 }
 
 impl NextTrim {
@@ -55,19 +62,28 @@ impl NextTrim {
         })
     }
 
+    fn note_missed(&mut self, now: Timestamp) {
+        let first = self.missed.map_or(now, |missed| missed.first);
+        self.missed = Some(Missed { first, last: now });
+    }
+
+    /// Whether the next listing must wait. The pause is as long as the chunk has been missing, up to a limit.
     fn is_waiting(&self, policy: TierPolicy) -> bool {
         let longest = match policy.space {
             Space::Enough => WAIT_MAX,
             Space::Low => WAIT_MAX_IF_LOW,
         };
-        self.missed.is_some_and(|(first, last)| {
-            (last..last.plus(last.saturating_since(first).min(longest))).contains(&policy.now)
+        self.missed.is_some_and(|Missed { first, last }| {
+            let pause = last.saturating_since(first).min(longest);
+            (last..last.plus(pause)).contains(&policy.now)
         })
     }
 }
 
-/// A horizon from a clock that was ahead must not expire the entries from `first` on, which arrived after its correction. With a
-/// right clock, this changes nothing.
+/// Lowers the trim horizon of the cold range to the time of entry `first`, before that entry joins the range.
+///
+/// A horizon from a clock that was ahead must not expire entries that arrived after the clock was corrected. With a correct
+/// clock, this changes nothing.
 async fn keep_horizon_before(journal: &Arc<Journal>, first: u64) -> Result<(), LogError> {
     let time = local::header(journal, first)
         .await?
@@ -80,33 +96,44 @@ async fn keep_horizon_before(journal: &Arc<Journal>, first: u64) -> Result<(), L
     lowered.ok_or(LogError::Reloading)
 }
 
+/// A chunk that was read back from the bucket.
+struct Verified {
+    chunk: ChunkName,
+    /// The size of its entries, without compression.
+    bytes: u64,
+}
+
 impl Tier {
     /// Trims the chunks that are due. Returns their number.
     pub(super) async fn offload(
         &self,
         shard: &ShardHandle,
         policy: TierPolicy,
-        progress: &mut Progress,
+        next_trim: &mut Option<NextTrim>,
+        uploaded: &mut Option<Uploaded>,
     ) -> Result<usize, TierError> {
         let group = shard.group();
         let journal = shard.journal();
         let end = journal.high_watermark().ok_or(LogError::Reloading)?;
         let mut first = journal.visible().ok_or(LogError::Reloading)?.start;
-        let is_current = |it: &NextTrim| {
-            it.first_index == first && (it.time.is_some() || it.next_ordinal == end.next_ordinal)
+        let is_current = |next: &NextTrim| {
+            next.first_index == first
+                && (next.time.is_some() || next.next_ordinal == end.next_ordinal)
         };
-        let next = match &mut progress.next_trim {
+        let next = match next_trim {
             Some(next) if is_current(next) => next,
             other => other.insert(NextTrim::of(group, first, end.next_ordinal).await?),
         };
-        // A new leader finds the calls that SDKs may retry in its local log.
-        let is_retried =
+
+        // Entries stay local while an SDK may retry their calls, because a new leader finds these calls only in its local log.
+        let may_be_retried =
             |time: Timestamp| time <= policy.now && policy.now < time.plus(RecentCalls::AGE_MAX);
-        let is_due = |time| policy.is_trim_due(time, end.last_arrival) && !is_retried(time);
-        let is_not_uploaded = progress.uploaded.is_some_and(|it| it.end_index <= first);
+        let is_due = |time| policy.is_trim_due(time, end.last_arrival) && !may_be_retried(time);
+        let is_not_uploaded = uploaded.is_some_and(|it| it.end_index <= first);
         if !next.time.is_some_and(is_due) || is_not_uploaded || next.is_waiting(policy) {
             return Ok(0);
         }
+
         let chunks = match next.listed.take() {
             Some(listed) => listed,
             None => self.list_for_trim(journal.shard(), first).await?,
@@ -114,8 +141,8 @@ impl Tier {
         for trimmed in 0..TRIMS_MAX {
             let Some(chunk) = chunks.iter().find(|it| it.contains(first)) else {
                 if trimmed == 0 {
-                    next.missed = Some((next.missed.map_or(policy.now, |it| it.0), policy.now));
-                    let was_uploaded = progress.uploaded.take().is_some();
+                    next.note_missed(policy.now);
+                    let was_uploaded = uploaded.take().is_some();
                     self.fill_gap(group, first, &chunks).await?;
                     if was_uploaded {
                         return Err(missing(journal.shard(), first).into());
@@ -129,13 +156,16 @@ impl Tier {
                 next.listed = Some(Arc::clone(&chunks));
                 return Ok(trimmed);
             }
-            let Some((chunk, bytes)) = self.verify_any(group, first, &chunks, is_due).await? else {
-                next.missed = Some((next.missed.map_or(policy.now, |it| it.0), policy.now));
+            let Some(Verified { chunk, bytes }) =
+                self.verify_any(group, first, &chunks, is_due).await?
+            else {
+                next.note_missed(policy.now);
                 return Ok(trimmed);
             };
+
             keep_horizon_before(journal, first).await?;
             let _no_trim_by_count = shard.shared().offloads.read().await;
-            if self.lock().paused.is_some() {
+            if self.state.lock().paused.is_some() {
                 return Ok(trimmed);
             }
             group
@@ -147,16 +177,17 @@ impl Tier {
         Ok(TRIMS_MAX)
     }
 
+    /// Lists the chunks from entry `first` on, without those that are set aside.
     async fn list_for_trim(
         &self,
         shard: ShardUid,
         first: u64,
     ) -> Result<Arc<[ChunkName]>, BucketError> {
         let objects = self.bucket.chunk_objects(shard, first, PAGE).await?;
-        if objects.iter().all(|(_, is_lost)| !is_lost) {
-            return Ok(objects.into_iter().map(|(chunk, _)| chunk).collect());
+        if objects.iter().all(|object| !object.is_set_aside) {
+            return Ok(objects.into_iter().map(|object| object.name).collect());
         }
-        // Readers may have a listing from before the markers, whose chunks they would use after the trim.
+        // A cached listing may be older than the markers. After the trim, readers would use the chunks that are set aside.
         self.downloads.forget_listings(shard);
         Ok(self.bucket.chunks(shard, first, PAGE).await?.into())
     }
@@ -178,23 +209,24 @@ impl Tier {
         Ok(())
     }
 
-    /// An intact chunk with entry `first`, and the size of its entries. `None` while the log is behind a chunk.
+    /// Finds an intact chunk with entry `first` that is due. Returns `None` while the log ends before a chunk that it must be
+    /// compared with. If all such chunks are damaged, uploads one again and fails.
     async fn verify_any(
         &self,
         group: &Group,
         first: u64,
         chunks: &[ChunkName],
         is_due: impl Fn(Timestamp) -> bool,
-    ) -> Result<Option<(ChunkName, u64)>, TierError> {
+    ) -> Result<Option<Verified>, TierError> {
         let end = group.journal().visible().ok_or(LogError::Reloading)?.end;
         let mut damaged = None;
         for chunk in chunks
             .iter()
-            .filter(|it| it.contains(first) && is_due(it.last_time))
+            .filter(|chunk| chunk.contains(first) && is_due(chunk.last_time))
         {
             // A reader takes any chunk with its entry, so all of them must be of this log.
             let overlaps =
-                |it: &&ChunkName| it.end_index > first && it.first_index < chunk.end_index;
+                |other: &&ChunkName| other.end_index > first && other.first_index < chunk.end_index;
             for other in chunks.iter().filter(overlaps) {
                 if other.end_index > end {
                     return Ok(None);
@@ -202,13 +234,19 @@ impl Tier {
                 local::check_same_log(group, other).await?;
             }
             match self.verify(group.journal(), *chunk).await {
-                Ok(bytes) => return Ok(Some((*chunk, bytes))),
+                Ok(bytes) => {
+                    return Ok(Some(Verified {
+                        chunk: *chunk,
+                        bytes,
+                    }));
+                }
                 Err(TierError::Bucket(error)) if error.is_damage() => {
                     damaged.get_or_insert((chunk, error));
                 }
                 Err(error) => return Err(error),
             }
         }
+
         let Some((chunk, error)) = damaged else {
             return Ok(None);
         };
@@ -243,7 +281,7 @@ impl Tier {
             Ok(footer
                 .blocks
                 .iter()
-                .map(|it| u64::from(it.raw_bytes()))
+                .map(|block| u64::from(block.raw_bytes()))
                 .sum())
         };
         journal.read_blocking(check).await
@@ -258,13 +296,16 @@ impl Tier {
             .ok()?;
         let visible = journal.visible()?;
         for chunk in chunks.iter().filter(|it| it.contains(index)) {
-            // Outside of the budget, because an upload that holds all of it may wait for this repair.
+            // This download is outside of the memory budget, because an upload that holds all of it may wait for this repair.
             let Ok(entries) = self.bucket.get_chunk(chunk).await else {
                 continue;
             };
             let rest = &entries[usize::try_from(index - chunk.first_index).ok()?..];
-            // The logs are the same up to an entry that both have.
-            for entry in rest.iter().filter(|it| visible.contains(&it.key().index)) {
+            // If the chunk and the log have the same header at or after `index`, they have the same entries up to there.
+            for entry in rest
+                .iter()
+                .filter(|entry| visible.contains(&entry.key().index))
+            {
                 match local::header(journal, entry.key().index).await.ok()? {
                     Some(own) if own == *entry.envelope() => return rest.first().cloned(),
                     Some(_) => break,

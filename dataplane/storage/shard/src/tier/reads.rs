@@ -1,7 +1,7 @@
 //! Reads that cross from the bucket to the local log.
 //!
-//! The local read functions take everything before the log for expired. So their result counts only if no entry that they may
-//! have needed has moved to the bucket meanwhile.
+//! The functions that read the local log treat everything before it as expired. So their result is valid only if no entry that
+//! they may have needed has moved to the bucket meanwhile. Otherwise the functions here start again.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,11 +14,12 @@ use tokio::time::timeout;
 
 use super::TierError;
 use super::cold::{Boundary, Cold};
-use crate::registry::Shared;
+use crate::shared::Shared;
 use crate::{locate as local_locate, read as local_read};
 
-/// Less than a gateway waits for a replica.
+/// How long a polling read waits for the bucket. It is less than a gateway waits for a replica.
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long all other reads wait for the bucket.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// What a read does if the bucket is slow. The download continues in both cases.
@@ -30,6 +31,7 @@ pub(crate) enum SlowRead {
     Wait,
 }
 
+/// Fails in a process without a bucket.
 fn cold<'a>(
     shared: &'a Shared,
     journal: &'a Journal,
@@ -60,7 +62,7 @@ fn cold_end(journal: &Journal) -> Result<Option<u64>, LogError> {
     end.ok_or(LogError::Reloading)
 }
 
-/// `journal` must be loaded.
+/// Reads one batch from `resume` on, from the bucket or from the local log. `journal` must be loaded.
 pub(crate) async fn read(
     shared: &Shared,
     journal: &Arc<Journal>,
@@ -83,7 +85,7 @@ pub(crate) async fn read(
                 };
                 let read = timeout(limit, Box::pin(cold.read(&keys, &limits, &mut batch))).await;
                 match read {
-                    // The next read meets the error.
+                    // The records that were read are valid. If there was an error, the next read meets it again.
                     _ if !batch.is_empty() => return Ok(batch),
                     Err(_) if if_slow == SlowRead::Wait => return Err(too_slow()),
                     Ok(Err(TierError::Bucket(BucketError::Missing { .. })))
@@ -93,7 +95,8 @@ pub(crate) async fn read(
                     }
                     Ok(Err(error)) => return Err(error.into()),
                     _ if boundary.has(batch.next) => {
-                        // The lag of an empty batch follows from this time. The reader is at least so far behind.
+                        // The bucket was too slow. The lag of an empty batch is computed from this time, and the reader is at
+                        // least as far behind as the end of the cold range.
                         let last_arrival = &mut batch.high_watermark.last_arrival;
                         *last_arrival = boundary.range.newest.min(*last_arrival);
                         return Ok(batch);
@@ -110,6 +113,8 @@ pub(crate) async fn read(
     }
 }
 
+/// Resolves a starting point to a log position.
+///
 /// Only a search by time asks the bucket. Other positions in the cold range are hints, which the read corrects.
 pub(crate) async fn locate(
     shared: &Shared,

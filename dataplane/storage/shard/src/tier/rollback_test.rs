@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use anabranch_backup::owners::{self, Owner};
 use anabranch_backup::{
-    Backup, BackupError, BackupOptions, Claim, Installation, Resources, Survey, restore,
+    Backup, BackupError, BackupOptions, Claim, Installation, Inventory, Resources, restore,
 };
 use anabranch_bucket::{Faults, MemoryBackend, build_chunk};
-use anabranch_domain::backup::{BackupStatus, RoundSpans, TailReport, TailRequest};
+use anabranch_domain::backup::{BackupStatus, FinishedSpans, RoundSpans, TailReport, TailRequest};
 use anabranch_domain::catalog::{
     Account, Change, CreateStream, Shard, Snapshot, Stream, StreamBecameActive, StreamMode, Tags,
 };
@@ -22,6 +22,7 @@ use bytes::Bytes;
 
 use super::TierTarget;
 use super::tier_test::{DOWN, INITIAL_STATE, Server, TARGET};
+use crate::Tiering;
 use crate::handle_test::{SHARD, World, all_texts, records};
 use crate::{ShardHandle, upload_tail};
 
@@ -137,13 +138,13 @@ impl Site {
     /// A round of a new operator. Returns its time, or why it has no complete point.
     async fn point_of(self: &Arc<Self>, claim: Claim) -> Result<Timestamp, BackupError> {
         let backup = self.operator(claim);
-        backup.now().await.map(|()| self.0.world.clock.now())
+        backup.run_round().await.map(|()| self.0.world.clock.now())
     }
 
     /// The status after a round of an operator that follows one with `status`.
     async fn status_after(self: &Arc<Self>, status: &BackupStatus) -> BackupStatus {
         let backup = self.operator(Claim::first(1)).after(status);
-        let _ = backup.now().await;
+        let _ = backup.run_round().await;
         backup.status().borrow().clone()
     }
 
@@ -184,14 +185,14 @@ impl Site {
         let new = Self::on(Server::on(World::new(), copy));
         let bucket = new.0.tier().bucket();
         let found = restore::find(bucket, to, None).await?;
-        let survey = Survey::of(bucket, &found.point).await?;
+        let survey = Inventory::of(bucket, &found.point).await?;
         // Also with `--allow-missing`, which skips the check.
         restore::tails_to_chunks(bucket, &found.point, &survey, &|_| ()).await?;
         survey.check(&found.snapshot)?;
         let mut both = [Texts::new(), Texts::new()];
         for (uid, texts) in [SHARD, STATE].into_iter().zip(&mut both) {
             let end = &found.point.shards[&uid];
-            let adopted = new.0.registry.adopt_archived(uid, INITIAL_STATE, end);
+            let adopted = Tiering::of(&new.0.registry).adopt_archived(uid, INITIAL_STATE, end);
             adopted.await.expect("adopted");
             *texts = all_texts(&new.shard(uid)).await;
         }
@@ -376,12 +377,20 @@ async fn an_archive_with_fewer_records_than_the_backup_waits_until_the_loss_is_a
     let end = fork.old.shard(SHARD).committed_end().await.expect("loaded");
     let catalog = with_archive(&found.snapshot, Some(Archive::of(&end)));
     let mut spans = RoundSpans::after(Some(&found.point));
-    let (kept, behind, _) = spans.clone().finish(&catalog);
+    let FinishedSpans {
+        spans: kept,
+        behind,
+        ..
+    } = spans.clone().finish(&catalog);
     assert_eq!(kept[&SHARD].end_index, found.point.shards[&SHARD].end_index);
     assert_eq!(behind, [SHARD].into());
     assert_eq!(spans.rolled_back(&catalog, &[].into()).len(), 1);
     spans.accept_loss();
-    let (adopted, behind, _) = spans.finish(&catalog);
+    let FinishedSpans {
+        spans: adopted,
+        behind,
+        ..
+    } = spans.finish(&catalog);
     assert_eq!(adopted[&SHARD].next_ordinal, COMMON as u64);
     assert!(behind.is_empty());
 }
@@ -493,9 +502,9 @@ async fn a_chunk_of_another_history_fails_a_restore_wherever_it_ends_until_it_is
             assert_eq!(common.expect("restored"), both(&fork.common.1));
             let bucket = fork.old.0.tier().bucket();
             let mut found = restore::find(bucket, None, None).await.expect("found");
-            let survey = Survey::of(bucket, &found.point).await.expect("listed");
+            let survey = Inventory::of(bucket, &found.point).await.expect("listed");
             assert_eq!(found.leave_out_foreign_state(&survey), uid == STATE);
-            let survey = Survey::of(bucket, &found.point).await.expect("listed");
+            let survey = Inventory::of(bucket, &found.point).await.expect("listed");
             assert_eq!(survey.check(&found.snapshot).is_ok(), uid == STATE);
             let marker = chunk.lost_marker();
             fork.old.0.backend.insert(&marker, Bytes::new());
@@ -515,7 +524,7 @@ async fn a_shard_keeps_its_checksum_when_it_is_archived() {
     let found = found.expect("found");
     let archive = site.shard(SHARD).archivable().await.expect("loaded");
     let catalog = with_archive(&found.snapshot, archive);
-    let (spans, ..) = RoundSpans::after(Some(&found.point)).finish(&catalog);
+    let FinishedSpans { spans, .. } = RoundSpans::after(Some(&found.point)).finish(&catalog);
     let end = |it: &ShardEnd| (it.end_index, it.last_checksum.expect("known"));
     assert_eq!(end(&spans[&SHARD]), end(&found.point.shards[&SHARD]));
 }

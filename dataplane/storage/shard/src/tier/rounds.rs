@@ -1,4 +1,6 @@
-//! One round over all shards: uploads, trims and checks. A shard that has nothing to do costs no request.
+//! Runs one round of tiering over all shards: it uploads chunks, trims uploaded entries, and audits the cold ranges.
+//!
+//! A shard that has nothing to do costs no request.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -6,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anabranch_domain::tiering::{Space, TierPolicy};
-use anabranch_domain::{InitialState, ShardUid, Timestamp};
+use anabranch_domain::{Backoff, InitialState, ShardUid, Timestamp};
 use anabranch_store::{LogError, run_blocking};
 use futures_util::{StreamExt as _, stream};
 use tokio::time::Instant;
@@ -17,6 +19,7 @@ use super::lost::{Evidence, is_closed};
 use super::offload::NextTrim;
 use super::upload::{Stalled, Uploaded, has_local_records};
 use super::{Tier, TierError};
+use crate::metrics::Role;
 use crate::{ShardHandle, ShardRegistry};
 
 /// Shards that are worked on at the same time.
@@ -28,6 +31,7 @@ const REST: Duration = Duration::from_mins(1);
 const BACKOFF_MIN: Duration = Duration::from_millis(500);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
 
+/// A shard that takes part in tiering.
 #[derive(Clone, Copy, Debug)]
 pub struct TierTarget {
     pub shard: ShardUid,
@@ -36,6 +40,7 @@ pub struct TierTarget {
     pub may_leave_volume: bool,
 }
 
+/// The result of a round.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Round {
     /// Chunks that left the volume.
@@ -44,40 +49,57 @@ pub struct Round {
     pub has_more: bool,
 }
 
-/// What is known of one shard. None of it is stored.
+/// What the rounds remember of one shard. It is only in memory.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Progress {
     /// `None` on a follower.
     pub uploaded: Option<Uploaded>,
-    /// On a leader that is paused, or whose last round has failed.
+    /// Set on a leader that is paused, or whose last round has failed.
     stalled: Option<Stalled>,
     pub next_trim: Option<NextTrim>,
     audit: Audit,
     failure: Option<Failure>,
-    /// The start of its [`REST`].
+    /// Since when rounds leave the shard out, for the duration [`REST`].
     rests_since: Option<Timestamp>,
 }
 
+/// The last of consecutive failed steps of a shard.
 #[derive(Clone, Debug)]
 struct Failure {
     error: TierError,
-    attempts: u32,
+    backoff: Backoff,
     retry_at: Instant,
+}
+
+impl Failure {
+    /// Whether a retry has failed too.
+    fn is_lasting(&self) -> bool {
+        self.backoff.failures() > 1
+    }
+}
+
+/// What all steps of one round share.
+struct RoundContext<'a> {
+    registry: &'a ShardRegistry,
+    space: Space,
+    now: Timestamp,
+    /// The steps of this round that have failed.
+    failures: AtomicUsize,
 }
 
 impl Progress {
     pub(super) fn is_resting(&self, now: Timestamp) -> bool {
         self.rests_since
-            .is_some_and(|it| (it..it.plus(REST)).contains(&now))
+            .is_some_and(|since| (since..since.plus(REST)).contains(&now))
     }
 
     /// The error, unless the first retry may still end it.
     pub(super) fn lasting_failure(&self) -> Option<&TierError> {
-        let lasting = self.failure.as_ref().filter(|it| it.attempts > 1);
-        lasting.map(|it| &it.error)
+        let lasting = self.failure.as_ref().filter(|failure| failure.is_lasting());
+        lasting.map(|failure| &failure.error)
     }
 
-    /// Measures what waits without a request to the bucket.
+    /// Estimates the entries that wait for their upload, without a request to the bucket.
     async fn measure_stalled(&mut self, shard: &ShardHandle) {
         if shard.load().await.is_err() || !shard.group().leadership().is_here() {
             self.uploaded = None;
@@ -96,25 +118,39 @@ impl Tier {
         targets: &[TierTarget],
         now: Timestamp,
     ) -> Round {
-        let usage = registry.store().usage().ok();
-        let space = usage.map(|it| Space::of(it.disk_bytes, it.free_bytes, it.reserve_bytes));
-        let space = space.unwrap_or(Space::Enough);
-        let failures = AtomicUsize::new(0);
-        let due: Vec<_> = {
-            let progress = &self.lock().progress;
-            let is_resting = |shard| progress.get(&shard).is_some_and(|it| it.is_resting(now));
-            (0..targets.len())
-                .filter(|at| !is_resting(targets[*at].shard))
+        let space = match registry.store().usage() {
+            Ok(usage) => Space::of(usage.disk_bytes, usage.free_bytes, usage.reserve_bytes),
+            Err(_) => Space::Enough,
+        };
+        let context = RoundContext {
+            registry,
+            space,
+            now,
+            failures: AtomicUsize::new(0),
+        };
+
+        let due: Vec<TierTarget> = {
+            let progress = &self.state.lock().progress;
+            let is_resting = |shard| {
+                progress
+                    .get(&shard)
+                    .is_some_and(|known| known.is_resting(now))
+            };
+            targets
+                .iter()
+                .copied()
+                .filter(|target| !is_resting(target.shard))
                 .collect()
         };
-        let steps = stream::iter(due);
-        let steps = steps.map(|at| self.step(registry, targets[at], (space, now), &failures));
-        let mut steps = steps.buffer_unordered(CONCURRENCY);
+        let mut steps = stream::iter(due)
+            .map(|target| self.step(&context, target))
+            .buffer_unordered(CONCURRENCY);
         let mut round = Round::default();
         while let Some(step) = steps.next().await {
             round.trimmed += step.trimmed;
             round.has_more |= step.has_more;
         }
+
         self.tidy_up(registry, targets);
         if round.trimmed > 0 {
             let store = Arc::clone(registry.store());
@@ -126,20 +162,22 @@ impl Tier {
         round
     }
 
-    /// Forgets deleted shards, and measures what waits.
+    /// Forgets the shards that are not among `targets`, and updates the metric of the bytes that wait for their upload.
     fn tidy_up(&self, registry: &ShardRegistry, targets: &[TierTarget]) {
         let known: HashSet<_> = targets.iter().map(|it| it.shard).collect();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.progress.retain(|shard, _| known.contains(shard));
         state.losses.retain(|shard, _| known.contains(shard));
         state.rewound.retain(|shard, _| known.contains(shard));
-        let backlog = |it: &Progress| match it.stalled {
+
+        let backlog = |progress: &Progress| match progress.stalled {
             Some(stalled) => Some(stalled.backlog),
-            None => it.uploaded?.backlog,
+            None => progress.uploaded?.backlog,
         };
-        let led = state.progress.iter();
-        let led: Vec<_> = led
-            .filter_map(|(shard, it)| Some((*shard, backlog(it)?)))
+        let led: Vec<_> = state
+            .progress
+            .iter()
+            .filter_map(|(shard, progress)| Some((*shard, backlog(progress)?)))
             .collect();
         drop(state);
         let bytes = led
@@ -151,47 +189,46 @@ impl Tier {
             .set(i64::try_from(waiting).unwrap_or(i64::MAX));
     }
 
-    async fn step(
-        &self,
-        registry: &ShardRegistry,
-        target: TierTarget,
-        (space, now): (Space, Timestamp),
-        failures: &AtomicUsize,
-    ) -> Round {
+    /// Does the work of one shard, unless the shard is paused or waits after a failure.
+    async fn step(&self, context: &RoundContext<'_>, target: TierTarget) -> Round {
         // Most steps never wait, and thousands of them must not hold up a put.
         tokio::task::coop::consume_budget().await;
-        let shard = registry.shard(target.shard, target.initial_state);
-        let (mut progress, own_retention, is_stopped) = {
+        let shard = context.registry.shard(target.shard, target.initial_state);
+
+        let mut progress;
+        let own_retention;
+        let is_stopped;
+        {
             let is_closed = is_closed(shard.group());
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             if is_closed {
                 state.losses.remove(&target.shard);
             }
-            // Its chunks would mix with the tails of the restore points.
+            progress = state
+                .progress
+                .get(&target.shard)
+                .cloned()
+                .unwrap_or_default();
+            own_retention = state.local_retentions.get(&target.shard).copied();
+            // The chunks of a log that is behind a restore point would mix with the tails of that point.
             let is_behind_point = state.losses.get(&target.shard) == Some(&Evidence::Round);
-            (
-                state
-                    .progress
-                    .get(&target.shard)
-                    .cloned()
-                    .unwrap_or_default(),
-                state.local_retentions.get(&target.shard).copied(),
-                state.paused.is_some() || is_behind_point,
-            )
-        };
+            is_stopped = state.paused.is_some() || is_behind_point;
+        }
+
         let is_waiting = progress
             .failure
             .as_ref()
-            .is_some_and(|it| Instant::now() < it.retry_at);
-        if is_stopped || is_waiting || failures.load(Ordering::Relaxed) >= FAILURES_MAX {
+            .is_some_and(|failure| Instant::now() < failure.retry_at);
+        if is_stopped || is_waiting || context.failures.load(Ordering::Relaxed) >= FAILURES_MAX {
             progress.measure_stalled(&shard).await;
-            self.lock().progress.insert(target.shard, progress);
+            self.state.lock().progress.insert(target.shard, progress);
             return Round::default();
         }
+
         let policy = TierPolicy {
             local_retention: own_retention.unwrap_or(self.settings.local_retention),
-            space,
-            now,
+            space: context.space,
+            now: context.now,
             chunk_bytes: self.settings.chunk_bytes,
         };
         let mut round = Round::default();
@@ -203,49 +240,69 @@ impl Tier {
             worked = self.after_divergence(&shard, target, error).await;
             round.has_more = worked.is_ok();
         }
+
         if worked.is_ok() {
             progress.stalled = None;
             let may_rest = !round.has_more
                 && !progress.audit.is_running()
                 && is_closed(shard.group())
                 && matches!(has_local_records(shard.group()).await, Ok(false));
-            progress.rests_since = may_rest.then_some(now);
+            progress.rests_since = may_rest.then_some(context.now);
         } else {
             progress.measure_stalled(&shard).await;
         }
-        match worked {
+
+        self.note_result(context, target.shard, worked, &mut progress);
+        self.state.lock().progress.insert(target.shard, progress);
+        round
+    }
+
+    /// Ends the backoff of a shard after a success, and extends it after a failure.
+    fn note_result(
+        &self,
+        context: &RoundContext<'_>,
+        shard: ShardUid,
+        result: Result<(), TierError>,
+        progress: &mut Progress,
+    ) {
+        match result {
             Ok(()) => {
-                if progress.failure.take().is_some_and(|it| it.attempts > 1) {
-                    info!(shard = %target.shard, "records move to the bucket again");
+                if progress
+                    .failure
+                    .take()
+                    .is_some_and(|failure| failure.is_lasting())
+                {
+                    info!(%shard, "records move to the bucket again");
                 }
             }
-            // A trim, a deletion or an election came in between.
+            // A trim, a deletion or an election came in between. The next round starts again without a pause.
             Err(TierError::Log(
                 LogError::Reloading | LogError::Destroyed | LogError::NotLeader { .. },
             )) => {}
             Err(error) => {
-                failures.fetch_add(1, Ordering::Relaxed);
+                context.failures.fetch_add(1, Ordering::Relaxed);
                 self.metrics.failures.inc();
-                let attempts = progress
-                    .failure
-                    .map_or(0, |it| it.attempts)
-                    .saturating_add(1);
+
+                let mut backoff = match progress.failure.take() {
+                    Some(earlier) => earlier.backoff,
+                    None => Backoff::new(BACKOFF_MIN, BACKOFF_MAX),
+                };
+                let pause = backoff.next_delay();
+                let attempts = backoff.failures();
                 if attempts.is_power_of_two() {
-                    warn!(shard = %target.shard, attempts, %error, "failed to move records to the bucket, retrying");
+                    warn!(%shard, attempts, %error, "failed to move records to the bucket, retrying");
                 }
-                let pause = BACKOFF_MIN.saturating_mul(2_u32.saturating_pow(attempts - 1));
                 progress.failure = Some(Failure {
                     error,
-                    attempts,
-                    retry_at: Instant::now() + pause.min(BACKOFF_MAX),
+                    backoff,
+                    retry_at: Instant::now() + pause,
                 });
             }
         }
-        self.lock().progress.insert(target.shard, progress);
-        round
     }
 
-    /// Succeeds if the shard can continue.
+    /// Handles a bucket that has other entries than the log. An open shard with records then refuses puts. The leader of a closed
+    /// or internal shard sets the other chunks aside. Succeeds if the shard can continue.
     async fn after_divergence(
         &self,
         shard: &ShardHandle,
@@ -262,6 +319,7 @@ impl Tier {
         Err(error)
     }
 
+    /// Uploads, offloads and audits what is due in one shard. `round` has the result, also after an error.
     async fn work(
         &self,
         shard: &ShardHandle,
@@ -274,30 +332,39 @@ impl Tier {
         if shard.load().await.is_err() {
             return Ok(());
         }
-        let is_leader = shard.group().leadership().is_here();
+        let role = if shard.group().leadership().is_here() {
+            Role::Leader
+        } else {
+            Role::Follower
+        };
+
         let mut uploaded = Ok(false);
-        if is_leader {
+        if role == Role::Leader {
             uploaded = self
                 .upload(shard.group(), policy, &mut progress.uploaded)
                 .await;
             if uploaded.is_ok() && progress.uploaded.is_some_and(|it| it.is_listed()) {
-                self.note_fitting_listing(target.shard);
+                self.note_matching_listing(target.shard);
             }
         } else {
             progress.uploaded = None;
         }
+
         // An entry that cannot be uploaded does not keep the chunks before it on the volume.
         if target.may_leave_volume
             && !matches!(uploaded, Err(TierError::Bucket(_) | TierError::Diverged(_)))
         {
-            round.trimmed = self.offload(shard, policy, progress).await?;
+            round.trimmed = self
+                .offload(
+                    shard,
+                    policy,
+                    &mut progress.next_trim,
+                    &mut progress.uploaded,
+                )
+                .await?;
         }
         round.has_more = uploaded? || round.trimmed > 0;
-        self.audit(
-            shard.journal(),
-            (policy.now, is_leader),
-            &mut progress.audit,
-        )
-        .await
+        self.audit(shard.journal(), policy.now, role, &mut progress.audit)
+            .await
     }
 }

@@ -18,9 +18,14 @@ use bytes::Bytes;
 
 use super::*;
 use crate::handle_test::{SHARD, World, everything, open, records, texts};
+use crate::problems::problems_of;
 use crate::replicated_test::{Cluster, TIME_LIMIT};
-use crate::{ShardHandle, ShardLimits};
+use crate::{ShardHandle, ShardLimits, ShardRegistry, StoredShard};
 
+const STORED: StoredShard = StoredShard {
+    uid: SHARD,
+    initial_state: INITIAL_STATE,
+};
 pub(super) const INITIAL_STATE: InitialState = InitialState::open(Timestamp::from_millis(1_000));
 pub(super) const TARGET: TierTarget = TierTarget {
     shard: SHARD,
@@ -97,7 +102,7 @@ impl Server {
         let store = world.store.clone();
         let clock = Arc::new(Confirmed(world.clock.clone()));
         let registry = ShardRegistry::new(store, world.limits, world.keys.clone(), clock);
-        registry.set_bucket(Bucket::over("memory", backend.clone()), SETTINGS);
+        Tiering::of(&registry).set_bucket(Bucket::over("memory", backend.clone()), SETTINGS);
         Self {
             world,
             backend,
@@ -172,8 +177,7 @@ impl Server {
     }
 
     pub(super) fn problems(&self) -> String {
-        self.registry
-            .problems()
+        problems_of(&self.registry)
             .into_iter()
             .map(|it| it.text)
             .collect()
@@ -504,9 +508,8 @@ async fn a_log_that_differs_from_the_bucket_is_neither_uploaded_nor_trimmed() {
 #[tokio::test(start_paused = true)]
 async fn a_start_needs_a_bucket_with_the_cold_records() {
     let server = Server::tiered().await;
-    let stored = [(SHARD, INITIAL_STATE)];
-    server
-        .registry
+    let stored = [STORED];
+    Tiering::of(&server.registry)
         .check_bucket(&stored)
         .await
         .expect("the first");
@@ -514,9 +517,9 @@ async fn a_start_needs_a_bucket_with_the_cold_records() {
     let start = async |bucket: Option<(&str, Arc<MemoryBackend>)>| {
         let registry = server.world.registry();
         if let Some((url, backend)) = bucket {
-            registry.set_bucket(Bucket::over(url, backend), SETTINGS);
+            Tiering::of(&registry).set_bucket(Bucket::over(url, backend), SETTINGS);
         }
-        registry.check_bucket(&stored).await
+        Tiering::of(&registry).check_bucket(&stored).await
     };
     assert!(matches!(
         start(None).await,
@@ -550,7 +553,7 @@ async fn an_archived_shard_is_served_up_to_its_end_and_not_beyond() {
     );
     let mut server = Server::on(World::new(), lost.backend);
     for _ in 0..2 {
-        let adopted = server.registry.adopt_archived(SHARD, INITIAL_STATE, &end);
+        let adopted = Tiering::of(&server.registry).adopt_archived(SHARD, INITIAL_STATE, &end);
         adopted.await.expect("adopted");
         server.settle().await;
         assert_eq!(server.read(ReadFrom::TrimHorizon).await, numbered(0..26));
@@ -566,8 +569,8 @@ async fn an_archived_shard_is_served_up_to_its_end_and_not_beyond() {
     }
     let without_bucket = server.world.registry();
     assert!(
-        without_bucket
-            .check_bucket(&[(SHARD, INITIAL_STATE)])
+        Tiering::of(&without_bucket)
+            .check_bucket(&[STORED])
             .await
             .is_err()
     );
@@ -617,13 +620,16 @@ async fn a_single_replica_repairs_an_entry_from_the_bucket() {
     set.put_critical(Family::Log, key.encode(), Bytes::from(bytes));
     commit(&*server.world.store, set).await.expect("written");
     assert_eq!(server.read(ReadFrom::TrimHorizon).await, numbered(0..60));
-    assert_eq!(server.registry.damage().counts(), (1, 1));
+    let counts = server.registry.damage().counts();
+    assert_eq!((counts.found, counts.replaced), (1, 1));
 }
 
 /// Runs the rounds of a process as if each record were three minutes older.
 fn start_tiering(cluster: &Cluster, slot: usize, backend: &Arc<MemoryBackend>) {
     let registry = Arc::clone(&cluster.processes[slot].as_ref().expect("it runs").registry);
-    let tier = Arc::clone(registry.set_bucket(Bucket::over("memory", backend.clone()), SETTINGS));
+    let tier = Arc::clone(
+        Tiering::of(&registry).set_bucket(Bucket::over("memory", backend.clone()), SETTINGS),
+    );
     drop(cluster.begin(slot, |_| async move {
         loop {
             let now = SystemClock.now().plus(Duration::from_mins(3));
@@ -708,7 +714,9 @@ fn entries_with_asynchronous_durability_are_uploaded_only_once_a_majority_has_sy
     cluster.kill(1);
     cluster.kill(2);
     let registry = Arc::clone(&cluster.processes[0].as_ref().expect("it runs").registry);
-    let tier = Arc::clone(registry.set_bucket(Bucket::over("memory", backend.clone()), SETTINGS));
+    let tier = Arc::clone(
+        Tiering::of(&registry).set_bucket(Bucket::over("memory", backend.clone()), SETTINGS),
+    );
     let failures = cluster.run(0, |_| async move {
         let later = SystemClock.now().plus(Duration::from_mins(3));
         tier.round(&registry, &[TARGET], later).await;
@@ -723,7 +731,8 @@ fn entries_with_asynchronous_durability_are_uploaded_only_once_a_majority_has_sy
 #[tokio::test(start_paused = true)]
 async fn a_closed_shard_without_local_records_rests_and_is_still_audited() {
     let server = Server::tiered().await;
-    let is_resting = || server.tier().lock().progress[&SHARD].is_resting(server.world.clock.now());
+    let is_resting =
+        || server.tier().state.lock().progress[&SHARD].is_resting(server.world.clock.now());
     server
         .shard()
         .close(1, vec![ShardId::FIRST])
@@ -759,12 +768,12 @@ async fn the_close_of_an_archived_shard_needs_no_chunk() {
     let end = lost.shard().committed_end().await.expect("it leads");
     assert!(lost.shard().chunked_end().await.expect("listed") < end.end_index);
     let server = Server::on(World::new(), lost.backend);
-    let adopted = server.registry.adopt_archived(SHARD, INITIAL_STATE, &end);
+    let adopted = Tiering::of(&server.registry).adopt_archived(SHARD, INITIAL_STATE, &end);
     adopted.await.expect("adopted");
     let without_bucket = server.world.registry();
     assert!(
-        without_bucket
-            .check_bucket(&[(SHARD, INITIAL_STATE)])
+        Tiering::of(&without_bucket)
+            .check_bucket(&[STORED])
             .await
             .is_err()
     );
@@ -817,11 +826,11 @@ async fn a_bucket_that_damages_its_objects_is_reported_and_gets_no_only_copy() {
         let world = World::new();
         let backend = MemoryBackend::new();
         let registry = world.registry();
-        registry.set_bucket(
+        Tiering::of(&registry).set_bucket(
             Bucket::over("memory", Arc::new(Corrupting(backend.clone()))),
             SETTINGS,
         );
-        registry.set_local_retentions([(SHARD, Duration::from_mins(minutes))].into());
+        Tiering::of(&registry).set_local_retentions([(SHARD, Duration::from_mins(minutes))].into());
         let server = Server {
             world,
             backend,
@@ -970,7 +979,7 @@ async fn write_point(server: &Server, start_index: u64) -> Backup {
         options,
         server.world.clock.clone(),
     );
-    backup.now().await.expect("a complete point");
+    backup.run_round().await.expect("a complete point");
     backup
 }
 

@@ -1,4 +1,6 @@
-//! The leader uploads chunks. It continues after those that its listing shows, so a change of leader needs no agreement.
+//! Uploads the committed entries of a shard as chunks. Only the leader uploads.
+//!
+//! A leader continues after the chunks that its own listing shows, so a change of the leader needs no agreement.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -12,28 +14,30 @@ use anabranch_store::LogError;
 use super::downloads::PAGE;
 use super::{Tier, TierError, local};
 
-/// Chunks of one shard in one round.
+/// How many chunks of one shard a round uploads.
 const UPLOADS_MAX: usize = 4;
-/// A restore needs a chunk from its upload on. If its trim comes later than this, the leader reads it back at once.
+/// A restore depends on a chunk from its upload on, but a chunk is usually verified only when its entries are trimmed. If the
+/// local retention is longer than this, the leader verifies the chunk right after the upload.
 const UNVERIFIED_MAX: Duration = Duration::from_mins(10);
 
 /// What a leader knows of its shard's chunks.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Uploaded {
+    /// The leader's term at the listing. `None` without other replicas.
     term: Option<u64>,
     /// Chunks have the local entries before this index.
     pub end_index: u64,
-    /// The time of the entry before it.
+    /// The time of the entry before `end_index`.
     previous_time: Option<Timestamp>,
     /// Where listed chunks continue after a gap, or where a truncated one ends.
     gap_end: Option<u64>,
-    /// The next ordinal of a log that was not listed, because it had no records.
+    /// Set if the bucket was not listed, because the local log had no records. It is the shard's next ordinal at that moment.
     unlisted_at: Option<u64>,
     /// `None` until an entry waits.
     pub backlog: Option<Backlog>,
 }
 
-/// What waits while a leader cannot upload. Without a listing, that is all of the local log.
+/// The entries that wait while a leader cannot upload. If the chunks were never listed, the whole local log counts.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stalled {
     first_index: u64,
@@ -67,6 +71,7 @@ impl Stalled {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Backlog {
     first_ordinal: u64,
+    /// The arrival time of the first entry.
     since: Timestamp,
     /// Their size when the log had appended `appended_bytes`.
     bytes: u64,
@@ -89,18 +94,19 @@ impl Backlog {
         })
     }
 
+    /// The size of the entries now, including those that were appended since the estimate.
     pub(super) fn bytes(self, journal: &Journal) -> u64 {
         // The count starts again when the log is reloaded.
         let appended = appended_bytes(journal);
-        self.bytes
-            + appended
-                .checked_sub(self.appended_bytes)
-                .unwrap_or(appended)
+        let growth = appended
+            .checked_sub(self.appended_bytes)
+            .unwrap_or(appended);
+        self.bytes + growth
     }
 }
 
 impl Uploaded {
-    /// Whether it still describes the log, whose start and leader may have changed.
+    /// Whether this still describes the log, whose start and leader may have changed.
     pub(super) fn is_current(&self, group: &Group) -> bool {
         let start = group.journal().visible().map(|it| it.start);
         let next_ordinal = group.journal().high_watermark().map(|it| it.next_ordinal);
@@ -128,7 +134,8 @@ pub(super) async fn has_local_records(group: &Group) -> Result<bool, LogError> {
 }
 
 impl Tier {
-    /// Lists the chunks of the local log.
+    /// Lists the chunks from the start of the local log on, and finds the first entry that no whole chunk has. Fails with
+    /// [`TierError::Diverged`] if a chunk has other entries than the log.
     pub(super) async fn list_uploaded(&self, group: &Group) -> Result<Uploaded, TierError> {
         let journal = group.journal();
         let mut uploaded = Uploaded {
@@ -140,11 +147,11 @@ impl Tier {
             backlog: None,
         };
         let next_ordinal = journal.high_watermark().map(|it| it.next_ordinal);
-        let mut goes_on = has_local_records(group).await?;
-        if !goes_on {
+        let mut needs_listing = has_local_records(group).await?;
+        if !needs_listing {
             uploaded.unlisted_at = Some(next_ordinal.ok_or(LogError::Reloading)?);
         }
-        while goes_on {
+        while needs_listing {
             let from = uploaded.end_index;
             let chunks = self
                 .bucket
@@ -162,9 +169,11 @@ impl Tier {
                     uploaded.previous_time = Some(chunk.last_time);
                 }
             }
+
             let starts = chunks.iter().map(|it| it.name.first_index);
             uploaded.gap_end = starts.filter(|it| *it > uploaded.end_index).min();
-            // It is not whole. The same entries and times give the same name, so the upload replaces it.
+            // A chunk that still has the next entry is truncated. The same entries and times give the same name, so the next
+            // upload replaces that chunk.
             let mut names = chunks.iter().map(|it| it.name);
             if let Some(truncated) = names.find(|it| it.contains(uploaded.end_index)) {
                 uploaded.gap_end = Some(truncated.end_index);
@@ -172,7 +181,7 @@ impl Tier {
                     uploaded.previous_time = Some(truncated.previous_time);
                 }
             }
-            goes_on = chunks.len() == PAGE && uploaded.end_index > from;
+            needs_listing = chunks.len() == PAGE && uploaded.end_index > from;
         }
         Ok(uploaded)
     }
@@ -196,6 +205,7 @@ impl Tier {
                     known.insert(listed)
                 }
             };
+
             let end = journal.high_watermark().ok_or(LogError::Reloading)?;
             let indexes = uploaded.end_index..end.end_index;
             if indexes.is_empty() {
@@ -217,12 +227,19 @@ impl Tier {
             if !is_due || uploaded.unlisted_at.is_some() {
                 return Ok(false);
             }
-            let indexes = indexes.start..uploaded.gap_end.unwrap_or(indexes.end);
-            group.sync_through(indexes.end).await?;
+
+            // A chunk must have only entries that survive a power loss.
+            let upload_end = uploaded.gap_end.unwrap_or(indexes.end);
+            group.sync_through(upload_end).await?;
             let previous_time = uploaded.previous_time;
             // After a lost response, the retry may have more entries. Readers accept the overlap.
             let chunk = self
-                .put_chunk(group, indexes, previous_time, waiting.bytes)
+                .put_chunk(
+                    group,
+                    indexes.start..upload_end,
+                    previous_time,
+                    waiting.bytes,
+                )
                 .await?;
             if policy.space == Space::Enough && policy.local_retention > UNVERIFIED_MAX {
                 self.verify(journal, chunk).await?;
@@ -234,7 +251,8 @@ impl Tier {
         Ok(true)
     }
 
-    /// Uploads the first of the entries `indexes`, whose size is about `bytes`.
+    /// Uploads one chunk that starts with the first of the entries `indexes`. `bytes` is an estimate of the size of all of them.
+    #[tracing::instrument(name = "upload", skip_all, fields(shard = %group.journal().shard()))]
     pub(super) async fn put_chunk(
         &self,
         group: &Group,
@@ -249,14 +267,16 @@ impl Tier {
             .min(self.settings.chunk_bytes);
         let _memory = self.reserve(2 * bytes_max).await;
         let mut entries = local::entries(group, indexes, bytes_max).await?;
-        // Then the last time in a chunk is its latest one.
+
+        // The chunk ends where the arrival time goes back, so that its last time is also its latest.
         let goes_back = entries
             .windows(2)
-            .position(|it| it[1].envelope().time < it[0].envelope().time);
+            .position(|pair| pair[1].envelope().time < pair[0].envelope().time);
         entries.truncate(goes_back.map_or(entries.len(), |at| at + 1));
         if entries.is_empty() {
             return Err(LogError::Reloading.into());
         }
+
         let build = move || Ok::<_, LogError>(build_chunk(&entries, previous_time));
         let (chunk, bytes) = group.journal().read_blocking(build).await?;
         self.bucket.put(&chunk.to_string(), bytes).await?;
@@ -265,7 +285,9 @@ impl Tier {
     }
 }
 
-/// For a chunk that ends after the log did. Chunks have only committed entries, and a confirmed leader has applied all of those.
+/// Fails if `chunk` ends after the log, even once the leadership is confirmed.
+///
+/// Chunks have only committed entries, and a confirmed leader has applied all of those.
 async fn check_not_rolled_back(group: &Group, chunk: &ChunkName) -> Result<(), TierError> {
     group.read_index().confirm().await?;
     if group.journal().visible().ok_or(LogError::Reloading)?.end < chunk.end_index {

@@ -36,7 +36,13 @@ pub(crate) async fn adopt(group: &GroupState, end: &ShardEnd) -> Result<(), LogE
         leader: node,
         index: end.end_index.saturating_sub(1),
     };
-    let host = Host(group.settings.peers.as_ref().map(|it| it.pod().clone()));
+    let host = Host(
+        group
+            .settings
+            .peers
+            .as_ref()
+            .map(|peers| peers.pod().clone()),
+    );
     let members = Membership::of_voters(BTreeMap::from([(node, host)]));
     let snapshot = ShardSnapshot {
         position: Some(last),

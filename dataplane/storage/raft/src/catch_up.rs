@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use anabranch_store::entry::Entry;
-
 use anabranch_store::LogError;
+use anabranch_store::entry::Entry;
 use tokio::sync::OwnedSemaphorePermit;
 
 use crate::log_state::LogState;
@@ -57,7 +56,12 @@ impl CatchUp {
             }
         };
         if permit == Permit::Charged {
-            reads.charge(entries.iter().map(|it| it.payload().len() as u64).sum());
+            reads.charge(
+                entries
+                    .iter()
+                    .map(|entry| entry.payload().len() as u64)
+                    .sum(),
+            );
         }
         Some(Fetched {
             entries,

@@ -12,7 +12,6 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::group_state::GroupState;
 use crate::leadership::{Leader, Leadership};
-
 use crate::pod_loop::ReplicaHandle;
 use crate::proto::response::Answer;
 use crate::quorum::{Ballot, Quorum};

@@ -12,7 +12,6 @@ use tokio::time::Instant;
 
 use crate::group_state::GroupState;
 use crate::log_state::LogState;
-
 use crate::quorum::Quorum;
 use crate::types::{LeaderId, Vote};
 

@@ -44,7 +44,6 @@ mod running;
 mod state_machine;
 mod stored_values;
 mod sync;
-
 mod throttle;
 mod transport;
 mod trimming;
@@ -68,7 +67,6 @@ pub use lifecycle::LeaderState;
 pub use recovery::PIPELINE_ENTRIES_MAX;
 pub use repair::{Damage, DamageCounts, RepairAttempts, RepairOutcome};
 pub use stored_values::ShardSnapshot;
-
 pub use throttle::FollowerThrottle;
 pub use transport::{Directory, Locate, Peers, RaftServer};
 pub use types::Outcome;

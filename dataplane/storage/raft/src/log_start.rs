@@ -4,7 +4,6 @@ use anabranch_store::LogError;
 use anabranch_store::entry::Position;
 
 use crate::bootstrap::FIRST_TERM;
-
 use crate::group_state::GroupState;
 use crate::types::LeaderId;
 use crate::{Journal, RepairAttempts, recovery};

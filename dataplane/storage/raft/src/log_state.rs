@@ -14,7 +14,6 @@ use anabranch_store::entry::{Entry, EntryKind, EntryPosition, Envelope, Position
 use super::ShardSnapshot;
 use crate::divergence::Divergence;
 use crate::membership::{Host, StoredMembership};
-
 use crate::types::{Trim, Vote, end_of};
 
 #[derive(Debug)]

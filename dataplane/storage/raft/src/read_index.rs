@@ -16,7 +16,6 @@ use anabranch_domain::{Bootstrap, PodName};
 use anabranch_store::LogError;
 
 use crate::bootstrap::FIRST_TERM;
-
 use crate::group_state::GroupState;
 use crate::leadership::Leadership;
 use crate::lifecycle::Lifecycle;

@@ -261,7 +261,7 @@ impl DirectoryScan {
     pub(crate) fn findings(&self) -> Vec<Finding> {
         let torn = self.manifest.iter().filter_map(|manifest| {
             let file = manifest.path.display();
-let at = manifest.invalid_at?;
+            let at = manifest.invalid_at?;
             Some(Finding {
                 text: format!("{file} is invalid from byte {at} on. The log has what that part recorded: a start or a repair removes it"),
                 is_damage: false,

@@ -40,7 +40,6 @@ use crate::membership::encoding::membership_in;
 use crate::pod_loop::{Durability, JoinedWrite, Round};
 use crate::proposal_responder::ProposalResponder;
 use crate::stored_values::{encode_position, encode_vote};
-
 use crate::types::{LeaderId, Trim, Vote, end_of};
 use crate::{GroupSettings, Journal, Outcome, Peers, state_machine};
 

@@ -13,7 +13,6 @@ use bytes::Bytes;
 use tracing::warn;
 
 pub use self::repair::repair;
-
 use crate::data_dir::{DataDir, Format};
 use crate::directory_scan::{DirectoryScan, Finding};
 use crate::migration::{self, OldStore};

@@ -1,4 +1,4 @@
-//! Event patterns, as in the event filters of AWS Lambda.
+//! Decides which records a pipe delivers, by event patterns as in the event filters of AWS Lambda.
 //!
 //! A pattern repeats the structure of the record's JSON data. Each field has a list of allowed values or operators. All
 //! fields of a pattern must match, and one pattern of a filter.
@@ -12,52 +12,77 @@ mod pattern;
 use anabranch_crds::refusal;
 use serde_json::Value;
 
+use self::pattern::Pattern;
 use crate::json::{Node, Tape};
-use pattern::Pattern;
 
 /// The field of a pattern that stands for the data of a record.
 const DATA: &str = "data";
 
 /// The patterns of a pipe. Without patterns, all records match.
 #[derive(Debug, Default)]
-pub(crate) struct Filter {
+pub struct Filter {
     patterns: Vec<Pattern>,
+}
+
+/// What a filter says about the data of a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FilterVerdict {
+    Match,
+    NoMatch,
+    /// The filter cannot read the data, so the record does not pass.
+    Unreadable,
 }
 
 impl Filter {
     /// Parses the patterns of a manifest. The error says what is wrong in which of them.
-    pub(crate) fn parse(patterns: &[Value]) -> Result<Self, String> {
+    pub fn parse(patterns: &[Value]) -> Result<Self, String> {
         let parse = |pattern: &Value| {
             if !names_only_data(pattern) {
                 return Err(refusal::PIPE_FILTER.to_owned());
             }
             Pattern::parse(pattern)
         };
-        let patterns = patterns.iter();
-        let patterns = patterns.map(|it| parse(it).map_err(|reason| format!("{it}: {reason}")));
-        let patterns = patterns.collect::<Result<_, _>>()?;
+        let patterns = patterns
+            .iter()
+            .map(|pattern| parse(pattern).map_err(|reason| format!("{pattern}: {reason}")))
+            .collect::<Result<_, _>>()?;
         Ok(Self { patterns })
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.patterns.is_empty()
     }
 
-    /// Whether the data of a record matches. `None` if it is not JSON.
-    pub(crate) fn judge(&self, data: &[u8]) -> Option<bool> {
-        let data = data.strip_prefix("\u{feff}".as_bytes()).unwrap_or(data);
-        let tape = Tape::parse(data).ok()?;
-        Some(self.matches_json(tape.root(data)))
+    /// Parses the data of a record, and tests it.
+    pub fn evaluate(&self, data: &[u8]) -> FilterVerdict {
+        let without_mark = data.strip_prefix("\u{feff}".as_bytes()).unwrap_or(data);
+        match Tape::parse(without_mark) {
+            Ok(tape) => self.evaluate_json(tape.root(without_mark)),
+            Err(_) => FilterVerdict::Unreadable,
+        }
+    }
+
+    /// Tests data that is already parsed.
+    pub fn evaluate_json(&self, data: Node<'_>) -> FilterVerdict {
+        if self.matches_json(data) {
+            FilterVerdict::Match
+        } else {
+            FilterVerdict::NoMatch
+        }
     }
 
     #[cfg(test)]
-    pub(crate) fn matches(&self, data: &[u8]) -> bool {
-        self.is_empty() || self.judge(data) == Some(true)
+    pub fn matches(&self, data: &[u8]) -> bool {
+        self.is_empty() || self.evaluate(data) == FilterVerdict::Match
     }
 
     /// Whether data that is already parsed matches.
-    pub(crate) fn matches_json(&self, data: Node<'_>) -> bool {
-        self.is_empty() || self.patterns.iter().any(|it| it.matches_field(DATA, data))
+    pub fn matches_json(&self, data: Node<'_>) -> bool {
+        self.is_empty()
+            || self
+                .patterns
+                .iter()
+                .any(|pattern| pattern.matches_field(DATA, data))
     }
 }
 

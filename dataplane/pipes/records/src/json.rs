@@ -8,6 +8,6 @@ mod node;
 mod number;
 mod parser;
 
-pub(crate) use node::{Kind, Node, write_string};
-pub(crate) use number::Number;
-pub(crate) use parser::{Document, JsonError, Tape};
+pub use node::{Kind, Node, write_string};
+pub use number::Number;
+pub use parser::{Document, JsonError, Tape};

@@ -2,9 +2,12 @@
 
 use crate::json::JsonError;
 
+/// The most characters of a value that the reason of a rejection quotes.
+const QUOTED_MAX: usize = 60;
+
 /// Each reason concerns one document, and no retry changes it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum RecordError {
+pub enum RecordError {
     #[error("the record is not a JSON object: {0}")]
     NotJson(JsonError),
     #[error("the record is not a JSON object")]
@@ -65,7 +68,22 @@ pub(crate) enum RecordError {
     NotAlert,
 }
 
-/// For the status and for dead letters.
+impl RecordError {
+    /// The error for a value that does not fit its column. Long names and values are shortened.
+    pub fn misfit(column: &str, value: &str, expected: &impl ToString) -> Self {
+        let mut quoted: String = value.chars().take(QUOTED_MAX).collect();
+        if quoted.len() < value.len() {
+            quoted.push('…');
+        }
+        Self::Misfit {
+            column: column.chars().take(QUOTED_MAX).collect(),
+            value: quoted,
+            expected: expected.to_string(),
+        }
+    }
+}
+
+/// The status and dead letters show only the text of the error.
 impl From<RecordError> for String {
     fn from(error: RecordError) -> Self {
         error.to_string()

@@ -1,20 +1,4 @@
-//! Where records go. Each target implements [`Target`], and knows nothing of the engine.
-
-mod alertmanager;
-mod error;
-mod function;
-mod http;
-mod one_by_one;
-mod open;
-mod opensearch;
-mod postgres;
-mod request_id;
-mod sns;
-mod stream;
-mod transform;
-mod upsert;
-mod webhook;
-mod window;
+//! What the engine needs of a target and of a transformation. Implementations know nothing of the engine.
 
 use std::fmt::Debug;
 use std::ops::Range;
@@ -24,19 +8,15 @@ use anabranch_wire::Blob;
 use async_trait::async_trait;
 use serde_json::Value;
 
-use crate::batch::{Batch, Checkpoint, UserRecord};
-use crate::decode::RecordError;
+use crate::batch::Batch;
+use crate::delivery_error::DeliveryError;
+use crate::mapping::UnmappedSummary;
+use crate::record::{Checkpoint, UserRecord};
+use crate::record_error::RecordError;
 
-pub(crate) use error::{DeliveryError, Rejection, shorten};
-pub(crate) use open::{open, open_transform};
-pub(crate) use opensearch::{DOCUMENTS, VERSIONS};
-pub(crate) use stream::StreamTarget;
-#[cfg(test)]
-pub(crate) use window::ShardWindow;
-
-/// What a target takes. The `batch` of the manifest can only lower the limits.
+/// The limits and the guarantees of a target. The `batch` of the manifest can only lower the limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Capabilities {
+pub struct Capabilities {
     pub unit: Unit,
     pub confirmation: Confirmation,
     pub records_max: usize,
@@ -44,13 +24,13 @@ pub(crate) struct Capabilities {
     pub bytes_max: usize,
     /// The engine abandons any call after this time, and counts that as an outage.
     pub timeout: Duration,
-    /// Whether it uses [`UserRecord::kept_before`]. After a crash, a transformation then gets all parts of a record again.
+    /// Whether the target uses [`UserRecord::kept_before`]. After a crash, a transformation then gets all parts of a record again.
     pub counts_kept_parts: bool,
 }
 
 impl Capabilities {
     /// User records without limits, each delivered at least once.
-    pub(crate) const DEFAULT: Self = Self {
+    pub const DEFAULT: Self = Self {
         unit: Unit::UserRecord,
         confirmation: Confirmation::Response,
         records_max: usize::MAX,
@@ -60,17 +40,19 @@ impl Capabilities {
     };
 }
 
+/// What a target takes as one item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Unit {
+pub enum Unit {
     /// Records as they are in the stream: not unpacked, and not decoded.
     Record,
+    /// The members of aggregates, and the documents in the data.
     UserRecord,
 }
 
 /// How the engine knows after a crash what the target has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Confirmation {
-    /// It does not. Records are sent again, maybe in other batches.
+pub enum Confirmation {
+    /// The engine does not know. Records are sent again, maybe in other batches.
     Response,
     /// The bounds of a batch are stored before it is sent. Records are sent again only in the same batch.
     SameBatch,
@@ -81,23 +63,24 @@ pub(crate) enum Confirmation {
     Files,
 }
 
+/// A destination of records.
 #[async_trait]
-pub(crate) trait Target: Debug + Send + Sync {
+pub trait Target: Debug + Send + Sync {
     fn capabilities(&self) -> Capabilities;
 
-    /// Called by the owner of a pipe before its first batch, and not in a dry run. `has_started`: what the target creates for a
-    /// channel must exist by now.
+    /// Creates what the target needs. The owner of a pipe calls this before its first batch, but not in a dry run. If the pipe
+    /// `has_started` before, what the target creates for a channel must exist already.
     async fn prepare(&self, _has_started: bool) -> Result<(), DeliveryError> {
         Ok(())
     }
 
     /// Rejects a record that the target could never take, with the reason. Every record passes here before it is in a batch.
-    /// May set [`UserRecord::prepared`].
+    /// The target may set [`UserRecord::prepared`].
     fn check(&self, _record: &mut UserRecord) -> Result<(), RecordError> {
         Ok(())
     }
 
-    /// Reads again what [`Self::check`] decides by, such as the columns of a table. Called before a rejection counts.
+    /// Reads again what [`Self::check`] depends on, such as the columns of a table. The engine calls this before a rejection counts.
     async fn refresh(&self) -> Result<(), DeliveryError> {
         Ok(())
     }
@@ -107,14 +90,14 @@ pub(crate) trait Target: Debug + Send + Sync {
         record.data.len()
     }
 
-    /// `Ok` only if the target has confirmed all records. The future may be dropped at any time.
+    /// Delivers a batch. Returns `Ok` only if the target has confirmed all records. The future may be dropped at any time.
     async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError>;
 
     /// Says what would happen to checked records, as in `insert it into clicks`, without an effect.
     async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError>;
 
-    /// How many fields of delivered records had no column so far, and a sentence that names them.
-    fn unmapped(&self) -> Option<(u64, String)> {
+    /// The fields of delivered records that had no column so far.
+    fn unmapped(&self) -> Option<UnmappedSummary> {
         None
     }
 
@@ -134,14 +117,14 @@ pub(crate) trait Target: Debug + Send + Sync {
         None
     }
 
-    /// For a resumed batch whose last layout is another one: fails if the target cannot tell which records it has. The layout is
-    /// stored only after that, so that the user can go back to the last one.
+    /// Fails if the target cannot tell which records of a resumed batch it has. The engine calls this if the batch was planned with
+    /// another layout. It stores the new layout only afterwards, so that the user can go back to the last one.
     async fn find_earlier_files(&self, _batch: &Batch<'_>) -> Result<(), DeliveryError> {
         Ok(())
     }
 
-    /// For the one record of a resumed batch of files, which [`Self::check`] rejects: whether the target has its file. The
-    /// earlier worker has then delivered the record by its own rules, or dead-lettered it.
+    /// Whether the target has the file of the one record in `batch`. The engine asks when [`Self::check`] rejects a record of a
+    /// resumed batch. If the file exists, the earlier worker has delivered the record by its own rules, or dead-lettered it.
     async fn has_file(&self, _batch: &Batch<'_>) -> Result<bool, DeliveryError> {
         Ok(false)
     }
@@ -165,34 +148,21 @@ pub(crate) trait Target: Debug + Send + Sync {
 
 /// Changes user records before they go to the target.
 #[async_trait]
-pub(crate) trait Transform: Debug + Send + Sync {
-    /// Only the limits and the timeout count.
+pub trait Transform: Debug + Send + Sync {
+    /// The engine uses only the limits and the timeout.
     fn capabilities(&self) -> Capabilities;
 
     /// The bytes that a record adds to a request.
     fn size(&self, record: &UserRecord) -> usize;
 
-    /// One result for each record, in their order.
+    /// Returns one result for each record, in their order.
     async fn transform(&self, batch: &Batch<'_>) -> Result<Vec<Transformed>, DeliveryError>;
 }
 
+/// What a transformation has made of one user record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Transformed {
+pub enum Transformed {
     Data(Blob),
     Dropped,
     Failed(String),
-}
-
-/// One JSON value for each shard, which a target keeps in the replicated state. Only the owner of the pipe can change it.
-#[async_trait]
-pub(crate) trait ShardStates: Debug + Send + Sync {
-    /// The name of the entry for error messages, and its value.
-    async fn load(&self, shard_key: &str) -> Result<Option<(String, Value)>, DeliveryError>;
-
-    async fn store(&self, shard_key: &str, state: Value) -> Result<(), DeliveryError>;
-
-    /// The same for the one value of the whole pipe: the columns that it has inferred. They outlast `anabranch pipe move`.
-    async fn load_columns(&self) -> Result<Option<(String, Value)>, DeliveryError>;
-
-    async fn store_columns(&self, columns: Value) -> Result<(), DeliveryError>;
 }

@@ -1,16 +1,18 @@
-//! The log events in a record from a subscription filter of Amazon `CloudWatch` Logs.
+//! Extracts the log events from a record that a subscription filter of Amazon CloudWatch Logs has written.
 //!
 //! Source: <https://docs.aws.amazon.com/AmazonCloudWatch/latest/logs/SubscriptionFilters.html>
 
-use super::RecordError;
 use crate::json::{Kind, Node, write_string};
+use crate::record_error::RecordError;
 
 const EVENTS: &str = "logEvents";
 
 /// The log events of an envelope. A control message only tests the destination, and has none.
 pub(super) fn events(envelope: Node<'_>) -> Result<Vec<Node<'_>>, RecordError> {
     let kind = envelope.get("messageType").and_then(Node::text);
-    let events = envelope.get(EVENTS).filter(|it| it.kind() == Kind::List);
+    let events = envelope
+        .get(EVENTS)
+        .filter(|events| events.kind() == Kind::List);
     let is_event = |event: Node<'_>| event.get("message").is_some();
     match (kind.as_deref(), events) {
         (Some("CONTROL_MESSAGE"), _) => Ok(Vec::new()),
@@ -40,7 +42,9 @@ pub(super) fn flatten(shared_fields: &[u8], event: Node<'_>) -> Vec<u8> {
 
 /// The text that was logged.
 pub(super) fn message(event: Node<'_>) -> Result<Vec<u8>, RecordError> {
-    let message = event.get("message").and_then(Node::text);
-    let message = message.ok_or(RecordError::NotCloudWatchLogs)?;
+    let message = event
+        .get("message")
+        .and_then(Node::text)
+        .ok_or(RecordError::NotCloudWatchLogs)?;
     Ok(message.into_owned().into_bytes())
 }

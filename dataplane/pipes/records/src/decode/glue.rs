@@ -1,4 +1,4 @@
-//! The header that the serializers of AWS Glue Schema Registry put before a document.
+//! Removes the header that the serializers of AWS Glue Schema Registry put before a document.
 //!
 //! ```text
 //! 3 │ 0, or 5 for zlib │ the UUID of the schema's version: 16 bytes │ document
@@ -9,7 +9,8 @@
 use bytes::Bytes;
 use flate2::bufread::ZlibDecoder;
 
-use super::{RecordError, read_decompressed};
+use super::read_decompressed;
+use crate::record_error::RecordError;
 
 const HEADER_BYTES: usize = 18;
 

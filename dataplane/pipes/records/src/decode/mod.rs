@@ -9,9 +9,7 @@
 mod cloudwatch;
 #[cfg(test)]
 mod decode_test;
-mod error;
 mod glue;
-mod parsed;
 mod split;
 
 use std::io::Read;
@@ -21,29 +19,29 @@ use anabranch_crds::desired_pipe::Target;
 use anabranch_crds::pipe::Decoding;
 use anabranch_wire::Blob;
 use bytes::Bytes;
-pub(crate) use error::RecordError;
 use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
-pub(crate) use parsed::{Parsed, is_blank};
-use split::{DOCUMENTS_MAX, split};
 
+use self::split::{DOCUMENTS_MAX, split};
 use crate::json::Document;
+use crate::record_error::RecordError;
 
-/// What decompression, and then log events, may make of one user record.
+/// The most data that one user record may become: after decompression, and again as log events.
 const DECODED_MIB_MAX: usize = 32;
 const DECODED_BYTES_MAX: usize = DECODED_MIB_MAX << 20;
-/// With the only compression method that gzip has.
+/// The first bytes of gzip, with its only compression method.
 const GZIP: [u8; 3] = [0x1F, 0x8B, 0x08];
 
+/// Decodes the data of one pipe's records, as `decode` in the manifest or the default of the target says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Decoder {
+pub struct Decoder {
     decoding: Decoding,
-    /// Whether zlib stays compressed, as it did in release cda7e7b. The receiver of a webhook may rely on that.
+    /// Whether zlib stays compressed, as it did in release 0.3. The receiver of a webhook may rely on that.
     keeps_zlib: bool,
 }
 
 impl Decoder {
-    /// For the data in the stream. A transformation gets it unchanged, as on AWS, unless the manifest says otherwise.
-    pub(crate) fn new(pipe: &DesiredPipe) -> Self {
+    /// The decoder for the data in the stream. A transformation gets the data unchanged, as on AWS, unless the manifest sets `decode`.
+    pub fn new(pipe: &DesiredPipe) -> Self {
         let default = match pipe.transform {
             Some(_) => Decoding::None,
             None => default_of(&pipe.target),
@@ -54,16 +52,16 @@ impl Decoder {
         }
     }
 
-    /// For the filter of a target that takes records whole. As in AWS Lambda, a function with a filter gets only plain JSON.
-    pub(crate) fn for_filter(pipe: &DesiredPipe) -> Self {
+    /// The decoder for the filter of a target that takes whole records. As in AWS Lambda, a function with a filter gets only plain JSON.
+    pub fn for_filter(pipe: &DesiredPipe) -> Self {
         Self::of(match pipe.target {
             Target::Function(_) => Decoding::None,
             _ => Decoding::Json,
         })
     }
 
-    /// For the data that a transformation returns.
-    pub(crate) fn after_transform(pipe: &DesiredPipe) -> Self {
+    /// The decoder for the data that a transformation returns.
+    pub fn after_transform(pipe: &DesiredPipe) -> Self {
         let decoding = match pipe.decode {
             Some(Decoding::None) => Decoding::None,
             _ => default_of(&pipe.target),
@@ -81,8 +79,9 @@ impl Decoder {
         }
     }
 
-    /// Appends the documents in `data`, or none with an error. A control message of `CloudWatch` Logs has none.
-    pub(crate) fn decode(self, data: Blob, documents: &mut Vec<Blob>) -> Result<(), RecordError> {
+    /// Appends the documents in `data` to `documents`. After an error, it has appended none. A control message of CloudWatch Logs
+    /// has no document.
+    pub fn decode(self, data: Blob, documents: &mut Vec<Blob>) -> Result<(), RecordError> {
         if self.decoding == Decoding::None {
             documents.push(data);
             return Ok(());
@@ -91,10 +90,12 @@ impl Decoder {
             documents.push(Blob(glue::document(&data.0)?));
             return Ok(());
         }
+
         let data = self.decompress(data.0)?;
         if self.decoding == Decoding::Json {
             return split(&data, |document| documents.push(Blob(document)));
         }
+
         let mut envelopes = Vec::new();
         split(&data, |envelope| envelopes.push(envelope))?;
         documents.extend(self.log_events(&envelopes)?);
@@ -108,6 +109,7 @@ impl Decoder {
         if self.keeps_zlib || !has_zlib_header(&data) {
             return Ok(data);
         }
+
         // Text can start like zlib, so only the checksum at its end proves it.
         let mut rest = &data[..];
         match read_decompressed(ZlibDecoder::new(&mut rest), RecordError::Zlib) {
@@ -121,8 +123,8 @@ impl Decoder {
         let mut documents = Vec::new();
         let mut bytes = 0;
         for data in envelopes {
-            let parsed = Document::parse(data.clone());
-            let parsed = parsed.map_err(|_| RecordError::NotCloudWatchLogs)?;
+            let parsed =
+                Document::parse(data.clone()).map_err(|_| RecordError::NotCloudWatchLogs)?;
             let envelope = parsed.root();
             let shared_fields = cloudwatch::shared_fields(envelope);
             for event in cloudwatch::events(envelope)? {
@@ -158,8 +160,8 @@ fn is_plain_webhook(pipe: &DesiredPipe) -> bool {
 
 /// The method is deflate, and the first two bytes are a multiple of 31. Source: RFC 1950, section 2.2.
 fn has_zlib_header(data: &[u8]) -> bool {
-    let header = data.first_chunk().map(|it| u16::from_be_bytes(*it));
-    header.is_some_and(|it| it & 0x8F00 == 0x0800 && it.is_multiple_of(31))
+    let header = data.first_chunk().map(|bytes| u16::from_be_bytes(*bytes));
+    header.is_some_and(|header| header & 0x8F00 == 0x0800 && header.is_multiple_of(31))
 }
 
 fn read_decompressed(
@@ -168,8 +170,9 @@ fn read_decompressed(
 ) -> Result<Bytes, RecordError> {
     let mut plain = Vec::new();
     let mut reader = decoder.take(DECODED_BYTES_MAX as u64 + 1);
-    let read = reader.read_to_end(&mut plain);
-    read.map_err(|error| damaged(error.to_string()))?;
+    reader
+        .read_to_end(&mut plain)
+        .map_err(|error| damaged(error.to_string()))?;
     if plain.len() > DECODED_BYTES_MAX {
         return Err(RecordError::TooLarge(DECODED_MIB_MAX));
     }

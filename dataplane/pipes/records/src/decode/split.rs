@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 
-use super::RecordError;
 use crate::json::Tape;
+use crate::record_error::RecordError;
 
-/// The documents of one user record.
+/// The most documents that one user record may have.
 pub(super) const DOCUMENTS_MAX: usize = 100_000;
 const BYTE_ORDER_MARK: [u8; 3] = [0xEF, 0xBB, 0xBF];
 
@@ -13,8 +13,10 @@ const BYTE_ORDER_MARK: [u8; 3] = [0xEF, 0xBB, 0xBF];
 pub(super) fn split(data: &Bytes, mut add: impl FnMut(Bytes)) -> Result<(), RecordError> {
     let whole = without_mark(data);
     let may_have_several = starts_object(whole) && has_boundary(whole);
-    let several = may_have_several.then(|| objects(whole).or_else(|| lines(whole)));
-    match several.flatten().filter(|parts| parts.len() > 1) {
+    let parts = may_have_several
+        .then(|| objects(whole).or_else(|| lines(whole)))
+        .flatten();
+    match parts.filter(|parts| parts.len() > 1) {
         Some(parts) if parts.len() > DOCUMENTS_MAX => {
             return Err(RecordError::TooManyDocuments(DOCUMENTS_MAX));
         }
@@ -35,7 +37,7 @@ fn without_mark(data: &[u8]) -> &[u8] {
     rest.filter(is_json).unwrap_or(data)
 }
 
-/// Whether a second object may start somewhere. Spares the usual record from being parsed here.
+/// Whether a second object may start somewhere. This cheap test avoids parsing the usual record, which has one object.
 fn has_boundary(data: &[u8]) -> bool {
     memchr::memchr_iter(b'{', data).skip(1).any(|at| {
         let before = &data[..at];
@@ -56,11 +58,13 @@ fn objects(mut rest: &[u8]) -> Option<Vec<&[u8]>> {
     Some(objects)
 }
 
-/// JSON Lines of which some are broken, so that each can fail alone. An object within a broken one is not a line.
+/// Splits JSON Lines of which some are broken, so that each line can fail alone. `None` if the lines belong to one broken value.
 fn lines(data: &[u8]) -> Option<Vec<&[u8]>> {
-    let lines = data.split(|byte| *byte == b'\n');
-    let lines = lines.filter(|line| !line.trim_ascii().is_empty());
-    let lines: Vec<_> = lines.take(DOCUMENTS_MAX + 1).collect();
+    let lines: Vec<_> = data
+        .split(|byte| *byte == b'\n')
+        .filter(|line| !line.trim_ascii().is_empty())
+        .take(DOCUMENTS_MAX + 1)
+        .collect();
     let continues = |line: &&[u8]| matches!(line.trim_ascii().last(), Some(b',' | b'[' | b':'));
     let is_one_value = lines.iter().rev().skip(1).any(continues);
     (!is_one_value && lines.iter().all(|line| line.starts_with(b"{"))).then_some(lines)

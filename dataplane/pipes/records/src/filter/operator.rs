@@ -1,4 +1,4 @@
-//! The tests of a pattern for one value: a string, a number, a boolean or null.
+//! The operators of a pattern. Each tests one value: a string, a number, a boolean or null.
 
 use std::cmp::Ordering;
 use std::net::IpAddr;
@@ -16,20 +16,32 @@ const INTEGER_MAX: f64 = 9_223_372_036_854_775_808.0;
 pub(super) enum Operator {
     /// Null or a boolean.
     Is(Kind),
-    /// These parts, with any characters between them. That is also equality, a prefix and a suffix.
+    /// The text has these parts, with any characters between them. Equality, a prefix and a suffix are special cases.
     Text(Vec<String>),
-    /// The same in lower case.
+    /// Like `Text`, but the parts and the value are compared in lower case.
     TextIgnoreCase(Vec<String>),
-    /// Each limit is compared with one of the allowed results.
-    Numeric(Vec<(&'static [Ordering], Limit)>),
-    Cidr(IpAddr, u32),
+    /// The number satisfies all comparisons.
+    Numeric(Vec<Comparison>),
+    /// The address is in the network whose prefix has this many bits.
+    Cidr {
+        network: IpAddr,
+        bits: u32,
+    },
     Exists(bool),
     AnythingBut(Vec<Operator>),
 }
 
+/// One comparison of `numeric`, such as `<= 5`.
+#[derive(Debug)]
+pub(super) struct Comparison {
+    /// How a matching number may compare with the limit.
+    allowed: &'static [Ordering],
+    limit: Limit,
+}
+
 /// A number of a pattern.
 #[derive(Debug)]
-pub(super) enum Limit {
+enum Limit {
     Exact(String),
     /// The parser of the manifest may have rounded it, so a record's number is rounded as well.
     Rounded(f64),
@@ -83,24 +95,26 @@ impl Operator {
     pub(super) fn matches(&self, value: Node<'_>) -> bool {
         match self {
             Self::Is(kind) => value.kind() == *kind,
-            Self::Text(parts) => value.text().is_some_and(|it| has_parts(&it, parts)),
+            Self::Text(parts) => value.text().is_some_and(|text| has_parts(&text, parts)),
             Self::TextIgnoreCase(parts) => {
                 let text = value.text();
-                text.is_some_and(|it| has_parts(&lower_case(&it), parts))
+                text.is_some_and(|text| has_parts(&lower_case(&text), parts))
             }
             Self::Numeric(comparisons) => {
                 value.kind() == Kind::Number
-                    && comparisons.iter().all(|(allowed, limit)| {
+                    && comparisons.iter().all(|Comparison { allowed, limit }| {
                         let order = limit.order_of(value.raw());
                         order.is_some_and(|order| allowed.contains(&order))
                     })
             }
-            Self::Cidr(network, bits) => {
+            Self::Cidr { network, bits } => {
                 let address = value.text().and_then(|text| text.parse().ok());
                 address.is_some_and(|address| is_in(address, *network, *bits))
             }
             Self::Exists(expected) => *expected,
-            Self::AnythingBut(operators) => !operators.iter().any(|it| it.matches(value)),
+            Self::AnythingBut(operators) => {
+                !operators.iter().any(|operator| operator.matches(value))
+            }
         }
     }
 
@@ -113,7 +127,7 @@ impl Limit {
     fn of(number: &serde_json::Number) -> Self {
         let is_long = |float: &f64| {
             let text = format!("{float:e}");
-            let digits = text.bytes().take_while(|it| *it != b'e');
+            let digits = text.bytes().take_while(|byte| *byte != b'e');
             number.is_f64() && digits.filter(u8::is_ascii_digit).count() > FLOAT_DIGITS
         };
         let rounded = number.as_f64().filter(is_long);
@@ -142,10 +156,12 @@ fn text<'a>(name: &str, argument: &'a Value) -> Result<&'a str, String> {
     text.ok_or_else(|| format!("{name} needs a text"))
 }
 
-/// Letter by letter, and with one sigma: otherwise the result for a letter depends on its place in the word.
+/// Converts letter by letter, and uses one form of sigma. Otherwise the result for a letter would depend on its place in the word.
 fn lower_case(text: &str) -> String {
     let letters = text.chars().flat_map(char::to_lowercase);
-    letters.map(|it| if it == 'ς' { 'σ' } else { it }).collect()
+    letters
+        .map(|letter| if letter == 'ς' { 'σ' } else { letter })
+        .collect()
 }
 
 fn affix(name: &str, text: String) -> Vec<String> {
@@ -155,7 +171,7 @@ fn affix(name: &str, text: String) -> Vec<String> {
     }
 }
 
-/// The parts between the stars.
+/// Splits a wildcard pattern into the parts between its stars.
 fn wildcard(pattern: &str) -> Result<Vec<String>, String> {
     let mut parts = Vec::new();
     let mut part = String::new();
@@ -167,7 +183,7 @@ fn wildcard(pattern: &str) -> Result<Vec<String>, String> {
             }
             '*' => parts.push(std::mem::take(&mut part)),
             '\\' => {
-                let escaped = letters.next().filter(|it| matches!(it, '*' | '\\'));
+                let escaped = letters.next().filter(|next| matches!(next, '*' | '\\'));
                 part.push(
                     escaped.ok_or(r"in a wildcard, write \\ for a backslash and \* for a star")?,
                 );
@@ -205,10 +221,7 @@ fn anything_but(argument: &Value) -> Result<Vec<Operator>, String> {
 const NOT_NULL: &str = "anything-but does not take null: match any text with {prefix: \"\"}, and any number with \
                         {numeric: [\"<\", 0]}, {numeric: [\">=\", 0]}";
 
-fn comparison(
-    operator: &str,
-    number: &serde_json::Number,
-) -> Result<(&'static [Ordering], Limit), String> {
+fn comparison(operator: &str, number: &serde_json::Number) -> Result<Comparison, String> {
     let limit = Limit::of(number);
     let allowed: &[Ordering] = match (operator, &limit) {
         ("=", Limit::Rounded(float)) if float.abs() >= INTEGER_MAX => {
@@ -223,7 +236,7 @@ fn comparison(
         (">=", _) => &[Ordering::Greater, Ordering::Equal],
         _ => return Err(NUMERIC.to_owned()),
     };
-    Ok((allowed, limit))
+    Ok(Comparison { allowed, limit })
 }
 
 const NUMERIC: &str = "numeric needs comparisons and numbers: one, or a lower and an upper limit, such as [\">\", 0, \"<=\", 5]";
@@ -250,7 +263,10 @@ fn cidr(text: &str) -> Option<Operator> {
     let address: IpAddr = address.parse().ok()?;
     let bits = bits.parse().ok()?;
     let bits_max = if address.is_ipv4() { 32 } else { 128 };
-    (bits <= bits_max).then_some(Operator::Cidr(address, bits))
+    (bits <= bits_max).then_some(Operator::Cidr {
+        network: address,
+        bits,
+    })
 }
 
 /// Whether `text` begins with the first part, ends with the last, and has the others between them.
@@ -258,9 +274,10 @@ fn has_parts(text: &str, parts: &[String]) -> bool {
     let [first, middle @ .., last] = parts else {
         return parts.first().is_some_and(|only| text == only);
     };
-    let rest = text.strip_prefix(first.as_str());
-    let rest = rest.and_then(|rest| rest.strip_suffix(last.as_str()));
-    let after = |rest, part: &String| Some(str::split_once(rest, part.as_str())?.1);
+    let rest = text
+        .strip_prefix(first.as_str())
+        .and_then(|rest| rest.strip_suffix(last.as_str()));
+    let after = |rest, part: &String| str::split_once(rest, part.as_str()).map(|(_, after)| after);
     rest.is_some_and(|rest| middle.iter().try_fold(rest, after).is_some())
 }
 

@@ -12,14 +12,14 @@ use crate::json::{Kind, Node};
 /// Matching recurses once for each level of a pattern.
 const DEPTH_MAX: usize = 128;
 
-/// What one place in a record must satisfy: all of the three parts.
+/// What one place in a record must satisfy: all operators, all fields and all alternatives.
 #[derive(Debug, Default)]
 pub(super) struct Pattern {
-    /// Of each list, one operator matches the value, or one of its elements.
+    /// From each list, one operator must match the value or one of its elements.
     operators: Vec<Vec<Operator>>,
-    /// By names without a dot.
+    /// The patterns of the nested fields. No name here has a dot.
     fields: Vec<(String, Pattern)>,
-    /// Of each list, one pattern matches.
+    /// The lists of `$or`. From each list, one pattern must match.
     alternatives: Vec<Vec<Pattern>>,
 }
 
@@ -67,26 +67,30 @@ impl Pattern {
     }
 
     fn add_alternatives(&mut self, list: &Value, depth: usize) -> Result<(), String> {
-        let list = list.as_array();
-        let list = list.filter(|it| !it.is_empty() && it.iter().all(Value::is_object));
-        let parsed = list
-            .ok_or("$or needs a list of patterns")?
-            .iter()
-            .map(|it| {
-                let mut pattern = Self::default();
-                pattern.add(it, depth).map(|()| pattern)
-            });
-        self.alternatives.push(parsed.collect::<Result<_, _>>()?);
+        let alternatives = list
+            .as_array()
+            .filter(|patterns| !patterns.is_empty() && patterns.iter().all(Value::is_object))
+            .ok_or("$or needs a list of patterns")?;
+
+        let mut parsed = Vec::with_capacity(alternatives.len());
+        for alternative in alternatives {
+            let mut pattern = Self::default();
+            pattern.add(alternative, depth)?;
+            parsed.push(pattern);
+        }
+        self.alternatives.push(parsed);
         Ok(())
     }
 
+    /// The pattern of the field `name`, which is added if it is new.
     fn field(&mut self, name: &str) -> &mut Self {
-        let index = self.fields.iter().position(|(known, _)| known == name);
-        let index = index.unwrap_or_else(|| {
+        let known = self.fields.iter().position(|(known, _)| known == name);
+        let index = known.unwrap_or_else(|| {
             self.fields.push((name.to_owned(), Self::default()));
             self.fields.len() - 1
         });
-        &mut self.fields[index].1
+        let (_, pattern) = &mut self.fields[index];
+        pattern
     }
 
     /// Whether an object with only this field matches.
@@ -96,26 +100,19 @@ impl Pattern {
     }
 
     fn matches(&self, found: &[Found<'_>]) -> bool {
-        let here = || found.iter().filter(|it| it.path.is_none());
-        let passes = |operators: &Vec<Operator>| {
-            let mut is_missing = true;
-            let passes = here().any(|it| {
-                any_item(it.value, |item| {
-                    let is_value = item.kind() != Kind::Object;
-                    is_missing &= !is_value;
-                    is_value && operators.iter().any(|it| it.matches(item))
-                })
-            });
-            passes || (is_missing && operators.iter().any(Operator::matches_missing))
-        };
-        if !self.operators.iter().all(passes) {
+        if !self
+            .operators
+            .iter()
+            .all(|operators| matches_any(operators, found))
+        {
             return false;
         }
         if self.fields.is_empty() && self.alternatives.is_empty() {
             return true;
         }
+
         // All fields must match within the same element of a list.
-        let is_list = |it: &&Found<'_>| it.path.is_none() && it.value.kind() == Kind::List;
+        let is_list = |found: &&Found<'_>| found.path.is_none() && found.value.kind() == Kind::List;
         let mut has_elements = false;
         let matches_element = found.iter().filter(is_list).any(|list| {
             any_item(list.value, |value| {
@@ -123,7 +120,11 @@ impl Pattern {
                 self.matches_fields(&[Found { path: None, value }])
             })
         });
-        let others: Vec<_> = found.iter().filter(|it| !is_list(it)).cloned().collect();
+        let others: Vec<_> = found
+            .iter()
+            .filter(|other| !is_list(other))
+            .cloned()
+            .collect();
         let is_all_seen = has_elements && others.is_empty();
         matches_element || (!is_all_seen && self.matches_fields(&others))
     }
@@ -132,8 +133,22 @@ impl Pattern {
         let mut fields = self.fields.iter();
         let mut alternatives = self.alternatives.iter();
         fields.all(|(name, pattern)| pattern.matches(&below(found, name)))
-            && alternatives.all(|list| list.iter().any(|it| it.matches_fields(found)))
+            && alternatives.all(|list| list.iter().any(|pattern| pattern.matches_fields(found)))
     }
+}
+
+/// Whether one of `operators` matches a value at this place, or accepts that the place has no value.
+fn matches_any(operators: &[Operator], found: &[Found<'_>]) -> bool {
+    let mut is_missing = true;
+    let mut values_here = found.iter().filter(|found| found.path.is_none());
+    let has_match = values_here.any(|found| {
+        any_item(found.value, |item| {
+            let is_value = item.kind() != Kind::Object;
+            is_missing &= !is_value;
+            is_value && operators.iter().any(|operator| operator.matches(item))
+        })
+    });
+    has_match || (is_missing && operators.iter().any(Operator::matches_missing))
 }
 
 /// The values at and below the field `name`.
@@ -153,7 +168,10 @@ fn below<'a>(found: &[Found<'a>], name: &str) -> Vec<Found<'a>> {
         }
         // Of fields with the same name, the last one counts, as in most parsers.
         let mut last = None;
-        for next in value.fields().filter_map(|(path, it)| step(&path, it)) {
+        for next in value
+            .fields()
+            .filter_map(|(path, field)| step(&path, field))
+        {
             match next.path {
                 Some(_) => below.push(next),
                 None => last = Some(next),

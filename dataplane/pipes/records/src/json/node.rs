@@ -1,11 +1,12 @@
-//! A value within parsed JSON.
+//! Reads the values of parsed JSON, and writes JSON strings.
 
 use std::borrow::Cow;
 
 use super::parser::{Document, Entry, Tape};
 
+/// The type of a JSON value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub enum Kind {
     Null,
     True,
     False,
@@ -15,16 +16,17 @@ pub(crate) enum Kind {
     Object,
 }
 
+/// A value in a document. It borrows the text, so it is cheap to copy.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Node<'a> {
+pub struct Node<'a> {
     text: &'a str,
-    /// The entry of this value, and those within it.
+    /// The entry of this value, followed by the entries of the values within it.
     entries: &'a [Entry],
 }
 
 impl Tape {
     /// The outermost value. `data` is what the tape was parsed from.
-    pub(crate) fn root<'a>(&'a self, data: &'a [u8]) -> Node<'a> {
+    pub fn root<'a>(&'a self, data: &'a [u8]) -> Node<'a> {
         let end = self.0[0].end as usize;
         Node {
             text: simdutf8::basic::from_utf8(&data[..end]).expect("the parser has checked it"),
@@ -35,7 +37,7 @@ impl Tape {
 
 impl Document {
     /// The outermost value.
-    pub(crate) fn root(&self) -> Node<'_> {
+    pub fn root(&self) -> Node<'_> {
         Node {
             text: &self.text,
             entries: &self.tape.0,
@@ -44,7 +46,7 @@ impl Document {
 }
 
 impl<'a> Node<'a> {
-    pub(crate) fn kind(self) -> Kind {
+    pub fn kind(self) -> Kind {
         match self.text.as_bytes()[self.entries[0].start as usize] {
             b'n' => Kind::Null,
             b't' => Kind::True,
@@ -57,13 +59,13 @@ impl<'a> Node<'a> {
     }
 
     /// The JSON text of the value, as it was written.
-    pub(crate) fn raw(self) -> &'a str {
+    pub fn raw(self) -> &'a str {
         let Entry { start, end, .. } = self.entries[0];
         &self.text[start as usize..end as usize]
     }
 
     /// The content of a string. `None` for other values, and for a string with half of a surrogate pair.
-    pub(crate) fn text(self) -> Option<Cow<'a, str>> {
+    pub fn text(self) -> Option<Cow<'a, str>> {
         let raw = self.raw();
         let content = raw.strip_prefix('"')?.strip_suffix('"')?;
         if self.entries[0].is_escaped() {
@@ -74,12 +76,12 @@ impl<'a> Node<'a> {
     }
 
     /// The elements of a list. Other values have none.
-    pub(crate) fn elements(self) -> impl Iterator<Item = Self> {
+    pub fn elements(self) -> impl Iterator<Item = Self> {
         self.children(Kind::List)
     }
 
     /// The fields of an object. Other values have none. A name with half of a surrogate pair keeps its escapes.
-    pub(crate) fn fields(self) -> impl Iterator<Item = (Cow<'a, str>, Self)> {
+    pub fn fields(self) -> impl Iterator<Item = (Cow<'a, str>, Self)> {
         let mut children = self.children(Kind::Object);
         std::iter::from_fn(move || {
             let name = children.next()?;
@@ -90,13 +92,15 @@ impl<'a> Node<'a> {
     }
 
     /// The field with exactly this name. Of several, the last one counts, as in most parsers.
-    pub(crate) fn get(self, name: &str) -> Option<Self> {
-        let found = self.fields().filter(|(field, _)| field == name).last();
-        found.map(|(_, value)| value)
+    pub fn get(self, name: &str) -> Option<Self> {
+        self.fields()
+            .filter(|(field, _)| field == name)
+            .last()
+            .map(|(_, value)| value)
     }
 
-    /// The JSON text on one line. If it has several, the white space between its values is removed.
-    pub(crate) fn line(self) -> Cow<'a, str> {
+    /// The JSON text on one line. If the text has several lines, the white space between its values is removed.
+    pub fn line(self) -> Cow<'a, str> {
         let raw = self.raw();
         if memchr::memchr2(b'\n', b'\r', raw.as_bytes()).is_none() {
             return Cow::Borrowed(raw);
@@ -111,14 +115,14 @@ impl<'a> Node<'a> {
         Cow::Owned(line.collect())
     }
 
-    pub(crate) fn line_bytes(self) -> Cow<'a, [u8]> {
+    pub fn line_bytes(self) -> Cow<'a, [u8]> {
         match self.line() {
             Cow::Borrowed(line) => Cow::Borrowed(line.as_bytes()),
             Cow::Owned(line) => Cow::Owned(line.into_bytes()),
         }
     }
 
-    pub(crate) fn write_line(self, output: &mut Vec<u8>) {
+    pub fn write_line(self, output: &mut Vec<u8>) {
         output.extend_from_slice(self.line().as_bytes());
     }
 
@@ -137,14 +141,13 @@ impl<'a> Node<'a> {
 }
 
 /// Appends a JSON string.
-pub(crate) fn write_string(text: &str, output: &mut Vec<u8>) {
+pub fn write_string(text: &str, output: &mut Vec<u8>) {
     // Without an early exit, the compiler checks many bytes at a time.
     let is_special = |byte: u8| matches!(byte, ..0x20 | b'"' | b'\\');
-    if text
+    let special_bytes = text
         .bytes()
-        .fold(0, |any, byte| any | u8::from(is_special(byte)))
-        != 0
-    {
+        .fold(0, |any, byte| any | u8::from(is_special(byte)));
+    if special_bytes != 0 {
         serde_json::to_writer(output, text).expect("a vector takes everything");
     } else {
         output.reserve(text.len() + 2);

@@ -10,17 +10,17 @@ const FLOAT_DIGITS_MAX: usize = 800;
 
 /// The value is `0.DIGITS × 10^point`.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Number<'a> {
+pub struct Number<'a> {
     text: &'a str,
     is_negative: bool,
-    /// The significant digits, from both sides of the decimal point. None for zero.
+    /// The significant digits before and after the decimal point. Both are empty for zero.
     digits: [&'a str; 2],
     point: i64,
 }
 
 impl<'a> Number<'a> {
     /// Takes the numbers of JSON, and also `+1`, `01`, `1.` and `.1`.
-    pub(crate) fn parse(text: &'a str) -> Option<Self> {
+    pub fn parse(text: &'a str) -> Option<Self> {
         let (is_negative, rest) = split_sign(text);
         let (whole, rest) = split_digits(rest);
         let (fraction, rest) = rest.strip_prefix('.').map_or(("", rest), split_digits);
@@ -31,6 +31,7 @@ impl<'a> Number<'a> {
             "" => 0,
             rest => parse_exponent(rest.strip_prefix(['e', 'E'])?)?,
         };
+
         let mut digits = [whole.trim_start_matches('0'), fraction];
         if digits[0].is_empty() {
             digits[1] = fraction.trim_start_matches('0');
@@ -41,6 +42,7 @@ impl<'a> Number<'a> {
         if digits[1].is_empty() {
             digits[0] = digits[0].trim_end_matches('0');
         }
+
         let is_zero = digits.iter().all(|part| part.is_empty());
         Some(Self {
             text,
@@ -51,14 +53,14 @@ impl<'a> Number<'a> {
     }
 
     /// The number times `10^scale`, if that is an integer.
-    pub(crate) fn scaled(self, scale: i32) -> Option<i128> {
+    pub fn scaled(self, scale: i32) -> Option<i128> {
         let length = i64::try_from(self.length()).ok()?;
         let is_integer = length == 0 || length <= self.point + i64::from(scale);
         is_integer.then(|| self.truncated(scale))?
     }
 
     /// The number times `10^scale`, without its fraction.
-    pub(crate) fn truncated(self, scale: i32) -> Option<i128> {
+    pub fn truncated(self, scale: i32) -> Option<i128> {
         let length = usize::try_from(self.point + i64::from(scale)).unwrap_or(0);
         if self.length() == 0 {
             return Some(0);
@@ -71,19 +73,19 @@ impl<'a> Number<'a> {
     }
 
     /// The number times `10^scale`, rounded half away from zero as in SQL.
-    pub(crate) fn rounded(self, scale: i32) -> Option<i128> {
+    pub fn rounded(self, scale: i32) -> Option<i128> {
         let first_lost = usize::try_from(self.point + i64::from(scale)).ok();
         let is_up = first_lost.and_then(|at| self.digits().nth(at)) >= Some(b'5');
         let step = i128::from(is_up) * if self.is_negative { -1 } else { 1 };
         self.truncated(scale)?.checked_add(step)
     }
 
-    pub(crate) fn to_i64(self) -> Option<i64> {
+    pub fn to_i64(self) -> Option<i64> {
         self.scaled(0)?.try_into().ok()
     }
 
     /// The double that this text stands for. `None` if a double loses digits of it.
-    pub(crate) fn to_f64(self) -> Option<f64> {
+    pub fn to_f64(self) -> Option<f64> {
         // Programs print a double with up to 17 digits, and do not agree on the last one.
         let is_short = self.length() <= 15 || self.length() <= 17 && self.point <= 12;
         let value: f64 = self.text.parse().ok()?;
@@ -91,8 +93,8 @@ impl<'a> Number<'a> {
             .then_some(value)
     }
 
-    /// The same for a float. A double that a program has printed becomes the nearest float, if that keeps two decimal places.
-    pub(crate) fn to_f32(self) -> Option<f32> {
+    /// The float that this text stands for. A printed double becomes the nearest float, if that keeps two decimal places.
+    pub fn to_f32(self) -> Option<f32> {
         let is_short = self.length() <= 6 || self.length() <= 17 && self.point <= 5;
         let value: f32 = self.text.parse().ok()?;
         (self.length() == 0 || is_short && value.is_normal() || self.is_text_of(&value))
@@ -101,7 +103,8 @@ impl<'a> Number<'a> {
 
     /// Whether `value` prints as this number: in its shortest form, or with as many digits.
     fn is_text_of<F: LowerExp>(self, value: &F) -> bool {
-        let is_same = |text: &str| Number::parse(text).is_some_and(|it| it.compare(self).is_eq());
+        let is_same =
+            |text: &str| Number::parse(text).is_some_and(|printed| printed.compare(self).is_eq());
         let precision = self.length().clamp(1, FLOAT_DIGITS_MAX) - 1;
         is_same(&format!("{value:e}")) || is_same(&format!("{value:.precision$e}"))
     }
@@ -115,8 +118,9 @@ impl<'a> Number<'a> {
     }
 
     fn compare(self, other: Number<'_>) -> Ordering {
-        let size = (self.length() > 0, self.point).cmp(&(other.length() > 0, other.point));
-        let size = size.then_with(|| self.digits().cmp(other.digits()));
+        let size = (self.length() > 0, self.point)
+            .cmp(&(other.length() > 0, other.point))
+            .then_with(|| self.digits().cmp(other.digits()));
         match (self.is_negative, other.is_negative) {
             (false, false) => size,
             (true, true) => size.reverse(),

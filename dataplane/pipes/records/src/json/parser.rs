@@ -33,18 +33,18 @@ impl Entry {
 
 /// The entries of one value, in the order of the text.
 #[derive(Clone, Debug)]
-pub(crate) struct Tape(pub(super) Arc<[Entry]>);
+pub struct Tape(pub(super) Arc<[Entry]>);
 
 /// One value together with its text, which is known to be UTF-8.
 #[derive(Clone, Debug)]
-pub(crate) struct Document {
+pub struct Document {
     pub(super) text: Text,
     pub(super) tape: Tape,
 }
 
 /// Why data is not JSON.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum JsonError {
+pub enum JsonError {
     #[error("it is not UTF-8")]
     Encoding,
     #[error("it is not valid JSON at byte {0}")]
@@ -53,7 +53,7 @@ pub(crate) enum JsonError {
 
 impl Tape {
     /// Parses data that is exactly one value.
-    pub(crate) fn parse(data: &[u8]) -> Result<Self, JsonError> {
+    pub fn parse(data: &[u8]) -> Result<Self, JsonError> {
         let (tape, length) = Self::parse_first(data)?;
         if length < data.len() {
             return Err(JsonError::Syntax(length));
@@ -62,13 +62,13 @@ impl Tape {
     }
 
     /// Parses the first value. Also returns its length, with the white space around it.
-    pub(crate) fn parse_first(data: &[u8]) -> Result<(Self, usize), JsonError> {
+    pub fn parse_first(data: &[u8]) -> Result<(Self, usize), JsonError> {
         let (tape, length) = Self::scan(data)?;
         simdutf8::basic::from_utf8(&data[..length]).map_err(|_| JsonError::Encoding)?;
         Ok((tape, length))
     }
 
-    /// The same without the check of UTF-8.
+    /// Parses the first value like [`Self::parse_first`], but does not check that it is UTF-8.
     fn scan(data: &[u8]) -> Result<(Self, usize), JsonError> {
         let mut parser = Parser {
             data: &data[..data.len().min(BYTES_MAX)],
@@ -83,7 +83,7 @@ impl Tape {
 
 impl Document {
     /// Parses data that is exactly one value, and shares its memory.
-    pub(crate) fn parse(data: Bytes) -> Result<Self, JsonError> {
+    pub fn parse(data: Bytes) -> Result<Self, JsonError> {
         let (tape, length) = Tape::scan(&data)?;
         if length < data.len() {
             return Err(JsonError::Syntax(length));
@@ -92,8 +92,8 @@ impl Document {
         Ok(Self { text, tape })
     }
 
-    /// Without the text.
-    pub(crate) fn memory_bytes(&self) -> usize {
+    /// The memory of the structure, without that of the text.
+    pub fn memory_bytes(&self) -> usize {
         size_of_val(&*self.tape.0)
     }
 }
@@ -225,8 +225,10 @@ impl Parser<'_> {
     }
 
     fn digits(&mut self) -> Option<()> {
-        let rest = self.data[self.at..].iter();
-        let count = rest.take_while(|byte| byte.is_ascii_digit()).count();
+        let count = self.data[self.at..]
+            .iter()
+            .take_while(|byte| byte.is_ascii_digit())
+            .count();
         self.at += count;
         (count > 0).then_some(())
     }

@@ -10,21 +10,19 @@ use jiff::civil::DateTime;
 use super::source::Notation;
 use super::time::{self, EPOCH};
 use super::{Column, Columns, DataType, Found, Value};
-use crate::batch::UserRecord;
-use crate::decode::RecordError;
 use crate::json::{Kind, Node, Number};
+use crate::record::UserRecord;
+use crate::record_error::RecordError;
 
-/// The characters of a value in the reason of a rejection.
-const QUOTED_MAX: usize = 60;
-/// Of an array of PostgreSQL.
+/// The most dimensions of an array in PostgreSQL.
 const DIMENSIONS_MAX: usize = 6;
 
-/// Who reads the values. A database knows more spellings, so it judges the text that is not understood here.
+/// Who reads the values. A database knows more spellings, so text that is not understood here is passed on to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Reader {
     File,
     Postgres,
-    /// Judges times only, because a row that it rejects is expensive to find.
+    /// Redshift gets few unknown spellings, such as those of times, because a row that it rejects is expensive to find.
     Redshift,
 }
 
@@ -49,10 +47,14 @@ impl<'a> Converter<'a> {
         let mut guess = 0;
         for (name, node) in object.fields() {
             match columns.exact(&name, guess) {
-                Some(index) => (nodes[index], guess) = (Some(node), index + 1),
+                Some(index) => {
+                    nodes[index] = Some(node);
+                    guess = index + 1;
+                }
                 None => others.push((name, node)),
             }
         }
+
         for (name, node) in others {
             match columns.ignoring_case(&name).filter(|_| self.ignores_case) {
                 Some(index) if nodes[index].is_none() => nodes[index] = Some(node),
@@ -69,7 +71,7 @@ impl<'a> Converter<'a> {
         notation: Notation,
     ) -> Result<Value<'a>, RecordError> {
         let kind = &column.kind;
-        let error = |value: &str| misfit(&column.name, value, kind);
+        let error = |value: &str| RecordError::misfit(&column.name, value, kind);
         let value = match found {
             Found::Nothing => Value::Missing,
             Found::Node(node) => self.node(column, node, notation)?,
@@ -81,6 +83,7 @@ impl<'a> Converter<'a> {
                 .ok_or_else(|| error("the arrival time"))?,
             Found::Data(record) => self.data(column, record)?,
         };
+
         if column.is_required && value.is_null() {
             let column = column.name.clone();
             return Err(RecordError::Required { column });
@@ -100,7 +103,7 @@ impl<'a> Converter<'a> {
             // A unit says that the value is a time, also in a column of another type.
             (DataType::Json | DataType::Text, _) if notation.unit.is_some() => {
                 let parsed = time::scalar(node).and_then(|text| time::parse(&text, notation.unit));
-                let error = || misfit(&column.name, node.raw(), &DataType::Timestamp);
+                let error = || RecordError::misfit(&column.name, node.raw(), &DataType::Timestamp);
                 self.time(kind, parsed.ok_or_else(error)?.time)
             }
             (DataType::Json, _) => Some(Value::Json(node)),
@@ -119,9 +122,10 @@ impl<'a> Converter<'a> {
             (DataType::Binary | DataType::Fixed(_), _) => None,
             _ => parse(kind, Cow::Borrowed(node.raw()), notation),
         };
-        value.ok_or_else(|| misfit(&column.name, node.raw(), kind))
+        value.ok_or_else(|| RecordError::misfit(&column.name, node.raw(), kind))
     }
 
+    /// Converts a list, a map or a struct. An array of PostgreSQL may still have `dimensions` levels.
     fn nested(
         &mut self,
         column: &'a Column,
@@ -144,24 +148,32 @@ impl<'a> Converter<'a> {
             DataType::Map(entry) => {
                 // Readers reject a file with a repeated key. The last value counts, as for a column.
                 let last: HashMap<_, _> = node.fields().map(|(key, _)| key).zip(0..).collect();
-                let entries = node.fields().zip(0_usize..);
-                let entries = entries.filter(|((key, _), index)| last.get(key) == Some(index));
-                let entries = entries.map(|((key, value), _)| {
-                    let key = self.convert(&entry[0], Found::Text(key), Notation::default())?;
-                    Ok([key, self.convert(&entry[1], Found::Node(value), notation)?])
-                });
+                let entries = node
+                    .fields()
+                    .zip(0_usize..)
+                    .filter(|((key, _), index)| last.get(key) == Some(index))
+                    .map(|((key, value), _)| {
+                        let key = self.convert(&entry[0], Found::Text(key), Notation::default())?;
+                        Ok([key, self.convert(&entry[1], Found::Node(value), notation)?])
+                    });
                 entries.collect::<Result<_, _>>().map(Value::Map)
             }
             DataType::Struct(columns) => {
                 let nodes = self.match_fields(columns, node);
-                let values = columns.list().iter().zip(nodes).map(|(column, node)| {
-                    self.convert(column, node.map_or(Found::Nothing, Found::Node), notation)
-                });
-                let values = values.collect::<Result<_, _>>();
+                let values = columns
+                    .list()
+                    .iter()
+                    .zip(nodes)
+                    .map(|(column, node)| {
+                        self.convert(column, node.map_or(Found::Nothing, Found::Node), notation)
+                    })
+                    .collect::<Result<_, _>>();
                 values.map(|values| Value::Struct(columns.list(), values))
             }
-            kind => return Err(misfit(&column.name, node.raw(), kind)),
+            kind => return Err(RecordError::misfit(&column.name, node.raw(), kind)),
         };
+
+        // Unmapped fields and errors name their whole path.
         for name in &mut self.unmapped[before..] {
             *name = format!("{}.{name}", column.name).into();
         }
@@ -175,6 +187,7 @@ impl<'a> Converter<'a> {
         })
     }
 
+    /// Converts a text. `None` if it does not fit the type.
     fn text(&self, kind: &DataType, text: Cow<'a, str>, notation: Notation) -> Option<Value<'a>> {
         // A number that does not fit never goes to the database, which would round it.
         let is_number = || Number::parse(text.trim()).is_some();
@@ -182,7 +195,8 @@ impl<'a> Converter<'a> {
             (Reader::File, _) => false,
             // Without an offset, the time zone of the session applies.
             (_, DataType::Timestamp) => {
-                !is_number() && time::parse(&text, notation.unit).is_none_or(|it| !it.has_offset)
+                !is_number()
+                    && time::parse(&text, notation.unit).is_none_or(|parsed| !parsed.has_offset)
             }
             (_, DataType::LocalTimestamp) => match time::parse(&text, notation.unit) {
                 Some(parsed) => !is_number() && !parsed.has_offset,
@@ -197,6 +211,7 @@ impl<'a> Converter<'a> {
             (_, DataType::VarChar(_) | DataType::VarBytes(_)) | (Reader::Redshift, _) => false,
             (Reader::Postgres, _) => !is_number(),
         };
+
         if is_for_database {
             return Some(Value::Text(text));
         }
@@ -227,6 +242,7 @@ impl<'a> Converter<'a> {
         }
     }
 
+    /// Converts the whole data of a record, for a column with `metadata: Data`.
     fn data(
         &mut self,
         column: &'a Column,
@@ -244,7 +260,7 @@ impl<'a> Converter<'a> {
             )),
             (_, node) => return self.node(column, node?, Notation::default()),
         };
-        value.ok_or_else(|| misfit(&column.name, "the record", &column.kind))
+        value.ok_or_else(|| RecordError::misfit(&column.name, "the record", &column.kind))
     }
 }
 
@@ -274,11 +290,11 @@ fn parse<'a>(kind: &DataType, text: Cow<'a, str>, notation: Notation) -> Option<
         DataType::Int => Value::Integer(i32::try_from(integer()?).ok()?.into()),
         DataType::BigInt => Value::Integer(integer()?),
         DataType::Float if notation.rounds => {
-            let value = text.parse().ok().filter(|it: &f32| it.is_finite());
+            let value = text.parse().ok().filter(|value: &f32| value.is_finite());
             Value::Float(value.or_else(not_finite)?)
         }
         DataType::Double if notation.rounds => {
-            let value = text.parse().ok().filter(|it: &f64| it.is_finite());
+            let value = text.parse().ok().filter(|value: &f64| value.is_finite());
             Value::Double(value.or_else(|| not_finite().map(f64::from))?)
         }
         DataType::Float => Value::Float(number().and_then(Number::to_f32).or_else(not_finite)?),
@@ -315,7 +331,7 @@ fn parse<'a>(kind: &DataType, text: Cow<'a, str>, notation: Notation) -> Option<
     })
 }
 
-/// `None` also for text that is both Base64 and hexadecimal, because a guess could change the bytes.
+/// Decodes binary data. Also returns `None` for text that is both Base64 and hexadecimal, because a guess could change the bytes.
 fn bytes(text: &str, length: Option<usize>, notation: Notation) -> Option<Vec<u8>> {
     let fits = |bytes: &Vec<u8>| length.is_none_or(|length| bytes.len() == length);
     let base64 = STANDARD.decode_to_vec(text).ok().filter(fits);
@@ -328,17 +344,5 @@ fn bytes(text: &str, length: Option<usize>, notation: Notation) -> Option<Vec<u8
         (Some(BinaryEncoding::Base64), bytes, _) | (Some(BinaryEncoding::Hex), _, bytes) => bytes,
         (None, Some(_), Some(_)) if !text.is_empty() => None,
         (None, base64, hex) => base64.or(hex),
-    }
-}
-
-pub(crate) fn misfit(column: &str, value: &str, expected: &impl ToString) -> RecordError {
-    let mut quoted: String = value.chars().take(QUOTED_MAX).collect();
-    if quoted.len() < value.len() {
-        quoted.push('…');
-    }
-    RecordError::Misfit {
-        column: column.chars().take(QUOTED_MAX).collect(),
-        value: quoted,
-        expected: expected.to_string(),
     }
 }

@@ -3,13 +3,14 @@
 use std::collections::HashMap;
 use std::fmt;
 
-/// The digits that 128 bits hold.
+/// The most decimal digits that 128 bits hold.
 const PRECISION_MAX: u8 = 38;
-/// Lists, maps and structs within each other, in a manifest.
+/// How deeply a manifest may nest lists, maps and structs.
 const DEPTH_MAX: usize = 16;
 
+/// The type of a column.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) enum DataType {
+pub enum DataType {
     Boolean,
     SmallInt,
     Int,
@@ -26,41 +27,41 @@ pub(crate) enum DataType {
     /// Text of at most this many bytes.
     VarBytes(usize),
     Binary,
-    /// This many bytes. A UUID has 16.
+    /// Exactly this many bytes. A UUID has 16.
     Fixed(usize),
     Date,
     Time,
     Timestamp,
     /// A database's timestamp without a time zone. It gets times in UTC.
     LocalTimestamp,
-    /// In 64 bits, so between the years 1677 and 2262.
+    /// Nanoseconds in 64 bits, so a time between the years 1677 and 2262.
     TimestampNanos,
-    /// Any value as it is. Also a type that only the database knows.
+    /// Any value, unchanged. Also stands for a type that only the database knows.
     Json,
     List(Box<Column>),
-    /// The key and the value.
+    /// The columns of the key and of the value.
     Map(Box<[Column; 2]>),
     Struct(Columns),
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Column {
-    pub(crate) name: String,
-    pub(crate) kind: DataType,
+pub struct Column {
+    pub name: String,
+    pub kind: DataType,
     /// Whether a document without a value for it is rejected.
-    pub(crate) is_required: bool,
+    pub is_required: bool,
 }
 
 /// The columns of a table or a struct.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Columns {
+pub struct Columns {
     list: Vec<Column>,
     by_name: HashMap<String, usize>,
     by_lowercase_name: HashMap<String, usize>,
 }
 
 impl Column {
-    pub(crate) fn optional(name: &str, kind: DataType) -> Self {
+    pub fn optional(name: &str, kind: DataType) -> Self {
         Self {
             name: name.to_owned(),
             kind,
@@ -70,40 +71,46 @@ impl Column {
 }
 
 impl Columns {
-    pub(crate) fn new(list: Vec<Column>) -> Self {
-        let names = || list.iter().map(|it| &it.name).enumerate().rev();
+    pub fn new(list: Vec<Column>) -> Self {
+        let names = || list.iter().map(|column| &column.name).enumerate().rev();
         Self {
             by_name: names().map(|(at, name)| (name.clone(), at)).collect(),
-            by_lowercase_name: names().map(|(at, it)| (it.to_lowercase(), at)).collect(),
+            by_lowercase_name: names()
+                .map(|(at, name)| (name.to_lowercase(), at))
+                .collect(),
             list,
         }
     }
 
-    pub(crate) fn list(&self) -> &[Column] {
+    pub fn list(&self) -> &[Column] {
         &self.list
     }
 
     /// The column with exactly this name. Fields tend to come in the order of the columns, so `guess` is tried first.
     pub(super) fn exact(&self, name: &str, guess: usize) -> Option<usize> {
-        let is_guessed = self.list.get(guess).is_some_and(|it| it.name == name);
+        let is_guessed = self
+            .list
+            .get(guess)
+            .is_some_and(|column| column.name == name);
         let found = is_guessed.then_some(guess);
         found.or_else(|| self.by_name.get(name).copied())
     }
 
-    pub(crate) fn ignoring_case(&self, name: &str) -> Option<usize> {
+    pub fn ignoring_case(&self, name: &str) -> Option<usize> {
         self.by_lowercase_name.get(&name.to_lowercase()).copied()
     }
 }
 
 impl DataType {
-    /// A type of a manifest, such as `list<struct<sku:string,price:decimal(10,2)>>`.
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    /// Parses a type of a manifest, such as `list<struct<sku:string,price:decimal(10,2)>>`.
+    pub fn parse(text: &str) -> Option<Self> {
         Self::parse_nested(text, DEPTH_MAX)
     }
 
     fn parse_nested(text: &str, depth_left: usize) -> Option<Self> {
         let text = text.trim();
-        let Some((name, inner)) = text.strip_suffix('>').and_then(|it| it.split_once('<')) else {
+        let Some((name, inner)) = text.strip_suffix('>').and_then(|rest| rest.split_once('<'))
+        else {
             return Some(match text {
                 "boolean" => Self::Boolean,
                 "int" => Self::Int,
@@ -140,8 +147,8 @@ impl DataType {
         }
     }
 
-    /// A type as `format_type` of PostgreSQL and Redshift prints it.
-    pub(crate) fn of_sql(text: &str) -> Self {
+    /// Parses a type as `format_type` of PostgreSQL and Redshift prints it.
+    pub fn of_sql(text: &str) -> Self {
         let length = || {
             let length = arguments(text, "character varying");
             length.or(arguments(text, "character"))?.parse().ok()
@@ -164,7 +171,8 @@ impl DataType {
             _ if text.starts_with("timestamp") && is_local => Self::LocalTimestamp,
             _ if text.starts_with("timestamp") && text.ends_with(" time zone") => Self::Timestamp,
             _ if text.starts_with("time") && is_local => Self::Time,
-            _ => (arguments(text, "numeric").and_then(decimal))
+            _ => arguments(text, "numeric")
+                .and_then(decimal)
                 .or_else(|| length().map(Self::VarChar))
                 .unwrap_or(Self::Json),
         }
@@ -195,7 +203,7 @@ fn split_arguments(text: &str) -> Vec<&str> {
     text.split(is_separator).collect()
 }
 
-/// The values of the type, for the reason of a rejection.
+/// Describes the values of the type, for the reason of a rejection.
 impl fmt::Display for DataType {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

@@ -9,17 +9,17 @@ use super::convert::{Converter, Reader};
 use super::source::Notation;
 use super::value::write_object;
 use super::{Column, Columns, Found, Source, Value};
-use crate::batch::UserRecord;
-use crate::decode::RecordError;
+use crate::record::UserRecord;
+use crate::record_error::RecordError;
 
 static IDS: AtomicU64 = AtomicU64::new(0);
 
-/// The columns of a table, with `spec.mapping`.
+/// Turns documents into rows, by the columns of a table and `spec.mapping`.
 #[derive(Debug)]
-pub(crate) struct Mapper {
+pub struct Mapper {
     id: u64,
     columns: Columns,
-    /// For each column. Without a source, it takes the field with its name.
+    /// One entry for each column. A column without a source takes the field with its name.
     sources: Vec<Option<Source>>,
     /// Whether a column has the whole record, so that no field is lost.
     keeps_data: bool,
@@ -30,42 +30,36 @@ pub(crate) struct Mapper {
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("mapping names the column {0}, which does not exist: add the column, or correct the name")]
-pub(crate) struct MappingError(String);
+pub struct MappingError(String);
 
 /// A document as a row of a table.
 #[derive(Debug)]
-pub(crate) struct Row<'a> {
-    /// One for each column.
-    pub(crate) values: Vec<Value<'a>>,
+pub struct Row<'a> {
+    /// One value for each column.
+    pub values: Vec<Value<'a>>,
     /// The fields that no column takes.
-    pub(crate) unmapped: Vec<Cow<'a, str>>,
+    pub unmapped: Vec<Cow<'a, str>>,
 }
 
 impl Row<'_> {
     /// Appends a JSON object with the names of the columns, without the missing values.
-    pub(crate) fn write_json(&self, columns: &[Column], output: &mut Vec<u8>) {
+    pub fn write_json(&self, columns: &[Column], output: &mut Vec<u8>) {
         write_object(columns, &self.values, output);
     }
 }
 
 impl Mapper {
-    /// Each value gets the type of its column.
-    pub(crate) fn for_files(columns: Vec<Column>, mapping: &Mapping) -> Result<Self, MappingError> {
+    /// A mapper that converts each value to the type of its column.
+    pub fn for_files(columns: Vec<Column>, mapping: &Mapping) -> Result<Self, MappingError> {
         Self::new(columns, mapping, Reader::File)
     }
 
-    /// Text that is not understood here, such as `infinity`, is left to PostgreSQL.
-    pub(crate) fn for_database(
-        columns: Vec<Column>,
-        mapping: &Mapping,
-    ) -> Result<Self, MappingError> {
+    /// A mapper for PostgreSQL. Text that is not understood here, such as `infinity`, is left to the database.
+    pub fn for_database(columns: Vec<Column>, mapping: &Mapping) -> Result<Self, MappingError> {
         Self::new(columns, mapping, Reader::Postgres)
     }
 
-    pub(crate) fn for_redshift(
-        columns: Vec<Column>,
-        mapping: &Mapping,
-    ) -> Result<Self, MappingError> {
+    pub fn for_redshift(columns: Vec<Column>, mapping: &Mapping) -> Result<Self, MappingError> {
         Self::new(columns, mapping, Reader::Redshift)
     }
 
@@ -75,10 +69,11 @@ impl Mapper {
         for (name, source) in mapping {
             let index = columns
                 .exact(name, 0)
-                .or_else(|| columns.ignoring_case(name));
-            let index = index.ok_or_else(|| MappingError(name.clone()))?;
+                .or_else(|| columns.ignoring_case(name))
+                .ok_or_else(|| MappingError(name.clone()))?;
             sources[index] = Some(Source::new(name, source));
         }
+
         Ok(Self {
             id: IDS.fetch_add(1, Ordering::Relaxed),
             keeps_data: sources.contains(&Some(Source::Metadata(Metadata::Data))),
@@ -89,26 +84,27 @@ impl Mapper {
         })
     }
 
-    /// For documents that a JSON Schema has checked. A name in another case was not checked, so no column takes it. Binary data
-    /// is in Base64.
-    pub(crate) fn after_json_schema(self) -> Self {
+    /// Adapts the mapper to documents that a JSON Schema has checked. A name in another case was not checked, so no column takes it.
+    /// Binary data is in Base64.
+    #[must_use]
+    pub fn after_json_schema(self) -> Self {
         Self {
             follows_schema: true,
             ..self
         }
     }
 
-    /// Unique in the process.
-    pub(crate) fn id(&self) -> u64 {
+    /// An ID that no other mapper in the process has.
+    pub fn id(&self) -> u64 {
         self.id
     }
 
-    pub(crate) fn columns(&self) -> &[Column] {
+    pub fn columns(&self) -> &[Column] {
         self.columns.list()
     }
 
-    /// Rejects a document of which nothing would arrive.
-    pub(crate) fn row<'a>(&'a self, record: &'a UserRecord) -> Result<Row<'a>, RecordError> {
+    /// Turns a document into a row. Rejects a document of which no field would reach the table.
+    pub fn row<'a>(&'a self, record: &'a UserRecord) -> Result<Row<'a>, RecordError> {
         let row = self.any_row(record)?;
         let has_field = row.values.iter().zip(&self.sources).any(|(value, source)| {
             !matches!(value, Value::Missing) && !matches!(source, Some(Source::Metadata(_)))
@@ -119,8 +115,8 @@ impl Mapper {
         Ok(row)
     }
 
-    /// The same, but the row may be empty.
-    pub(crate) fn any_row<'a>(&'a self, record: &'a UserRecord) -> Result<Row<'a>, RecordError> {
+    /// Like [`Self::row`], but the row may be empty.
+    pub fn any_row<'a>(&'a self, record: &'a UserRecord) -> Result<Row<'a>, RecordError> {
         let root = match record.object() {
             Err(_) if self.keeps_data => None,
             root => Some(root?),
@@ -134,6 +130,7 @@ impl Mapper {
             encoding: self.follows_schema.then_some(BinaryEncoding::Base64),
             ..Notation::default()
         };
+
         let nodes = root.map(|root| converter.match_fields(&self.columns, root));
         let mut values = Vec::with_capacity(self.sources.len());
         for (index, (column, source)) in self.columns().iter().zip(&self.sources).enumerate() {
@@ -149,6 +146,7 @@ impl Mapper {
             let notation = source.as_ref().map_or(plain, Source::notation);
             values.push(converter.convert(column, found, notation)?);
         }
+
         let mut unmapped = converter.unmapped;
         unmapped.retain(|name| !self.keeps_data && !self.has_path_through(name));
         Ok(Row { values, unmapped })

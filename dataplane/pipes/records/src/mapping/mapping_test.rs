@@ -3,7 +3,7 @@ use anabranch_fuzz::fuzz;
 use serde_json::json;
 
 use super::*;
-use crate::batch::UserRecord;
+use crate::record::UserRecord;
 
 fn columns(types: &str) -> Vec<Column> {
     match DataType::parse(&format!("struct<{types}>")) {

@@ -1,4 +1,4 @@
-//! Finds a nested field.
+//! Finds a nested field by its path.
 
 use std::fmt;
 
@@ -6,15 +6,15 @@ use crate::json::{Kind, Node};
 
 /// Names and list indexes with dots between them, such as `items.0.price`. A name that contains dots is found too.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct FieldPath(String);
+pub struct FieldPath(String);
 
 impl FieldPath {
-    pub(crate) fn new(path: &str) -> Self {
+    pub fn new(path: &str) -> Self {
         Self(path.to_owned())
     }
 
-    /// A field with exactly the name goes before one that differs in case.
-    pub(crate) fn find<'a>(&self, root: Node<'a>) -> Option<Node<'a>> {
+    /// Finds the field. A field with exactly the name takes precedence over one that differs in case.
+    pub fn find<'a>(&self, root: Node<'a>) -> Option<Node<'a>> {
         find(root, &self.0)
     }
 

@@ -6,27 +6,28 @@ use anabranch_crds::pipe::{BinaryEncoding, ColumnSource, EpochUnit, Metadata};
 use jiff::civil::DateTime;
 
 use super::{FieldPath, time};
-use crate::batch::UserRecord;
 use crate::json::Node;
+use crate::record::UserRecord;
 
+/// Where a column takes its value from: a field of the document, or the metadata of the record.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Source {
+pub enum Source {
     Field(FieldPath, Notation),
     Metadata(Metadata),
 }
 
 /// How a field writes its values, where the manifest says so.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Notation {
-    pub(crate) unit: Option<EpochUnit>,
-    pub(crate) encoding: Option<BinaryEncoding>,
+pub struct Notation {
+    pub unit: Option<EpochUnit>,
+    pub encoding: Option<BinaryEncoding>,
     /// Whether the column may lose digits, or the time of day.
-    pub(crate) rounds: bool,
+    pub rounds: bool,
 }
 
-/// A value that has no type of a column yet.
+/// A value that is not yet converted to the type of its column.
 #[derive(Clone, Debug)]
-pub(crate) enum Found<'a> {
+pub enum Found<'a> {
     Nothing,
     Node(Node<'a>),
     Text(Cow<'a, str>),
@@ -35,7 +36,7 @@ pub(crate) enum Found<'a> {
 }
 
 impl Source {
-    pub(crate) fn new(column: &str, source: &ColumnSource) -> Self {
+    pub fn new(column: &str, source: &ColumnSource) -> Self {
         let path = FieldPath::new(source.field.as_deref().unwrap_or(column));
         let notation = Notation {
             unit: source.epoch_unit,
@@ -46,8 +47,8 @@ impl Source {
         source.metadata.map_or(field, Self::Metadata)
     }
 
-    /// `root` is the JSON of the document.
-    pub(crate) fn find<'a>(&self, record: &'a UserRecord, root: Option<Node<'a>>) -> Found<'a> {
+    /// Finds the value in a record. `root` is the parsed document, if the record has one.
+    pub fn find<'a>(&self, record: &'a UserRecord, root: Option<Node<'a>>) -> Found<'a> {
         let text = |text: &'a str| Found::Text(text.into());
         let found = match self {
             Self::Field(path, _) => root.and_then(|root| path.find(root)).map(Found::Node),
@@ -59,14 +60,14 @@ impl Source {
             Self::Metadata(Metadata::ShardId) => Some(text(&record.shard)),
             Self::Metadata(Metadata::ArrivalTime) => {
                 let arrival = record.approximate_arrival_timestamp;
-                arrival.and_then(|it| time::of_millis(it.as_millis()).map(Found::Time))
+                arrival.and_then(|arrival| time::of_millis(arrival.as_millis()).map(Found::Time))
             }
             Self::Metadata(Metadata::Data) => Some(Found::Data(record)),
         };
         found.unwrap_or(Found::Nothing)
     }
 
-    pub(crate) fn notation(&self) -> Notation {
+    pub fn notation(&self) -> Notation {
         match self {
             Self::Field(_, notation) => *notation,
             Self::Metadata(_) => Notation::default(),

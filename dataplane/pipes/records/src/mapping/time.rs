@@ -10,13 +10,12 @@ use jiff::fmt::strtime;
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::Offset;
 
-use super::convert::misfit;
 use super::{DataType, FieldPath};
-use crate::batch::UserRecord;
-use crate::decode::RecordError;
 use crate::json::{Kind, Node, Number};
+use crate::record::UserRecord;
+use crate::record_error::RecordError;
 
-pub(crate) const EPOCH: DateTime = date(1970, 1, 1).at(0, 0, 0, 0);
+pub const EPOCH: DateTime = date(1970, 1, 1).at(0, 0, 0, 0);
 /// From 1980 to 2286, in seconds. Within these years, the size of an epoch number tells its unit.
 const UNAMBIGUOUS: Range<i128> = 315_532_800..10_000_000_000;
 /// Smaller numbers in a date column count days, as in Avro and Debezium.
@@ -38,7 +37,7 @@ pub(super) struct Parsed {
 }
 
 /// The time in a field, or without a path the time of arrival. `None` if the field is missing or null.
-pub(crate) fn event_time(
+pub fn event_time(
     record: &UserRecord,
     path: Option<&FieldPath>,
     unit: Option<EpochUnit>,
@@ -54,7 +53,7 @@ pub(crate) fn event_time(
         return Ok(None);
     };
     let time = scalar(node).and_then(|text| parse(&text, unit));
-    let error = || misfit(&path.to_string(), node.raw(), &DataType::Timestamp);
+    let error = || RecordError::misfit(&path.to_string(), node.raw(), &DataType::Timestamp);
     time.map(|parsed| Some(parsed.time)).ok_or_else(error)
 }
 
@@ -78,7 +77,7 @@ pub(super) fn parse(text: &str, unit: Option<EpochUnit>) -> Option<Parsed> {
             time,
             has_offset: true,
         }),
-        None => (parse_iso(text))
+        None => parse_iso(text)
             .or_else(|| parse_iso(&normalize(text)?))
             .or_else(|| parse_with_month_name(text)),
     }
@@ -92,7 +91,9 @@ pub(super) fn parse_date(text: &str, unit: Option<EpochUnit>) -> Option<Date> {
     }
     // Midnight in any time zone is that day.
     let local = Pieces::parse(text).ok().filter(|_| unit.is_none());
-    if let Some(local) = local.filter(|it| it.time().is_none_or(|it| it == Time::midnight())) {
+    let is_midnight =
+        |pieces: &Pieces<'_>| pieces.time().is_none_or(|time| time == Time::midnight());
+    if let Some(local) = local.filter(is_midnight) {
         return Some(local.date());
     }
     let time = parse(text, unit)?.time;
@@ -107,7 +108,10 @@ pub(super) fn may_have_zone(text: &str) -> bool {
     let mut words = text.split(|letter: char| !letter.is_ascii_alphabetic());
     let is_neutral = |word: &str| {
         let start = &word[..word.len().min(3)];
-        word.is_empty() || (NEUTRAL_WORDS.iter()).any(|it| it.eq_ignore_ascii_case(start))
+        word.is_empty()
+            || NEUTRAL_WORDS
+                .iter()
+                .any(|word| word.eq_ignore_ascii_case(start))
     };
     after_hour.contains(['+', '-']) || !words.all(is_neutral)
 }
@@ -120,7 +124,8 @@ pub(super) fn has_time_of_day(text: &str) -> bool {
 
 /// Whether the text is a count of days, if it is a number.
 pub(super) fn is_day_count(text: &str) -> bool {
-    (text.parse::<i64>()).is_ok_and(|days| days.unsigned_abs() < DAYS_MAX)
+    text.parse::<i64>()
+        .is_ok_and(|days| days.unsigned_abs() < DAYS_MAX)
 }
 
 /// A number counts microseconds since midnight, unless it has another unit.
@@ -168,8 +173,9 @@ fn parse_iso(text: &str) -> Option<Parsed> {
 
 fn parse_with_month_name(text: &str) -> Option<Parsed> {
     let text = text.replace(" GMT", " +0000");
-    let mut formats = MONTH_NAME_FORMATS.iter();
-    let pieces = formats.find_map(|format| strtime::parse(format, &text).ok())?;
+    let pieces = MONTH_NAME_FORMATS
+        .iter()
+        .find_map(|format| strtime::parse(format, &text).ok())?;
     let ahead = SignedDuration::from_secs(pieces.offset()?.seconds().into());
     Some(Parsed {
         time: pieces.to_datetime().ok()?.checked_sub(ahead).ok()?,

@@ -3,26 +3,38 @@
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
+
+/// How many names of fields the summary lists.
 const NAMES_MAX: usize = 8;
-/// In characters.
+/// The most characters of one name.
 const NAME_LENGTH_MAX: usize = 60;
 
+/// Counts the values of a target that had no column.
 #[derive(Debug, Default)]
-pub(crate) struct UnmappedFields {
+pub struct UnmappedFields {
     total: AtomicU64,
-    /// The first names.
+    /// The names of the first such fields.
     names: Mutex<BTreeSet<String>>,
 }
 
+/// What the status of a pipe says about values without a column.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct UnmappedSummary {
+    /// The number of such values since the target was opened.
+    pub total: u64,
+    /// Such as `3 values had no column: referrer, user.age`.
+    pub sentence: String,
+}
+
 impl UnmappedFields {
-    pub(crate) fn count(&self, fields: &[Cow<'_, str>]) {
+    pub fn count(&self, fields: &[Cow<'_, str>]) {
         if fields.is_empty() {
             return;
         }
         self.total.fetch_add(fields.len() as u64, Ordering::Relaxed);
-        let mut names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.names.lock();
         for field in fields {
             if names.len() < NAMES_MAX && !names.contains(field.as_ref()) {
                 let name = field.chars().filter(|letter| !letter.is_control());
@@ -31,15 +43,15 @@ impl UnmappedFields {
         }
     }
 
-    /// The values that were left out.
-    pub(crate) fn total(&self) -> u64 {
+    /// The number of values that were left out.
+    pub fn total(&self) -> u64 {
         self.total.load(Ordering::Relaxed)
     }
 
-    /// Such as `3 values had no column: referrer, user.age`.
-    pub(crate) fn summary(&self) -> Option<String> {
+    /// `None` if every value has had a column.
+    pub fn summary(&self) -> Option<UnmappedSummary> {
         let total = Some(self.total()).filter(|total| *total > 0)?;
-        let names = self.names.lock().unwrap_or_else(PoisonError::into_inner);
+        let names = self.names.lock();
         let more = if names.len() == NAMES_MAX {
             ", …"
         } else {
@@ -51,6 +63,9 @@ impl UnmappedFields {
             .collect::<Vec<_>>()
             .join(", ");
         let values = if total == 1 { "value" } else { "values" };
-        Some(format!("{total} {values} had no column: {names}{more}"))
+        Some(UnmappedSummary {
+            total,
+            sentence: format!("{total} {values} had no column: {names}{more}"),
+        })
     }
 }

@@ -1,4 +1,4 @@
-//! The value of a column.
+//! The value of a column, and its JSON form for databases.
 
 use std::borrow::Cow;
 use std::io::Write as _;
@@ -9,7 +9,7 @@ use super::Column;
 use crate::json::{Node, write_string};
 
 #[derive(Clone, Debug)]
-pub(crate) enum Value<'a> {
+pub enum Value<'a> {
     /// The document has no such field. A database uses the default of the column.
     Missing,
     Null,
@@ -23,9 +23,9 @@ pub(crate) enum Value<'a> {
     Binary(Cow<'a, [u8]>),
     Date(Date),
     Time(Time),
-    /// In UTC.
+    /// A time in UTC.
     Timestamp(DateTime),
-    /// As it is in the document.
+    /// A value as it is written in the document.
     Json(Node<'a>),
     List(Vec<Self>),
     /// Keys with their values.
@@ -34,12 +34,12 @@ pub(crate) enum Value<'a> {
 }
 
 impl Value<'_> {
-    pub(crate) fn is_null(&self) -> bool {
+    pub fn is_null(&self) -> bool {
         matches!(self, Self::Missing | Self::Null)
     }
 
     /// Appends the value in the JSON form that PostgreSQL and Redshift read.
-    pub(crate) fn write_json(&self, output: &mut Vec<u8>) {
+    pub fn write_json(&self, output: &mut Vec<u8>) {
         let written = match self {
             Self::Missing | Self::Null => write!(output, "null"),
             Self::Boolean(value) => write!(output, "{value}"),
@@ -78,8 +78,10 @@ impl Value<'_> {
 
 /// Appends a JSON object, without the missing values.
 pub(super) fn write_object(columns: &[Column], values: &[Value<'_>], output: &mut Vec<u8>) {
-    let fields = columns.iter().zip(values);
-    let fields = fields.filter(|(_, value)| !matches!(value, Value::Missing));
+    let fields = columns
+        .iter()
+        .zip(values)
+        .filter(|(_, value)| !matches!(value, Value::Missing));
     write_all(*b"{}", fields, output, |(column, value), output| {
         write_string(&column.name, output);
         output.push(b':');

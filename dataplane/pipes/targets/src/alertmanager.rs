@@ -6,15 +6,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_crds::pipe;
+use anabranch_pipes_records::{
+    Batch, Capabilities, DeliveryError, Prepared, RecordError, Target, UserRecord,
+};
 use async_trait::async_trait;
 use jiff::Timestamp;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 use serde_json::Value;
 
-use super::{Capabilities, DeliveryError, Target};
-use crate::batch::{Batch, Prepared, UserRecord};
 use crate::connection::{Connector, HttpEndpoint};
-use crate::decode::RecordError;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 const RECORDS_MAX: usize = 10_000;
@@ -22,14 +22,14 @@ const RECORDS_MAX: usize = 10_000;
 const ALERT_BYTES: usize = 2 << 10;
 
 #[derive(Debug)]
-pub(crate) struct AlertmanagerTarget {
+pub struct AlertmanagerTarget {
     endpoint: HttpEndpoint,
     /// How long an alert without an end fires.
     firing_time: Option<Duration>,
 }
 
 impl AlertmanagerTarget {
-    pub(crate) fn new(
+    pub fn new(
         settings: &pipe::AlertmanagerTarget,
         connector: Connector<'_>,
     ) -> Result<Self, DeliveryError> {
@@ -43,8 +43,11 @@ impl AlertmanagerTarget {
     fn alerts(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
         let now = Timestamp::now();
         let alerts = batch.records.iter().enumerate().map(|(offset, record)| {
-            let alert = record.prepared().cloned().map_or_else(|| alert(record), Ok);
-            let mut alert = alert.map_err(|reason| DeliveryError::found(offset, reason))?;
+            let mut alert = record
+                .prepared()
+                .cloned()
+                .map_or_else(|| alert(record), Ok)
+                .map_err(|reason| DeliveryError::found(offset, reason))?;
             if let Some(time) = self.firing_time {
                 set_end(&mut alert, now, time);
             }
@@ -74,10 +77,11 @@ impl Target for AlertmanagerTarget {
     async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
         let headers =
             HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
-        let response = self
-            .endpoint
-            .post(headers, self.alerts(batch)?.into(), TIMEOUT);
-        response.await?.success().map(drop)
+        self.endpoint
+            .post(headers, self.alerts(batch)?.into(), TIMEOUT)
+            .await?
+            .success()
+            .map(drop)
     }
 
     async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
@@ -90,8 +94,9 @@ impl Target for AlertmanagerTarget {
 }
 
 fn alert(record: &UserRecord) -> Result<Value, RecordError> {
-    let alert = serde_json::from_slice::<Value>(record.data.as_ref()).ok();
-    let alert = alert.filter(|alert| alert["labels"].is_object());
+    let alert = serde_json::from_slice::<Value>(record.data.as_ref())
+        .ok()
+        .filter(|alert| alert["labels"].is_object());
     alert.ok_or(RecordError::NotAlert)
 }
 
@@ -103,7 +108,9 @@ fn set_end(alert: &mut Value, now: Timestamp, firing_time: Duration) {
     if alert["startsAt"].is_null() {
         alert["startsAt"] = now.to_string().into();
     }
-    let start = alert["startsAt"].as_str().and_then(|it| it.parse().ok());
+    let start = alert["startsAt"]
+        .as_str()
+        .and_then(|text| text.parse().ok());
     if let Ok(end) = now.max(start.unwrap_or(now)).checked_add(firing_time) {
         alert["endsAt"] = end.to_string().into();
     }

@@ -10,12 +10,12 @@ use crate::connection::Connections;
 pub struct Environment {
     /// The server with the streams and the state of the pipes.
     pub kinesis: Arc<Kinesis>,
-    /// For the calls of functions.
+    /// The client that calls functions.
     pub http: reqwest::Client,
     pub connections: Connections,
-    /// What the process may use, in bytes.
+    /// The memory that the process may use, in bytes.
     pub memory_limit: usize,
-    /// The address of a pipe's function, without a path.
+    /// Returns the URL of a pipe's function, without a path.
     pub function_url: Box<dyn Fn(&str) -> String + Send + Sync>,
 }
 
@@ -29,7 +29,9 @@ impl std::fmt::Debug for Environment {
 pub fn http_client() -> anyhow::Result<reqwest::Client> {
     // Fails if another component has installed it already, which is fine.
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let client = reqwest::Client::builder().connect_timeout(std::time::Duration::from_secs(5));
-    let client = client.redirect(crate::connection::redirect_policy());
-    Ok(client.user_agent("anabranch").build()?)
+    let client = reqwest::Client::builder()
+        .connect_timeout(std::time::Duration::from_secs(5))
+        .redirect(crate::connection::redirect_policy())
+        .user_agent("anabranch");
+    Ok(client.build()?)
 }

@@ -8,6 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use anabranch_client::timestamp;
 use anabranch_crds::pipe;
+use anabranch_pipes_records::{Batch, Capabilities, Confirmation, DeliveryError, Target};
 use async_trait::async_trait;
 use base64_simd::STANDARD;
 use flate2::Compression;
@@ -15,24 +16,19 @@ use flate2::write::GzEncoder;
 use reqwest::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderValue};
 use serde_json::Value;
 
-use super::request_id::request_id;
-use super::{Capabilities, Confirmation, DeliveryError, Target};
-use crate::batch::Batch;
 use crate::connection::{Connector, HttpEndpoint, HttpResponse, sensitive_header};
+use crate::request_id::request_id;
 
 /// How long an endpoint may take, as in Firehose.
 const TIMEOUT: Duration = Duration::from_mins(3);
-/// In one request, as in Firehose.
+/// The most records in one request, as in Firehose.
 const RECORDS_MAX: usize = 10_000;
 
 #[derive(Debug)]
-pub(crate) struct HttpTarget(HttpEndpoint);
+pub struct HttpTarget(HttpEndpoint);
 
 impl HttpTarget {
-    pub(crate) fn new(
-        http: &pipe::HttpTarget,
-        connector: Connector<'_>,
-    ) -> Result<Self, DeliveryError> {
+    pub fn new(http: &pipe::HttpTarget, connector: Connector<'_>) -> Result<Self, DeliveryError> {
         let mut endpoint = connector.endpoint(&http.url, &http.headers, http.tls.as_ref())?;
         if let Some(key) = &http.access_key {
             let key = sensitive_header("accessKey", connector.secret(key)?)?;
@@ -66,9 +62,10 @@ impl Target for HttpTarget {
 }
 
 fn headers(batch: &Batch<'_>, id: &str) -> Result<HeaderMap, DeliveryError> {
-    let delivery = batch.source.stream_arn.replacen("kinesis", "firehose", 1);
-    let delivery = delivery.split(":stream/").next().unwrap_or_default();
-    let arn = format!("{delivery}:deliverystream/{}", batch.source.pipe);
+    let firehose_arn = batch.source.stream_arn.replacen("kinesis", "firehose", 1);
+    let account_prefix = firehose_arn.split(":stream/").next().unwrap_or_default();
+    let arn = format!("{account_prefix}:deliverystream/{}", batch.source.pipe);
+
     let mut headers = HeaderMap::new();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
     headers.insert(CONTENT_ENCODING, HeaderValue::from_static("gzip"));
@@ -101,6 +98,7 @@ fn body(batch: &Batch<'_>, id: &str) -> Vec<u8> {
         json.push_str(r#""}"#);
     }
     json.push_str("]}");
+
     let mut compressed = GzEncoder::new(Vec::new(), Compression::fast());
     let written = compressed.write_all(json.as_bytes());
     written
@@ -113,11 +111,13 @@ fn confirm(response: HttpResponse, id: &str) -> Result<(), DeliveryError> {
     let response = response.success()?;
     let answer: Value = serde_json::from_slice(&response.body).unwrap_or_default();
     // An endpoint that does not speak Firehose can have request IDs of its own, but then no such timestamp.
-    let is_for_another =
-        answer["timestamp"].is_number() && answer["requestId"].as_str().is_some_and(|it| it != id);
+    let is_for_another = answer["timestamp"].is_number()
+        && answer["requestId"]
+            .as_str()
+            .is_some_and(|other| other != id);
     let has_error = answer["errorMessage"]
         .as_str()
-        .is_some_and(|it| !it.is_empty());
+        .is_some_and(|message| !message.is_empty());
     if is_for_another || has_error {
         let message = format!(
             "the response does not confirm the request {id}: {}",

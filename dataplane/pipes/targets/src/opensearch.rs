@@ -13,28 +13,29 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_crds::pipe::{IndexDate, OpenSearchService};
-use anabranch_crds::{DesiredPipe, pipe};
+use anabranch_crds::DesiredPipe;
+use anabranch_crds::pipe::{self, IndexDate, OpenSearchService};
+use anabranch_pipes_records::json::{Kind, Number, write_string};
+use anabranch_pipes_records::mapping::{AddedFields, EPOCH, FieldPath, event_time};
+use anabranch_pipes_records::{
+    Batch, Capabilities, DeliveryError, Prepared, RecordError, RejectedRecord, Rejection, Target,
+    UserRecord,
+};
 use async_trait::async_trait;
 use base64_simd::STANDARD;
 use jiff::civil::DateTime;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 use tokio::time::Instant;
 
-pub(crate) use self::former_ids::DOCUMENTS;
+pub use self::former_ids::DOCUMENTS;
 use self::former_ids::FormerIds;
 use self::tombstones::{LIFETIME_MIN, SHARD_TIMEOUT, Tombstones};
-pub(crate) use self::versions::VERSIONS;
+pub use self::versions::VERSIONS;
 use self::versions::Versions;
-use super::one_by_one::after;
-use super::upsert::Upsert;
-use super::{Capabilities, DeliveryError, Rejection, ShardStates, Target};
-use crate::batch::{Batch, Prepared, UserRecord};
 use crate::connection::{AwsSigner, Connector, HttpEndpoint, sensitive_header};
-use crate::decode::RecordError;
-use crate::json::{Kind, Number, write_string};
-use crate::mapping::{AddedFields, EPOCH, FieldPath, event_time};
-use crate::state::PipeState;
+use crate::one_by_one::after;
+use crate::state::{PipeStore, ShardStates};
+use crate::upsert::Upsert;
 
 const TIMEOUT: Duration = Duration::from_mins(2);
 const RECORDS_MAX: usize = 10_000;
@@ -47,19 +48,27 @@ const ID_BYTES_MAX: usize = 512;
 const CONFLICTS_MAX: usize = 5;
 
 #[derive(Debug)]
-pub(crate) struct OpenSearchTarget {
+pub struct OpenSearchTarget {
     endpoint: HttpEndpoint,
     dated_index: Option<DatedIndex>,
     fields: AddedFields,
-    upsert: Option<(Upsert, Vec<FieldPath>)>,
-    /// For `upsert`.
+    upsert: Option<UpsertKey>,
+    /// Gives each request of an upsert its version.
     versions: Versions,
-    /// For `upsert.deleteWhen`.
+    /// Set if the manifest has `upsert.deleteWhen`.
     tombstones: Option<Tombstones>,
-    /// For a pipe that release 743f1a3 has begun, which had neither `upsert` nor `indexDate`.
+    /// Set for a pipe that release 0.2 has started. That release had neither `upsert` nor `indexDate`.
     former_ids: Option<FormerIds>,
 }
 
+/// `upsert` of the manifest, with the parsed paths of its key.
+#[derive(Debug)]
+struct UpsertKey {
+    upsert: Upsert,
+    paths: Vec<FieldPath>,
+}
+
+/// An index whose name ends with the date of each record, as `indexDate` says.
 #[derive(Debug)]
 struct DatedIndex {
     prefix: String,
@@ -70,33 +79,37 @@ struct DatedIndex {
 /// What a record does in a bulk request.
 #[derive(Clone, Debug)]
 struct Operation {
-    /// With `upsert`.
+    /// The ID of the document, if the pipe has `upsert`.
     key: Option<String>,
-    /// With `indexDate`.
+    /// The index of the document, if the pipe has `indexDate`.
     index: Option<String>,
-    /// One line. `None` deletes the key.
+    /// The document on one line. `None` deletes the key.
     document: Option<bytes::Bytes>,
 }
 
 impl OpenSearchTarget {
-    pub(crate) fn new(
+    pub fn new(
         pipe: &DesiredPipe,
         settings: &pipe::OpenSearchTarget,
         connector: Connector<'_>,
-        state: PipeState,
+        store: Arc<dyn PipeStore>,
         states: Arc<dyn ShardStates>,
     ) -> Result<Self, DeliveryError> {
         let upsert = settings.upsert.as_ref().map(Upsert::new).transpose()?;
         let date = settings.index_date.as_ref();
         let mut endpoint = endpoint(settings, connector)?;
-        let deletes = (settings.upsert.as_ref()).is_some_and(|it| !it.delete_when.is_empty());
+        let deletes = settings
+            .upsert
+            .as_ref()
+            .is_some_and(|upsert| !upsert.delete_when.is_empty());
         if deletes {
             endpoint = endpoint.sibling(&format!("_bulk?{SHARD_TIMEOUT}"));
         }
+
         let is_former = connector.is_former_pipe && upsert.is_none() && date.is_none();
         Ok(Self {
-            former_ids: is_former.then(|| FormerIds::new(state.clone(), &endpoint)),
-            versions: Versions::new(state, &pipe.name, states),
+            former_ids: is_former.then(|| FormerIds::new(Arc::clone(&store), &endpoint)),
+            versions: Versions::new(store, &pipe.name, states),
             tombstones: deletes.then(|| Tombstones::new(&endpoint)),
             endpoint,
             dated_index: date
@@ -104,8 +117,8 @@ impl OpenSearchTarget {
                 .transpose()?,
             fields: AddedFields::new(&pipe.mapping),
             upsert: upsert.map(|upsert| {
-                let paths = upsert.key.iter().map(|it| FieldPath::new(it)).collect();
-                (upsert, paths)
+                let paths = upsert.key.iter().map(|path| FieldPath::new(path)).collect();
+                UpsertKey { upsert, paths }
             }),
         })
     }
@@ -119,27 +132,31 @@ impl OpenSearchTarget {
             ..UserRecord::default()
         });
         let document = changed.as_ref().unwrap_or(record);
+
         let upsert = self.upsert.as_ref();
         let dated = self.dated_index.as_ref();
-        let is_deletion = upsert.is_some_and(|(upsert, _)| upsert.is_deletion(record));
+        let is_deletion = upsert.is_some_and(|key| key.upsert.is_deletion(record));
         Ok(Operation {
-            key: upsert.map(|(_, paths)| key(document, paths)).transpose()?,
-            index: dated.map(|it| it.of(document)).transpose()?,
+            key: upsert
+                .map(|upsert| key(document, &upsert.paths))
+                .transpose()?,
+            index: dated.map(|dated| dated.of(document)).transpose()?,
             document: (!is_deletion).then(|| document.data.0.clone()),
         })
     }
 
     fn operations(&self, batch: &Batch<'_>) -> Result<Vec<Operation>, DeliveryError> {
         let operations = batch.records.iter().enumerate().map(|(offset, record)| {
-            let operation = record
+            record
                 .prepared()
                 .cloned()
-                .map_or_else(|| self.operation(record), Ok);
-            operation.map_err(|reason| DeliveryError::found(offset, reason))
+                .map_or_else(|| self.operation(record), Ok)
+                .map_err(|reason| DeliveryError::found(offset, reason))
         });
         operations.collect()
     }
 
+    /// Sends a bulk request with `count` operations, and returns the result of each.
     async fn bulk(
         &self,
         body: Vec<u8>,
@@ -155,7 +172,7 @@ impl OpenSearchTarget {
         response::results(&response, count)
     }
 
-    /// How long after a moment at which the worker had its lease an upsert may leave.
+    /// How long an upsert may take to leave the worker, counted from a moment at which the worker had its lease.
     async fn send_timeout(&self) -> Result<Duration, DeliveryError> {
         Ok(match &self.tombstones {
             Some(tombstones) => TIMEOUT.min(tombstones.lifetime().await? / 3),
@@ -163,7 +180,8 @@ impl OpenSearchTarget {
         })
     }
 
-    /// A conflict confirms nothing. Another shard has the key too, or this worker has lost its lease and gets no new version.
+    /// Sends upserts with a new version after each conflict. A conflict confirms nothing: either another shard has the key too, or
+    /// this worker has lost its lease and gets no new version.
     async fn send_upserts(
         &self,
         batch: &Batch<'_>,
@@ -171,11 +189,10 @@ impl OpenSearchTarget {
     ) -> Result<(), DeliveryError> {
         let send_timeout = self.send_timeout().await?;
         for _ in 0..CONFLICTS_MAX {
-            let (version, confirmed) = self.versions.next(batch.shard_key).await?;
-            let body = body(batch, operations, &HashMap::new(), Some(version));
-            let results = self
-                .bulk(body, operations.len(), Some(confirmed + send_timeout))
-                .await?;
+            let version = self.versions.next(batch.shard_key).await?;
+            let body = body(batch, operations, &HashMap::new(), Some(version.number));
+            let send_by = version.lease_confirmed + send_timeout;
+            let results = self.bulk(body, operations.len(), Some(send_by)).await?;
             if !results.contains(&Err(DeliveryError::Superseded)) {
                 return outcome(operations, results);
             }
@@ -199,12 +216,13 @@ impl Target for OpenSearchTarget {
 
     fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
         let operation = self.operation(record)?;
-        let own = operation
+        // A document that `mapping` has not changed shares the memory of its record.
+        let copy = operation
             .document
             .as_ref()
-            .filter(|it| it.as_ptr() != record.data.0.as_ptr());
+            .filter(|document| document.as_ptr() != record.data.0.as_ptr());
         record.prepared = Some(Prepared {
-            bytes: ACTION_BYTES + own.map_or(0, bytes::Bytes::len),
+            bytes: ACTION_BYTES + copy.map_or(0, bytes::Bytes::len),
             value: Arc::new(operation),
         });
         Ok(())
@@ -213,7 +231,7 @@ impl Target for OpenSearchTarget {
     fn size(&self, record: &UserRecord) -> usize {
         let document = record
             .prepared::<Operation>()
-            .and_then(|it| it.document.as_ref());
+            .and_then(|operation| operation.document.as_ref());
         ACTION_BYTES + document.map_or(record.data.len(), bytes::Bytes::len)
     }
 
@@ -222,12 +240,17 @@ impl Target for OpenSearchTarget {
         if self.upsert.is_some() {
             return self.send_upserts(batch, &operations).await;
         }
+
         let mut former_ids = HashMap::new();
         if let Some(former) = &self.former_ids {
-            let documents = operations.iter().map(|it| it.document.as_deref());
-            let documents: Vec<_> = documents.map(Option::unwrap_or_default).collect();
+            let documents: Vec<_> = operations
+                .iter()
+                .map(|operation| operation.document.as_deref())
+                .map(Option::unwrap_or_default)
+                .collect();
             former_ids = former.of(batch, &documents).await?;
         }
+
         let body = body(batch, &operations, &former_ids, None);
         outcome(&operations, self.bulk(body, operations.len(), None).await?)
     }
@@ -250,6 +273,7 @@ fn endpoint(
         None => format!("{base}/{}/_bulk", settings.index),
     };
     let endpoint = connector.endpoint(&url, &settings.headers, settings.tls.as_ref())?;
+
     if let Some(aws) = &settings.aws {
         let service = match aws.service {
             OpenSearchService::Es => "es",
@@ -258,6 +282,7 @@ fn endpoint(
         let credentials = connector.aws(aws.credentials.as_deref(), &aws.region)?;
         return Ok(endpoint.signed_by(AwsSigner::new(credentials, &aws.region, service)));
     }
+
     let authorization = if let Some(key) = &settings.api_key {
         format!("ApiKey {}", connector.secret(key)?.trim())
     } else if let Some(name) = &settings.username {
@@ -282,16 +307,17 @@ impl DatedIndex {
         Ok(dated)
     }
 
-    /// A record without the field goes by its arrival time.
+    /// The index of a record. A record without the field goes by its arrival time.
     fn of(&self, record: &UserRecord) -> Result<String, RecordError> {
         let time = |field| event_time(record, field, None);
         let time = time(self.field.as_ref())?.or(time(None)?);
-        let index = self.at(time.unwrap_or(EPOCH));
-        index.map_err(RecordError::IndexDate)
+        self.at(time.unwrap_or(EPOCH))
+            .map_err(RecordError::IndexDate)
     }
 
     fn at(&self, time: DateTime) -> Result<String, String> {
-        let date = jiff::fmt::strtime::format(&self.format, time).map_err(|it| it.to_string())?;
+        let date =
+            jiff::fmt::strtime::format(&self.format, time).map_err(|error| error.to_string())?;
         Ok(format!("{}-{}", self.prefix, date.to_lowercase()))
     }
 }
@@ -300,20 +326,23 @@ impl DatedIndex {
 fn key(record: &UserRecord, paths: &[FieldPath]) -> Result<String, RecordError> {
     let root = record.object()?;
     let values = paths.iter().map(|path| {
-        let value = path.find(root).and_then(|node| match node.kind() {
-            Kind::String => node.text(),
-            Kind::Number => Some(number_key(node.raw())),
-            Kind::True | Kind::False => Some(node.raw().into()),
-            _ => None,
-        });
-        let value = value.ok_or_else(|| RecordError::NoKey {
-            path: path.to_string(),
-        })?;
+        let value = path
+            .find(root)
+            .and_then(|node| match node.kind() {
+                Kind::String => node.text(),
+                Kind::Number => Some(number_key(node.raw())),
+                Kind::True | Kind::False => Some(node.raw().into()),
+                _ => None,
+            })
+            .ok_or_else(|| RecordError::NoKey {
+                path: path.to_string(),
+            })?;
         Ok(match paths {
             [_] => value.into_owned(),
             _ => value.replace('%', "%25").replace(':', "%3A"),
         })
     });
+
     let key = values.collect::<Result<Vec<_>, RecordError>>()?.join(":");
     if !(1..=ID_BYTES_MAX).contains(&key.len()) {
         return Err(RecordError::KeyLength(ID_BYTES_MAX));
@@ -356,7 +385,8 @@ fn body(
 ) -> Vec<u8> {
     let mut body = Vec::new();
     // A request can have a key several times, so an equal version passes.
-    let version = version.map(|it| format!(r#","version":{it},"version_type":"external_gte""#));
+    let version =
+        version.map(|version| format!(r#","version":{version},"version_type":"external_gte""#));
     for (offset, (record, operation)) in batch.records.iter().zip(operations).enumerate() {
         // Data streams accept only `create`, which also leaves a document from an earlier attempt as it is.
         body.extend_from_slice(match (&operation.key, &operation.document) {
@@ -382,39 +412,54 @@ fn body(
     body
 }
 
-/// Records after the first failure count as delivered only if no retry of an earlier one can overwrite them.
+/// Combines the results of the operations. Records after the first failure count as delivered only if no retry of an earlier record
+/// can overwrite them.
 fn outcome(
     operations: &[Operation],
     results: Vec<Result<(), DeliveryError>>,
 ) -> Result<(), DeliveryError> {
-    let mut rejected: Vec<(usize, String)> = Vec::new();
+    let mut rejected: Vec<RejectedRecord> = Vec::new();
     let mut rejected_keys = HashSet::new();
     for (offset, (operation, result)) in operations.iter().zip(results).enumerate() {
         let key = operation.key.as_deref();
+        let confirmed = rejected.first().map_or(offset, |first| first.offset);
         match result {
             Ok(()) if key.is_none_or(|key| !rejected_keys.contains(key)) => {}
             Err(DeliveryError::Record(rejection)) => {
                 rejected_keys.extend(key);
-                rejected.push((offset, rejection.reason().to_owned()));
-            }
-            // Without dated indexes, no other record could pass either.
-            Err(DeliveryError::Held(_, reason)) if operation.index.is_some() => {
-                return Err(match rejected.into_iter().next() {
-                    Some((first, reason)) => DeliveryError::Record(Rejection::From(first, reason)),
-                    None => DeliveryError::Held(offset, reason),
+                rejected.push(RejectedRecord {
+                    offset,
+                    reason: rejection.reason().to_owned(),
                 });
             }
-            Err(DeliveryError::Held(_, reason)) => {
-                let confirmed = rejected.first().map_or(offset, |it| it.0);
+            // Without dated indexes, no other record could pass either.
+            Err(DeliveryError::Held { reason, .. }) if operation.index.is_some() => {
+                return Err(match rejected.into_iter().next() {
+                    Some(first) => DeliveryError::Record(Rejection::From {
+                        offset: first.offset,
+                        reason: first.reason,
+                    }),
+                    None => DeliveryError::Held {
+                        confirmed: offset,
+                        reason,
+                    },
+                });
+            }
+            Err(DeliveryError::Held { reason, .. }) => {
                 return Err(after(confirmed, DeliveryError::Target(reason)));
             }
-            Err(error) => return Err(after(rejected.first().map_or(offset, |it| it.0), error)),
+            Err(error) => return Err(after(confirmed, error)),
             Ok(()) => {
-                let (first, reason) = rejected.swap_remove(0);
-                return Err(DeliveryError::Record(Rejection::From(first, reason)));
+                // This record has written a key that an earlier record would overwrite when it is retried.
+                let first = rejected.swap_remove(0);
+                return Err(DeliveryError::Record(Rejection::From {
+                    offset: first.offset,
+                    reason: first.reason,
+                }));
             }
         }
     }
+
     if rejected.is_empty() {
         return Ok(());
     }
@@ -453,14 +498,24 @@ mod tests {
         let done = Ok(());
         let busy = Err(DeliveryError::Target("busy".to_owned()));
         let [bad, worse] = ["bad", "worse"].map(|it| Err(DeliveryError::rejected(it)));
-        let each = Rejection::Only(vec![(0, "bad".to_owned()), (2, "worse".to_owned())]);
+        let at = |offset, reason: &str| RejectedRecord {
+            offset,
+            reason: reason.to_owned(),
+        };
+        let each = Rejection::Only(vec![at(0, "bad"), at(2, "worse")]);
         assert_eq!(
             outcome("abc", &[&bad, &done, &worse]),
             Err(DeliveryError::Record(each))
         );
-        let from = Err(DeliveryError::Record(Rejection::From(1, "bad".to_owned())));
+        let from = Err(DeliveryError::Record(Rejection::From {
+            offset: 1,
+            reason: "bad".to_owned(),
+        }));
         assert_eq!(outcome("abb", &[&done, &bad, &done]), from);
-        let outage = Err(DeliveryError::TargetAfter(1, "busy".to_owned()));
+        let outage = Err(DeliveryError::TargetAfter {
+            confirmed: 1,
+            reason: "busy".to_owned(),
+        });
         assert_eq!(outcome("aaa", &[&done, &busy, &done]), outage);
         assert_eq!(outcome("abc", &[&done, &bad, &busy]), outage);
     }

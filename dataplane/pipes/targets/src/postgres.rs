@@ -9,29 +9,31 @@ mod table;
 
 use std::borrow::Cow;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_crds::pipe::Mapping;
-use anabranch_crds::{DesiredPipe, pipe};
+use anabranch_crds::DesiredPipe;
+use anabranch_crds::pipe::{self, Mapping};
 use anabranch_domain::with_causes;
+use anabranch_pipes_records::mapping::{UnmappedFields, UnmappedSummary};
+use anabranch_pipes_records::{
+    Batch, Capabilities, Checkpoint, Confirmation, DeliveryError, Prepared, RecordError,
+    RejectedRecord, Rejection, Target, UserRecord,
+};
 use anabranch_wire::versioned_json::Unreadable;
 use async_trait::async_trait;
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Error};
 
 use self::table::{Row, Statement, Table, TableColumn};
-use super::upsert::Upsert;
-use super::{Capabilities, Confirmation, DeliveryError, Rejection, Target};
-use crate::batch::{Batch, Checkpoint, Prepared, UserRecord};
 use crate::connection::{
     Connector, PostgresPool, has_no_room, is_row_error, postgres_failure, quote_table,
 };
-use crate::decode::RecordError;
-use crate::mapping::UnmappedFields;
+use crate::upsert::Upsert;
 
 const WRITE_TIMEOUT: Duration = Duration::from_mins(2);
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
@@ -68,31 +70,38 @@ const NEXT_POSITION: &str =
     "UPDATE anabranch_positions SET position = $3 WHERE pipe = $1 AND shard = $2 AND position = $4";
 
 #[derive(Debug)]
-pub(crate) struct PostgresTarget {
+pub struct PostgresTarget {
     pool: PostgresPool,
     pipe: String,
-    /// Quoted.
+    /// The quoted name of the table.
     table_name: String,
     mapping: Mapping,
     upsert: Option<Upsert>,
-    /// With the time at which its columns were asked for.
-    table: Mutex<(Arc<Table>, Instant)>,
+    known: Mutex<KnownTable>,
     /// The last position that was written or read, by shard.
     positions: Mutex<HashMap<String, String>>,
     unmapped: UnmappedFields,
 }
 
+/// The table as it was last read.
+#[derive(Clone, Debug)]
+struct KnownTable {
+    table: Arc<Table>,
+    /// When the query for its columns was sent.
+    asked: Instant,
+}
+
 /// How a transaction with rows ends.
 #[derive(Clone, Copy)]
 enum Ending<'a> {
-    /// With this position of the shard.
+    /// The transaction commits, with this position of the shard.
     Commit(&'a str),
     Rollback,
 }
 
 impl PostgresTarget {
     /// Reads the columns of the table.
-    pub(crate) async fn open(
+    pub async fn open(
         pipe: &DesiredPipe,
         settings: &pipe::PostgresTarget,
         connector: Connector<'_>,
@@ -104,6 +113,7 @@ impl PostgresTarget {
         )?;
         let upsert = settings.upsert.as_ref().map(Upsert::new).transpose()?;
         let table_name = quote_table(&settings.table);
+
         let asked = Instant::now();
         let read = async |client: &mut Client| columns(client, &table_name).await;
         let columns = pool.with(READ_TIMEOUT, read).await?;
@@ -114,7 +124,10 @@ impl PostgresTarget {
             table_name,
             mapping: pipe.mapping.clone(),
             upsert,
-            table: Mutex::new((Arc::new(table), asked)),
+            known: Mutex::new(KnownTable {
+                table: Arc::new(table),
+                asked,
+            }),
             positions: Mutex::default(),
             unmapped: UnmappedFields::default(),
         })
@@ -123,18 +136,18 @@ impl PostgresTarget {
     async fn read_table(&self, client: &Client) -> Result<Arc<Table>, DeliveryError> {
         let asked = Instant::now();
         let columns = columns(client, &self.table_name).await?;
-        let mut known = lock(&self.table);
-        if known.0.columns != columns {
+        let mut known = self.known.lock();
+        if known.table.columns != columns {
             let table = Table::new(
                 &self.table_name,
                 columns,
                 &self.mapping,
                 self.upsert.as_ref(),
             );
-            known.0 = Arc::new(table?);
+            known.table = Arc::new(table?);
         }
-        known.1 = asked;
-        Ok(Arc::clone(&known.0))
+        known.asked = asked;
+        Ok(Arc::clone(&known.table))
     }
 
     /// A field without a column may have got one just now, so the columns are read again before such a field is left out.
@@ -143,7 +156,7 @@ impl PostgresTarget {
         client: &Client,
         batch: &Batch<'_>,
     ) -> Result<Arc<Table>, DeliveryError> {
-        let (table, asked) = lock(&self.table).clone();
+        let KnownTable { table, asked } = self.known.lock().clone();
         let is_complete = |row: &Row| row.version == table.version && row.unmapped.is_empty();
         let mut rows = batch.records.iter().map(UserRecord::prepared::<Row>);
         if asked.elapsed() < COLUMNS_AGE_MAX && rows.all(|row| row.is_some_and(is_complete)) {
@@ -152,6 +165,7 @@ impl PostgresTarget {
         self.read_table(client).await
     }
 
+    /// The rows of a batch. A record that was checked with other columns is mapped again.
     fn rows<'a>(
         &self,
         table: &Table,
@@ -164,7 +178,10 @@ impl PostgresTarget {
                 Some(row) if row.version == table.version => rows.push(Cow::Borrowed(row)),
                 _ => match table.row(record, self.upsert.as_ref()) {
                     Ok(row) => rows.push(Cow::Owned(row)),
-                    Err(reason) => rejected.push((offset, reason.to_string())),
+                    Err(reason) => rejected.push(RejectedRecord {
+                        offset,
+                        reason: reason.to_string(),
+                    }),
                 },
             }
         }
@@ -174,7 +191,7 @@ impl PostgresTarget {
         Ok(rows)
     }
 
-    /// After a rollback, it says what would have happened.
+    /// Writes a batch in one transaction. After a rollback, returns a sentence about what would have happened.
     async fn write(
         &self,
         client: &Client,
@@ -184,8 +201,11 @@ impl PostgresTarget {
         let table = self.table_for(client, batch).await?;
         let rows = self.rows(&table, batch)?;
         let rows: Vec<&Row> = rows.iter().map(AsRef::as_ref).collect();
-        let begun = client.batch_execute(BEGIN).await;
-        begun.map_err(|it| postgres_failure(&it))?;
+
+        client
+            .batch_execute(BEGIN)
+            .await
+            .map_err(|error| postgres_failure(&error))?;
         let last = match ending {
             Ending::Commit(end) => {
                 self.move_position(client, batch.shard_key, end).await?;
@@ -193,32 +213,41 @@ impl PostgresTarget {
             }
             Ending::Rollback => "SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK",
         };
-        let executed = execute(client, &table.statements(&rows)).await;
-        executed.map_err(|it| row_failure(&it, batch))?;
+
+        execute(client, &table.statements(&rows))
+            .await
+            .map_err(|error| row_failure(&error, batch))?;
         // If the response is lost, the next attempt finds another position than it expects. Deferred constraints fail here.
-        let ended = client.batch_execute(last).await;
-        ended.map_err(|it| row_failure(&it, batch))?;
+        client
+            .batch_execute(last)
+            .await
+            .map_err(|error| row_failure(&error, batch))?;
+
         for row in &rows {
             self.unmapped.count(&row.unmapped);
         }
         let Ending::Commit(end) = ending else {
             return Ok(table.describe(&rows));
         };
-        lock(&self.positions).insert(batch.shard_key.to_owned(), end.to_owned());
+        self.positions
+            .lock()
+            .insert(batch.shard_key.to_owned(), end.to_owned());
         Ok(String::new())
     }
 
+    /// Moves the position of a shard to `end`, if the database still has the position that this worker knows.
     async fn move_position(
         &self,
         client: &Client,
         shard_key: &str,
         end: &str,
     ) -> Result<(), DeliveryError> {
-        let before = lock(&self.positions).get(shard_key).cloned();
+        let before = self.positions.lock().get(shard_key).cloned();
         // Otherwise lost rows of a parent would be written again after those of its child.
         if before.is_none() && self.is_behind(client).await? {
             return Err(DeliveryError::Superseded);
         }
+
         let mut parameters = vec![text(&self.pipe), text(&shard_key), text(&end)];
         parameters.extend(before.as_ref().map(text));
         let statement = if before.is_some() {
@@ -236,7 +265,8 @@ impl PostgresTarget {
         }
     }
 
-    /// Creates the table of positions only if it is missing, because that needs a permission even with `IF NOT EXISTS`.
+    /// Reads the position of a shard. Creates the table of positions only if it is missing, because that needs a permission even with
+    /// `IF NOT EXISTS`.
     async fn read_position(
         &self,
         client: &Client,
@@ -246,47 +276,53 @@ impl PostgresTarget {
         let mut found = client.query_typed(GET_POSITION, &parameters).await;
         if found
             .as_ref()
-            .is_err_and(|it| it.code() == Some(&SqlState::UNDEFINED_TABLE))
+            .is_err_and(|error| error.code() == Some(&SqlState::UNDEFINED_TABLE))
         {
-            let created = client.batch_execute(CREATE_POSITIONS).await;
-            created.map_err(|it| positions_failure(&it))?;
+            client
+                .batch_execute(CREATE_POSITIONS)
+                .await
+                .map_err(|error| positions_failure(&error))?;
             found = client.query_typed(GET_POSITION, &parameters).await;
         }
-        let Some(row) = found.map_err(|it| positions_failure(&it))?.pop() else {
-            lock(&self.positions).remove(shard_key);
+
+        let Some(row) = found.map_err(|error| positions_failure(&error))?.pop() else {
+            self.positions.lock().remove(shard_key);
             return Ok(None);
         };
+
         let unreadable = |error: &dyn std::error::Error| {
             let name = format!("the row {shard_key} of anabranch_positions");
             DeliveryError::Configuration(
                 Unreadable::content(&name, &with_causes(error)).to_string(),
             )
         };
-        let position: String = row.try_get(0).map_err(|it| unreadable(&it))?;
+        let position: String = row.try_get(0).map_err(|error| unreadable(&error))?;
         let checkpoint = position
             .parse::<Checkpoint>()
-            .map_err(|it| unreadable(&it))?;
-        lock(&self.positions).insert(shard_key.to_owned(), position);
+            .map_err(|error| unreadable(&error))?;
+        self.positions.lock().insert(shard_key.to_owned(), position);
         Ok(Some(checkpoint))
     }
 
     /// Whether the database lacks a position that it has had, also one of a replay.
     async fn is_behind(&self, client: &Client) -> Result<bool, DeliveryError> {
-        // Before the query, so that the database has committed them all.
-        let known = lock(&self.positions).clone();
+        // The positions are copied before the query, so the database has committed them all.
+        let known = self.positions.lock().clone();
         if known.is_empty() {
             return Ok(false);
         }
+
         let shards: Vec<&str> = known.keys().map(String::as_str).collect();
         let parameters = [text(&self.pipe), (&shards, Type::TEXT_ARRAY)];
         let rows = match client.query_typed(GET_POSITIONS, &parameters).await {
             Err(error) if error.code() == Some(&SqlState::UNDEFINED_TABLE) => return Ok(true),
-            rows => rows.map_err(|it| positions_failure(&it))?,
+            rows => rows.map_err(|error| positions_failure(&error))?,
         };
+
         let parse = |position: &str| position.parse::<Checkpoint>().ok();
         let kept = rows.iter().filter(|row| {
             let [shard_key, position] =
-                [0, 1].map(|it| row.try_get::<_, &str>(it).unwrap_or_default());
+                [0, 1].map(|index| row.try_get::<_, &str>(index).unwrap_or_default());
             known
                 .get(shard_key)
                 .is_some_and(|had| parse(position) >= parse(had))
@@ -306,7 +342,7 @@ impl Target for PostgresTarget {
     }
 
     fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
-        let table = Arc::clone(&lock(&self.table).0);
+        let table = Arc::clone(&self.known.lock().table);
         let row = table.row(record, self.upsert.as_ref())?;
         record.prepared = Some(Prepared {
             bytes: row.memory_bytes(),
@@ -344,14 +380,14 @@ impl Target for PostgresTarget {
         self.pool.with(READ_TIMEOUT, read).await
     }
 
-    fn unmapped(&self) -> Option<(u64, String)> {
-        Some((self.unmapped.total(), self.unmapped.summary()?))
+    fn unmapped(&self) -> Option<UnmappedSummary> {
+        self.unmapped.summary()
     }
 }
 
 async fn columns(client: &Client, table: &str) -> Result<Vec<TableColumn>, DeliveryError> {
     let rows = client.query_typed(COLUMNS, &[text(&table)]).await;
-    let columns = rows.and_then(|rows| {
+    rows.and_then(|rows| {
         let columns = rows.iter().map(|row| {
             Ok(TableColumn {
                 name: row.try_get(0)?,
@@ -361,15 +397,15 @@ async fn columns(client: &Client, table: &str) -> Result<Vec<TableColumn>, Deliv
             })
         });
         columns.collect()
-    });
-    columns.map_err(|it| postgres_failure(&it))
+    })
+    .map_err(|error| postgres_failure(&error))
 }
 
 async fn execute(client: &Client, statements: &[Statement]) -> Result<(), Error> {
     for statements in statements.chunks(PIPELINE_MAX) {
         let running: Vec<_> = statements
             .iter()
-            .map(|it| execute_one(client, it))
+            .map(|statement| execute_one(client, statement))
             .collect();
         // After the first error, the others only say that the transaction is aborted.
         if let Some(error) = join_all(running).await.into_iter().find_map(Result::err) {
@@ -402,9 +438,12 @@ fn row_failure(error: &Error, batch: &Batch<'_>) -> DeliveryError {
         // Two spellings of one key, such as a UUID in upper and lower case. Smaller batches separate them.
         DeliveryError::Record(Rejection::TooLarge(message))
     } else if has_no_room(error) {
-        // Halving finds the record that has to wait, and uses no attempt.
+        // Bisecting finds the record that has to wait, and uses no attempt.
         match batch.records {
-            [_] => DeliveryError::Held(0, message),
+            [_] => DeliveryError::Held {
+                confirmed: 0,
+                reason: message,
+            },
             _ => DeliveryError::Record(Rejection::TooLarge(message)),
         }
     } else if is_row_error(error) {
@@ -424,8 +463,4 @@ fn positions_failure(error: &Error) -> DeliveryError {
         }
         _ => postgres_failure(error),
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -1,11 +1,10 @@
-//! IDs by which a receiver recognises a repeated request.
+//! Makes the IDs by which a receiver recognises a repeated request.
 
+use anabranch_pipes_records::Batch;
 use ring::digest::{SHA256, digest};
 use uuid::Builder;
 
-use crate::batch::Batch;
-
-/// Has the form of a random UUID. It is the same for the same records of the same pipe, also in another process.
+/// An ID in the form of a random UUID. It is the same for the same records of the same pipe, also in another process.
 pub(super) fn request_id(batch: &Batch<'_>) -> String {
     let mut text = format!(
         "{}\n{}\n{}",

@@ -3,25 +3,25 @@
 //! Source: <https://docs.aws.amazon.com/sns/latest/api/API_Publish.html>
 
 use anabranch_crds::{pipe, refusal};
+use anabranch_pipes_records::{
+    Batch, Capabilities, DeliveryError, RecordError, Target, UserRecord,
+};
 use async_trait::async_trait;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 use ring::digest::{SHA256, digest};
 use serde::Deserialize;
 
-use super::one_by_one::{CAPABILITIES, TIMEOUT, send_each};
-use super::request_id::request_id;
-use super::{Capabilities, DeliveryError, Target};
-use crate::batch::{Batch, UserRecord};
 use crate::connection::{
     AwsSigner, Connector, HttpEndpoint, HttpResponse, aws_endpoint, without_signed_request,
 };
-use crate::decode::RecordError;
+use crate::one_by_one::{CAPABILITIES, TIMEOUT, send_each};
+use crate::request_id::request_id;
 
 /// The length of a message group ID.
 const GROUP_LENGTH_MAX: usize = 128;
 
 #[derive(Debug)]
-pub(crate) struct SnsTarget {
+pub struct SnsTarget {
     endpoint: HttpEndpoint,
     topic: String,
     subject: Option<String>,
@@ -49,13 +49,10 @@ struct Problem {
 }
 
 impl SnsTarget {
-    pub(crate) fn new(
-        sns: &pipe::SnsTarget,
-        connector: Connector<'_>,
-    ) -> Result<Self, DeliveryError> {
-        let region = sns.region();
-        let region =
-            region.ok_or_else(|| DeliveryError::Configuration(refusal::TOPIC_ARN.to_owned()))?;
+    pub fn new(sns: &pipe::SnsTarget, connector: Connector<'_>) -> Result<Self, DeliveryError> {
+        let region = sns
+            .region()
+            .ok_or_else(|| DeliveryError::Configuration(refusal::TOPIC_ARN.to_owned()))?;
         let url = sns
             .endpoint
             .clone()
@@ -77,7 +74,7 @@ impl SnsTarget {
         confirm(&self.endpoint.post(headers, body.into(), TIMEOUT).await?)
     }
 
-    fn form(&self, one: &Batch<'_>) -> Result<String, String> {
+    fn form(&self, one: &Batch<'_>) -> Result<String, RecordError> {
         let record = &one.records[0];
         let mut form = form_urlencoded::Serializer::new(String::new());
         form.append_pair("Action", "Publish")
@@ -87,7 +84,11 @@ impl SnsTarget {
         if let Some(subject) = &self.subject {
             form.append_pair("Subject", subject);
         }
-        if self.topic.rsplit_once('.').is_some_and(|it| it.1 == "fifo") {
+        let is_fifo = self
+            .topic
+            .rsplit_once('.')
+            .is_some_and(|(_, suffix)| suffix == "fifo");
+        if is_fifo {
             form.append_pair("MessageGroupId", &message_group(record))
                 .append_pair("MessageDeduplicationId", &request_id(one));
         }
@@ -115,15 +116,18 @@ impl Target for SnsTarget {
 }
 
 fn message(record: &UserRecord) -> Result<&str, RecordError> {
-    let text = std::str::from_utf8(record.data.as_ref()).ok();
-    let text = text.filter(|text| !text.is_empty());
+    let text = std::str::from_utf8(record.data.as_ref())
+        .ok()
+        .filter(|text| !text.is_empty());
     text.ok_or(RecordError::NotMessage)
 }
 
 /// The partition key, or its hash if SNS does not allow it.
 fn message_group(record: &UserRecord) -> String {
     let key = record.partition_key.as_deref().unwrap_or(&record.shard);
-    if (1..=GROUP_LENGTH_MAX).contains(&key.len()) && key.bytes().all(|it| it.is_ascii_graphic()) {
+    if (1..=GROUP_LENGTH_MAX).contains(&key.len())
+        && key.bytes().all(|byte| byte.is_ascii_graphic())
+    {
         return key.to_owned();
     }
     hex::encode(digest(&SHA256, key.as_bytes()))
@@ -135,9 +139,11 @@ fn confirm(response: &HttpResponse) -> Result<(), DeliveryError> {
         publish_result,
         error,
     } = answer.unwrap_or_default();
+
     if response.status.is_success() && !publish_result.message_id.is_empty() {
         return Ok(());
     }
+
     if error.code.is_empty() {
         return Err(match response.failure() {
             // SNS has not seen the request.
@@ -147,6 +153,7 @@ fn confirm(response: &HttpResponse) -> Result<(), DeliveryError> {
             failure => failure,
         });
     }
+
     let reason = format!("{}: {}", error.code, without_signed_request(&error.message));
     let text = error.message.to_lowercase();
     // One code serves for all parameters, and only the text says which is meant.

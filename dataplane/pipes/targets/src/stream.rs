@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use anabranch_client::{CallError, Credentials, Endpoint, KeyOrder, Kinesis};
 use anabranch_crds::pipe;
+use anabranch_pipes_records::{Batch, Capabilities, DeliveryError, Target, Unit, UserRecord};
 use anabranch_wire::shapes::{PutRecordsInput, PutRecordsOutput};
 use async_trait::async_trait;
 use rustls::ClientConfig;
@@ -19,27 +20,25 @@ use tokio::time::{Instant, sleep};
 
 use self::entries::{Entry, entries};
 use self::remainders::Remainders;
-use super::one_by_one::after;
-use super::{Capabilities, DeliveryError, Target, Unit};
-use crate::batch::{Batch, UserRecord};
 use crate::connection::{
     AwsCredentials, Connector, connection_failure, is_aws_region, without_signed_request,
 };
+use crate::one_by_one::after;
 
 /// The pause before throttled records are sent again.
 const BACKOFF: Duration = Duration::from_millis(200);
 /// How long a partly written batch is retried here. The engine would send some of the written records again.
 const RETRY_TIME_MAX: Duration = Duration::from_mins(4);
-/// The same while no call writes anything.
-const STANDSTILL_MAX: Duration = Duration::from_secs(15);
+/// How long a batch is retried here while no call writes anything.
+const STALL_TIME_MAX: Duration = Duration::from_secs(15);
 /// The limits of `PutRecords` that every server has.
 const RECORDS_MAX: usize = 500;
 const BYTES_MAX: usize = 5 << 20;
-/// The default of release 743f1a3.
+/// The default region of release 0.2.
 const FORMER_REGION: &str = "us-east-1";
 
 #[derive(Debug)]
-pub(crate) struct StreamTarget {
+pub struct StreamTarget {
     server: Server,
     stream: String,
     /// Whether the last response promised [`KeyOrder::Kept`].
@@ -59,14 +58,14 @@ struct OtherServer {
     tls: Arc<ClientConfig>,
     credentials: AwsCredentials,
     region: Option<String>,
-    /// The client that has written to the stream. Until then, the region may be open.
+    /// The client that has written to the stream. Until then, the region may be unknown.
     client: OnceLock<Kinesis>,
 }
 
 type PutResult = Result<(PutRecordsOutput, KeyOrder), CallError>;
 
 impl StreamTarget {
-    pub(crate) fn new(
+    pub fn new(
         stream: &pipe::StreamTarget,
         connector: Connector<'_>,
         own: &Arc<Kinesis>,
@@ -79,7 +78,7 @@ impl StreamTarget {
     }
 
     /// A stream on the server of the pipe.
-    pub(crate) fn here(kinesis: Arc<Kinesis>, stream: &str) -> Self {
+    pub fn here(kinesis: Arc<Kinesis>, stream: &str) -> Self {
         Self {
             server: Server::Own(kinesis),
             stream: stream.to_owned(),
@@ -88,7 +87,7 @@ impl StreamTarget {
         }
     }
 
-    /// The indexes for the next call, from the start of `pending`.
+    /// Chooses the entries for the next call, from the start of `pending`, and returns their indexes.
     fn next_call(
         &self,
         entries: &[Entry<'_>],
@@ -101,6 +100,7 @@ impl StreamTarget {
             let key = entries[*index].partition_key();
             keeps_order || key.is_none_or(|key| keys.insert(key))
         });
+
         let mut call = Vec::new();
         let mut bytes = 0;
         for index in indexes.take(records_max) {
@@ -127,6 +127,7 @@ impl StreamTarget {
             records: requests.collect(),
             ..PutRecordsInput::default()
         };
+
         let result = match &self.server {
             Server::Own(kinesis) => kinesis.put_records(&input).await,
             Server::Other(server) => server.put(&input, &batch.source.region).await?,
@@ -134,10 +135,16 @@ impl StreamTarget {
         let (output, order) = result.map_err(|error| self.failure(&error))?;
         self.keeps_key_order
             .store(order == KeyOrder::Kept, Ordering::Relaxed);
-        let results = call.iter().zip(&output.records);
+
         let (written, failed): (Vec<_>, Vec<_>) =
-            results.partition(|(_, it)| it.error_code.is_none() && it.sequence_number.is_some());
-        pending.retain(|index| written.binary_search_by_key(index, |it| *it.0).is_err());
+            call.iter().zip(&output.records).partition(|(_, result)| {
+                result.error_code.is_none() && result.sequence_number.is_some()
+            });
+        pending.retain(|index| {
+            written
+                .binary_search_by_key(index, |(index, _)| **index)
+                .is_err()
+        });
         failed.first().map_or(Ok(()), |(_, result)| {
             let message = result
                 .error_message
@@ -191,14 +198,21 @@ impl Target for StreamTarget {
         let deadline = Instant::now() + RETRY_TIME_MAX;
         let entries = entries(batch.records);
         let mut pending: Vec<usize> = (0..entries.len()).collect();
-        let written = batch.records.first().map(|it| self.remainders.take(it));
-        let written = written.unwrap_or_default();
+        let written = batch
+            .records
+            .first()
+            .map(|first| self.remainders.take(first))
+            .unwrap_or_default();
         pending.retain(|index| written.get(*index) != Some(&true));
+
         let mut records_max = RECORDS_MAX;
-        let mut progress = (pending.len(), Instant::now());
+        let mut pending_before = pending.len();
+        let mut last_progress = Instant::now();
+
         while let Some(&first) = pending.first() {
-            if pending.len() < progress.0 {
-                progress = (pending.len(), Instant::now());
+            if pending.len() < pending_before {
+                pending_before = pending.len();
+                last_progress = Instant::now();
             }
             let call = self.next_call(&entries, &pending, records_max);
             let error = match self.put(batch, &entries, &call, &mut pending).await {
@@ -210,20 +224,25 @@ impl Target for StreamTarget {
                 }
                 Err(error) => error,
             };
-            // The engine waits, and shows why, unless that would repeat written records.
+
+            // Usually the engine waits and shows the error. But it would repeat written records, so such a batch is retried here.
             let next = pending.first().copied().unwrap_or(first);
             let confirmed = entries[next].offset;
-            let unconfirmed = entries.len() - entries.partition_point(|it| it.offset < confirmed);
+            let unconfirmed =
+                entries.len() - entries.partition_point(|entry| entry.offset < confirmed);
             let has_gaps = pending.len() < unconfirmed;
             let is_moving = next > first;
-            let has_time = Instant::now() < deadline.min(progress.1 + STANDSTILL_MAX);
-            let may_pass = matches!(error, DeliveryError::Target(_)) && has_time;
-            if !(may_pass && (has_gaps || is_moving)) {
-                let own = entries.iter().enumerate();
-                let own = own.filter(|(_, entry)| entry.offset == confirmed);
-                let written = own.map(|(index, _)| pending.binary_search(&index).is_err());
-                self.remainders
-                    .keep(&batch.records[confirmed], written.collect());
+            let has_time = Instant::now() < deadline.min(last_progress + STALL_TIME_MAX);
+            let is_transient = matches!(error, DeliveryError::Target(_));
+            let retries = is_transient && has_time && (has_gaps || is_moving);
+            if !retries {
+                let written = entries
+                    .iter()
+                    .enumerate()
+                    .filter(|(_, entry)| entry.offset == confirmed)
+                    .map(|(index, _)| pending.binary_search(&index).is_err())
+                    .collect();
+                self.remainders.keep(&batch.records[confirmed], written);
                 return Err(after(confirmed, error));
             }
             sleep(BACKOFF).await;
@@ -264,6 +283,7 @@ impl OtherServer {
         })
     }
 
+    /// Puts records. If the manifest names no region, the first call tries that of the pipe, and then [`FORMER_REGION`].
     async fn put(
         &self,
         input: &PutRecordsInput,
@@ -274,6 +294,7 @@ impl OtherServer {
             client.replace_credentials(credentials);
             return Ok(client.put_records(input).await);
         }
+
         let region = self.region.as_deref().unwrap_or(pipe_region);
         let result = self.put_in(region, &credentials, input).await;
         let kind = result.as_ref().err().and_then(CallError::kind);

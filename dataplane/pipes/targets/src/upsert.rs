@@ -1,10 +1,7 @@
-//! `upsert` of a target: the key, and which records delete it.
+//! `upsert` of a manifest: the key of a row or a document, and which records delete it.
 
 use anabranch_crds::pipe;
-
-use super::DeliveryError;
-use crate::batch::UserRecord;
-use crate::filter::Filter;
+use anabranch_pipes_records::{DeliveryError, Filter, UserRecord};
 
 #[derive(Debug)]
 pub(super) struct Upsert {
@@ -27,6 +24,6 @@ impl Upsert {
         !self.deletions.is_empty()
             && record
                 .json()
-                .is_ok_and(|it| self.deletions.matches_json(it))
+                .is_ok_and(|json| self.deletions.matches_json(json))
     }
 }

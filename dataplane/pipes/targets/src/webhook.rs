@@ -1,20 +1,19 @@
 //! Sends each record as the body of an HTTP request.
 
 use anabranch_crds::pipe;
+use anabranch_pipes_records::{Batch, Capabilities, DeliveryError, Target, UserRecord};
 use async_trait::async_trait;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 
-use super::one_by_one::{CAPABILITIES, TIMEOUT, send_each};
-use super::request_id::request_id;
-use super::{Capabilities, DeliveryError, Target};
-use crate::batch::{Batch, UserRecord};
 use crate::connection::{Connector, HttpEndpoint};
+use crate::one_by_one::{CAPABILITIES, TIMEOUT, send_each};
+use crate::request_id::request_id;
 
 #[derive(Debug)]
-pub(crate) struct WebhookTarget(HttpEndpoint);
+pub struct WebhookTarget(HttpEndpoint);
 
 impl WebhookTarget {
-    pub(crate) fn new(
+    pub fn new(
         webhook: &pipe::WebhookTarget,
         connector: Connector<'_>,
     ) -> Result<Self, DeliveryError> {
@@ -32,8 +31,11 @@ impl WebhookTarget {
         headers.insert(CONTENT_TYPE, HeaderValue::from_static(content_type(record)));
         let id = HeaderValue::try_from(request_id(&one)).expect("a UUID");
         headers.insert("idempotency-key", id);
-        let response = self.0.post(headers, record.data.0.clone(), TIMEOUT);
-        response.await?.success().map(drop)
+        self.0
+            .post(headers, record.data.0.clone(), TIMEOUT)
+            .await?
+            .success()
+            .map(drop)
     }
 }
 

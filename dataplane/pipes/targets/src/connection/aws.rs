@@ -1,24 +1,24 @@
-//! The AWS credentials of a target, and signatures with them.
+//! Finds the AWS credentials of a target, and signs requests with them.
 
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use anabranch_bucket::aws::{AwsKeys, IdentityError, IdentitySource, Renewing};
+use anabranch_aws::{AwsKeys, IdentityError, IdentitySource, Renewing};
 use anabranch_client::Credentials;
+use anabranch_pipes_records::DeliveryError;
 use anabranch_wire::sigv4::{AmzDate, Scope, Signer};
 use reqwest::Method;
 use reqwest::header::{HeaderMap, HeaderValue};
 use ring::digest::{SHA256, digest};
 
-use super::http::client_builder;
+use super::client::client_builder;
 use super::tls::{TlsMaterial, Verification};
-use super::{Connector, wrong};
-use crate::targets::DeliveryError;
+use super::{Connector, misconfigured};
 
 const NO_CREDENTIALS: &str =
     "no AWS credentials: set credentials to the name of a Secret, or give the workers an IAM role";
 
-/// Keys from a Secret, or temporary keys of the process. Clones share those.
+/// Keys from a Secret, or temporary keys of the process. Clones share the temporary keys.
 #[derive(Clone, Debug)]
 pub(crate) struct AwsCredentials(Arc<Keys>);
 
@@ -33,7 +33,7 @@ enum Keys {
 }
 
 impl Connector<'_> {
-    /// The keys in the Secret with this name, or else those of the process.
+    /// The keys in the Secret with this name, or else the keys of the process.
     pub(crate) fn aws(
         &self,
         secret: Option<&str>,
@@ -41,7 +41,7 @@ impl Connector<'_> {
     ) -> Result<AwsCredentials, DeliveryError> {
         let Some(name) = secret else {
             if *self.connections.identity == IdentitySource::Missing {
-                return Err(wrong(NO_CREDENTIALS));
+                return Err(misconfigured(NO_CREDENTIALS));
             }
             return Ok(self.aws_identity(region));
         };
@@ -49,7 +49,9 @@ impl Connector<'_> {
         Ok(AwsCredentials::fixed(Credentials {
             access_key_id: entry("AWS_ACCESS_KEY_ID")?,
             secret_access_key: entry("AWS_SECRET_ACCESS_KEY")?,
-            session_token: entry("AWS_SESSION_TOKEN").ok().filter(|it| !it.is_empty()),
+            session_token: entry("AWS_SESSION_TOKEN")
+                .ok()
+                .filter(|token| !token.is_empty()),
         }))
     }
 
@@ -86,8 +88,10 @@ impl AwsCredentials {
             } => {
                 let fetch = async {
                     let tls = TlsMaterial::default().config(Verification::ChainAndName)?;
-                    let fetched = source.fetch(region, || client_builder(tls.clone())).await;
-                    fetched.map_err(identity_failure)
+                    source
+                        .fetch(region, || client_builder(tls.clone()))
+                        .await
+                        .map_err(identity_failure)
                 };
                 current.get(fetch).await?
             }
@@ -103,9 +107,11 @@ impl AwsCredentials {
 
 fn identity_failure(error: IdentityError) -> DeliveryError {
     match error {
-        IdentityError::Missing(None) => wrong(NO_CREDENTIALS),
-        IdentityError::Missing(Some(reason)) => wrong(format!("{NO_CREDENTIALS} ({reason})")),
-        IdentityError::Configuration(message) => wrong(message),
+        IdentityError::Missing(None) => misconfigured(NO_CREDENTIALS),
+        IdentityError::Missing(Some(reason)) => {
+            misconfigured(format!("{NO_CREDENTIALS} ({reason})"))
+        }
+        IdentityError::Configuration(message) => misconfigured(message),
         IdentityError::Unavailable(message) => DeliveryError::Target(message),
     }
 }
@@ -134,13 +140,14 @@ impl AwsSigner {
     ) -> Result<(), DeliveryError> {
         let uri = url
             .parse()
-            .map_err(|_| wrong("the URL cannot be signed: correct it"))?;
+            .map_err(|_| misconfigured("the URL cannot be signed: correct it"))?;
         // Serverless OpenSearch requires the header.
         let hash = HeaderValue::try_from(hex::encode(digest(&SHA256, body)));
         headers.insert("x-amz-content-sha256", hash.expect("hexadecimal digits"));
         let signer = Signer::new(self.credentials.get().await?.into(), self.scope.clone());
         let now = AmzDate::from_system_time(SystemTime::now());
-        let result = signer.sign(method, &uri, headers, body, now);
-        result.map_err(|error| wrong(format!("cannot sign the request: {error}")))
+        signer
+            .sign(method, &uri, headers, body, now)
+            .map_err(|error| misconfigured(format!("cannot sign the request: {error}")))
     }
 }

@@ -1,21 +1,19 @@
-//! HTTP requests to a target, and what the status of a response says about the records.
+//! Sends HTTP requests to a target, and decides what the status of a response says about the records.
 
 use std::fmt;
 use std::time::Duration;
 
 use anabranch_crds::pipe::{HttpHeader, TargetTls};
 use anabranch_domain::with_causes;
+use anabranch_pipes_records::{DeliveryError, Rejection, shorten};
 use bytes::Bytes;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, LOCATION};
-use reqwest::redirect::Policy;
-use reqwest::{Client, ClientBuilder, Method, RequestBuilder, StatusCode, Url};
-use rustls::ClientConfig;
+use reqwest::{Client, Method, RequestBuilder, StatusCode, Url};
 
+use super::client::{build, client_builder};
 use super::secrets_in_errors::{without_secrets, without_signed_request};
-use super::{AwsSigner, Connector, connection_failure, redirect_policy, wrong};
-use crate::targets::{DeliveryError, Rejection, shorten};
+use super::{AwsSigner, Connector, connection_failure, misconfigured, redirect_policy};
 
-pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The rest of a response is not read. A bulk response for 10,000 rejected documents fits.
 const RESPONSE_BYTES_MAX: usize = 32 << 20;
 /// Headers that describe the body or the connection.
@@ -60,10 +58,10 @@ impl Connector<'_> {
         headers: &[HttpHeader],
         tls: Option<&TargetTls>,
     ) -> Result<HttpEndpoint, DeliveryError> {
-        let url =
-            Url::parse(url).map_err(|error| wrong(format!("the URL is not valid: {error}")))?;
+        let url = Url::parse(url)
+            .map_err(|error| misconfigured(format!("the URL is not valid: {error}")))?;
         if !matches!(url.scheme(), "http" | "https") {
-            return Err(wrong(anabranch_crds::refusal::TARGET_URL));
+            return Err(misconfigured(anabranch_crds::refusal::TARGET_URL));
         }
         Ok(HttpEndpoint {
             client: build(client_builder(self.tls(tls)?).redirect(redirect_policy()))?,
@@ -77,10 +75,11 @@ impl Connector<'_> {
     fn headers(&self, headers: &[HttpHeader]) -> Result<HeaderMap, DeliveryError> {
         let mut all = HeaderMap::new();
         for header in headers {
-            let name = HeaderName::try_from(&header.name).ok();
-            let name = name.filter(|name| !RESERVED_HEADERS.contains(&name.as_str()));
+            let name = HeaderName::try_from(&header.name)
+                .ok()
+                .filter(|name| !RESERVED_HEADERS.contains(&name.as_str()));
             let name = name.ok_or_else(|| {
-                wrong(format!(
+                misconfigured(format!(
                     "the header {} cannot be set: remove it",
                     header.name
                 ))
@@ -95,23 +94,10 @@ impl Connector<'_> {
     }
 }
 
-pub(super) fn client_builder(tls: ClientConfig) -> ClientBuilder {
-    Client::builder()
-        .tls_backend_preconfigured(tls)
-        .redirect(Policy::none())
-        .connect_timeout(CONNECT_TIMEOUT)
-        .user_agent("anabranch")
-}
-
-pub(super) fn build(builder: ClientBuilder) -> Result<Client, DeliveryError> {
-    builder.build().map_err(|error| wrong(with_causes(&error)))
-}
-
-/// Trims the value, because a Secret that was made from a file often ends with a line feed.
+/// A header value that logs do not show. It is trimmed, because a Secret that was made from a file often ends with a line feed.
 pub(crate) fn sensitive_header(what: &str, value: &str) -> Result<HeaderValue, DeliveryError> {
-    let value = HeaderValue::from_str(value.trim());
-    let mut value =
-        value.map_err(|_| wrong(format!("{what} has a control character: remove it")))?;
+    let mut value = HeaderValue::from_str(value.trim())
+        .map_err(|_| misconfigured(format!("{what} has a control character: remove it")))?;
     value.set_sensitive(true);
     Ok(value)
 }
@@ -129,14 +115,14 @@ impl HttpEndpoint {
         self
     }
 
-    /// For a URL whose path may be a token.
+    /// Hides the path in errors, because it may be a token.
     #[must_use]
     pub(crate) fn with_secret_path(mut self) -> Self {
         self.has_secret_path = true;
         self
     }
 
-    /// The same with another last part of the path.
+    /// The same endpoint with another last segment of the path.
     #[must_use]
     pub(crate) fn sibling(&self, name: &str) -> Self {
         Self {
@@ -178,7 +164,7 @@ impl HttpEndpoint {
         self.post_by(headers, body, timeout, None).await
     }
 
-    /// The same, but the request stays incomplete if its body has not left by `send_by`.
+    /// Like [`Self::post`], but the request stays incomplete if its body has not left by `send_by`.
     pub(crate) async fn post_by(
         &self,
         mut headers: HeaderMap,
@@ -203,13 +189,16 @@ impl HttpEndpoint {
         Ok(self.without_secrets(exchange(request.body(body), timeout).await?))
     }
 
-    /// The body of an error response becomes the error of the pipe, and some servers repeat the token that they reject.
+    /// Removes the secrets of the request from an error response. Its body becomes the error of the pipe, and some servers repeat the
+    /// token that they reject.
     fn without_secrets(&self, mut response: HttpResponse) -> HttpResponse {
         if response.status.is_success() {
             return response;
         }
-        let headers = self.headers.iter();
-        let headers = headers.filter(|(name, value)| value.is_sensitive() && *name != CONTENT_TYPE);
+        let headers = self
+            .headers
+            .iter()
+            .filter(|(name, value)| value.is_sensitive() && *name != CONTENT_TYPE);
         // The last word leaves out a scheme such as `Bearer`.
         let tokens = headers.filter_map(|(_, value)| value.to_str().ok()?.rsplit(' ').next());
         let path = self.has_secret_path.then(|| self.url.path());
@@ -220,7 +209,8 @@ impl HttpEndpoint {
     }
 }
 
-/// Reads the clock when the connection takes each chunk. A timer could fire after that in a process that was frozen.
+/// Splits a body into chunks, which fail after `deadline`. The clock is read when the connection takes each chunk, because a timer
+/// could fire too late in a process that was frozen.
 fn chunks_by(
     body: Bytes,
     deadline: tokio::time::Instant,
@@ -258,7 +248,7 @@ pub(super) async fn exchange(
     })
 }
 
-/// Names only the origin, because the path of a webhook is often its token.
+/// Classifies a failed request. The message names only the origin, because the path of a webhook is often its token.
 fn failure(error: reqwest::Error) -> DeliveryError {
     let origin = error.url().map(|url| url.origin().ascii_serialization());
     let error = error.without_url();
@@ -296,25 +286,34 @@ impl HttpResponse {
         Ok(self)
     }
 
-    /// Only 400, 413 and 422 are about the content of a request.
+    /// Classifies an error response. Only 400, 413 and 422 are about the content of a request.
     pub(crate) fn failure(&self) -> DeliveryError {
         let message = self.summary();
         match self.status.as_u16() {
-            400 if TLS_COMPLAINTS.iter().any(|it| message.contains(it)) => {
-                wrong(format!("{message}: check the scheme of the URL, and tls"))
+            400 if TLS_COMPLAINTS
+                .iter()
+                .any(|complaint| message.contains(complaint)) =>
+            {
+                misconfigured(format!("{message}: check the scheme of the URL, and tls"))
             }
-            403 if CLOCK_COMPLAINTS.iter().any(|it| message.contains(it)) => {
-                wrong(format!("{message}: {CHECK_CLOCK}"))
+            403 if CLOCK_COMPLAINTS
+                .iter()
+                .any(|complaint| message.contains(complaint)) =>
+            {
+                misconfigured(format!("{message}: {CHECK_CLOCK}"))
             }
             400 | 422 => DeliveryError::rejected(message),
             413 => DeliveryError::Record(Rejection::TooLarge(message)),
-            401 | 403 | 407 => wrong(format!(
+            401 | 403 | 407 => misconfigured(format!(
                 "{message}: check the credentials and their permissions"
             )),
-            405 | 415 => wrong(format!("{message}: check the URL and the headers")),
+            405 | 415 => misconfigured(format!("{message}: check the URL and the headers")),
             300..400 => {
-                let location = self.headers.get(LOCATION).and_then(|it| it.to_str().ok());
-                let location = location.and_then(|it| it.split('?').next());
+                let location = self
+                    .headers
+                    .get(LOCATION)
+                    .and_then(|value| value.to_str().ok())
+                    .and_then(|url| url.split('?').next());
                 DeliveryError::Target(format!(
                     "{} to {}: pipes do not follow this redirect: write the final URL",
                     self.status,
@@ -325,10 +324,10 @@ impl HttpResponse {
         }
     }
 
-    /// The type alone says little: web frameworks send a plain `ok` as `text/html`.
+    /// Whether the body is HTML. The content type alone says little: web frameworks send a plain `ok` as `text/html`.
     fn is_web_page(&self) -> bool {
-        let start = shorten(&self.body).to_ascii_lowercase();
-        let start = start.trim_start_matches('\u{feff}').trim_start();
+        let lower_case = shorten(&self.body).to_ascii_lowercase();
+        let start = lower_case.trim_start_matches('\u{feff}').trim_start();
         let kind = self.headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
         let is_html = kind.is_some_and(|kind| kind.starts_with(b"text/html"));
         start.starts_with("<!doctype html")
@@ -350,6 +349,8 @@ impl HttpResponse {
 
 #[cfg(test)]
 mod tests {
+    use rustls::ClientConfig;
+
     use super::*;
 
     #[tokio::test(start_paused = true)]

@@ -7,9 +7,10 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_bucket::aws::Renewing;
+use anabranch_aws::Renewing;
 use anabranch_crds::pipe::IcebergTarget;
 use anabranch_domain::with_causes;
+use anabranch_pipes_records::{DeliveryError, shorten};
 use async_trait::async_trait;
 use iceberg::io::{S3_ACCESS_KEY_ID, S3_SECRET_ACCESS_KEY, S3_SESSION_TOKEN};
 use iceberg::{Error, ErrorKind};
@@ -17,22 +18,23 @@ use iceberg_catalog_rest::{AuthManager, AuthSession, HttpClient, HttpRequest, Re
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName};
 use serde_json::Value;
 
-use super::http::{CONNECT_TIMEOUT, sensitive_header};
+use super::client::CONNECT_TIMEOUT;
+use super::http::sensitive_header;
 use super::redirect::is_followed;
 use super::s3::{keys_in, region_in};
 use super::tls::Verification;
-use super::{AwsSigner, Connector, S3Stores, connection_failure, wrong};
-use crate::targets::{DeliveryError, shorten};
+use super::{AwsSigner, Connector, S3Stores, connection_failure, misconfigured};
 
 /// The header that asks the catalog for the keys of the store.
 const ACCESS_DELEGATION: &str = "header.X-Iceberg-Access-Delegation";
 /// How long the catalog may take to respond.
 const TIMEOUT: Duration = Duration::from_mins(1);
-/// Of a token without `expires_in`.
+/// The lifetime of a token without `expires_in`.
 const TOKEN_LIFETIME: Duration = Duration::from_mins(10);
 
 type Properties = HashMap<String, String>;
 
+/// What it takes to open a catalog and the buckets of its tables.
 pub(crate) struct IcebergConnection {
     pub builder: RestCatalogBuilder,
     pub properties: Properties,
@@ -45,7 +47,7 @@ pub(crate) struct IcebergConnection {
 pub(crate) struct CatalogToken(Arc<Renewing<String>>);
 
 impl CatalogToken {
-    /// For after an error of the catalog. One that has restarted may have forgotten a token that has not expired.
+    /// Renews the token after an error of the catalog. A catalog that has restarted may have forgotten a token that has not expired.
     pub(crate) fn renew_soon(&self) {
         self.0.renew_soon();
     }
@@ -67,9 +69,13 @@ impl Connector<'_> {
                 "vended-credentials".to_owned(),
             );
         }
+
         // The catalog, the OAuth server and the store share the settings, and often only one of them has a private CA.
-        let tls = self.tls_material(settings.tls.as_ref())?.and_system_cas();
-        let tls = tls.config(Verification::ChainAndName)?;
+        let tls = self
+            .tls_material(settings.tls.as_ref())?
+            .and_system_cas()
+            .config(Verification::ChainAndName)?;
+
         // The library of the catalog has another version of `reqwest`.
         let redirects = iceberg_http::redirect::Policy::custom(|attempt| {
             if is_followed(attempt.status(), attempt.previous(), attempt.url()) {
@@ -82,20 +88,23 @@ impl Connector<'_> {
             .use_preconfigured_tls(tls.clone())
             .redirect(redirects)
             .connect_timeout(CONNECT_TIMEOUT)
-            .timeout(TIMEOUT);
-        let client = client.build().map_err(|error| wrong(with_causes(&error)))?;
+            .timeout(TIMEOUT)
+            .build()
+            .map_err(|error| misconfigured(with_causes(&error)))?;
         let mut builder = RestCatalogBuilder::default().with_client(client);
+
         let keys = settings.aws_credentials.as_deref();
         let region = region_in(&properties);
         let identity = match keys {
             Some(_) => self.aws(keys, region)?,
             None => self.aws_identity(region),
         };
+
         let token = CatalogToken(Arc::new(Renewing::default()));
         let is = |name: &str, value: &str| {
             properties
                 .get(name)
-                .is_some_and(|it| it.eq_ignore_ascii_case(value))
+                .is_some_and(|set| set.eq_ignore_ascii_case(value))
         };
         if is("rest.auth.type", "sigv4") || is("rest.sigv4-enabled", "true") {
             builder =
@@ -103,6 +112,7 @@ impl Connector<'_> {
         } else if properties.contains_key("credential") && !is("rest.auth.type", "none") {
             builder = builder.with_auth_manager(token.clone());
         }
+
         Ok(IcebergConnection {
             builder,
             stores: S3Stores::new(tls, identity)?,
@@ -121,26 +131,29 @@ impl Connector<'_> {
             Some("s3tables") => "s3tables",
             Some("execute-api") | None => "execute-api",
             Some(_) => {
-                return Err(wrong(
+                return Err(misconfigured(
                     "rest.signing-name must be glue, s3tables or execute-api",
                 ));
             }
         };
-        let region = properties.get("rest.signing-region");
-        let region = region.map_or_else(|| region_in(properties), String::as_str);
+
+        let region = properties
+            .get("rest.signing-region")
+            .map_or_else(|| region_in(properties), String::as_str);
         let own = [
             "rest.access-key-id",
             "rest.secret-access-key",
             "rest.session-token",
         ];
         let of_store = [S3_ACCESS_KEY_ID, S3_SECRET_ACCESS_KEY, S3_SESSION_TOKEN];
-        let keys = keys_in(properties, own).or_else(|| keys_in(properties, of_store));
-        let keys = keys.map_or_else(|| self.aws(secret, region), Ok)?;
+        let keys = keys_in(properties, own)
+            .or_else(|| keys_in(properties, of_store))
+            .map_or_else(|| self.aws(secret, region), Ok)?;
         Ok(AwsSigner::new(keys, region, service))
     }
 }
 
-/// The library keeps only its own errors. The cause stays their source.
+/// Wraps an error for the library, which passes on only its own errors. The cause stays their source.
 fn in_catalog(error: DeliveryError) -> Error {
     Error::new(ErrorKind::Unexpected, "cannot authenticate").with_source(error)
 }
@@ -173,11 +186,10 @@ impl AuthSession for Signatures {
         let method = request.method().clone();
         let url = request.url_str().to_owned();
         let body = request.body().as_bytes().unwrap_or_default().to_vec();
-        let signed = self
-            .0
+        self.0
             .sign(&method, &url, request.headers_mut(), &body)
-            .await;
-        signed.map_err(in_catalog)
+            .await
+            .map_err(in_catalog)
     }
 }
 
@@ -217,10 +229,11 @@ impl OAuthSession {
     }
 
     fn property(&self, name: &str) -> Option<&str> {
-        let value = self.properties.get(name).map(|it| it.trim());
-        value.filter(|it| !it.is_empty())
+        let value = self.properties.get(name).map(|value| value.trim());
+        value.filter(|value| !value.is_empty())
     }
 
+    /// Requests a token, and returns it with its lifetime.
     async fn fetch(&self) -> Result<(String, Duration), DeliveryError> {
         let mut form = HashMap::from([("grant_type", "client_credentials"), ("scope", "catalog")]);
         let credential = self.property("credential").unwrap_or_default();
@@ -231,34 +244,42 @@ impl OAuthSession {
         for name in ["scope", "audience", "resource"] {
             form.extend(self.property(name).map(|value| (name, value)));
         }
+
         let mut headers = HeaderMap::new();
         for (name, value) in &self.properties {
             if let Some(Ok(header)) = name.strip_prefix("header.").map(HeaderName::try_from) {
                 headers.insert(header, sensitive_header(name, value)?);
             }
         }
+
         let default = format!(
             "{}/v1/oauth/tokens",
             self.property("uri").unwrap_or_default()
         );
         let url = self.property("oauth2-server-uri").unwrap_or(&default);
-        let response = self.client.post_form(url, &headers, &form).await;
-        let response = response.map_err(|error| connection_failure(&error, with_causes(&error)))?;
+        let response = self
+            .client
+            .post_form(url, &headers, &form)
+            .await
+            .map_err(|error| connection_failure(&error, with_causes(&error)))?;
         let status = response.status();
         if !status.is_success() {
             let message = format!("no OAuth token: {status}: {}", shorten(response.body()));
             return Err(match status.as_u16() {
-                400 | 401 | 403 => wrong(format!("{message}: check credential and scope")),
+                400 | 401 | 403 => misconfigured(format!("{message}: check credential and scope")),
                 _ => DeliveryError::Target(message),
             });
         }
+
         let issued: Value = serde_json::from_slice(response.body()).unwrap_or_default();
-        let token = issued["access_token"].as_str();
-        let token = token
+        let token = issued["access_token"]
+            .as_str()
             .ok_or_else(|| DeliveryError::Target("the response has no OAuth token".to_owned()))?;
         // Microsoft Entra sends the number as text.
-        let seconds = &issued["expires_in"];
-        let seconds = seconds.as_u64().or_else(|| seconds.as_str()?.parse().ok());
+        let expires_in = &issued["expires_in"];
+        let seconds = expires_in
+            .as_u64()
+            .or_else(|| expires_in.as_str()?.parse().ok());
         Ok((
             token.to_owned(),
             seconds.map_or(TOKEN_LIFETIME, Duration::from_secs),

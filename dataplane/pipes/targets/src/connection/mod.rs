@@ -6,6 +6,7 @@
 //! Secret.
 
 mod aws;
+mod client;
 mod http;
 mod iceberg;
 mod postgres;
@@ -18,11 +19,10 @@ mod tls;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use anabranch_bucket::aws::IdentitySource;
-pub(crate) use anabranch_bucket::aws::{aws_endpoint, is_aws_region};
-pub(crate) use anabranch_bucket::cause;
+use anabranch_aws::IdentitySource;
 use anabranch_crds::Secrets;
 use anabranch_crds::pipe::SecretKey;
+use anabranch_pipes_records::DeliveryError;
 
 pub(crate) use self::aws::{AwsCredentials, AwsSigner};
 pub(crate) use self::http::{HttpEndpoint, HttpResponse, sensitive_header};
@@ -31,10 +31,11 @@ pub(crate) use self::postgres::{
     PostgresPool, has_no_room, is_row_error, postgres_failure, quote, quote_table,
 };
 pub(crate) use self::redirect::redirect_policy;
-pub(crate) use self::s3::{PROBE, S3Stores, is_not_implemented, s3_failure};
+pub use self::s3::s3_failure;
+pub(crate) use self::s3::{PROBE, S3Stores, is_not_implemented};
 pub(crate) use self::secrets_in_errors::{without_catalog_details, without_signed_request};
 pub(crate) use self::tls::connection_failure;
-use crate::targets::DeliveryError;
+pub(crate) use anabranch_aws::{aws_endpoint, cause, is_aws_region};
 
 /// What the connections of all pipes take from the process.
 #[derive(Debug)]
@@ -66,15 +67,15 @@ impl Connections {
 
 /// Creates the clients of one pipe.
 #[derive(Clone, Copy)]
-pub(crate) struct Connector<'a> {
+pub struct Connector<'a> {
     secrets: &'a Secrets,
     connections: &'a Connections,
-    /// Whether release 743f1a3 has begun the pipe. Set only for the targets that depend on it.
+    /// Whether release 0.2 has started the pipe. The engine sets it only for the targets that depend on it.
     pub is_former_pipe: bool,
 }
 
 impl<'a> Connector<'a> {
-    pub(crate) fn new(secrets: &'a Secrets, connections: &'a Connections) -> Self {
+    pub fn new(secrets: &'a Secrets, connections: &'a Connections) -> Self {
         Self {
             secrets,
             connections,
@@ -88,15 +89,15 @@ impl<'a> Connector<'a> {
 
     fn entry(&self, name: &str, key: &str) -> Result<&'a str, DeliveryError> {
         let value = self.entries(name)?.get(key).map(String::as_str);
-        value.ok_or_else(|| wrong(format!("the Secret {name} has no entry {key}: add it")))
+        value.ok_or_else(|| misconfigured(format!("the Secret {name} has no entry {key}: add it")))
     }
 
     fn entries(&self, name: &str) -> Result<&'a BTreeMap<String, String>, DeliveryError> {
         let secret = self.secrets.get(name);
-        secret.ok_or_else(|| wrong(format!("the Secret {name} does not exist: create it")))
+        secret.ok_or_else(|| misconfigured(format!("the Secret {name} does not exist: create it")))
     }
 }
 
-fn wrong(message: impl Into<String>) -> DeliveryError {
+fn misconfigured(message: impl Into<String>) -> DeliveryError {
     DeliveryError::Configuration(message.into())
 }

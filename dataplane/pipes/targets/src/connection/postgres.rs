@@ -4,11 +4,12 @@
 //! can be in between.
 
 use std::fmt;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anabranch_crds::pipe::{SecretKey, TargetTls};
 use anabranch_domain::with_causes;
+use anabranch_pipes_records::DeliveryError;
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 use tokio_postgres::config::SslMode as Negotiation;
@@ -19,8 +20,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::postgres_url::{PostgresUrl, SslMode};
 use super::tls::TlsMaterial;
-use super::{Connector, connection_failure, wrong};
-use crate::targets::DeliveryError;
+use super::{Connector, connection_failure, misconfigured};
 
 /// For the handshake and the authentication, on top of `connect_timeout` for each host.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -30,12 +30,17 @@ const IDLE_MAX: Duration = Duration::from_mins(1);
 pub(crate) struct PostgresPool {
     url: PostgresUrl,
     tls: TlsMaterial,
-    /// Whether `prefer` continues in plain text after a failed handshake, as in release 743f1a3.
+    /// Whether `prefer` continues in plain text after a failed handshake, as in release 0.2.
     ignores_failed_handshake: bool,
-    /// One for each connection that may be in use. A connection is opened only if none is idle.
+    /// One permit for each connection that may be in use. A connection is opened only if none is idle.
     permits: Semaphore,
-    /// The last one was used last.
-    idle: Mutex<Vec<(Connection, Instant)>>,
+    /// The most recently used connection is the last one.
+    idle: Mutex<Vec<IdleConnection>>,
+}
+
+struct IdleConnection {
+    connection: Connection,
+    since: Instant,
 }
 
 struct Connection {
@@ -53,24 +58,26 @@ impl Connector<'_> {
     ) -> Result<PostgresPool, DeliveryError> {
         let mut url = PostgresUrl::parse(url)?;
         if url.names_files() && !self.connections.reads_files {
-            return Err(wrong(
+            return Err(misconfigured(
                 "url: sslrootcert, sslcert and sslkey cannot name files of a worker: set tls.ca and tls.clientCertificate",
             ));
         }
         if let Some(key) = password {
             url.config.password(self.secret(key)?);
         }
+
         // A user who sets `tls` does not expect plain text.
         if tls.is_some() && matches!(url.ssl_mode, SslMode::Allow | SslMode::Prefer) {
             url.ssl_mode = SslMode::VerifyFull;
         }
         let tls = self.tls_material(tls)?;
-        // In release 743f1a3, `require` checked the chain and the name. It had no other way to ask for that.
+        // In release 0.2, `require` checked the chain and the name. It had no other way to ask for that.
         let has_ca = tls.ca.is_some() || url.names_ca();
         if self.is_former_pipe && url.ssl_mode == SslMode::Require && !has_ca {
             url.ssl_mode = SslMode::VerifyFull;
         }
         url.tls(&tls)?;
+
         Ok(PostgresPool {
             permits: Semaphore::new(url.connections_max),
             ignores_failed_handshake: self.is_former_pipe
@@ -96,8 +103,11 @@ impl PostgresPool {
             Some(connection) => connection,
             None => self.open().await?,
         };
-        let result = timeout(limit, work(&mut connection.client)).await;
-        let result = result.map_err(|_| no_response(limit))?;
+
+        let result = timeout(limit, work(&mut connection.client))
+            .await
+            .map_err(|_| no_response(limit))?;
+
         let is_reusable = match &result {
             Ok(_) => true,
             Err(DeliveryError::Record(_) | DeliveryError::Superseded) => {
@@ -108,22 +118,22 @@ impl PostgresPool {
             Err(_) => false,
         };
         if is_reusable {
-            self.idle().push((connection, Instant::now()));
+            self.idle.lock().push(IdleConnection {
+                connection,
+                since: Instant::now(),
+            });
         }
         result
     }
 
-    fn idle(&self) -> MutexGuard<'_, Vec<(Connection, Instant)>> {
-        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn take_idle(&self) -> Option<Connection> {
-        let mut idle = self.idle();
-        idle.retain(|(it, since)| !it.client.is_closed() && since.elapsed() < IDLE_MAX);
-        idle.pop().map(|(connection, _)| connection)
+        let mut idle = self.idle.lock();
+        idle.retain(|idle| !idle.connection.client.is_closed() && idle.since.elapsed() < IDLE_MAX);
+        idle.pop().map(|idle| idle.connection)
     }
 
-    /// Unlike libpq, `prefer` does not continue in plain text after a failed handshake: libpq might have completed it.
+    /// Opens a connection. Unlike libpq, `prefer` does not continue in plain text after a failed handshake, which libpq might
+    /// have completed.
     async fn open(&self) -> Result<Connection, DeliveryError> {
         let (first, second) = match self.url.ssl_mode {
             SslMode::Disable => (Negotiation::Disable, None),
@@ -144,14 +154,15 @@ impl PostgresPool {
                 (result, _) => result,
             }
         };
+
         let config = &self.url.config;
         let hosts = u32::try_from(config.get_hosts().len().max(1)).unwrap_or(u32::MAX);
         let each = config.get_connect_timeout().copied().unwrap_or_default();
         let limit = each.saturating_mul(hosts).saturating_add(HANDSHAKE_TIMEOUT);
-        let opened = timeout(limit, attempts)
+        timeout(limit, attempts)
             .await
-            .map_err(|_| no_response(limit))?;
-        opened.map_err(|error| postgres_failure(&error))
+            .map_err(|_| no_response(limit))?
+            .map_err(|error| postgres_failure(&error))
     }
 
     async fn connect(
@@ -203,8 +214,7 @@ pub(crate) fn has_no_room(error: &Error) -> bool {
         // A missing partition, unless the row lacks a value of the partition key. A role without SELECT on the key, or under
         // row security, gets no detail. The row is then at fault, because such a row would block its shard forever.
         ("23514", "ExecFindPartition") => {
-            let values = reason.detail().and_then(|it| it.split_once(") = ("));
-            let values = values.map(|(_, values)| values.trim_end_matches([')', '.']));
+            let values = reason.detail().and_then(|detail| detail.split_once(") = (")).map(|(_, values)| values.trim_end_matches([')', '.']));
             values.is_some_and(|values| !values.split(", ").any(|value| value == "null"))
         }
         // A sequence is used up, or a trigger changes the row that fires it.
@@ -224,7 +234,7 @@ pub(crate) fn postgres_failure(error: &Error) -> DeliveryError {
         let message = with_causes(error);
         // The kinds of tokio-postgres are private.
         if message.contains("does not support TLS") || message.contains("invalid configuration") {
-            return wrong(format!("{message}: check the URL and the password"));
+            return misconfigured(format!("{message}: check the URL and the password"));
         }
         return connection_failure(error, message);
     };
@@ -241,7 +251,7 @@ pub(crate) fn postgres_failure(error: &Error) -> DeliveryError {
         code if code.starts_with("42") || code.starts_with("0A") => "check the table",
         _ => return DeliveryError::Target(message),
     };
-    wrong(format!("{message}: {hint}"))
+    misconfigured(format!("{message}: {hint}"))
 }
 
 pub(crate) fn quote(name: &str) -> String {
@@ -259,7 +269,7 @@ mod tests {
     use anabranch_crds::Secrets;
 
     use super::*;
-    use crate::Connections;
+    use crate::connection::Connections;
 
     #[test]
     fn a_url_names_no_file_of_a_worker() {

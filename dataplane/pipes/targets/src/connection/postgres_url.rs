@@ -1,18 +1,18 @@
-//! The URL of a PostgreSQL database, with the TLS parameters of libpq.
+//! Parses the URL of a PostgreSQL database, with the TLS parameters of libpq.
 //!
 //! Source: <https://www.postgresql.org/docs/current/libpq-ssl.html>
 
 use std::time::Duration;
 
 use anabranch_domain::with_causes;
+use anabranch_pipes_records::DeliveryError;
 use percent_encoding::percent_decode_str;
 use rustls::ClientConfig;
 use tokio_postgres::Config;
 use tokio_postgres::config::ChannelBinding;
 
-use super::tls::{TlsMaterial, Verification};
-use super::wrong;
-use crate::targets::DeliveryError;
+use super::misconfigured;
+use super::tls::{ClientCertificate, TlsMaterial, Verification};
 
 const CONNECTIONS_DEFAULT: usize = 4;
 const CONNECTIONS_MAX: usize = 64;
@@ -42,7 +42,7 @@ pub(super) struct PostgresUrl {
 }
 
 impl PostgresUrl {
-    /// Takes the parameters that tokio-postgres does not know, and gives it the others.
+    /// Removes the parameters that tokio-postgres does not know, and lets it parse the others.
     pub(super) fn parse(url: &str) -> Result<Self, DeliveryError> {
         // As for tokio-postgres, a password may contain a question mark.
         let host = url.find('@').unwrap_or(0);
@@ -54,8 +54,9 @@ impl PostgresUrl {
                 |pair: &'_ str| Some(pair.strip_prefix(name)?.strip_prefix('=')?.to_owned());
             let last = rest.iter().rev().find_map(|pair| value(pair));
             rest.retain(|pair| !pair.is_empty() && value(pair).is_none());
-            last.map(|it| percent_decode_str(&it).decode_utf8_lossy().into_owned())
+            last.map(|value| percent_decode_str(&value).decode_utf8_lossy().into_owned())
         };
+
         let [mode, ca_file, certificate_file, key_file, connections] = [
             "sslmode",
             "sslrootcert",
@@ -64,11 +65,12 @@ impl PostgresUrl {
             "pool_max_conns",
         ]
         .map(&mut take);
+
         let has_system_cas = ca_file.as_deref() == Some("system");
         let ssl_mode = match mode.as_deref() {
             None | Some("verify-full") if has_system_cas => SslMode::VerifyFull,
             _ if has_system_cas => {
-                return Err(wrong(
+                return Err(misconfigured(
                     "url: sslrootcert=system requires sslmode=verify-full",
                 ));
             }
@@ -79,21 +81,25 @@ impl PostgresUrl {
             Some("verify-ca") => SslMode::VerifyCa,
             Some("verify-full") => SslMode::VerifyFull,
             Some(_) => {
-                return Err(wrong(
+                return Err(misconfigured(
                     "url: sslmode must be disable, allow, prefer, require, verify-ca or verify-full",
                 ));
             }
         };
+
         if certificate_file.is_some() != key_file.is_some() {
-            return Err(wrong("url: set both sslcert and sslkey, or neither"));
+            return Err(misconfigured(
+                "url: set both sslcert and sslkey, or neither",
+            ));
         }
-        let connections_max = connections.map_or(Some(CONNECTIONS_DEFAULT), |it| it.parse().ok());
-        let connections_max = connections_max.filter(|it| (1..=CONNECTIONS_MAX).contains(it));
+        let connections_max = connections
+            .map_or(Some(CONNECTIONS_DEFAULT), |text| text.parse().ok())
+            .filter(|count| (1..=CONNECTIONS_MAX).contains(count));
         Ok(Self {
             config: with_defaults(&format!("{base}?{}", rest.join("&")))?,
             ssl_mode,
             connections_max: connections_max
-                .ok_or_else(|| wrong("url: pool_max_conns must be between 1 and 64"))?,
+                .ok_or_else(|| misconfigured("url: pool_max_conns must be between 1 and 64"))?,
             ca_file: ca_file.filter(|_| !has_system_cas),
             certificate_file,
             key_file,
@@ -108,7 +114,7 @@ impl PostgresUrl {
         self.ca_file.is_some()
     }
 
-    /// Reads the files again, because they can be renewed. What `secrets` has replaces them.
+    /// Builds the TLS settings. It reads the files again, because they can be renewed. What `secrets` has replaces the files.
     pub(super) fn tls(&self, secrets: &TlsMaterial) -> Result<ClientConfig, DeliveryError> {
         let mut material = secrets.clone();
         if let (None, Some(path)) = (&material.ca, &self.ca_file) {
@@ -117,19 +123,24 @@ impl PostgresUrl {
         if let (None, Some(chain), Some(key)) =
             (&material.client, &self.certificate_file, &self.key_file)
         {
-            material.client = Some((read_pem(chain)?, read_pem(key)?));
+            material.client = Some(ClientCertificate {
+                chain: read_pem(chain)?,
+                key: read_pem(key)?,
+            });
         }
+
         let verification = match (self.ssl_mode, &material.ca) {
             (SslMode::VerifyFull, _) => Verification::ChainAndName,
             (_, Some(_)) => Verification::Chain,
             (SslMode::VerifyCa, None) => {
-                return Err(wrong(
+                return Err(misconfigured(
                     "sslmode=verify-ca needs a CA: set tls.ca, or use verify-full",
                 ));
             }
             _ if self.config.get_channel_binding() == ChannelBinding::Require => Verification::Key,
             _ => Verification::Nothing,
         };
+
         let mut config = material.config(verification)?;
         // Required by `sslnegotiation=direct`.
         config.alpn_protocols = vec![b"postgresql".to_vec()];
@@ -138,8 +149,10 @@ impl PostgresUrl {
 }
 
 fn with_defaults(url: &str) -> Result<Config, DeliveryError> {
-    let config = url.trim_end_matches('?').parse::<Config>();
-    let mut config = config.map_err(|error| wrong(format!("url: {}", with_causes(&error))))?;
+    let mut config = url
+        .trim_end_matches('?')
+        .parse::<Config>()
+        .map_err(|error| misconfigured(format!("url: {}", with_causes(&error))))?;
     if config.get_connect_timeout().is_none() {
         config.connect_timeout(CONNECT_TIMEOUT);
     }
@@ -153,12 +166,12 @@ fn with_defaults(url: &str) -> Result<Config, DeliveryError> {
     Ok(config)
 }
 
-/// The path comes from a manifest, so it can name a device or a FIFO.
+/// Reads a regular file. The path comes from a manifest, so it could name a device or a FIFO.
 fn read_pem(path: &str) -> Result<String, DeliveryError> {
-    let unreadable = |error: std::io::Error| wrong(format!("cannot read {path}: {error}"));
+    let unreadable = |error: std::io::Error| misconfigured(format!("cannot read {path}: {error}"));
     let file = std::fs::metadata(path).map_err(unreadable)?;
     if !file.is_file() || !(1..=PEM_BYTES_MAX).contains(&file.len()) {
-        return Err(wrong(format!(
+        return Err(misconfigured(format!(
             "{path} is not a file in PEM: correct the URL"
         )));
     }

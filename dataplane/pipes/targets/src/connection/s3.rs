@@ -1,13 +1,14 @@
-//! Clients of Amazon S3 and of stores with its API.
+//! Creates the clients of Amazon S3 and of stores with its API.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_bucket::aws::{Refusal, Refusals, Transport};
+use anabranch_aws::{ConvertErrors, ErrorResponse, Transport};
 use anabranch_client::Credentials;
 use anabranch_crds::pipe::S3Location;
 use anabranch_domain::with_causes;
+use anabranch_pipes_records::DeliveryError;
 use async_trait::async_trait;
 use iceberg::io::{
     CLIENT_REGION, S3_ACCESS_KEY_ID, S3_ENDPOINT, S3_REGION, S3_SECRET_ACCESS_KEY,
@@ -20,16 +21,16 @@ use reqwest::Url;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use rustls::ClientConfig;
 
-use super::http::{CHECK_CLOCK, build, client_builder};
-use super::{AwsCredentials, Connector, cause, connection_failure, wrong};
-use crate::targets::DeliveryError;
+use super::client::{build, client_builder};
+use super::http::CHECK_CLOCK;
+use super::{AwsCredentials, Connector, cause, connection_failure, misconfigured};
 
-/// No retry starts later.
+/// No retry starts later than this after the first attempt.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 /// The engine retries as well, and reports the error meanwhile.
 const RETRIES_MAX: usize = 2;
 
-/// Hive, Spark and Trino skip names that start with an underscore.
+/// The name of an object that only tests the store. Hive, Spark and Trino skip names that start with an underscore.
 pub(crate) const PROBE: &str = "_anabranch_probe";
 /// The codes of Amazon S3 for keys that it does not accept. `AccessDenied` is about one permission only.
 const WRONG_KEYS: [&str; 4] = [
@@ -49,14 +50,14 @@ struct Address<'a> {
 }
 
 impl Connector<'_> {
-    pub(crate) fn s3(&self, location: &S3Location) -> Result<AmazonS3, DeliveryError> {
-        self.s3_with(location, Refusals::Untyped)
+    pub fn s3(&self, location: &S3Location) -> Result<AmazonS3, DeliveryError> {
+        self.s3_with(location, ConvertErrors::Untyped)
     }
 
     fn s3_with(
         &self,
         location: &S3Location,
-        refusals: Refusals,
+        converted: ConvertErrors,
     ) -> Result<AmazonS3, DeliveryError> {
         let address = Address {
             bucket: &location.bucket,
@@ -66,20 +67,20 @@ impl Connector<'_> {
             kms_key: location.kms_key.as_deref(),
         };
         let credentials = self.aws(location.credentials.as_deref(), address.region)?;
-        let transport = transport(self.tls(location.tls.as_ref())?, refusals)?;
+        let transport = transport(self.tls(location.tls.as_ref())?, converted)?;
         store(&address, credentials, transport)
     }
 
     /// Fails if the bucket is missing, or its store does not know the keys. Needs no permission, and writes nothing.
-    pub(crate) async fn check_bucket(&self, location: &S3Location) -> Result<(), DeliveryError> {
-        let store = self.s3_with(location, Refusals::All)?;
+    pub async fn check_bucket(&self, location: &S3Location) -> Result<(), DeliveryError> {
+        let store = self.s3_with(location, ConvertErrors::All)?;
         let Err(error) = store.get(&Path::from(PROBE)).await else {
             return Ok(());
         };
-        match (cause::<Refusal>(&error), s3_failure(&error)) {
-            (Some(refusal), _) if WRONG_KEYS.contains(&refusal.code.as_str()) => Err(wrong(
-                format!("{}: check the credentials", with_causes(&error)),
-            )),
+        match (cause::<ErrorResponse>(&error), s3_failure(&error)) {
+            (Some(response), _) if WRONG_KEYS.contains(&response.code.as_str()) => Err(
+                misconfigured(format!("{}: check the credentials", with_causes(&error))),
+            ),
             (Some(_), DeliveryError::Target(_)) => Ok(()),
             (_, failure) => Err(failure),
         }
@@ -88,12 +89,22 @@ impl Connector<'_> {
 
 /// Opens the buckets of an Iceberg table. The default opens none, and exists for `#[serde(skip)]`.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct S3Stores(Option<(Transport, AwsCredentials)>);
+pub(crate) struct S3Stores(Option<StoreAccess>);
+
+#[derive(Clone, Debug)]
+struct StoreAccess {
+    transport: Transport,
+    identity: AwsCredentials,
+}
 
 impl S3Stores {
-    /// `identity` serves if the properties of a table have no keys.
+    /// `identity` is used if the properties of a table have no keys.
     pub(super) fn new(tls: ClientConfig, identity: AwsCredentials) -> Result<Self, DeliveryError> {
-        Ok(Self(Some((transport(tls, Refusals::Untyped)?, identity))))
+        let transport = transport(tls, ConvertErrors::Untyped)?;
+        Ok(Self(Some(StoreAccess {
+            transport,
+            identity,
+        })))
     }
 
     pub(crate) fn open(
@@ -101,14 +112,17 @@ impl S3Stores {
         bucket: &str,
         properties: &HashMap<String, String>,
     ) -> Result<AmazonS3, DeliveryError> {
-        let (transport, identity) = self
+        let StoreAccess {
+            transport,
+            identity,
+        } = self
             .0
             .clone()
-            .ok_or_else(|| wrong("the store has no connection"))?;
+            .ok_or_else(|| misconfigured("the store has no connection"))?;
         let names = [S3_ACCESS_KEY_ID, S3_SECRET_ACCESS_KEY, S3_SESSION_TOKEN];
         let credentials = keys_in(properties, names).unwrap_or(identity);
         let property = |name| properties.get(name).map(String::as_str);
-        let uses_kms = property(S3_SSE_TYPE).is_some_and(|it| it.eq_ignore_ascii_case("kms"));
+        let uses_kms = property(S3_SSE_TYPE).is_some_and(|kind| kind.eq_ignore_ascii_case("kms"));
         let address = Address {
             bucket,
             region: region_in(properties),
@@ -126,7 +140,7 @@ pub(super) fn keys_in(
     names: [&str; 3],
 ) -> Option<AwsCredentials> {
     let [id, secret, session_token] =
-        names.map(|name| properties.get(name).map(|it| it.trim().to_owned()));
+        names.map(|name| properties.get(name).map(|value| value.trim().to_owned()));
     Some(AwsCredentials::fixed(Credentials {
         access_key_id: id?,
         secret_access_key: secret?,
@@ -150,18 +164,20 @@ fn store(
     // object_store panics on names that no URL or header can hold.
     let is_name = |name: &str| {
         name.bytes()
-            .all(|it| it.is_ascii_alphanumeric() || b"._-:".contains(&it))
+            .all(|byte| byte.is_ascii_alphanumeric() || b"._-:".contains(&byte))
     };
     if !is_name(bucket) || !is_name(region) {
-        return Err(wrong(format!(
+        return Err(misconfigured(format!(
             "the bucket {bucket:?} or the region {region:?} is not valid: correct it"
         )));
     }
+
     let retry = RetryConfig {
         max_retries: RETRIES_MAX,
         retry_timeout: RETRY_TIMEOUT,
         ..RetryConfig::default()
     };
+
     let mut builder = AmazonS3Builder::new()
         .with_bucket_name(bucket)
         .with_region(region)
@@ -170,7 +186,7 @@ fn store(
         .with_retry(retry);
     if let Some(owner) = address.expected_owner {
         let owner = HeaderValue::from_str(owner)
-            .map_err(|_| wrong("expectedOwner is not valid: correct it"))?;
+            .map_err(|_| misconfigured("expectedOwner is not valid: correct it"))?;
         let name = HeaderName::from_static("x-amz-expected-bucket-owner");
         let headers = HeaderMap::from_iter([(name, owner)]);
         builder = builder.with_client_options(ClientOptions::new().with_default_headers(headers));
@@ -179,38 +195,41 @@ fn store(
         builder = builder.with_sse_kms_encryption(key);
     }
     if let Some(endpoint) = address.endpoint {
-        let url = Url::parse(endpoint);
-        let url = url.map_err(|error| wrong(format!("the endpoint is not valid: {error}")))?;
+        let url = Url::parse(endpoint)
+            .map_err(|error| misconfigured(format!("the endpoint is not valid: {error}")))?;
         builder = builder
             .with_endpoint(url.as_str().trim_end_matches('/'))
             .with_allow_http(true);
     }
-    builder.build().map_err(|error| wrong(with_causes(&error)))
+    builder
+        .build()
+        .map_err(|error| misconfigured(with_causes(&error)))
 }
 
-/// No error of a store is about a record.
-pub(crate) fn s3_failure(error: &object_store::Error) -> DeliveryError {
+/// Classifies an error of a store, which is never about a record.
+pub fn s3_failure(error: &object_store::Error) -> DeliveryError {
     if let Some(own) = cause::<DeliveryError>(error) {
         return own.clone();
     }
     let message = with_causes(error);
-    let hint = match (error, cause::<Refusal>(error)) {
+    let hint = match (error, cause::<ErrorResponse>(error)) {
         (
             object_store::Error::PermissionDenied { .. }
             | object_store::Error::Unauthenticated { .. },
             _,
         ) => "check the credentials and their permissions",
-        (_, Some(it)) if it.is_clock_skew() => CHECK_CLOCK,
-        (_, Some(it)) if it.is_missing_bucket() => "create the bucket",
-        (_, Some(it)) if it.is_wrong_region() => "check the region",
+        (_, Some(response)) if response.is_clock_skew() => CHECK_CLOCK,
+        (_, Some(response)) if response.is_missing_bucket() => "create the bucket",
+        (_, Some(response)) if response.is_wrong_region() => "check the region",
         _ => return connection_failure(error, message),
     };
-    wrong(format!("{message}: {hint}"))
+    misconfigured(format!("{message}: {hint}"))
 }
 
 /// Whether the store lacks the method or a header of the request.
 pub(crate) fn is_not_implemented(error: &object_store::Error) -> bool {
-    cause::<Refusal>(error).is_some_and(|it| it.status == 501 || it.code == "NotImplemented")
+    cause::<ErrorResponse>(error)
+        .is_some_and(|response| response.status == 501 || response.code == "NotImplemented")
 }
 
 #[async_trait]
@@ -233,7 +252,7 @@ impl CredentialProvider for AwsCredentials {
     }
 }
 
-fn transport(tls: ClientConfig, refusals: Refusals) -> Result<Transport, DeliveryError> {
+fn transport(tls: ClientConfig, converted: ConvertErrors) -> Result<Transport, DeliveryError> {
     let client = build(client_builder(tls))?;
-    Ok(Transport::new(client, refusals))
+    Ok(Transport::new(client, converted))
 }

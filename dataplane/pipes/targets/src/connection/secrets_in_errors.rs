@@ -6,13 +6,14 @@ const SECRET_BYTES_MIN: usize = 8;
 const SIGNED_REQUEST: &str = "The Canonical String";
 /// How the Iceberg library begins the headers of an unexpected response.
 const HEADERS: &str = ", headers: {";
-/// What it puts around a response that it cannot parse. Such a response can have the keys of the store.
-const UNPARSED: [&str; 2] = [", context: { json: ", " } => Failed to parse response"];
+/// What the library puts before and after a response that it cannot parse. Such a response can have the keys of the store.
+const BEFORE_UNPARSED: &str = ", context: { json: ";
+const AFTER_UNPARSED: &str = " } => Failed to parse response";
 
 /// Replaces the `secrets` of a request that its response repeats.
 pub(super) fn without_secrets<'a>(body: &[u8], secrets: impl Iterator<Item = &'a str>) -> Vec<u8> {
     let mut text = String::from_utf8_lossy(body).into_owned();
-    for secret in secrets.filter(|it| it.len() >= SECRET_BYTES_MIN) {
+    for secret in secrets.filter(|secret| secret.len() >= SECRET_BYTES_MIN) {
         text = text.replace(secret, "(hidden)");
     }
     text.into_bytes()
@@ -32,8 +33,8 @@ pub(crate) fn without_catalog_details(error: &str) -> String {
         let end = end_of_map(&text[map..]).map_or(text.len(), |length| map + length);
         text.replace_range(start..end, "");
     }
-    if let Some((before, rest)) = text.split_once(UNPARSED[0])
-        && let Some((_, after)) = rest.rsplit_once(UNPARSED[1])
+    if let Some((before, rest)) = text.split_once(BEFORE_UNPARSED)
+        && let Some((_, after)) = rest.rsplit_once(AFTER_UNPARSED)
     {
         text = format!("{before} => Failed to parse response{after}");
     }

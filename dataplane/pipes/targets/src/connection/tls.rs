@@ -4,8 +4,10 @@ use std::sync::{Arc, LazyLock};
 
 use anabranch_client::server_verifier;
 use anabranch_crds::pipe::TargetTls;
+use anabranch_pipes_records::DeliveryError;
+use anabranch_user_files::tls::{client_builder, provider, system_authorities};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::{verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
@@ -15,22 +17,18 @@ use rustls::{
     InconsistentKeys, SignatureScheme,
 };
 
-use super::{Connector, cause, wrong};
-use crate::targets::DeliveryError;
-
-static PROVIDER: LazyLock<Arc<CryptoProvider>> =
-    LazyLock::new(|| Arc::new(rustls::crypto::ring::default_provider()));
+use super::{Connector, cause, misconfigured};
 
 /// Honours `SSL_CERT_FILE` and `SSL_CERT_DIR`. `None` if the system has no CAs, which is fine for targets without TLS.
 static SYSTEM_CAS: LazyLock<Option<Arc<dyn ServerCertVerifier>>> =
-    LazyLock::new(|| server_verifier(system_cas()));
+    LazyLock::new(|| server_verifier(system_authorities()));
 
 /// What is checked of a server's certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verification {
-    /// Nothing, as with `sslmode=require`. The connection is only encrypted.
+    /// Nothing is checked, as with `sslmode=require`. The connection is only encrypted.
     Nothing,
-    /// That the server has its key, which channel binding relies on.
+    /// The server must have the key of its certificate. Channel binding relies on that.
     Key,
     Chain,
     ChainAndName,
@@ -39,12 +37,18 @@ pub(super) enum Verification {
 /// Certificates and keys in PEM.
 #[derive(Clone, Default)]
 pub(super) struct TlsMaterial {
-    /// `None`: the CAs of the system.
+    /// Without a CA, the CAs of the system count.
     pub ca: Option<String>,
     /// Whether the CAs of the system count besides `ca`.
     pub has_system_cas: bool,
-    /// The chain of the client, and its key.
-    pub client: Option<(String, String)>,
+    pub client: Option<ClientCertificate>,
+}
+
+/// The certificate of the client and its private key, in PEM.
+#[derive(Clone)]
+pub(super) struct ClientCertificate {
+    pub chain: String,
+    pub key: String,
 }
 
 impl Connector<'_> {
@@ -61,16 +65,13 @@ impl Connector<'_> {
             material.ca = Some(self.secret(key)?.to_owned());
         }
         if let Some(name) = tls.and_then(|tls| tls.client_certificate.as_ref()) {
-            let chain = self.entry(name, "tls.crt")?;
-            let key = self.entry(name, "tls.key")?;
-            material.client = Some((chain.to_owned(), key.to_owned()));
+            material.client = Some(ClientCertificate {
+                chain: self.entry(name, "tls.crt")?.to_owned(),
+                key: self.entry(name, "tls.key")?.to_owned(),
+            });
         }
         Ok(material)
     }
-}
-
-fn system_cas() -> Vec<CertificateDer<'static>> {
-    rustls_native_certs::load_native_certs().certs
 }
 
 impl TlsMaterial {
@@ -87,21 +88,21 @@ impl TlsMaterial {
             Some(pem) => {
                 let cas = certificates(pem).and_then(|mut cas| {
                     if self.has_system_cas {
-                        cas.extend(system_cas());
+                        cas.extend(system_authorities());
                     }
                     server_verifier(cas)
                 });
-                Some(cas.ok_or_else(|| wrong("the CA is not a certificate in PEM: correct it"))?)
+                Some(cas.ok_or_else(|| {
+                    misconfigured("the CA is not a certificate in PEM: correct it")
+                })?)
             }
             None => SYSTEM_CAS.clone(),
         };
-        let builder = ClientConfig::builder_with_provider(Arc::clone(&PROVIDER))
-            .with_safe_default_protocol_versions()
-            .expect("ring has the default versions")
+        let builder = client_builder()
             .dangerous()
             .with_custom_certificate_verifier(Arc::new(Verifier { cas, verification }));
         Ok(match &self.client {
-            Some((chain, key)) => {
+            Some(ClientCertificate { chain, key }) => {
                 let own = SingleCertAndKey::from(certified_key(chain, key)?);
                 builder.with_client_cert_resolver(Arc::new(own))
             }
@@ -117,17 +118,15 @@ fn certificates(pem: &str) -> Option<Vec<CertificateDer<'static>>> {
 }
 
 fn certified_key(chain: &str, key: &str) -> Result<CertifiedKey, DeliveryError> {
-    let chain = certificates(chain);
-    let chain = chain.ok_or_else(|| wrong("the client certificate is not in PEM: correct it"))?;
-    let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).ok();
-    let key = key.and_then(|key| PROVIDER.key_provider.load_private_key(key).ok());
-    let key = key.ok_or_else(|| {
-        wrong("the key of the client certificate must be an RSA, ECDSA or Ed25519 key in PEM, without a password")
+    let chain = certificates(chain)
+        .ok_or_else(|| misconfigured("the client certificate is not in PEM: correct it"))?;
+    let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).ok().and_then(|key| provider().key_provider.load_private_key(key).ok()).ok_or_else(|| {
+        misconfigured("the key of the client certificate must be an RSA, ECDSA or Ed25519 key in PEM, without a password")
     })?;
     let own = CertifiedKey::new(chain, key);
     // Other errors mean a certificate of X.509 version 1, which rustls cannot read but many servers accept.
     if own.keys_match() == Err(Error::InconsistentKeys(InconsistentKeys::KeyMismatch)) {
-        return Err(wrong(
+        return Err(misconfigured(
             "the key does not belong to the client certificate: correct it",
         ));
     }
@@ -141,7 +140,8 @@ struct Verifier {
 }
 
 impl Verifier {
-    /// `openssl x509 -req` makes certificates of version 1, whose key rustls cannot read. libpq accepts them.
+    /// Whether the handshake signature is not checked. `openssl x509 -req` makes certificates of version 1, whose key rustls cannot
+    /// read. libpq accepts them.
     fn skips_signature(&self, own: &CertificateDer<'_>) -> bool {
         self.verification == Verification::Nothing && ParsedCertificate::try_from(own).is_err()
     }
@@ -182,7 +182,7 @@ impl ServerCertVerifier for Verifier {
             message,
             own,
             signed,
-            &PROVIDER.signature_verification_algorithms,
+            &provider().signature_verification_algorithms,
         )
     }
 
@@ -199,12 +199,12 @@ impl ServerCertVerifier for Verifier {
             message,
             own,
             signed,
-            &PROVIDER.signature_verification_algorithms,
+            &provider().signature_verification_algorithms,
         )
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        PROVIDER
+        provider()
             .signature_verification_algorithms
             .supported_schemes()
     }
@@ -227,5 +227,5 @@ pub(crate) fn connection_failure(
         }
         _ => return DeliveryError::Target(message),
     };
-    wrong(format!("{message}: {hint}"))
+    misconfigured(format!("{message}: {hint}"))
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use anabranch_pipes_records::mapping::{Column, Columns, DataType, EPOCH, Value};
 use arrow_array::builder::StringBuilder;
 use arrow_array::types::{
     Date32Type, Decimal128Type, Float32Type, Float64Type, Int32Type, Int64Type,
@@ -14,8 +15,6 @@ use arrow_array::{
 use arrow_buffer::{NullBuffer, OffsetBuffer};
 use arrow_schema::{ArrowError, DataType as Arrow, Field, FieldRef, Fields, TimeUnit};
 use jiff::civil::Time;
-
-use crate::mapping::{Column, Columns, DataType, EPOCH, Value};
 
 /// The field of a column in a Parquet file.
 pub(super) fn field_of(column: &Column) -> Field {
@@ -152,18 +151,18 @@ fn array(kind: &Arrow, values: &[&Value<'_>]) -> Result<ArrayRef, ArrowError> {
 
 fn numbers(kind: &Arrow, values: &[&Value<'_>]) -> Result<ArrayRef, ArrowError> {
     Ok(match kind {
-        Arrow::Int32 => primitive::<Int32Type>(kind, values, |it| count(it, 1)),
-        Arrow::Int64 => primitive::<Int64Type>(kind, values, |it| count(it, 1)),
-        Arrow::Decimal128(..) => primitive::<Decimal128Type>(kind, values, |it| count(it, 1)),
-        Arrow::Date32 => primitive::<Date32Type>(kind, values, |it| count(it, 1)),
+        Arrow::Int32 => primitive::<Int32Type>(kind, values, |value| count(value, 1)),
+        Arrow::Int64 => primitive::<Int64Type>(kind, values, |value| count(value, 1)),
+        Arrow::Decimal128(..) => primitive::<Decimal128Type>(kind, values, |value| count(value, 1)),
+        Arrow::Date32 => primitive::<Date32Type>(kind, values, |value| count(value, 1)),
         Arrow::Time64(TimeUnit::Microsecond) => {
-            primitive::<Time64MicrosecondType>(kind, values, |it| count(it, 1_000))
+            primitive::<Time64MicrosecondType>(kind, values, |value| count(value, 1_000))
         }
         Arrow::Timestamp(TimeUnit::Microsecond, _) => {
-            primitive::<TimestampMicrosecondType>(kind, values, |it| count(it, 1_000))
+            primitive::<TimestampMicrosecondType>(kind, values, |value| count(value, 1_000))
         }
         Arrow::Timestamp(TimeUnit::Nanosecond, _) => {
-            primitive::<TimestampNanosecondType>(kind, values, |it| count(it, 1))
+            primitive::<TimestampNanosecondType>(kind, values, |value| count(value, 1))
         }
         Arrow::Float32 => primitive::<Float32Type>(kind, values, |value| match value {
             Value::Float(value) => Some(*value),

@@ -4,6 +4,7 @@ use std::time::SystemTime;
 
 use anabranch_client::timestamp;
 use anabranch_crds::pipe::{Compression, FileFormat, S3Location};
+use anabranch_pipes_records::{DeliveryError, Origin, UserRecord};
 use object_store::aws::AmazonS3;
 use object_store::path::Path;
 use object_store::{
@@ -11,9 +12,7 @@ use object_store::{
 };
 
 use super::encoding::{Content, encode, extension};
-use crate::batch::{Origin, UserRecord};
 use crate::connection::{Connector, PROBE, is_not_implemented, s3_failure};
-use crate::targets::DeliveryError;
 
 /// The limit of Amazon S3.
 const KEY_BYTES_MAX: usize = 1_024;
@@ -21,9 +20,11 @@ const KEY_BYTES_MAX: usize = 1_024;
 const NAME_BYTES_MAX: usize = 64;
 /// `/year=2026/month=01/day=31/hour=12/`.
 const TIME_BYTES_MAX: usize = 36;
-/// In milliseconds. Records expire after a day or more, so those next to a younger one have not.
+/// The age up to which a record is recent, in milliseconds. Records expire after a day or more, so the neighbours of a recent record
+/// have not expired.
 const RECENT_AGE_MAX: i64 = 3_600_000;
 
+/// The result of a write that must not replace a file.
 #[derive(PartialEq, Eq)]
 enum Creation {
     Written,
@@ -31,6 +32,7 @@ enum Creation {
     Unsupported,
 }
 
+/// The part of a bucket that one pipe writes its files to.
 #[derive(Debug)]
 pub(super) struct Bucket {
     store: AmazonS3,
@@ -45,7 +47,8 @@ impl Bucket {
     pub(super) fn new(
         pipe: &str,
         location: &S3Location,
-        (format, compression): (FileFormat, Compression),
+        format: FileFormat,
+        compression: Compression,
         connector: Connector<'_>,
     ) -> Result<Self, DeliveryError> {
         let bucket = Self {
@@ -67,7 +70,8 @@ impl Bucket {
     pub(super) fn renamed(
         &self,
         prefix: &str,
-        (format, compression): (FileFormat, Compression),
+        format: FileFormat,
+        compression: Compression,
     ) -> Self {
         Self {
             store: self.store.clone(),
@@ -87,8 +91,10 @@ impl Bucket {
     }
 
     fn options(&self, mode: PutMode) -> PutOptions {
-        let class = self.storage_class.clone();
-        let class = class.map(|it| (Attribute::StorageClass, it));
+        let class = self
+            .storage_class
+            .clone()
+            .map(|class| (Attribute::StorageClass, class));
         PutOptions {
             mode,
             attributes: class.into_iter().collect(),
@@ -102,7 +108,7 @@ impl Bucket {
         KEY_BYTES_MAX.saturating_sub(used)
     }
 
-    /// `folder` is escaped already.
+    /// The path of the file `name` in `folder`, which is escaped already.
     pub(super) fn path(&self, folder: &str, name: &str) -> Path {
         // The last part of the prefix can be the start of a name.
         let mut key = String::from(Path::from(format!("{}_", self.prefix)));
@@ -111,7 +117,7 @@ impl Bucket {
         Path::parse(&key).unwrap_or_else(|_| Path::from(key))
     }
 
-    /// The path in release 743f1a3, which escaped `folder` a second time.
+    /// The path in release 0.2, which escaped `folder` a second time.
     pub(super) fn old_path(&self, folder: &str, name: &str) -> Path {
         Path::from(format!("{}{folder}{}", self.prefix, self.file(name)))
     }
@@ -121,7 +127,7 @@ impl Bucket {
         format!("{}-{name}.{extension}", self.pipe)
     }
 
-    /// `None` if the store does not say: a pipe needs only the permission to write.
+    /// Whether a file exists. `None` if the store does not say: a pipe needs only the permission to write.
     pub(super) async fn has(&self, path: &Path) -> Result<Option<bool>, DeliveryError> {
         match self.store.head(path).await {
             Ok(_) => Ok(Some(true)),
@@ -132,7 +138,7 @@ impl Bucket {
         }
     }
 
-    /// Keeps the file of an earlier worker: some of its records may have expired since.
+    /// Writes a file. An earlier worker's file with this path is kept, because some of its records may have expired since.
     pub(super) async fn put(
         &self,
         path: &Path,
@@ -147,6 +153,7 @@ impl Bucket {
         if exists == Some(true) {
             return Ok(());
         }
+
         let must_keep = exists.is_none() && may_lack_records(records, origin);
         let unsafe_to_write = || {
             DeliveryError::Configuration(format!(
@@ -157,10 +164,12 @@ impl Bucket {
         if must_keep && !self.honours_conditions().await? {
             return Err(unsafe_to_write());
         }
+
         let file = PutPayload::from(encode(content, self.compression, records).await?);
         if exists.is_none() && self.create(path, file.clone()).await? != Creation::Unsupported {
             return Ok(());
         }
+
         if must_keep {
             return Err(unsafe_to_write());
         }
@@ -174,8 +183,12 @@ impl Bucket {
     /// Writes a file unless it exists, which needs no permission to read.
     /// Source: <https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-writes.html>
     async fn create(&self, path: &Path, file: PutPayload) -> Result<Creation, DeliveryError> {
-        let is_precondition =
-            |it: &Error| matches!(it, Error::Precondition { .. } | Error::NotModified { .. });
+        let is_precondition = |error: &Error| {
+            matches!(
+                error,
+                Error::Precondition { .. } | Error::NotModified { .. }
+            )
+        };
         match self
             .store
             .put_opts(path, file, self.options(PutMode::Create))
@@ -193,7 +206,7 @@ impl Bucket {
         }
     }
 
-    /// Some stores ignore the condition without an error, so it is tried on an empty object.
+    /// Whether the store honours `If-None-Match`. Some stores ignore the header without an error, so it is tried on an empty object.
     async fn honours_conditions(&self) -> Result<bool, DeliveryError> {
         let probe = Path::from(format!("{}{PROBE}", self.prefix));
         for _ in 0..2 {
@@ -205,13 +218,15 @@ impl Bucket {
     }
 }
 
-/// Whether the file of the earlier worker can have more than `records`. Release 743f1a3 did not count them.
+/// Whether the file of the earlier worker can have more than `records`. Release 0.2 did not count them.
 fn may_lack_records(records: &[&UserRecord], origin: Origin) -> bool {
     let recent = timestamp(SystemTime::now()).as_millis() - RECENT_AGE_MAX;
     match origin {
         Origin::New | Origin::Resumed => false,
         Origin::ResumedInPart => true,
-        Origin::ResumedFromOldPaths => records.iter().any(|it| it.arrival_millis() < recent),
+        Origin::ResumedFromOldPaths => records
+            .iter()
+            .any(|record| record.arrival_millis() < recent),
     }
 }
 

@@ -1,30 +1,26 @@
-//! What a target has found of the files of an earlier worker. Many records of a batch can ask for the same one.
+//! Remembers which files of an earlier worker a target has found. Many records of a batch can ask for the same file.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use crate::targets::DeliveryError;
+use anabranch_pipes_records::DeliveryError;
+use parking_lot::Mutex;
 
 #[derive(Debug, Default)]
 pub(super) struct EarlierFiles(Mutex<HashMap<String, bool>>);
 
 impl EarlierFiles {
-    /// Awaits `look_up` only for the first question about `file`.
+    /// Whether `file` exists. Awaits `look_up` only for the first question about the file.
     pub(super) async fn has(
         &self,
         file: &str,
         look_up: impl Future<Output = Result<bool, DeliveryError>>,
     ) -> Result<bool, DeliveryError> {
-        let known = self.lock().get(file).copied();
+        let known = self.0.lock().get(file).copied();
         if let Some(exists) = known {
             return Ok(exists);
         }
         let exists = look_up.await?;
-        self.lock().insert(file.to_owned(), exists);
+        self.0.lock().insert(file.to_owned(), exists);
         Ok(exists)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<String, bool>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -5,6 +5,8 @@ use std::io::Write;
 use std::sync::Arc;
 
 use anabranch_crds::pipe::{Compression, FileFormat, TableCompression};
+use anabranch_pipes_records::mapping::{AddedFields, Mapper};
+use anabranch_pipes_records::{RecordError, UserRecord};
 use flate2::write::GzEncoder;
 use parquet::arrow::ArrowWriter;
 use parquet::basic::{Compression as Codec, GzipLevel, ZstdLevel};
@@ -14,9 +16,6 @@ use tokio::task::spawn_blocking;
 
 use super::prepared::write_line;
 use super::rows::{EncodeError, Table, chunks};
-use crate::batch::UserRecord;
-use crate::decode::RecordError;
-use crate::mapping::{AddedFields, Mapper};
 
 /// What a file has for each record.
 #[derive(Clone, Debug)]
@@ -65,7 +64,7 @@ pub(super) fn template_extension(format: FileFormat, compression: Compression) -
     }
 }
 
-/// JSON on one line, or other data with all its bytes.
+/// The line of a record: JSON on one line, or other data with all its bytes.
 pub(super) fn line<'a>(
     added: &AddedFields,
     record: &'a UserRecord,
@@ -77,11 +76,13 @@ pub(super) fn line<'a>(
     if memchr::memchr(b'\n', data).is_none() {
         return Ok(Cow::Borrowed(data));
     }
+
     // A scalar may well be binary data that starts with a line feed.
     let is_nested = matches!(data.trim_ascii_start().first(), Some(b'{' | b'['));
     if is_nested && let Ok(json) = record.json() {
         return Ok(json.line_bytes());
     }
+
     // Text can be read line by line. Nobody could tell where binary data ends.
     let is_control = |byte: &u8| byte.is_ascii_control() && !b"\t\n\r\x0C\x1B".contains(byte);
     let is_text = !data.iter().any(is_control) && std::str::from_utf8(data).is_ok();
@@ -113,11 +114,11 @@ pub(super) fn parquet_properties(compression: Codec) -> WriterProperties {
     properties.set_created_by("anabranch".to_owned()).build()
 }
 
-/// An encoder needs several times the memory of its records, so the pipes of a process take turns. A turn must end before the
-/// upload, which may hang.
-pub(super) async fn encoding_turn() -> SemaphorePermit<'static> {
-    static TURNS: Semaphore = Semaphore::const_new(2);
-    TURNS.acquire().await.expect("it is never closed")
+/// Limits how many files the pipes of a process encode at the same time, because an encoder needs several times the memory of its
+/// records. Drop the permit before the upload, which may hang.
+pub(super) async fn encoding_permit() -> SemaphorePermit<'static> {
+    static PERMITS: Semaphore = Semaphore::const_new(2);
+    PERMITS.acquire().await.expect("it is never closed")
 }
 
 /// The content of a file. Another thread encodes a few records at a time, so no copy of all of them is made.
@@ -126,7 +127,7 @@ pub(super) async fn encode(
     compression: Compression,
     records: &[&UserRecord],
 ) -> Result<Vec<u8>, EncodeError> {
-    let _turn = encoding_turn().await;
+    let _permit = encoding_permit().await;
     let mut encoder = Encoder::new(content, compression)?;
     for chunk in chunks(records, content.width()) {
         let chunk: Vec<UserRecord> = chunk.iter().copied().cloned().collect();
@@ -168,6 +169,7 @@ impl Encoder {
             Self::Parquet(table, writer) => return Ok(writer.write(&table.rows(records)?)?),
             Self::Bytes(content, compressor) => (content, compressor),
         };
+
         let mut bytes = Vec::new();
         for record in records {
             match content {
@@ -184,6 +186,7 @@ impl Encoder {
             }
             bytes.push(b'\n');
         }
+
         let output: &mut dyn Write = match compressor {
             Compressor::None(output) => output,
             Compressor::Gzip(output) => output,

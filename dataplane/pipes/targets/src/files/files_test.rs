@@ -1,14 +1,14 @@
 use anabranch_crds::pipe::{Mapping, S3Target};
 use anabranch_fuzz::fuzz;
+use anabranch_pipes_records::UserRecord;
+use anabranch_pipes_records::mapping::{AddedFields, DataType, UnmappedFields};
 use serde_json::json;
 
 use super::encoding::line;
-use super::inference::{Inference, InferredColumns};
+use super::inference::{Inference, InferredColumns, Widened};
 use super::partition::Partitioner;
 use super::prepared::{is_prepared, prepare_values};
 use super::rows::Table;
-use crate::batch::UserRecord;
-use crate::mapping::{AddedFields, DataType, UnmappedFields};
 
 fn folder(mut settings: serde_json::Value, data: &str) -> Result<String, String> {
     settings["bucket"] = json!("files");
@@ -143,7 +143,14 @@ fn a_type_widens_to_one_that_holds_the_values_exactly() {
             inference.merge(&before);
             let after = inference.fix(true);
             let widened = after.widened_since(&before);
-            assert_eq!(widened, [(expected.0.to_owned(), expected.1, expected.2)]);
+            assert_eq!(
+                widened,
+                [Widened {
+                    column: expected.0.to_owned(),
+                    from: expected.1,
+                    to: expected.2
+                }]
+            );
             let mut other = Inference::new(&before);
             other.merge(&after);
             assert_eq!(other.fix(true), after);

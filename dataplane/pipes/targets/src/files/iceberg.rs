@@ -2,16 +2,21 @@
 //!
 //! Files of a failed attempt stay in the store, until the table's `remove_orphan_files` deletes them.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 use anabranch_crds::DesiredPipe;
 use anabranch_crds::pipe::{IcebergTarget, Mapping};
 use anabranch_domain::with_causes;
+use anabranch_pipes_records::mapping::{UnmappedFields, UnmappedSummary};
+use anabranch_pipes_records::{
+    Batch, Capabilities, DeliveryError, Origin, RecordError, Target, UserRecord,
+};
 use async_trait::async_trait;
 use iceberg::arrow::schema_to_arrow_schema;
 use iceberg::spec::{Schema, TableMetadata};
 use iceberg::{Catalog as _, CatalogBuilder as _, Error, ErrorKind, TableIdent};
 use iceberg_catalog_rest::RestCatalog;
+use parking_lot::RwLock;
 use parquet::basic::Compression as Codec;
 
 use super::earlier::EarlierFiles;
@@ -23,16 +28,12 @@ use super::iceberg_storage::S3StorageFactory;
 use super::prepared::prepare_values;
 use super::rows::{Table, rejections};
 use super::{CAPABILITIES, iceberg_files};
-use crate::batch::{Batch, Origin, UserRecord};
 use crate::connection::{
     CatalogToken, Connector, cause, connection_failure, without_catalog_details,
 };
-use crate::decode::RecordError;
-use crate::mapping::UnmappedFields;
-use crate::targets::{Capabilities, DeliveryError, Target};
 
 #[derive(Debug)]
-pub(crate) struct IcebergTable {
+pub struct IcebergTable {
     catalog: RestCatalog,
     token: CatalogToken,
     table: TableIdent,
@@ -41,7 +42,7 @@ pub(crate) struct IcebergTable {
     mapping: Mapping,
     codec: Codec,
     creation: Option<Creation>,
-    /// As of the last time that the table was loaded.
+    /// The columns that the table had when it was last loaded.
     columns: RwLock<Arc<Table>>,
     earlier: EarlierFiles,
     unmapped: UnmappedFields,
@@ -49,7 +50,7 @@ pub(crate) struct IcebergTable {
 
 impl IcebergTable {
     /// Opens a table that exists, or one that [`Target::prepare`] creates.
-    pub(crate) async fn open(
+    pub async fn open(
         pipe: &DesiredPipe,
         settings: &IcebergTarget,
         connector: Connector<'_>,
@@ -60,20 +61,21 @@ impl IcebergTable {
         let stores = connection.stores;
         let catalog = connection
             .builder
-            .with_storage_factory(Arc::new(S3StorageFactory { stores }));
-        let catalog = catalog
+            .with_storage_factory(Arc::new(S3StorageFactory { stores }))
             .load("anabranch", connection.properties)
             .await
             .map_err(failed)?;
+
         let table = TableIdent::from_strs(name.split('.')).map_err(failed)?;
         let creation = settings.create.as_ref().map(Creation::new).transpose()?;
         let columns = if let Some(creation) = &creation {
-            columns(&creation.schema, &pipe.mapping, true)?
+            columns(&creation.schema, &pipe.mapping, Some(creation))?
         } else {
             let loaded = catalog.load_table(&table).await.map_err(failed)?;
             check_spec(loaded.metadata())?;
-            columns(loaded.metadata().current_schema(), &pipe.mapping, false)?
+            columns(loaded.metadata().current_schema(), &pipe.mapping, None)?
         };
+
         Ok(Self {
             columns: RwLock::new(columns),
             codec: table_codec(settings.compression),
@@ -89,9 +91,13 @@ impl IcebergTable {
         })
     }
 
-    /// Notices new and widened columns.
+    /// Checks a loaded table, and takes its new and widened columns.
     fn update(&self, metadata: &TableMetadata) -> Result<Arc<Table>, DeliveryError> {
-        if let Some(creation) = self.creation.as_ref().filter(|it| !it.owns(metadata)) {
+        if let Some(creation) = self
+            .creation
+            .as_ref()
+            .filter(|creation| !creation.owns(metadata))
+        {
             return Err(creation.gone(
                 &self.name,
                 "exists, but this channel or pipe has not created it",
@@ -101,9 +107,10 @@ impl IcebergTable {
         let columns = columns(
             metadata.current_schema(),
             &self.mapping,
-            self.creation.is_some(),
+            self.creation.as_ref(),
         )?;
-        let mut known = self.columns.write().unwrap_or_else(PoisonError::into_inner);
+
+        let mut known = self.columns.write();
         // The rows of checked records belong to the known columns.
         if known.schema != columns.schema {
             *known = columns;
@@ -111,6 +118,7 @@ impl IcebergTable {
         Ok(Arc::clone(&known))
     }
 
+    /// Classifies the result of a call to the catalog.
     fn of_catalog<T>(&self, result: iceberg::Result<T>) -> Result<T, DeliveryError> {
         if result.is_err() {
             self.token.renew_soon();
@@ -121,7 +129,7 @@ impl IcebergTable {
         })
     }
 
-    /// `None` if the table has the files of the batch.
+    /// Loads the table. Returns `None` if it has the files of the batch already.
     async fn table_without(
         &self,
         commit: &CommitOnce<'_>,
@@ -132,10 +140,12 @@ impl IcebergTable {
             return Ok(None);
         }
         let table = self.of_catalog(table)?;
+
         if batch.origin != Origin::ResumedFromOldPaths || !commit.may_have_expired(table.metadata())
         {
             return Ok(Some(table));
         }
+
         let found = commit.has_data_file(&table).await;
         if found.map_err(|error| failure(&self.name, &error))? {
             return Ok(None);
@@ -152,15 +162,17 @@ impl IcebergTable {
             return Ok(());
         };
         let columns = self.update(table.metadata())?;
+
         // Each attempt has other names, so that it replaces no file of a commit that is under way.
         let prefix = format!("{}{:08x}", commit.file_prefix(), fastrand::u32(..));
-        let files =
-            iceberg_files::write(&table, &columns, (prefix, self.codec), batch.records).await;
-        let files = files.map_err(|error| {
-            // The table may have changed since the records were checked.
-            let rejected = rejections(&columns.mapper, batch.records).err();
-            rejected.unwrap_or_else(|| failure(&self.name, &error))
-        })?;
+        let files = iceberg_files::write(&table, &columns, prefix, self.codec, batch.records)
+            .await
+            .map_err(|error| {
+                // The table may have changed since the records were checked.
+                let rejected = rejections(&columns.mapper, batch.records).err();
+                rejected.unwrap_or_else(|| failure(&self.name, &error))
+            })?;
+
         let appended = commit.append(&table, files).await;
         if commit.is_done() {
             return Ok(());
@@ -180,10 +192,10 @@ impl Target for IcebergTable {
             return Ok(());
         };
         let table = match self.catalog.load_table(&self.table).await {
-            Err(error) if is_missing(&error) && !has_started => {
-                let created = creation.create(&self.catalog, &self.table).await;
-                created.map_err(|error| failure(&self.name, &error))?
-            }
+            Err(error) if is_missing(&error) && !has_started => creation
+                .create(&self.catalog, &self.table)
+                .await
+                .map_err(|error| failure(&self.name, &error))?,
             loaded => self.of_catalog(loaded)?,
         };
         self.update(table.metadata()).map(drop)
@@ -193,7 +205,7 @@ impl Target for IcebergTable {
         if let Some(creation) = &self.creation {
             creation.rules.check(record)?;
         }
-        let columns = self.columns.read().unwrap_or_else(PoisonError::into_inner);
+        let columns = self.columns.read();
         prepare_values(&columns.mapper, record, &self.unmapped)
     }
 
@@ -217,21 +229,21 @@ impl Target for IcebergTable {
         Ok(format!("write it to a row of {}", self.name))
     }
 
-    fn unmapped(&self) -> Option<(u64, String)> {
-        Some((self.unmapped.total(), self.unmapped.summary()?))
+    fn unmapped(&self) -> Option<UnmappedSummary> {
+        self.unmapped.summary()
     }
 }
 
+/// The columns of a table. If the pipe creates the table, its JSON Schema checks the documents.
 fn columns(
     schema: &Schema,
     mapping: &Mapping,
-    is_checked: bool,
+    creation: Option<&Creation>,
 ) -> Result<Arc<Table>, DeliveryError> {
-    let schema = schema_to_arrow_schema(schema);
-    let schema =
-        schema.map_err(|error| DeliveryError::Configuration(error.message().to_owned()))?;
+    let schema = schema_to_arrow_schema(schema)
+        .map_err(|error| DeliveryError::Configuration(error.message().to_owned()))?;
     let mut table = Table::of_schema(schema, mapping)?;
-    if is_checked {
+    if creation.is_some() {
         table.mapper = table.mapper.after_json_schema();
     }
     Ok(Arc::new(table))
@@ -244,7 +256,7 @@ fn is_missing(error: &Error) -> bool {
     )
 }
 
-/// No error of a catalog or a store is about a record. The library passes on those of this crate as causes.
+/// Classifies an error of a catalog or a store, which is never about a record. The library passes on our own errors as causes.
 fn failure(table: &str, error: &Error) -> DeliveryError {
     if let Some(own) = cause::<DeliveryError>(error) {
         return own.clone();
@@ -254,7 +266,7 @@ fn failure(table: &str, error: &Error) -> DeliveryError {
             "the table {table} does not exist: create it, with a column for each field"
         )),
         ErrorKind::FeatureUnsupported => DeliveryError::Configuration(error.message().to_owned()),
-        // With the status and the response of the catalog.
+        // The message has the status and the response of the catalog.
         _ => connection_failure(error, without_catalog_details(&with_causes(error))),
     }
 }

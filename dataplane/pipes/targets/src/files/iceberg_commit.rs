@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use async_trait::async_trait;
-use iceberg::spec::{DataFile, TableMetadata};
+use iceberg::spec::{DataFile, SnapshotRef, TableMetadata};
 use iceberg::table::Table;
 use iceberg::transaction::{ApplyTransactionAction as _, Transaction};
 use iceberg::{
@@ -36,8 +36,14 @@ pub(super) struct CommitOnce<'a> {
     pipe: &'a str,
     name: &'a str,
     is_done: AtomicBool,
-    /// The UUID of the table and the ID of its schema, for which the files were written.
-    written_for: OnceLock<(u128, i32)>,
+    /// The table for which the files were written.
+    written_for: OnceLock<TableVersion>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct TableVersion {
+    uuid: u128,
+    schema_id: i32,
 }
 
 impl<'a> CommitOnce<'a> {
@@ -59,11 +65,14 @@ impl<'a> CommitOnce<'a> {
     pub(super) async fn append(&self, table: &Table, files: Vec<DataFile>) -> iceberg::Result<()> {
         let transaction = Transaction::new(table);
         let summary = HashMap::from([(FILES.to_owned(), self.files())]);
-        let append = transaction.fast_append().with_check_duplicate(false);
-        let append = append.set_snapshot_properties(summary);
+        let append = transaction
+            .fast_append()
+            .with_check_duplicate(false)
+            .set_snapshot_properties(summary);
         let transaction = append.add_data_files(files).apply(transaction)?;
-        let properties = transaction.update_table_properties();
-        let mut properties = properties.set(self.property(), COMMITTED.to_owned());
+        let mut properties = transaction
+            .update_table_properties()
+            .set(self.property(), COMMITTED.to_owned());
         for outdated in self.outdated_properties(table.metadata()) {
             properties = properties.remove(outdated);
         }
@@ -76,21 +85,19 @@ impl<'a> CommitOnce<'a> {
         format!("{}-{}-", self.pipe, self.name)
     }
 
-    /// Whether a snapshot has expired that could have had the files. Release 743f1a3 noted them only there.
+    /// Whether a snapshot has expired that could have had the files. Release 0.2 noted them only there.
     pub(super) fn may_have_expired(&self, metadata: &TableMetadata) -> bool {
-        let mut after_gaps = metadata
-            .snapshots()
-            .filter(|it| match it.parent_snapshot_id() {
-                Some(parent) => metadata.snapshot_by_id(parent).is_none(),
-                None => it.sequence_number() > 1,
-            });
+        let follows_gap = |snapshot: &&SnapshotRef| match snapshot.parent_snapshot_id() {
+            Some(parent) => metadata.snapshot_by_id(parent).is_none(),
+            None => snapshot.sequence_number() > 1,
+        };
+        // The name of the files starts with the time of their plan.
+        let is_after_plan = |snapshot: &SnapshotRef| {
+            Timestamp::from_millisecond(snapshot.timestamp_ms().saturating_add(CLOCK_MARGIN))
+                .is_ok_and(|time| time.strftime("%Y%m%dT%H%M%SZ").to_string().as_str() > self.name)
+        };
         self.noted(metadata) != Some(MISSING)
-            && after_gaps.any(|it| {
-                let time =
-                    Timestamp::from_millisecond(it.timestamp_ms().saturating_add(CLOCK_MARGIN));
-                // A name starts with the time of its plan.
-                time.is_ok_and(|it| it.strftime("%Y%m%dT%H%M%SZ").to_string().as_str() > self.name)
-            })
+            && metadata.snapshots().filter(follows_gap).any(is_after_plan)
     }
 
     /// Whether the current snapshot lists one of the files. After a compaction, it does not.
@@ -102,14 +109,18 @@ impl<'a> CommitOnce<'a> {
         let manifests = table.manifest_list_reader(snapshot).load().await?;
         for manifest in manifests.entries() {
             let manifest = table.manifest_reader().read(manifest).await?;
-            if (manifest.entries().iter()).any(|it| it.file_path().contains(&prefix)) {
+            if manifest
+                .entries()
+                .iter()
+                .any(|entry| entry.file_path().contains(&prefix))
+            {
                 return Ok(true);
             }
         }
         Ok(false)
     }
 
-    /// For the user, if nothing in the table says whether it has the files.
+    /// The error that asks the user to decide, if nothing in the table says whether it has the files.
     pub(super) fn question(&self) -> String {
         format!(
             "snapshots have expired, so the table may have the last batch of release 743f1a3: \
@@ -136,9 +147,10 @@ impl<'a> CommitOnce<'a> {
     fn outdated_properties(&self, metadata: &TableMetadata) -> Vec<String> {
         let prefix = format!("{FILES}.{}/", self.pipe);
         let own = self.property();
-        let keys = metadata.properties().keys();
-        let mut keys: Vec<_> = keys
-            .filter(|it| it.starts_with(&prefix) && **it != own)
+        let mut keys: Vec<_> = metadata
+            .properties()
+            .keys()
+            .filter(|key| key.starts_with(&prefix) && **key != own)
             .cloned()
             .collect();
         keys.sort_unstable();
@@ -166,7 +178,10 @@ impl Catalog for CommitOnce<'_> {
             ));
         }
         let metadata = table.metadata();
-        let found = (metadata.uuid().as_u128(), metadata.current_schema_id());
+        let found = TableVersion {
+            uuid: metadata.uuid().as_u128(),
+            schema_id: metadata.current_schema_id(),
+        };
         if *self.written_for.get_or_init(|| found) != found {
             let message = "the table or its schema was replaced, so the batch is written again";
             return Err(Error::new(ErrorKind::PreconditionFailed, message));

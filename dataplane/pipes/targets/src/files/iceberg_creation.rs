@@ -1,10 +1,11 @@
-//! The table of `iceberg.create`: its schema, its partitions and its owner.
+//! Creates the table of `iceberg.create`, with its schema, its partitions and its owner.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
 use anabranch_crds::pipe::NewTable;
 use anabranch_crds::pipe::table_schema::{DECIMAL_PRECISION, Field, FieldType, columns};
+use anabranch_pipes_records::DeliveryError;
 use iceberg::spec::{
     ListType, MapType, NestedField, NestedFieldRef, PartitionSpec, PrimitiveType, Schema,
     StructType, TableMetadata, Transform, Type,
@@ -14,7 +15,6 @@ use iceberg::{Catalog as _, ErrorKind, TableCreation, TableIdent};
 use iceberg_catalog_rest::RestCatalog;
 
 use super::json_schema::JsonSchema;
-use crate::targets::DeliveryError;
 
 /// The property of a table with [`NewTable::owner`].
 const OWNER: &str = "anabranch.owner";
@@ -33,13 +33,15 @@ impl Creation {
             DeliveryError::Configuration(format!("the schema of the table is not valid: {error}"))
         };
         let partition = settings.partition_by_hour.as_deref();
-        let fields = columns(&settings.schema, partition).map_err(|it| invalid(&it))?;
-        let schema = Schema::builder().with_fields(FieldIds(0).fields(&fields));
-        let schema = schema.build().map_err(|it| invalid(&it))?;
+        let fields = columns(&settings.schema, partition).map_err(|error| invalid(&error))?;
+        let schema = Schema::builder()
+            .with_fields(FieldIds(0).fields(&fields))
+            .build()
+            .map_err(|error| invalid(&error))?;
         Ok(Self {
-            partitions: by_hour(&schema, partition).map_err(|it| invalid(&it))?,
+            partitions: by_hour(&schema, partition).map_err(|error| invalid(&error))?,
             schema,
-            rules: JsonSchema::compile(&settings.schema).map_err(|it| invalid(&it))?,
+            rules: JsonSchema::compile(&settings.schema).map_err(|error| invalid(&error))?,
             owner: settings.owner.clone(),
         })
     }
@@ -51,9 +53,10 @@ impl Creation {
 
     /// Says how to continue after `what` has happened to the table.
     pub(super) fn gone(&self, table: &str, what: &str) -> DeliveryError {
-        let owner = self.owner.iter();
-        let property: String = owner
-            .flat_map(|it| [", with the property ", OWNER, "=", it])
+        let property: String = self
+            .owner
+            .iter()
+            .flat_map(|owner| [", with the property ", OWNER, "=", owner])
             .collect();
         DeliveryError::Gone(format!(
             "the table {table} {what}: the records wait for a table of this name{property}"
@@ -68,7 +71,7 @@ impl Creation {
     ) -> iceberg::Result<Table> {
         let namespace = table.namespace();
         let mut created = catalog.create_table(namespace, self.request(table)).await;
-        if matches!(&created, Err(it) if it.kind() == ErrorKind::NamespaceNotFound) {
+        if matches!(&created, Err(error) if error.kind() == ErrorKind::NamespaceNotFound) {
             match catalog.create_namespace(namespace, HashMap::new()).await {
                 Err(error) if error.kind() != ErrorKind::NamespaceAlreadyExists => {
                     return Err(error);
@@ -77,7 +80,7 @@ impl Creation {
             }
         }
         match created {
-            Err(it) if it.kind() == ErrorKind::TableAlreadyExists => {
+            Err(error) if error.kind() == ErrorKind::TableAlreadyExists => {
                 catalog.load_table(table).await
             }
             created => created,
@@ -89,7 +92,7 @@ impl Creation {
             .name(table.name().to_owned())
             .schema(self.schema.clone())
             .partition_spec(self.partitions.clone().into_unbound())
-            .properties(self.owner.clone().map(|it| (OWNER.to_owned(), it)))
+            .properties(self.owner.clone().map(|owner| (OWNER.to_owned(), owner)))
             .build()
     }
 }
@@ -107,7 +110,7 @@ fn by_hour(schema: &Schema, column: Option<&str>) -> iceberg::Result<PartitionSp
     spec.build()
 }
 
-/// The last ID that was given out. The catalog assigns its own.
+/// Gives out the IDs of fields, and holds the last one. The catalog assigns its own IDs later.
 struct FieldIds(i32);
 
 impl FieldIds {
@@ -117,8 +120,14 @@ impl FieldIds {
     }
 
     fn fields(&mut self, fields: &[Field]) -> Vec<NestedFieldRef> {
-        let fields = fields.iter().map(|it| {
-            NestedField::new(self.next(), &it.name, self.kind(&it.kind), it.is_required).into()
+        let fields = fields.iter().map(|field| {
+            NestedField::new(
+                self.next(),
+                &field.name,
+                self.kind(&field.kind),
+                field.is_required,
+            )
+            .into()
         });
         fields.collect()
     }

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use anabranch_pipes_records::UserRecord;
 use arrow_array::RecordBatch;
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use iceberg::spec::{DataFile, DataFileFormat, PartitionKey, Struct, TableMetadata};
@@ -18,10 +19,9 @@ use parquet::basic::Compression as Codec;
 use tokio::task::yield_now;
 
 use super::concurrency;
-use super::encoding::{encoding_turn, parquet_properties};
+use super::encoding::{encoding_permit, parquet_properties};
 use super::iceberg_partitions::Partitions;
 use super::rows::{Table, chunks};
-use crate::batch::UserRecord;
 
 /// Stores limit the length of a name. Readers take the values of a partition from the manifest, so its folder can be left out.
 const FOLDER_BYTES_MAX: usize = 255;
@@ -31,17 +31,19 @@ struct ShortLocations(DefaultLocationGenerator);
 
 impl LocationGenerator for ShortLocations {
     fn generate_location(&self, partition: Option<&PartitionKey>, file: &str) -> String {
-        let partition = partition.filter(|it| !it.spec().is_unpartitioned());
-        let partition = partition.filter(|it| it.to_path().len() <= FOLDER_BYTES_MAX);
+        let partition = partition.filter(|key| {
+            !key.spec().is_unpartitioned() && key.to_path().len() <= FOLDER_BYTES_MAX
+        });
         self.0.generate_location(partition, file)
     }
 }
 
-/// The names start with `prefix`. Only a few files are open at a time, however many partitions there are.
+/// Writes files whose names start with `prefix`. Only a few files are open at a time, however many partitions there are.
 pub(super) async fn write(
     table: &iceberg::table::Table,
     columns: &Table,
-    (prefix, codec): (String, Codec),
+    prefix: String,
+    codec: Codec,
     records: &[UserRecord],
 ) -> Result<Vec<DataFile>> {
     let metadata = table.metadata();
@@ -53,14 +55,15 @@ pub(super) async fn write(
         ShortLocations(DefaultLocationGenerator::new(metadata)?),
         DefaultFileNameGenerator::new(prefix, None, DataFileFormat::Parquet),
     ));
+
     let partitions = partitions(metadata, columns, records).await?;
     let writers = &writers;
     let partitions = &partitions;
     let files = stream::iter(0..partitions.len()).map(|index| {
         let write = async move {
-            let (values, records) = &partitions[index];
+            let Partition { values, records } = &partitions[index];
             let key = PartitionKey::new((**spec).clone(), Arc::clone(schema), values.clone());
-            let turn = encoding_turn().await;
+            let permit = encoding_permit().await;
             let mut writer = writers.build(Some(key)).await?;
             for chunk in chunks(records, columns.width()) {
                 writer.write(rows(columns, chunk)?).await?;
@@ -68,7 +71,7 @@ pub(super) async fn write(
                 yield_now().await;
             }
             // This frees the encoder before it waits for the store.
-            drop(turn);
+            drop(permit);
             writer.close().await
         };
         write.boxed()
@@ -79,21 +82,27 @@ pub(super) async fn write(
         .await
 }
 
-/// The records by the values of their partition.
+/// The records of one data file.
+struct Partition<'a> {
+    /// The values of the partition fields.
+    values: Struct,
+    records: Vec<&'a UserRecord>,
+}
+
+/// Groups the records by the values of their partition.
 async fn partitions<'a>(
     metadata: &TableMetadata,
     columns: &Table,
     records: &'a [UserRecord],
-) -> Result<Vec<(Struct, Vec<&'a UserRecord>)>> {
+) -> Result<Vec<Partition<'a>>> {
     let records: Vec<_> = records.iter().collect();
     let spec = metadata.default_partition_spec();
     if spec.is_unpartitioned() {
         // A removed field stays in the spec of a table of version 1.
-        return Ok(vec![(
-            spec.fields().iter().map(|_| None).collect(),
-            records,
-        )]);
+        let values = spec.fields().iter().map(|_| None).collect();
+        return Ok(vec![Partition { values, records }]);
     }
+
     let calculator = Partitions::new(metadata)?;
     let mut partitions = HashMap::<_, Vec<_>>::new();
     let mut offset = 0;
@@ -105,12 +114,14 @@ async fn partitions<'a>(
         offset += chunk.len();
         yield_now().await;
     }
-    Ok(partitions.into_iter().collect())
+    Ok(partitions
+        .into_iter()
+        .map(|(values, records)| Partition { values, records })
+        .collect())
 }
 
 fn rows(columns: &Table, records: &[&UserRecord]) -> Result<RecordBatch> {
-    let rows = columns.rows(records.iter().copied());
-    rows.map_err(|error| {
+    columns.rows(records.iter().copied()).map_err(|error| {
         Error::new(ErrorKind::DataInvalid, "cannot encode a file").with_source(error)
     })
 }

@@ -1,10 +1,11 @@
-//! The partitions of records in an Iceberg table. It corrects and guards the transforms of the library.
+//! Calculates the partitions of records in an Iceberg table. It corrects and guards the transforms of the library.
 //!
 //! Source: <https://iceberg.apache.org/spec/#partition-transforms>
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
+use anabranch_pipes_records::{DeliveryError, RejectedRecord, Rejection};
 use arrow_array::RecordBatch;
 use iceberg::arrow::{PartitionValueCalculator, arrow_struct_to_literal};
 use iceberg::spec::{
@@ -12,40 +13,44 @@ use iceberg::spec::{
 };
 use iceberg::{Error, ErrorKind, Result};
 
-use crate::targets::{DeliveryError, Rejection};
-
 pub(super) struct Partitions<'a> {
     metadata: &'a TableMetadata,
     calculator: PartitionValueCalculator,
-    /// The hours for each field that is the day of a timestamp, with its index. The library puts the last second of a day
-    /// before 1970 into the next day.
-    hours: Vec<(usize, PartitionValueCalculator)>,
+    day_fields: Vec<DayField>,
+}
+
+/// A partition field that is the day of a timestamp. The library puts the last second of a day before 1970 into the next day, so
+/// such a day is calculated from the hour.
+struct DayField {
+    /// The index among the partition fields.
+    index: usize,
+    hours: PartitionValueCalculator,
 }
 
 impl<'a> Partitions<'a> {
     pub(super) fn new(metadata: &'a TableMetadata) -> Result<Self> {
         let schema = metadata.current_schema();
         let spec = metadata.default_partition_spec();
-        let mut hours = Vec::new();
+        let mut day_fields = Vec::new();
         for (index, field) in spec.fields().iter().enumerate() {
             let source = schema.field_by_id(field.source_id);
-            let is_date =
-                source.is_some_and(|it| *it.field_type == Type::Primitive(PrimitiveType::Date));
+            let is_date = source
+                .is_some_and(|source| *source.field_type == Type::Primitive(PrimitiveType::Date));
             let name = schema.name_by_field_id(field.source_id);
             if let (Transform::Day, false, Some(name)) = (field.transform, is_date, name) {
-                let by_hour = PartitionSpec::builder(Arc::clone(schema));
-                let by_hour =
-                    by_hour.add_partition_field(name, "anabranch_hour", Transform::Hour)?;
-                hours.push((
-                    index,
-                    PartitionValueCalculator::try_new(&by_hour.build()?, schema)?,
-                ));
+                let by_hour = PartitionSpec::builder(Arc::clone(schema)).add_partition_field(
+                    name,
+                    "anabranch_hour",
+                    Transform::Hour,
+                )?;
+                let hours = PartitionValueCalculator::try_new(&by_hour.build()?, schema)?;
+                day_fields.push(DayField { index, hours });
             }
         }
         Ok(Self {
             metadata,
             calculator: PartitionValueCalculator::try_new(spec, schema)?,
-            hours,
+            day_fields,
         })
     }
 
@@ -59,7 +64,10 @@ impl<'a> Partitions<'a> {
                 "a number is too small, or a time too early, to be the value of a partition";
             let failing = (0..rows.num_rows()).filter(|row| guarded(&rows.slice(*row, 1)).is_err());
             let found = failing
-                .map(|row| (offset + row, reason.to_owned()))
+                .map(|row| RejectedRecord {
+                    offset: offset + row,
+                    reason: reason.to_owned(),
+                })
                 .collect();
             let rejection = DeliveryError::Record(Rejection::Found(found));
             Err(Error::new(ErrorKind::DataInvalid, reason).with_source(rejection))
@@ -68,8 +76,8 @@ impl<'a> Partitions<'a> {
 
     fn calculate(&self, rows: &RecordBatch) -> Result<Vec<Struct>> {
         let mut partitions = values(&self.calculator, rows)?;
-        for (index, calculator) in &self.hours {
-            for (partition, hour) in partitions.iter_mut().zip(values(calculator, rows)?) {
+        for DayField { index, hours } in &self.day_fields {
+            for (partition, hour) in partitions.iter_mut().zip(values(hours, rows)?) {
                 if let Some(Literal::Primitive(PrimitiveLiteral::Int(hour @ ..0))) = &hour[0] {
                     let mut fields = partition.fields().to_vec();
                     fields[*index] = Some(Literal::date(hour.div_euclid(24)));
@@ -77,12 +85,12 @@ impl<'a> Partitions<'a> {
                 }
             }
         }
-        // Each commit prints its partitions.
+        // A commit prints its partitions. If that panics, it must do so here, where the record is still known.
         let is_negative =
-            |it: &Literal| matches!(it, Literal::Primitive(PrimitiveLiteral::Long(..0)));
+            |literal: &Literal| matches!(literal, Literal::Primitive(PrimitiveLiteral::Long(..0)));
         for partition in partitions
             .iter()
-            .filter(|it| it.iter().flatten().any(is_negative))
+            .filter(|partition| partition.iter().flatten().any(is_negative))
         {
             let schema = Arc::clone(self.metadata.current_schema());
             drop(
@@ -98,20 +106,20 @@ impl<'a> Partitions<'a> {
 fn values(calculator: &PartitionValueCalculator, rows: &RecordBatch) -> Result<Vec<Struct>> {
     let values =
         arrow_struct_to_literal(&calculator.calculate(rows)?, calculator.partition_type())?;
-    let values = values.into_iter().map(|it| match it {
+    let values = values.into_iter().map(|value| match value {
         Some(Literal::Struct(values)) => Ok(values),
         _ => Err(Error::new(ErrorKind::Unexpected, "a row has no partition")),
     });
     values.collect()
 }
 
-/// The library cannot write a UUID into a manifest.
+/// Rejects a table that is partitioned by a UUID, which the library cannot write into a manifest.
 pub(super) fn check_spec(metadata: &TableMetadata) -> std::result::Result<(), DeliveryError> {
     let types = metadata.default_partition_type().fields().iter();
     let mut fields = metadata.default_partition_spec().fields().iter().zip(types);
-    let uuid = fields.find(|(field, it)| {
+    let uuid = fields.find(|(field, typed)| {
         field.transform == Transform::Identity
-            && *it.field_type == Type::Primitive(PrimitiveType::Uuid)
+            && *typed.field_type == Type::Primitive(PrimitiveType::Uuid)
     });
     uuid.map_or(Ok(()), |(field, _)| {
         Err(DeliveryError::Configuration(format!(

@@ -1,9 +1,10 @@
-//! The files of Iceberg tables in Amazon S3 and stores with its API.
+//! Lets the Iceberg library read and write its files in Amazon S3 and in stores with its API.
 
 use std::collections::HashMap;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use anabranch_pipes_records::DeliveryError;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::StreamExt as _;
@@ -16,10 +17,10 @@ use iceberg::{Error, ErrorKind, Result};
 use object_store::aws::AmazonS3;
 use object_store::path::Path;
 use object_store::{ObjectStore as _, ObjectStoreExt as _, PutPayload};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use crate::connection::{S3Stores, s3_failure};
-use crate::targets::DeliveryError;
 
 /// Opens the store with the properties of the catalog.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -49,8 +50,8 @@ struct S3Storage {
 }
 
 impl S3Storage {
-    /// The store and the path in it of an address such as `s3://bucket/path`.
-    fn locate(&self, address: &str) -> Result<(Arc<AmazonS3>, Path)> {
+    /// Finds the object with an address such as `s3://bucket/path`.
+    fn locate(&self, address: &str) -> Result<Object> {
         let schemes = ["s3://", "s3a://", "s3n://"];
         let path = schemes
             .iter()
@@ -60,7 +61,7 @@ impl S3Storage {
                 format!("{address} is not in S3, which is the only store that pipes write to");
             Error::new(ErrorKind::FeatureUnsupported, message)
         })?;
-        let mut buckets = self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut buckets = self.buckets.lock();
         if !buckets.contains_key(bucket) {
             let store = self.stores.open(bucket, &self.properties);
             let store = Arc::new(store.map_err(unusable)?);
@@ -68,10 +69,8 @@ impl S3Storage {
         }
         let store = Arc::clone(&buckets[bucket]);
         // The address is the key as it is. `Path::from` would escape it again.
-        Ok((
-            store,
-            Path::parse(path).unwrap_or_else(|_| Path::from(path)),
-        ))
+        let path = Path::parse(path).unwrap_or_else(|_| Path::from(path));
+        Ok(Object { store, path })
     }
 }
 
@@ -80,7 +79,7 @@ fn failed(error: object_store::Error) -> Error {
     unusable(s3_failure(&error))
 }
 
-/// The library keeps only its own errors. The cause stays their source.
+/// Wraps an error for the library, which passes on only its own errors. The cause stays their source.
 fn unusable(error: DeliveryError) -> Error {
     Error::new(ErrorKind::Unexpected, "cannot use the store").with_source(error)
 }
@@ -89,7 +88,7 @@ fn unusable(error: DeliveryError) -> Error {
 #[typetag::serde]
 impl Storage for S3Storage {
     async fn exists(&self, path: &str) -> Result<bool> {
-        let (store, path) = self.locate(path)?;
+        let Object { store, path } = self.locate(path)?;
         match store.head(&path).await {
             Ok(_) => Ok(true),
             Err(object_store::Error::NotFound { .. }) => Ok(false),
@@ -98,30 +97,29 @@ impl Storage for S3Storage {
     }
 
     async fn metadata(&self, path: &str) -> Result<FileMetadata> {
-        let (store, path) = self.locate(path)?;
+        let Object { store, path } = self.locate(path)?;
         let found = store.head(&path).await.map_err(failed)?;
         Ok(FileMetadata { size: found.size })
     }
 
     async fn read(&self, path: &str) -> Result<Bytes> {
-        let (store, path) = self.locate(path)?;
+        let Object { store, path } = self.locate(path)?;
         let found = store.get(&path).await.map_err(failed)?;
         found.bytes().await.map_err(failed)
     }
 
     async fn reader(&self, path: &str) -> Result<Box<dyn FileRead>> {
-        let (store, path) = self.locate(path)?;
-        Ok(Box::new(Reader { store, path }))
+        Ok(Box::new(self.locate(path)?))
     }
 
     async fn write(&self, path: &str, content: Bytes) -> Result<()> {
-        let (store, path) = self.locate(path)?;
+        let Object { store, path } = self.locate(path)?;
         let written = store.put(&path, PutPayload::from(content)).await;
         written.map(drop).map_err(failed)
     }
 
     async fn writer(&self, path: &str) -> Result<Box<dyn FileWrite>> {
-        let (store, path) = self.locate(path)?;
+        let Object { store, path } = self.locate(path)?;
         Ok(Box::new(Writer {
             store,
             path,
@@ -130,12 +128,12 @@ impl Storage for S3Storage {
     }
 
     async fn delete(&self, path: &str) -> Result<()> {
-        let (store, path) = self.locate(path)?;
+        let Object { store, path } = self.locate(path)?;
         store.delete(&path).await.map_err(failed)
     }
 
     async fn delete_prefix(&self, path: &str) -> Result<()> {
-        let (store, path) = self.locate(path)?;
+        let Object { store, path } = self.locate(path)?;
         let mut files = store.list(Some(&path));
         while let Some(file) = files.next().await {
             let file = file.map_err(failed)?;
@@ -160,16 +158,19 @@ impl Storage for S3Storage {
     }
 }
 
-struct Reader {
+/// A file in a bucket.
+struct Object {
     store: Arc<AmazonS3>,
     path: Path,
 }
 
 #[async_trait]
-impl FileRead for Reader {
+impl FileRead for Object {
     async fn read(&self, range: Range<u64>) -> Result<Bytes> {
-        let part = self.store.get_range(&self.path, range).await;
-        part.map_err(failed)
+        self.store
+            .get_range(&self.path, range)
+            .await
+            .map_err(failed)
     }
 }
 
@@ -190,8 +191,10 @@ impl FileWrite for Writer {
     async fn close(&mut self) -> Result<FileMetadata> {
         let content = std::mem::take(&mut self.content);
         let size = content.len() as u64;
-        let written = self.store.put(&self.path, PutPayload::from(content)).await;
-        written.map_err(failed)?;
+        self.store
+            .put(&self.path, PutPayload::from(content))
+            .await
+            .map_err(failed)?;
         Ok(FileMetadata { size })
     }
 }

@@ -7,19 +7,18 @@
 
 use std::borrow::Cow;
 
+use anabranch_pipes_records::RecordError;
+use anabranch_pipes_records::json::{Kind, Node, Number, Tape};
+use anabranch_pipes_records::mapping::{Column, Columns, DataType};
 use serde::{Deserialize, Serialize};
 
-use crate::decode::RecordError;
-use crate::json::{Kind, Node, Number, Tape};
-use crate::mapping::{Column, Columns, DataType, misfit};
-
-/// With the nested ones. Each takes memory in a Parquet writer.
+/// The most columns, including nested ones. Each takes memory in a Parquet writer.
 const COLUMNS_MAX: usize = 1_000;
 /// The names are stored in the state of the pipe. A long one counts as several columns.
 const NAME_BYTES_PER_COLUMN: usize = 64;
 /// Deeper lists and objects are JSON text.
 const DEPTH_MAX: usize = 16;
-/// In the order of preference.
+/// The types of numbers, in the order of preference.
 const NUMBERS: [Type; 3] = [Type::Bigint, Type::Decimal, Type::Double];
 const DECIMAL_DIGITS: u8 = 38;
 /// A double holds each number of this length that has no exponent.
@@ -45,25 +44,31 @@ pub(super) enum Type {
     Struct(Vec<(String, Self)>),
 }
 
+/// The types of all fields that records have had so far.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Inference(Fields);
 
 type Fields = Vec<(String, Slot)>;
 
+/// For each of [`NUMBERS`], whether it is still possible.
+type Candidates = [bool; 3];
+
+/// The type of one field.
 #[derive(Clone, Debug, Default)]
 struct Slot {
     shape: Shape,
+    /// Whether a file has this type.
     is_fixed: bool,
 }
 
 #[derive(Clone, Debug, Default)]
 enum Shape {
-    /// Only nulls so far.
+    /// The field has had only nulls so far.
     #[default]
     Unknown,
     Boolean,
     /// Which of [`NUMBERS`] hold all values so far.
-    Number([bool; 3]),
+    Number(Candidates),
     String,
     List(Box<Slot>),
     Struct(Fields),
@@ -111,13 +116,20 @@ impl Inference {
 }
 
 impl InferredColumns {
-    /// The path of each column that has another type than `before`, with the names of both types.
+    /// The columns that have another type than in `before`.
     pub(super) fn widened_since(&self, before: &Self) -> Vec<Widened> {
         widened_fields(&before.columns, &self.columns, "")
     }
 }
 
-type Widened = (String, &'static str, &'static str);
+/// A column whose type has changed.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Widened {
+    /// The path of the column.
+    pub(super) column: String,
+    pub(super) from: &'static str,
+    pub(super) to: &'static str,
+}
 
 impl Type {
     fn name(&self) -> &'static str {
@@ -139,13 +151,17 @@ impl Type {
                 widened_fields(before, after, &(path + "."))
             }
             _ if before == self => Vec::new(),
-            _ => vec![(path, before.name(), self.name())],
+            _ => vec![Widened {
+                column: path,
+                from: before.name(),
+                to: self.name(),
+            }],
         }
     }
 
     /// Which of [`NUMBERS`] a column of this type can have in later files. A double holds few values of a decimal column.
-    fn successors(&self) -> [bool; 3] {
-        NUMBERS.map(|it| it == *self || *self == Self::Bigint)
+    fn successors(&self) -> Candidates {
+        NUMBERS.map(|kind| kind == *self || *self == Self::Bigint)
     }
 
     pub(super) fn column(&self, name: &str) -> Column {
@@ -167,6 +183,7 @@ impl Type {
         Column::optional(name, kind)
     }
 
+    /// Whether a column of this type holds the number `text` exactly.
     fn holds(&self, text: &str, is_fixed: bool) -> bool {
         // A producer that writes `10.0` will also write `10.5`.
         let is_integer = || is_fixed || !text.contains(['.', 'e', 'E']);
@@ -180,8 +197,8 @@ impl Type {
             Self::Decimal => {
                 let value = number()
                     .filter(|_| is_integer())
-                    .and_then(|it| it.scaled(0));
-                value.is_some_and(|it| it.unsigned_abs() < 10_u128.pow(DECIMAL_DIGITS.into()))
+                    .and_then(|number| number.scaled(0));
+                value.is_some_and(|value| value.unsigned_abs() < 10_u128.pow(DECIMAL_DIGITS.into()))
             }
             _ => {
                 text.len() <= SHORT_NUMBER_BYTES && !text.contains(['e', 'E'])
@@ -217,13 +234,14 @@ impl Slot {
                 self.is_fixed && matches!(node.raw(), "\"true\"" | "\"false\"")
             }
             (Shape::Number(candidates), _) => self.narrow(*candidates, node) == *candidates,
-            (Shape::List(element), Kind::List) => node.elements().all(|it| element.covers(it)),
+            (Shape::List(element), Kind::List) => node.elements().all(|item| element.covers(item)),
             (Shape::Struct(fields), Kind::Object) => covers_fields(fields, node.fields()),
             _ => false,
         }
     }
 
-    fn narrow(&self, candidates: [bool; 3], node: Node<'_>) -> [bool; 3] {
+    /// The candidates that also hold the value `node`.
+    fn narrow(&self, candidates: Candidates, node: Node<'_>) -> Candidates {
         let text = match node.kind() {
             Kind::Number => Some(node.raw()),
             Kind::String if self.is_fixed => quoted_number(node.raw()),
@@ -238,7 +256,7 @@ impl Slot {
         let shape = match (self.shape, stored) {
             (Shape::Unknown, _) | (Shape::Boolean, Type::Boolean) => return Self::fixed(stored),
             (Shape::Number(own), Type::Bigint | Type::Decimal | Type::Double) => {
-                let both: [bool; 3] = std::array::from_fn(|at| own[at] && stored.successors()[at]);
+                let both: Candidates = std::array::from_fn(|at| own[at] && stored.successors()[at]);
                 if both.contains(&true) {
                     Shape::Number(both)
                 } else {
@@ -255,7 +273,7 @@ impl Slot {
         }
     }
 
-    /// `room` is the number of columns that may still be added.
+    /// Widens the type until it holds `node`. `room` is the number of columns that may still be added.
     fn widen(
         &mut self,
         name: &str,
@@ -273,6 +291,7 @@ impl Slot {
                 _ => Shape::String,
             };
         }
+
         if let Shape::Number(candidates) = &self.shape {
             let candidates = self.narrow(*candidates, node);
             if candidates.contains(&true) {
@@ -280,34 +299,39 @@ impl Slot {
                 return Ok(());
             }
         }
+
         match (&mut self.shape, node.kind()) {
             (Shape::List(element), Kind::List) => {
                 return node
                     .elements()
-                    .try_for_each(|it| element.widen(name, it, depth + 1, room));
+                    .try_for_each(|item| element.widen(name, item, depth + 1, room));
             }
             (Shape::Struct(fields), Kind::Object) => {
                 let mut given = node.fields();
-                return given
-                    .try_for_each(|(name, it)| widen_field(fields, &name, it, depth + 1, room));
+                return given.try_for_each(|(name, value)| {
+                    widen_field(fields, &name, value, depth + 1, room)
+                });
             }
             (_, Kind::String) if node.text().is_none() => {
-                return Err(misfit(name, node.raw(), &DataType::Text));
+                return Err(RecordError::misfit(name, node.raw(), &DataType::Text));
             }
             _ => {}
         }
+
         if !self.covers(node) {
             self.shape = Shape::String;
         }
         Ok(())
     }
 
+    /// Chooses the type for a file. `None` if the field has had only nulls.
     fn fix(&mut self) -> Option<Type> {
         let kind = match &mut self.shape {
             Shape::Unknown => return None,
             Shape::Boolean => Type::Boolean,
             Shape::Number(candidates) => {
-                let first = NUMBERS[candidates.iter().position(|it| *it)?].clone();
+                let first =
+                    NUMBERS[candidates.iter().position(|is_possible| *is_possible)?].clone();
                 *candidates = std::array::from_fn(|at| candidates[at] && first.successors()[at]);
                 first
             }
@@ -343,8 +367,8 @@ impl Slot {
 }
 
 fn fixed_fields(fields: &[(String, Type)]) -> Fields {
-    let fields = fields.iter();
     fields
+        .iter()
         .map(|(name, kind)| (name.clone(), Slot::fixed(kind)))
         .collect()
 }
@@ -353,7 +377,10 @@ fn merge_fields(mut own: Fields, stored: &[(String, Type)]) -> Fields {
     let mut merged = Fields::with_capacity(own.len().max(stored.len()));
     for (name, kind) in stored {
         let found = own.iter().position(|(known, _)| known == name);
-        let slot = found.map_or_else(Slot::default, |at| own.remove(at).1);
+        let slot = found.map_or_else(Slot::default, |at| {
+            let (_, slot) = own.remove(at);
+            slot
+        });
         merged.push((name.clone(), slot.merge(kind)));
     }
     merged.append(&mut own);
@@ -410,16 +437,18 @@ fn widen_field(
         *room = left.ok_or(RecordError::TooManyColumns(COLUMNS_MAX))?;
         fields.push((name.to_owned(), Slot::default()));
     }
-    fields[index].1.widen(name, node, depth, room)
+    let (_, slot) = &mut fields[index];
+    slot.widen(name, node, depth, room)
 }
 
 fn fix_fields(fields: &mut Fields) -> Vec<(String, Type)> {
-    let fields = fields.iter_mut();
     fields
+        .iter_mut()
         .filter_map(|(name, slot)| Some((name.clone(), slot.fix()?)))
         .collect()
 }
 
+/// How many of the [`COLUMNS_MAX`] columns the fields use.
 fn weight(fields: &Fields) -> usize {
     fields
         .iter()

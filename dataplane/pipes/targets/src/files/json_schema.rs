@@ -3,15 +3,13 @@
 use std::fmt;
 
 use anabranch_domain::with_causes;
+use anabranch_pipes_records::{RecordError, UserRecord};
 use boon::{Compiler, Draft, Format, SchemaIndex, Schemas, SchemeUrlLoader};
 use serde_json::Value;
 
-use crate::batch::UserRecord;
-use crate::decode::RecordError;
-
 /// The name of the schema for the library.
 const URL: &str = "https://anabranch.dev/schema.json";
-/// The library quotes values at any length.
+/// The most characters of a reason. The library quotes values at any length.
 const REASON_CHARS_MAX: usize = 200;
 
 pub(super) struct JsonSchema {
@@ -27,17 +25,19 @@ impl JsonSchema {
         let mut compiler = Compiler::new();
         let mut schemas = Schemas::new();
         compiler.set_default_draft(Draft::V7);
-        // The default one reads files.
+        // The default loader reads files.
         compiler.use_loader(Box::new(SchemeUrlLoader::new()));
         // RFC 3339 demands an offset, which a column of Iceberg does not have. The column judges the value.
         compiler.register_format(Format {
             name: "time",
             func: |_| Ok(()),
         });
-        let added = compiler.add_resource(URL, schema);
-        added.map_err(|error| with_causes(&error))?;
-        let root = compiler.compile(URL, &mut schemas);
-        let root = root.map_err(|error| with_causes(&error))?;
+        compiler
+            .add_resource(URL, schema)
+            .map_err(|error| with_causes(&error))?;
+        let root = compiler
+            .compile(URL, &mut schemas)
+            .map_err(|error| with_causes(&error))?;
         Ok(Self { schemas, root })
     }
 
@@ -61,11 +61,13 @@ impl fmt::Debug for JsonSchema {
     }
 }
 
-/// The library divides doubles, so that 19.99 is no multiple of 0.01. The decimal column checks the digits exactly.
+/// Removes each `multipleOf` with a fraction. The library divides doubles, so that 19.99 is no multiple of 0.01. The decimal column
+/// checks the digits exactly.
 fn remove_fractional_multiples(schema: &mut Value) {
     match schema {
         Value::Object(members) => {
-            let is_fraction = |it: &Value| it.as_f64().is_some_and(|it| it.fract() != 0.0);
+            let is_fraction =
+                |value: &Value| value.as_f64().is_some_and(|number| number.fract() != 0.0);
             members.retain(|name, value| name != "multipleOf" || !is_fraction(value));
             members.values_mut().for_each(remove_fractional_multiples);
         }

@@ -27,14 +27,15 @@ mod s3;
 
 use std::time::Duration;
 
-pub(crate) use self::iceberg::IcebergTable;
-pub(crate) use self::redshift::RedshiftTable;
-pub(crate) use self::s3::S3Files;
-use crate::targets::{Capabilities, Confirmation};
+use anabranch_pipes_records::{Capabilities, Confirmation};
+
+pub use self::iceberg::IcebergTable;
+pub use self::redshift::RedshiftTable;
+pub use self::s3::S3Files;
 
 const CAPABILITIES: Capabilities = Capabilities {
     confirmation: Confirmation::Files,
-    // For 512 MiB in thousands of folders. Each request has a shorter deadline of its own.
+    // This is enough for 512 MiB in thousands of folders. Each request has a shorter deadline of its own.
     timeout: Duration::from_hours(1),
     ..Capabilities::DEFAULT
 };

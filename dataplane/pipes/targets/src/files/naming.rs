@@ -1,4 +1,4 @@
-//! Which record of a batch goes to which file of a bucket.
+//! Decides which record of a batch goes to which file of a bucket.
 //!
 //! **Invariant:** a path stands for the same records each time, so the file of an earlier worker can stay. Settings that move
 //! records to other files therefore give the files of a batch other names. The plan lists the settings that it has had.
@@ -9,6 +9,7 @@ use anabranch_crds::DesiredPipe;
 use anabranch_crds::pipe::{
     Compression, Decoding, FileFormat, KeyTemplate, Mapping, S3Target, TimePartition,
 };
+use anabranch_pipes_records::{Batch, DeliveryError, Origin, RecordError, UserRecord};
 use anabranch_wire::versioned_json::decode;
 use jiff::civil::DateTime;
 use object_store::path::Path;
@@ -19,11 +20,12 @@ use super::bucket::Bucket;
 use super::earlier::EarlierFiles;
 use super::encoding::template_extension;
 use super::partition::Partitioner;
-use crate::batch::{Batch, Origin, UserRecord};
-use crate::decode::RecordError;
-use crate::targets::DeliveryError;
 
-pub(super) type File<'a> = (Path, Vec<&'a UserRecord>);
+/// One file of a batch.
+pub(super) struct File<'a> {
+    pub(super) path: Path,
+    pub(super) records: Vec<&'a UserRecord>,
+}
 
 /// All that the path of a record depends on. Stored in `Plan::layouts`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -36,12 +38,13 @@ struct Layout {
     transforms: bool,
     partition_by: Vec<String>,
     partition_by_time: Option<TimePartition>,
-    /// Only the columns of the folders.
+    /// The entries of `mapping` for the columns of the folders.
     mapping: Mapping,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     key_template: Option<String>,
 }
 
+/// Gives the files of a pipe their paths, by one layout.
 #[derive(Debug)]
 pub(super) struct Naming {
     pub(super) bucket: Bucket,
@@ -53,15 +56,15 @@ pub(super) struct Naming {
 impl Layout {
     fn reads_data(&self) -> bool {
         let time = self.partition_by_time.as_ref();
-        !self.partition_by.is_empty() || time.is_some_and(|it| it.field.is_some())
+        !self.partition_by.is_empty() || time.is_some_and(|time| time.field.is_some())
     }
 
-    /// A function can return other data the next time, so the name of a file has a checksum of its records.
+    /// Whether the name of a file has a checksum of its records. That is needed because a function can return other data the next time.
     fn names_records(&self) -> bool {
         self.transforms && self.reads_data()
     }
 
-    /// Whether the path in this layout can be computed from a record that was made for `other`. If not, it is written again.
+    /// Whether the path in this layout can be computed from a record that was made for `other`. If not, the record is written again.
     fn follows_from(&self, other: &Self, record: &UserRecord) -> bool {
         // `Raw` and `Text` are not decoded by default, which changes nothing in a plain document.
         let is_decoded_alike = self.format.keeps_bytes() == other.format.keeps_bytes()
@@ -82,7 +85,7 @@ impl Naming {
         let mut mapping = pipe.mapping.clone();
         mapping.retain(|name, _| {
             settings.partition_by.contains(name)
-                || time.is_some_and(|it| it.field.as_ref() == Some(name))
+                || time.is_some_and(|time| time.field.as_ref() == Some(name))
         });
         let layout = Layout {
             prefix: settings.location.prefix.clone(),
@@ -100,8 +103,10 @@ impl Naming {
 
     fn with(layout: Layout, mut settings: S3Target, bucket: &Bucket) -> Self {
         settings.partition_by.clone_from(&layout.partition_by);
-        (settings.partition_by_time).clone_from(&layout.partition_by_time);
-        let bucket = bucket.renamed(&layout.prefix, (layout.format, layout.compression));
+        settings
+            .partition_by_time
+            .clone_from(&layout.partition_by_time);
+        let bucket = bucket.renamed(&layout.prefix, layout.format, layout.compression);
         Self {
             partitioner: Partitioner::new(&settings, &layout.mapping, bucket.folder_bytes_max()),
             bucket,
@@ -122,15 +127,17 @@ impl Naming {
         let earlier = self.earlier(batch)?;
         let mut left: Vec<_> = batch.records.iter().collect();
         for (attempt, naming) in earlier.iter().enumerate() {
-            let had_path = |it: &&UserRecord| {
-                naming.layout.follows_from(&self.layout, it)
-                    && naming.partitioner.partition(it).is_ok()
+            let had_path = |record: &&UserRecord| {
+                naming.layout.follows_from(&self.layout, record)
+                    && naming.partitioner.partition(record).is_ok()
             };
             let candidates: Vec<_> = left.iter().copied().filter(had_path).collect();
             let mut written = HashSet::new();
-            for (path, records) in naming.group(batch, attempt, &candidates)? {
+            for File { path, records } in naming.group(batch, attempt, &candidates)? {
                 match self.bucket.has(&path).await? {
-                    Some(true) => written.extend(records.iter().map(|it| (&it.shard, it.id()))),
+                    Some(true) => {
+                        written.extend(records.iter().map(|record| (&record.shard, record.id())));
+                    }
                     None if naming.layout.prefix == self.layout.prefix => {
                         return Err(DeliveryError::Configuration(format!(
                             "{path} may have been written with the former settings: allow s3:GetObject and s3:ListBucket, or \
@@ -141,7 +148,7 @@ impl Naming {
                     None | Some(false) => {}
                 }
             }
-            left.retain(|it| !written.contains(&(&it.shard, it.id())));
+            left.retain(|record| !written.contains(&(&record.shard, record.id())));
         }
         self.group(batch, earlier.len(), &left)
     }
@@ -154,16 +161,20 @@ impl Naming {
     ) -> Result<bool, DeliveryError> {
         let earlier = self.earlier(batch)?;
         let records = batch.records.iter().collect::<Vec<_>>();
-        let namings = earlier.iter().chain([self]).enumerate();
-        let namings = namings.filter(|(_, it)| {
-            batch
-                .records
+        let knows_path = |naming: &Self| {
+            records
                 .iter()
-                .all(|record| it.layout.follows_from(&self.layout, record))
-        });
-        let files =
-            namings.filter_map(|(attempt, it)| it.group(batch, attempt, &records).ok()?.pop());
-        for (path, _) in files.collect::<Vec<_>>() {
+                .all(|record| naming.layout.follows_from(&self.layout, record))
+        };
+        let files: Vec<_> = earlier
+            .iter()
+            .chain([self])
+            .enumerate()
+            .filter(|(_, naming)| knows_path(naming))
+            .filter_map(|(attempt, naming)| naming.group(batch, attempt, &records).ok()?.pop())
+            .collect();
+
+        for File { path, .. } in files {
             let look_up = async { Ok(self.bucket.has(&path).await? == Some(true)) };
             if known.has(path.as_ref(), look_up).await? {
                 return Ok(true);
@@ -174,18 +185,18 @@ impl Naming {
 
     /// The settings that the batch had before these.
     fn earlier(&self, batch: &Batch<'_>) -> Result<Vec<Self>, DeliveryError> {
-        let layouts = batch
+        let mut layouts = batch
             .layouts
             .iter()
-            .map(|it| decode::<Layout>("the plan of the files", it));
-        let layouts = layouts.collect::<Result<Vec<_>, _>>();
-        let mut layouts = layouts.map_err(|it| DeliveryError::Configuration(it.to_string()))?;
+            .map(|layout| decode::<Layout>("the plan of the files", layout))
+            .collect::<Result<Vec<_>, _>>()
+            .map_err(|error| DeliveryError::Configuration(error.to_string()))?;
         layouts.pop_if(|last| *last == self.layout);
         let naming = |layout| Self::with(layout, self.settings.clone(), &self.bucket);
         Ok(layouts.into_iter().map(naming).collect())
     }
 
-    /// `attempt` counts the settings that the batch had before these.
+    /// Groups records by their files. `attempt` counts the layouts that the batch had before this one.
     fn group<'a>(
         &self,
         batch: &Batch<'_>,
@@ -193,32 +204,44 @@ impl Naming {
         records: &[&'a UserRecord],
     ) -> Result<Vec<File<'a>>, DeliveryError> {
         if attempt == 0 && batch.origin == Origin::ResumedFromOldPaths {
-            let folders = group_by(records, |it| self.partitioner.old_folder(it))?.into_iter();
-            let files =
-                folders.map(|(folder, all)| (self.bucket.old_path(&folder, batch.name), all));
+            let files = group_by(records, |record| self.partitioner.old_folder(record))?
+                .into_iter()
+                .map(|(folder, records)| File {
+                    path: self.bucket.old_path(&folder, batch.name),
+                    records,
+                });
             return Ok(files.collect());
         }
+
         if let Some(template) = &self.layout.key_template {
             let path = self.templated_path(template, batch.name, attempt)?;
-            let file = (!records.is_empty()).then(|| (path, records.to_vec()));
+            let file = (!records.is_empty()).then(|| File {
+                path,
+                records: records.to_vec(),
+            });
             return Ok(file.into_iter().collect());
         }
-        let partitions = group_by(records, |it| self.partitioner.partition(it))?.into_iter();
-        let files = partitions.map(|(partition, records)| {
-            let mut name = vec![batch.name.to_owned()];
-            name.extend((attempt > 0).then(|| attempt.to_string()));
-            name.extend(
-                self.layout
-                    .names_records()
-                    .then(|| format!("{:08x}", checksum(&records))),
-            );
-            let folder = self.partitioner.folder(&partition);
-            (self.bucket.path(&folder, &name.join("-")), records)
-        });
+
+        let files = group_by(records, |record| self.partitioner.partition(record))?
+            .into_iter()
+            .map(|(partition, records)| {
+                let mut name = vec![batch.name.to_owned()];
+                if attempt > 0 {
+                    name.push(attempt.to_string());
+                }
+                if self.layout.names_records() {
+                    name.push(format!("{:08x}", checksum(&records)));
+                }
+                let folder = self.partitioner.folder(&partition);
+                File {
+                    path: self.bucket.path(&folder, &name.join("-")),
+                    records,
+                }
+            });
         Ok(files.collect())
     }
 
-    /// The time is the one that starts the name of the batch, so a later worker finds the same path.
+    /// The path by `keyTemplate`. Its time is the one that starts the name of the batch, so a later worker finds the same path.
     fn templated_path(
         &self,
         template: &str,
@@ -227,15 +250,18 @@ impl Naming {
     ) -> Result<Path, DeliveryError> {
         let invalid = |reason: &str| DeliveryError::Configuration(format!("keyTemplate: {reason}"));
         let template = KeyTemplate::parse(template).map_err(invalid)?;
-        let time = name.split_once('Z').map_or(name, |(time, _)| time);
-        let time: DateTime = time.parse().map_err(|_| invalid("the batch has no time"))?;
+        let time: DateTime = name
+            .split_once('Z')
+            .map_or(name, |(time, _)| time)
+            .parse()
+            .map_err(|_| invalid("the batch has no time"))?;
         let suffix = match attempt {
             0 => name.to_owned(),
             _ => format!("{name}-{attempt}"),
         };
         let extension = template_extension(self.layout.format, self.layout.compression);
-        let path = Path::parse(template.key(time, &suffix, extension));
-        path.map_err(|error| invalid(&error.to_string()))
+        Path::parse(template.key(time, &suffix, extension))
+            .map_err(|error| invalid(&error.to_string()))
     }
 
     pub(super) fn key_template(&self) -> Option<&str> {
@@ -255,9 +281,11 @@ fn group_by<'a, K: Ord>(
     Ok(groups)
 }
 
-/// The same in any order of the records, because shards are read at the same time.
+/// A checksum of the IDs. It is the same in any order of the records, because shards are read at the same time.
 fn checksum(records: &[&UserRecord]) -> u32 {
-    let ids = records.iter().map(|it| crc32fast::hash(it.id().as_bytes()));
+    let ids = records
+        .iter()
+        .map(|record| crc32fast::hash(record.id().as_bytes()));
     ids.fold(0, u32::wrapping_add)
 }
 

@@ -1,22 +1,21 @@
 //! The columns of a pipe's Parquet files: those of the manifest, and those that are inferred from the records.
 
 use std::borrow::Cow;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anabranch_crds::DesiredPipe;
 use anabranch_crds::pipe::{ColumnSource, Mapping, Metadata, S3Target};
-use anabranch_wire::versioned_json::decode;
+use anabranch_pipes_records::json::Node;
+use anabranch_pipes_records::mapping::{Column, Columns, DataType, FieldPath, UnmappedFields};
+use anabranch_pipes_records::{DeliveryError, RecordError, UserRecord};
+use parking_lot::Mutex;
 use serde_json::json;
 use tracing::warn;
 
-use super::inference::{Inference, InferredColumns};
+use super::inference::{Inference, InferredColumns, Widened};
 use super::prepared::prepare_values;
 use super::rows::Table;
-use crate::batch::UserRecord;
-use crate::decode::RecordError;
-use crate::json::Node;
-use crate::mapping::{Column, Columns, DataType, FieldPath, UnmappedFields};
-use crate::targets::{DeliveryError, ShardStates};
+use crate::state::ShardStates;
 
 #[derive(Debug)]
 pub(super) struct ParquetColumns {
@@ -24,6 +23,7 @@ pub(super) struct ParquetColumns {
     inferred: Option<Inferred>,
 }
 
+/// What it takes to infer the columns that the manifest does not declare.
 #[derive(Debug)]
 struct Inferred {
     pipe: String,
@@ -35,8 +35,14 @@ struct Inferred {
     states: Arc<dyn ShardStates>,
     declared: Columns,
     /// The inferred columns that `mapping` gives a path.
-    paths: Vec<(String, FieldPath)>,
+    paths: Vec<MappedColumn>,
     mapping: Mapping,
+}
+
+#[derive(Debug)]
+struct MappedColumn {
+    name: String,
+    path: FieldPath,
 }
 
 impl ParquetColumns {
@@ -60,17 +66,18 @@ impl ParquetColumns {
                 inferred: None,
             });
         }
+
         let declared = Columns::new(declared);
         let stored = load(&*states, &declared).await?;
         let is_inferred = |name: &String| declared.ignoring_case(name).is_none();
-        let paths = mapping.iter().filter(|(name, _)| is_inferred(name));
-        let paths = paths.map(|(name, source)| {
-            (
-                name.clone(),
-                FieldPath::new(source.field.as_ref().unwrap_or(name)),
-            )
-        });
-        let paths = paths.collect();
+        let paths = mapping
+            .iter()
+            .filter(|(name, _)| is_inferred(name))
+            .map(|(name, source)| MappedColumn {
+                name: name.clone(),
+                path: FieldPath::new(source.field.as_ref().unwrap_or(name)),
+            })
+            .collect();
         Ok(Self {
             declared: Arc::new(table(&declared, &InferredColumns::default(), mapping)?),
             inferred: Some(Inferred {
@@ -98,14 +105,16 @@ impl ParquetColumns {
         if mapper.columns().is_empty() {
             return inferred.admit(record.object()?);
         }
+
         let mut left_out = mapper.any_row(record)?.unmapped;
         if let Ok(root) = record.object() {
             inferred.admit(root)?;
         }
+
         left_out.retain(|path| {
             path.split('.')
                 .next()
-                .is_some_and(|it| inferred.is_taken(it))
+                .is_some_and(|field| inferred.is_taken(field))
         });
         unmapped.count(&left_out);
         Ok(())
@@ -120,7 +129,7 @@ impl ParquetColumns {
         // Other workers of the pipe add and widen columns too.
         let stored = load(&*inferred.states, &inferred.declared).await?;
         let columns = {
-            let mut inference = inferred.lock();
+            let mut inference = inferred.inference.lock();
             inference.merge(&stored);
             inference.fix(inferred.declared.list().is_empty())
         };
@@ -133,18 +142,20 @@ impl ParquetColumns {
 
     /// A sentence about the last column whose type has changed.
     pub(super) fn widened(&self) -> Option<String> {
-        let widened = self.inferred.as_ref()?.widened.lock();
-        widened.unwrap_or_else(PoisonError::into_inner).clone()
+        self.inferred.as_ref()?.widened.lock().clone()
     }
 }
 
 impl Inferred {
     fn admit(&self, root: Node<'_>) -> Result<(), RecordError> {
         let own = root.fields().filter(|(name, _)| !self.is_taken(name));
-        let mapped = self.paths.iter();
-        let mapped = mapped.filter_map(|(name, path)| Some((Cow::from(name), path.find(root)?)));
+        let mapped = self
+            .paths
+            .iter()
+            .filter_map(|column| Some((Cow::from(&column.name), column.path.find(root)?)));
         let fields: Vec<_> = own.chain(mapped).collect();
-        let mut inference = self.lock();
+
+        let mut inference = self.inference.lock();
         if fields.is_empty() && inference.is_empty() && self.declared.list().is_empty() {
             return Err(RecordError::NoField);
         }
@@ -152,10 +163,10 @@ impl Inferred {
     }
 
     fn announce(&self, before: &InferredColumns, after: &InferredColumns) {
-        for (column, from, to) in after.widened_since(before) {
+        for Widened { column, from, to } in after.widened_since(before) {
             warn!(pipe = self.pipe, ?column, from, to, "column widened");
             let sentence = format!("the column {column:?} changed from {from} to {to}");
-            *self.widened.lock().unwrap_or_else(PoisonError::into_inner) = Some(sentence);
+            *self.widened.lock() = Some(sentence);
         }
     }
 
@@ -164,12 +175,6 @@ impl Inferred {
         let is_declared = || self.declared.ignoring_case(name).is_some();
         self.mapping.contains_key(name) || !self.declared.list().is_empty() && is_declared()
     }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, Inference> {
-        self.inference
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// The stored columns that the manifest does not declare.
@@ -177,12 +182,13 @@ async fn load(
     states: &dyn ShardStates,
     declared: &Columns,
 ) -> Result<InferredColumns, DeliveryError> {
-    let Some((name, value)) = states.load_columns().await? else {
+    let Some(entry) = states.load_columns().await? else {
         return Ok(InferredColumns::default());
     };
-    let stored = decode::<InferredColumns>(&name, &value);
-    let mut stored = stored.map_err(|error| DeliveryError::Configuration(error.to_string()))?;
-    (stored.columns).retain(|(name, _)| declared.ignoring_case(name).is_none());
+    let mut stored: InferredColumns = entry.decode()?;
+    stored
+        .columns
+        .retain(|(name, _)| declared.ignoring_case(name).is_none());
     Ok(stored)
 }
 
@@ -218,7 +224,7 @@ fn declared_columns(settings: &S3Target, mapping: &Mapping) -> Result<Vec<Column
     for (name, source) in mapping {
         let is_declared = columns
             .iter()
-            .any(|it| it.name.to_lowercase() == name.to_lowercase());
+            .any(|column| column.name.to_lowercase() == name.to_lowercase());
         let kind = implied_type(source).filter(|_| !is_declared);
         columns.extend(kind.map(|kind| Column::optional(name, kind)));
     }

@@ -1,32 +1,43 @@
-//! The folder of a record, in the form that Hive, Athena, Spark and DuckDB read: `country=de/year=2026/`. Pure.
+//! Finds the folder of a record, in the form that Hive, Athena, Spark and DuckDB read: `country=de/year=2026/`. Pure.
 
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
 use anabranch_crds::pipe::{ColumnSource, Mapping, Period, S3Target};
+use anabranch_pipes_records::json::Kind;
+use anabranch_pipes_records::mapping::{DataType, Found, Source, event_time};
+use anabranch_pipes_records::{RecordError, UserRecord};
 use jiff::civil::DateTime;
 use serde_json::Value;
-
-use crate::batch::UserRecord;
-use crate::decode::RecordError;
-use crate::json::Kind;
-use crate::mapping::{DataType, Found, Source, event_time, misfit};
 
 /// Hive's name for the folder of records without the field.
 const MISSING: &str = "__HIVE_DEFAULT_PARTITION__";
 /// The limit of stores that keep their objects in a file system.
 const NAME_BYTES_MAX: usize = 255;
 
+/// Applies `partitionBy` and `partitionByTime`.
 #[derive(Debug)]
 pub(super) struct Partitioner {
-    fields: Vec<(String, Source)>,
-    /// Without a source, it is the time of arrival.
-    time: Option<(Option<Source>, Period)>,
-    /// For the folders of all fields.
+    fields: Vec<FieldFolder>,
+    time: Option<TimeFolders>,
+    /// The most bytes of the folders of all fields together.
     bytes_max: usize,
 }
 
-/// Where a record goes. Cheaper to compare than its text.
+#[derive(Debug)]
+struct FieldFolder {
+    name: String,
+    source: Source,
+}
+
+#[derive(Debug)]
+struct TimeFolders {
+    /// Without a source, the time of arrival counts.
+    source: Option<Source>,
+    period: Period,
+}
+
+/// Where a record goes. It is cheaper to compare than the text of its folder.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Partition {
     fields: String,
@@ -38,16 +49,23 @@ impl Partitioner {
     pub(super) fn new(settings: &S3Target, mapping: &Mapping, bytes_max: usize) -> Self {
         let field = ColumnSource::default();
         let source = |name: &String| Source::new(name, mapping.get(name).unwrap_or(&field));
-        let fields = settings.partition_by.iter();
+        let fields = settings.partition_by.iter().map(|name| FieldFolder {
+            name: name.clone(),
+            source: source(name),
+        });
         let time = match &settings.partition_by_time {
-            Some(time) => Some((time.field.as_ref().map(source), time.period)),
-            None => settings
-                .partition_by
-                .is_empty()
-                .then_some((None, Period::Hour)),
+            Some(time) => Some(TimeFolders {
+                source: time.field.as_ref().map(source),
+                period: time.period,
+            }),
+            None if settings.partition_by.is_empty() => Some(TimeFolders {
+                source: None,
+                period: Period::Hour,
+            }),
+            None => None,
         };
         Self {
-            fields: fields.map(|name| (name.clone(), source(name))).collect(),
+            fields: fields.collect(),
             time,
             bytes_max,
         }
@@ -55,7 +73,7 @@ impl Partitioner {
 
     pub(super) fn partition(&self, record: &UserRecord) -> Result<Partition, RecordError> {
         let mut fields = String::new();
-        for (name, source) in &self.fields {
+        for FieldFolder { name, source } in &self.fields {
             let value = value(name, source.find(record, record.json().ok()))?;
             let start = fields.len();
             escape(name, &mut fields);
@@ -67,8 +85,8 @@ impl Partitioner {
             }
             fields.push('/');
         }
-        let time = match &self.time {
-            Some((Some(Source::Field(path, notation)), _)) => {
+        let time = match self.time.as_ref().map(|time| &time.source) {
+            Some(Some(Source::Field(path, notation))) => {
                 event_time(record, Some(path), notation.unit)?
             }
             Some(_) => event_time(record, None, None)?,
@@ -78,7 +96,7 @@ impl Partitioner {
         Ok(Partition { fields, time })
     }
 
-    /// With a slash at its end.
+    /// The folder of a partition, with a slash at its end.
     pub(super) fn folder(&self, partition: &Partition) -> String {
         let mut folder = partition.fields.clone();
         let names = ["year", "month", "day", "hour"].into_iter().enumerate();
@@ -93,15 +111,17 @@ impl Partitioner {
         folder
     }
 
-    /// The folder in release 743f1a3, which knew only top-level fields with exactly the name.
+    /// The folder in release 0.2, which knew only top-level fields with exactly the name.
     pub(super) fn old_folder(&self, record: &UserRecord) -> Result<String, RecordError> {
         if self.fields.is_empty() {
             return Ok(self.folder(&self.partition(record)?));
         }
-        let data = (!record.is_decoded).then(|| serde_json::from_slice(record.data.as_ref()));
-        let data: Value = data.and_then(Result::ok).unwrap_or_default();
+        let data: Value = (!record.is_decoded)
+            .then(|| serde_json::from_slice(record.data.as_ref()))
+            .and_then(Result::ok)
+            .unwrap_or_default();
         let mut folder = String::new();
-        for (name, _) in &self.fields {
+        for FieldFolder { name, .. } in &self.fields {
             let value = match &data[name] {
                 Value::Null => String::new(),
                 Value::String(text) => text.clone(),
@@ -114,13 +134,14 @@ impl Partitioner {
         Ok(folder)
     }
 
+    /// The number of folders for the time.
     fn time_depth(&self) -> usize {
-        match self.time {
+        match self.time.as_ref().map(|time| time.period) {
             None => 0,
-            Some((_, Period::Year)) => 1,
-            Some((_, Period::Month)) => 2,
-            Some((_, Period::Day)) => 3,
-            Some((_, Period::Hour)) => 4,
+            Some(Period::Year) => 1,
+            Some(Period::Month) => 2,
+            Some(Period::Day) => 3,
+            Some(Period::Hour) => 4,
         }
     }
 
@@ -136,7 +157,7 @@ impl Partitioner {
     }
 }
 
-/// Empty for a missing value.
+/// The text of a value in the name of a folder. It is empty for a missing value.
 fn value<'a>(name: &str, found: Found<'a>) -> Result<Cow<'a, str>, RecordError> {
     Ok(match found {
         Found::Nothing => Cow::Borrowed(""),
@@ -144,7 +165,7 @@ fn value<'a>(name: &str, found: Found<'a>) -> Result<Cow<'a, str>, RecordError> 
             Kind::Null => Cow::Borrowed(""),
             Kind::String => node
                 .text()
-                .ok_or_else(|| misfit(name, node.raw(), &DataType::Text))?,
+                .ok_or_else(|| RecordError::misfit(name, node.raw(), &DataType::Text))?,
             _ => node.line(),
         },
         Found::Text(text) => text,

@@ -1,13 +1,12 @@
-//! The row of a record, kept from its check until it is encoded. A record is mapped again only if the columns have changed.
+//! Keeps the row of a record from its check until it is encoded. A record is mapped again only if the columns have changed.
 
 use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::batch::{Prepared, UserRecord};
-use crate::decode::RecordError;
-use crate::json::Node;
-use crate::mapping::{Mapper, UnmappedFields, Value};
+use anabranch_pipes_records::json::Node;
+use anabranch_pipes_records::mapping::{Mapper, UnmappedFields, Value};
+use anabranch_pipes_records::{Prepared, RecordError, UserRecord};
 
 struct PreparedRow {
     /// See [`Mapper::id`].
@@ -31,7 +30,7 @@ enum Cell {
     /// The bytes of the record.
     Data,
     List(Vec<Self>),
-    /// Keys and values in turn.
+    /// Keys and values alternate.
     Map(Vec<Self>),
     Struct(Vec<Self>),
 }
@@ -111,6 +110,7 @@ fn form<'a>(mapper: &Mapper, record: &'a UserRecord) -> Option<&'a Form> {
     (row.mapper == mapper.id()).then_some(&row.form)
 }
 
+/// Turns the values of one record into cells.
 struct Packer<'a> {
     json: &'a str,
     data: &'a [u8],
@@ -119,9 +119,11 @@ struct Packer<'a> {
 }
 
 impl Packer<'_> {
-    /// `None` for a value that no file has.
+    /// Returns `None` if a value has a type that no file has.
     fn cells(&mut self, values: Vec<Value<'_>>) -> Option<Vec<Cell>> {
-        let present = values.iter().filter(|it| !matches!(it, Value::Missing));
+        let present = values
+            .iter()
+            .filter(|value| !matches!(value, Value::Missing));
         let mut cells = Vec::with_capacity(values.len().min(2 * present.count() + 1));
         for value in values {
             match (self.cell(value)?, cells.last_mut()) {
@@ -168,7 +170,10 @@ impl Packer<'_> {
 
     /// Where `text` is, if it is borrowed from the JSON text.
     fn range_of(&self, text: &str) -> Option<Range<usize>> {
-        let start = (text.as_ptr().addr()).checked_sub(self.json.as_ptr().addr())?;
+        let start = text
+            .as_ptr()
+            .addr()
+            .checked_sub(self.json.as_ptr().addr())?;
         let range = start..start.checked_add(text.len())?;
         self.json.get(range.clone()).map(|_| range)
     }

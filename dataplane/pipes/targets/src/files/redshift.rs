@@ -4,12 +4,17 @@
 //! loading the same file at the same time. The file has the values of the columns, so `COPY` has nothing to match or to round.
 //! Source: <https://docs.aws.amazon.com/redshift/latest/dg/r_COPY.html>
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_crds::DesiredPipe;
 use anabranch_crds::pipe::{Compression, FileFormat, Mapping, RedshiftTarget};
+use anabranch_pipes_records::mapping::{Column, DataType, Mapper, UnmappedFields, UnmappedSummary};
+use anabranch_pipes_records::{
+    Batch, Capabilities, DeliveryError, RecordError, Target, UserRecord,
+};
 use async_trait::async_trait;
+use parking_lot::RwLock;
 use tokio_postgres::{Client, Error, SimpleQueryMessage, SimpleQueryRow};
 
 use super::CAPABILITIES;
@@ -18,27 +23,23 @@ use super::earlier::EarlierFiles;
 use super::encoding::Content;
 use super::prepared::prepare_line;
 use super::rows::rejections;
-use crate::batch::{Batch, UserRecord};
 use crate::connection::{Connector, PostgresPool, is_row_error, postgres_failure, quote_table};
-use crate::decode::RecordError;
-use crate::mapping::{Column, DataType, Mapper, UnmappedFields};
-use crate::targets::{Capabilities, DeliveryError, Target};
 
 const CREATE_FILES: &str = "CREATE TABLE IF NOT EXISTS anabranch_files \
     (pipe varchar(64) NOT NULL, file varchar(1024) NOT NULL)";
-/// For a look-up, which may have to wake a serverless workgroup.
+/// The timeout of a look-up, which may have to wake a serverless workgroup.
 const QUERY_TIMEOUT: Duration = Duration::from_mins(2);
-/// For each statement of a load. Redshift cancels it then, which releases the lock.
+/// The timeout of each statement of a load. Redshift then cancels the statement, which releases the lock.
 const LOAD_TIMEOUT: Duration = Duration::from_mins(15);
 
 #[derive(Debug)]
-pub(crate) struct RedshiftTable {
+pub struct RedshiftTable {
     staging: Bucket,
     pool: PostgresPool,
     settings: RedshiftTarget,
     pipe: String,
     mapping: Mapping,
-    /// As of the last time that the columns were read.
+    /// Has the columns as they were last read.
     mapper: RwLock<Arc<Mapper>>,
     earlier: EarlierFiles,
     unmapped: UnmappedFields,
@@ -46,13 +47,18 @@ pub(crate) struct RedshiftTable {
 
 impl RedshiftTable {
     /// Opens a table that exists.
-    pub(crate) async fn open(
+    pub async fn open(
         pipe: &DesiredPipe,
         settings: &RedshiftTarget,
         connector: Connector<'_>,
     ) -> Result<Self, DeliveryError> {
-        let encoding = (FileFormat::JsonLines, Compression::Gzip);
-        let staging = Bucket::new(&pipe.name, &settings.staging, encoding, connector)?;
+        let staging = Bucket::new(
+            &pipe.name,
+            &settings.staging,
+            FileFormat::JsonLines,
+            Compression::Gzip,
+            connector,
+        )?;
         let password = settings.password.as_ref();
         let tls = settings.tls.as_ref();
         let pool = connector.postgres(&settings.url, password, tls)?;
@@ -68,10 +74,10 @@ impl RedshiftTable {
         })
     }
 
-    /// Notices new and changed columns.
+    /// Reads the columns again, and takes the new and changed ones.
     async fn update(&self) -> Result<Arc<Mapper>, DeliveryError> {
         let mapper = read_columns(&self.pool, &self.settings.table, &self.mapping).await?;
-        let mut known = self.mapper.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.mapper.write();
         // The lines of checked records belong to the known columns.
         if known.columns() != mapper.columns() {
             *known = mapper;
@@ -79,7 +85,7 @@ impl RedshiftTable {
         Ok(Arc::clone(&known))
     }
 
-    /// Compares only the name of the file, because the prefix may have changed since the load.
+    /// Whether a file is loaded. Compares only its name, because the prefix may have changed since the load.
     async fn is_loaded(&self, client: &Client, path: &str) -> Result<bool, DeliveryError> {
         let name = &path[path.rfind(&format!("{}-", self.pipe)).unwrap_or(0)..];
         let [pipe, file] = [&self.pipe, name].map(quote_text);
@@ -109,8 +115,10 @@ impl RedshiftTable {
             format!("BEGIN; SET LOCAL statement_timeout TO {limit}; LOCK TABLE anabranch_files");
         query(client, &begin).await?;
         if !self.is_loaded(client, path).await? {
-            let copied = client.batch_execute(&self.copy(path)).await;
-            copied.map_err(|error| copy_failure(&error))?;
+            client
+                .batch_execute(&self.copy(path))
+                .await
+                .map_err(|error| copy_failure(&error))?;
             let [pipe, file] = [&self.pipe, path].map(quote_text);
             let note = format!("INSERT INTO anabranch_files (pipe, file) VALUES ({pipe}, {file})");
             query(client, &note).await?;
@@ -143,7 +151,7 @@ impl Target for RedshiftTable {
     }
 
     fn check(&self, record: &mut UserRecord) -> Result<(), RecordError> {
-        let mapper = self.mapper.read().unwrap_or_else(PoisonError::into_inner);
+        let mapper = self.mapper.read();
         prepare_line(&mapper, record, &self.unmapped)
     }
 
@@ -154,7 +162,7 @@ impl Target for RedshiftTable {
     async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
         let path = self.staging.path("", batch.name);
         let file: &str = path.as_ref();
-        // First, because a rejection promises that the table has nothing of this name.
+        // This check comes first, because a rejection promises that the table has nothing of this name.
         if self.has_loaded(file).await? {
             return Ok(());
         }
@@ -190,8 +198,8 @@ impl Target for RedshiftTable {
         Ok(format!("write it to a row of {}", self.settings.table))
     }
 
-    fn unmapped(&self) -> Option<(u64, String)> {
-        Some((self.unmapped.total(), self.unmapped.summary()?))
+    fn unmapped(&self) -> Option<UnmappedSummary> {
+        self.unmapped.summary()
     }
 }
 
@@ -205,10 +213,11 @@ async fn read_columns(
          WHERE attrelid = {}::regclass AND attnum > 0 AND NOT attisdropped ORDER BY attnum",
         quote_text(&quote_table(table)),
     );
-    let rows = pool.with(QUERY_TIMEOUT, async |client| {
-        query(client, &statement).await
-    });
-    let rows = rows.await?;
+    let rows = pool
+        .with(QUERY_TIMEOUT, async |client| {
+            query(client, &statement).await
+        })
+        .await?;
     let columns = rows.iter().map(|row| {
         let [name, kind, is_required] = [0, 1, 2].map(|index| row.try_get(index).ok().flatten());
         Column {
@@ -224,10 +233,12 @@ async fn read_columns(
     Ok(Arc::new(Mapper::for_redshift(columns.collect(), mapping)?))
 }
 
-/// Redshift supports the simple protocol for all statements here.
+/// Runs a statement with the simple protocol, which Redshift supports for all statements here.
 async fn query(client: &Client, statement: &str) -> Result<Vec<SimpleQueryRow>, DeliveryError> {
-    let messages = client.simple_query(statement).await;
-    let messages = messages.map_err(|error| postgres_failure(&error))?;
+    let messages = client
+        .simple_query(statement)
+        .await
+        .map_err(|error| postgres_failure(&error))?;
     let rows = messages.into_iter().filter_map(|message| match message {
         SimpleQueryMessage::Row(row) => Some(row),
         _ => None,
@@ -235,7 +246,7 @@ async fn query(client: &Client, statement: &str) -> Result<Vec<SimpleQueryRow>, 
     Ok(rows.collect())
 }
 
-/// Redshift has no code for a row that it rejects. Its message points to the system table with the details.
+/// Classifies an error of `COPY`. Redshift has no code for a row that it rejects, but its message names the system table with the details.
 fn copy_failure(error: &Error) -> DeliveryError {
     let message = error.as_db_error().map_or("", |reason| reason.message());
     let tables = ["stl_load_errors", "sys_load_error_detail"];

@@ -3,17 +3,15 @@
 use std::sync::Arc;
 
 use anabranch_crds::pipe::Mapping;
+use anabranch_pipes_records::mapping::{Column, Mapper};
+use anabranch_pipes_records::{DeliveryError, RecordError, RejectedRecord, Rejection, UserRecord};
 use arrow_array::RecordBatch;
 use arrow_schema::{ArrowError, Fields, Schema, SchemaRef};
 
 use super::arrays::{arrays, columns_of, field_of};
 use super::prepared::{is_prepared, values};
-use crate::batch::UserRecord;
-use crate::decode::RecordError;
-use crate::mapping::{Column, Mapper, MappingError};
-use crate::targets::{DeliveryError, Rejection};
 
-/// The data of the records that are encoded together.
+/// The most data of the records that are encoded together.
 const CHUNK_BYTES_MAX: usize = 1 << 20;
 const CHUNK_RECORDS_MAX: usize = 4_096;
 /// A missing value takes memory too, so wide tables get fewer rows at a time.
@@ -47,12 +45,6 @@ impl From<EncodeError> for DeliveryError {
     }
 }
 
-impl From<MappingError> for DeliveryError {
-    fn from(error: MappingError) -> Self {
-        Self::Configuration(error.to_string())
-    }
-}
-
 impl Table {
     pub(super) fn of_columns(
         columns: Vec<Column>,
@@ -66,8 +58,8 @@ impl Table {
     }
 
     pub(super) fn of_schema(schema: Schema, mapping: &Mapping) -> Result<Self, DeliveryError> {
-        let columns = columns_of(schema.fields());
-        let columns = columns.map_err(|error| DeliveryError::Configuration(error.to_string()))?;
+        let columns = columns_of(schema.fields())
+            .map_err(|error| DeliveryError::Configuration(error.to_string()))?;
         Ok(Self {
             mapper: Mapper::for_files(columns, mapping)?,
             schema: Arc::new(schema),
@@ -83,8 +75,10 @@ impl Table {
         &self,
         records: impl IntoIterator<Item = &'a UserRecord>,
     ) -> Result<RecordBatch, EncodeError> {
-        let rows = records.into_iter().map(|it| values(&self.mapper, it));
-        let rows = rows.collect::<Result<Vec<_>, _>>()?;
+        let rows = records
+            .into_iter()
+            .map(|record| values(&self.mapper, record))
+            .collect::<Result<Vec<_>, _>>()?;
         let rows: Vec<_> = rows.iter().map(Vec::as_slice).collect();
         let arrays = arrays(self.schema.fields(), &rows)?;
         Ok(RecordBatch::try_new(Arc::clone(&self.schema), arrays)?)
@@ -97,9 +91,12 @@ pub(super) fn rejections(mapper: &Mapper, records: &[UserRecord]) -> Result<(), 
         let is_new = !is_prepared(mapper, record);
         is_new.then(|| mapper.row(record).err()).flatten()
     });
-    let found = errors
-        .enumerate()
-        .filter_map(|(offset, error)| Some((offset, error?.to_string())));
+    let found = errors.enumerate().filter_map(|(offset, error)| {
+        Some(RejectedRecord {
+            offset,
+            reason: error?.to_string(),
+        })
+    });
     match found.collect::<Vec<_>>() {
         found if found.is_empty() => Ok(()),
         found => Err(DeliveryError::Record(Rejection::Found(found))),

@@ -1,9 +1,13 @@
-//! Files in Amazon S3 and stores with its API. A batch becomes one file in each folder.
+//! Writes files to Amazon S3 and to stores with its API. A batch becomes one file in each folder.
 
 use std::sync::Arc;
 
 use anabranch_crds::DesiredPipe;
 use anabranch_crds::pipe::{Compression, FileFormat, S3Target};
+use anabranch_pipes_records::mapping::{AddedFields, UnmappedFields, UnmappedSummary};
+use anabranch_pipes_records::{
+    Batch, Capabilities, DeliveryError, RecordError, Target, UserRecord,
+};
 use async_trait::async_trait;
 use futures_util::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use serde_json::Value;
@@ -11,17 +15,14 @@ use serde_json::Value;
 use super::bucket::Bucket;
 use super::earlier::EarlierFiles;
 use super::encoding::{Content, line};
-use super::naming::Naming;
+use super::naming::{File, Naming};
 use super::parquet_columns::ParquetColumns;
 use super::{CAPABILITIES, concurrency};
-use crate::batch::{Batch, UserRecord};
 use crate::connection::Connector;
-use crate::decode::RecordError;
-use crate::mapping::{AddedFields, UnmappedFields};
-use crate::targets::{Capabilities, DeliveryError, ShardStates, Target};
+use crate::state::ShardStates;
 
 #[derive(Debug)]
-pub(crate) struct S3Files {
+pub struct S3Files {
     naming: Naming,
     format: Format,
     only_json: bool,
@@ -38,14 +39,14 @@ enum Format {
 }
 
 impl S3Files {
-    pub(crate) async fn open(
+    pub async fn open(
         pipe: &DesiredPipe,
         settings: &S3Target,
         connector: Connector<'_>,
         states: Arc<dyn ShardStates>,
     ) -> Result<Self, DeliveryError> {
-        // GZIP is read by every tool, but within Parquet files Zstandard is as well, and is much faster.
-        let (format, compression) = match settings.format {
+        // Every tool reads gzip. Within Parquet files, every tool also reads Zstandard, which is much faster.
+        let (format, default_compression) = match settings.format {
             FileFormat::Raw => (Format::Raw, Compression::None),
             FileFormat::Text => (Format::Text, Compression::Gzip),
             FileFormat::JsonLines => {
@@ -57,11 +58,17 @@ impl S3Files {
                 (Format::Parquet(columns.into()), Compression::Zstd)
             }
         };
-        let encoding = (settings.format, settings.compression.unwrap_or(compression));
-        let bucket = Bucket::new(&pipe.name, &settings.location, encoding, connector)?;
-        let bucket = bucket.with_storage_class(settings.storage_class.clone());
+        let compression = settings.compression.unwrap_or(default_compression);
+        let bucket = Bucket::new(
+            &pipe.name,
+            &settings.location,
+            settings.format,
+            compression,
+            connector,
+        )?
+        .with_storage_class(settings.storage_class.clone());
         Ok(Self {
-            naming: Naming::new(pipe, settings, encoding.1, &bucket),
+            naming: Naming::new(pipe, settings, compression, &bucket),
             format,
             only_json: settings.only_json == Some(true),
             earlier: EarlierFiles::default(),
@@ -102,7 +109,7 @@ impl Target for S3Files {
         };
         let files = self.naming.files(batch).await?;
         let puts = stream::iter(0..files.len()).map(|index| {
-            let (path, records) = &files[index];
+            let File { path, records } = &files[index];
             self.naming
                 .bucket
                 .put(path, &content, records, batch.origin)
@@ -134,17 +141,23 @@ impl Target for S3Files {
             ..*batch
         };
         let files = self.naming.files(&batch).await?;
-        let paths: Vec<&str> = files.iter().map(|(path, _)| path.as_ref()).collect();
+        let paths: Vec<&str> = files.iter().map(|file| file.path.as_ref()).collect();
         Ok(format!("write it to {}", paths.join(", ")))
     }
 
-    fn unmapped(&self) -> Option<(u64, String)> {
+    fn unmapped(&self) -> Option<UnmappedSummary> {
         let widened = match &self.format {
             Format::Parquet(columns) => columns.widened(),
             _ => None,
         };
-        let sentences = [self.unmapped.summary(), widened].into_iter().flatten();
-        let sentence = sentences.reduce(|first, second| format!("{first}; {second}"))?;
-        Some((self.unmapped.total(), sentence))
+        let unmapped = self.unmapped.summary().map(|summary| summary.sentence);
+        let sentence = [unmapped, widened]
+            .into_iter()
+            .flatten()
+            .reduce(|first, second| format!("{first}; {second}"))?;
+        Some(UnmappedSummary {
+            total: self.unmapped.total(),
+            sentence,
+        })
     }
 }

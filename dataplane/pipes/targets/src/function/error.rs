@@ -1,8 +1,8 @@
-//! The error of a function, as AWS's runtime clients report it.
+//! Shortens the error of a function, as AWS's runtime clients report it, for the status.
 
 use serde::Deserialize;
 
-/// The length of a text for a status.
+/// The most characters of an error in the status.
 const CHARACTERS_MAX: usize = 500;
 
 #[derive(Deserialize)]

@@ -1,13 +1,12 @@
-//! The event of a batch, and the response to it.
+//! Writes the event of AWS Lambda for a batch, and reads the response of the function.
 //!
 //! Source: <https://docs.aws.amazon.com/lambda/latest/dg/with-kinesis.html>
 
+use anabranch_pipes_records::json::write_string;
+use anabranch_pipes_records::{Batch, Source, UserRecord};
 use base64_simd::STANDARD;
 use serde::Serialize;
 use serde_json::Value;
-
-use crate::batch::{Batch, Source, UserRecord};
-use crate::json::write_string;
 
 /// The bytes of the records in an event. The rest of its 6 MiB is for the fields around them.
 pub(crate) const EVENT_BYTES_MAX: usize = (6 << 20) - 1024;
@@ -55,7 +54,7 @@ pub(crate) fn kinesis_record_bytes(record: &UserRecord) -> usize {
 }
 
 /// The ARN of a pipe's function, with the partition, region and account of its stream.
-pub(crate) fn function_arn(source: &Source) -> String {
+pub fn function_arn(source: &Source) -> String {
     let part = |index| source.stream_arn.split(':').nth(index).unwrap_or_default();
     let partition = part(1);
     let region = part(3);
@@ -64,8 +63,18 @@ pub(crate) fn function_arn(source: &Source) -> String {
     format!("arn:{partition}:lambda:{region}:{account}:function:{name}")
 }
 
-/// The event of a batch as JSON. `serde_json` would search the Base64 text for characters to escape.
-pub(crate) fn kinesis_event(batch: &Batch<'_>, window: Option<WindowCall<'_>>) -> Vec<u8> {
+/// The event of a batch as JSON.
+pub fn kinesis_event(batch: &Batch<'_>) -> Vec<u8> {
+    write_event(batch, None)
+}
+
+/// The event of a batch within a tumbling window.
+pub(crate) fn window_event(batch: &Batch<'_>, window: WindowCall<'_>) -> Vec<u8> {
+    write_event(batch, Some(window))
+}
+
+/// Writes the JSON by hand, because `serde_json` would search the Base64 text for characters to escape.
+fn write_event(batch: &Batch<'_>, window: Option<WindowCall<'_>>) -> Vec<u8> {
     let role = format!("arn:aws:iam::{}:role/{}", account(batch), batch.source.pipe);
     let mut shared = br#","eventName":"aws:kinesis:record","invokeIdentityArn":"#.to_vec();
     write_string(&role, &mut shared);
@@ -73,6 +82,7 @@ pub(crate) fn kinesis_event(batch: &Batch<'_>, window: Option<WindowCall<'_>>) -
     write_string(&batch.source.region, &mut shared);
     shared.extend_from_slice(br#","eventSourceARN":"#);
     write_string(&batch.source.stream_arn, &mut shared);
+
     let mut event = Vec::with_capacity(batch.records.iter().map(kinesis_record_bytes).sum());
     event.extend_from_slice(br#"{"Records":["#);
     for (index, record) in batch.records.iter().enumerate() {
@@ -82,12 +92,13 @@ pub(crate) fn kinesis_event(batch: &Batch<'_>, window: Option<WindowCall<'_>>) -
         write_record(record, &shared, &mut event);
     }
     event.push(b']');
+
     match window {
         None => event.push(b'}'),
         Some(window) => {
             let start = event.len();
             serde_json::to_writer(&mut event, &window).expect("text and numbers");
-            // Its fields are those of the event.
+            // A comma replaces the opening brace, so the fields of the window become fields of the event.
             event[start] = b',';
         }
     }
@@ -128,7 +139,7 @@ fn seconds(millis: i64) -> f64 {
 /// Which records a function has not processed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ItemFailures {
-    /// The one at this offset, and those after it.
+    /// The record at this offset, and those after it.
     From(usize),
     All,
 }
@@ -146,8 +157,10 @@ pub(crate) fn item_failures(batch: &Batch<'_>, body: &[u8]) -> Option<ItemFailur
     };
     let offset = |failure: &Value| {
         let number = failure.get("itemIdentifier")?.as_str()?;
-        let mut records = batch.records.iter();
-        records.position(|record| record.sequence_number == number)
+        batch
+            .records
+            .iter()
+            .position(|record| record.sequence_number == number)
     };
     let offsets: Option<Vec<usize>> = failures.iter().map(offset).collect();
     match offsets {
@@ -190,7 +203,7 @@ mod tests {
         let source = source();
         let records = records();
         let batch = Batch::of(&source, &records[..1]);
-        let event: Value = serde_json::from_slice(&kinesis_event(&batch, None)).expect("JSON");
+        let event: Value = serde_json::from_slice(&kinesis_event(&batch)).expect("JSON");
         assert_eq!(
             event,
             json!({"Records": [{
@@ -271,7 +284,7 @@ mod tests {
                 ..records().remove(0)
             };
             let counted = kinesis_record_bytes(&record);
-            let event = kinesis_event(&Batch::of(&source, &[record]), None).len();
+            let event = kinesis_event(&Batch::of(&source, &[record])).len();
             assert!(
                 (event..event + 100).contains(&counted),
                 "{event}, {counted}"

@@ -7,9 +7,10 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-/// What one try that does not wait costs. It needs a new connection if it fails.
+/// Attempts to find a free pod are rate-limited by their cost in time. This is the cost of one attempt that does not wait, and so
+/// needs a new connection if it fails.
 const TRY_COST: Duration = Duration::from_millis(25);
-/// A try costs that again for each such part of its event, which it sends in vain.
+/// An attempt costs [`TRY_COST`] again for each part of its event of this size, which it sends in vain.
 const TRY_BYTES: usize = 256 << 10;
 /// How much cost can be spent at once.
 const BURST: Duration = Duration::from_secs(1);
@@ -20,6 +21,7 @@ const FORGET_AFTER: Duration = Duration::from_mins(1);
 /// Twice the largest `scale.max`.
 const PODS_MAX: usize = 2000;
 
+/// What one worker knows about the pods of a function.
 #[derive(Debug)]
 pub(crate) struct Pods {
     call_timeout: Duration,

@@ -14,35 +14,62 @@ const SCALE_DOWN_AFTER: Duration = Duration::from_mins(5);
 /// The load of one function.
 #[derive(Debug)]
 pub struct FunctionScaler {
-    /// When the load was last measured, and the processing time of all batches until then.
-    measured: (Instant, Duration),
-    /// The pods that were needed at each of the last measurements.
-    needs: VecDeque<(Instant, u32)>,
+    last: Measurement,
+    /// The needs within the last [`SCALE_DOWN_AFTER`].
+    needs: VecDeque<Need>,
+}
+
+#[derive(Debug)]
+struct Measurement {
+    at: Instant,
+    /// The processing time of all batches until then.
+    batch_time: Duration,
+}
+
+/// The pods that the function needed at one measurement.
+#[derive(Debug)]
+struct Need {
+    at: Instant,
+    pods: u32,
 }
 
 impl FunctionScaler {
     /// `replicas` is the number of pods so far.
     pub fn new(replicas: u32, now: Instant, batch_time: Duration) -> Self {
         Self {
-            measured: (now, batch_time),
-            needs: VecDeque::from([(now, replicas)]),
+            last: Measurement {
+                at: now,
+                batch_time,
+            },
+            needs: VecDeque::from([Need {
+                at: now,
+                pods: replicas,
+            }]),
         }
     }
 
-    /// The number of pods that the function needs. `batch_time` is that of [`crate::PipeReport::batch_time`].
+    /// The number of pods that the function needs. `batch_time` is the sum of the processing times of all batches so far.
     pub fn replicas(&mut self, now: Instant, batch_time: Duration, scale: FunctionScale) -> u32 {
-        let (at, before) = std::mem::replace(&mut self.measured, (now, batch_time));
+        let before = std::mem::replace(
+            &mut self.last,
+            Measurement {
+                at: now,
+                batch_time,
+            },
+        );
         // Two clocks are read one after the other, so a constant load may seem to be a little more than it is.
-        let busy = batch_time.saturating_sub(before).as_micros() * 95 / 100;
-        let elapsed = now.saturating_duration_since(at).as_micros().max(1);
-        let need = u32::try_from(busy.div_ceil(elapsed)).unwrap_or(u32::MAX);
-        self.needs.push_back((now, need));
-        while let Some((at, _)) = self.needs.front()
-            && now.saturating_duration_since(*at) > SCALE_DOWN_AFTER
+        let busy = batch_time.saturating_sub(before.batch_time).as_micros() * 95 / 100;
+        let elapsed = now.saturating_duration_since(before.at).as_micros().max(1);
+        let pods = u32::try_from(busy.div_ceil(elapsed)).unwrap_or(u32::MAX);
+
+        self.needs.push_back(Need { at: now, pods });
+        while let Some(oldest) = self.needs.front()
+            && now.saturating_duration_since(oldest.at) > SCALE_DOWN_AFTER
         {
             self.needs.pop_front();
         }
-        let need = self.needs.iter().map(|(_, need)| *need).max();
+
+        let need = self.needs.iter().map(|need| need.pods).max();
         need.unwrap_or_default().clamp(scale.min, scale.max)
     }
 }
@@ -71,7 +98,7 @@ mod tests {
             (652, 0.001, 1),
         ] {
             let now = start + Duration::from_secs(second);
-            batch_time += (now - scaler.measured.0).mul_f64(batches);
+            batch_time += (now - scaler.last.at).mul_f64(batches);
             let replicas = scaler.replicas(now, batch_time, scale);
             assert_eq!(replicas, expected, "after {second} s");
         }

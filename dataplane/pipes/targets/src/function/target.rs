@@ -1,50 +1,61 @@
-//! Calls a function with the events of AWS Lambda.
+//! Delivers batches to a function, as the events of AWS Lambda.
 
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anabranch_crds::desired_pipe::DesiredPipe;
 use anabranch_crds::pipe;
 use anabranch_domain::with_causes;
+use anabranch_pipes_records::{
+    Batch, Capabilities, DeliveryError, Rejection, Source, Target, Unit, UserRecord, shorten,
+};
 use async_trait::async_trait;
 use bytes::Bytes;
+use parking_lot::Mutex;
 use reqwest::{RequestBuilder, StatusCode};
 use serde_json::Value;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-use super::{Capabilities, DeliveryError, Rejection, Target, Unit, shorten};
-use crate::batch::{Batch, Source, UserRecord};
-use crate::environment::Environment;
-use crate::function::{
+use super::{
     EVENT_BYTES_MAX, FUNCTION_ERROR, INSTANCE, ItemFailures, Pods, QUEUE_WAIT, error_text,
     function_arn, item_failures, kinesis_event, kinesis_record_bytes,
 };
+use crate::environment::Environment;
 
 /// How long a call may wait until the function is free.
 const QUEUE_TIMEOUT: Duration = Duration::from_mins(15);
 /// What a sidecar may need beyond the call itself: for a runtime that starts, and for the transfer.
 const SIDECAR_TIME: Duration = Duration::from_secs(30);
-/// A sidecar lets no larger response pass. This limits a function with a `port` too.
+/// The largest response that a sidecar lets pass. It also limits a function with a `port`.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Debug)]
-pub(crate) struct FunctionTarget {
+pub struct FunctionTarget {
     environment: Arc<Environment>,
     pipe: String,
     /// Whether the function is called with the Invoke API, and not with a plain request.
     has_runtime: bool,
     timeout: Duration,
-    /// What is known of the pods, and how many permits `turns` has in all.
-    pods: Mutex<(Pods, usize)>,
-    /// One permit for each call at the same time.
-    turns: Semaphore,
+    concurrency: Mutex<Concurrency>,
+    /// One permit for each call that may run at the same time.
+    permits: Semaphore,
+}
+
+/// How many calls run at the same time.
+#[derive(Debug)]
+struct Concurrency {
+    pods: Pods,
+    /// The permits of the semaphore, including those that are in use.
+    permits: usize,
 }
 
 struct Response {
     status: StatusCode,
+    /// Whether the function has reported an error, or its response is too large.
     has_failed: bool,
+    /// The pod whose sidecar has responded.
     pod: Option<String>,
     body: Bytes,
 }
@@ -66,21 +77,21 @@ impl Drop for Taken<'_> {
 }
 
 impl FunctionTarget {
-    pub(crate) fn new(
+    pub fn new(
         pipe: &DesiredPipe,
         function: &pipe::FunctionTarget,
         environment: &Arc<Environment>,
     ) -> Self {
         let timeout = function.call_timeout();
         let pods = Pods::new(timeout, Instant::now());
-        let turns = pods.calls_max().unwrap_or(Semaphore::MAX_PERMITS);
+        let permits = pods.calls_max().unwrap_or(Semaphore::MAX_PERMITS);
         Self {
             environment: Arc::clone(environment),
             pipe: pipe.name.clone(),
             has_runtime: function.port.is_none(),
             timeout,
-            pods: Mutex::new((pods, turns)),
-            turns: Semaphore::new(turns),
+            concurrency: Mutex::new(Concurrency { pods, permits }),
+            permits: Semaphore::new(permits),
         }
     }
 
@@ -89,7 +100,7 @@ impl FunctionTarget {
         2 * QUEUE_TIMEOUT + self.timeout + SIDECAR_TIME
     }
 
-    /// Returns the response of the function.
+    /// Calls the function with an event, and returns its response.
     pub(super) async fn call(
         &self,
         source: &Source,
@@ -103,6 +114,7 @@ impl FunctionTarget {
         } else {
             self.post(&format!("{base}/"), event.into()).await?
         };
+
         let Response { status, body, .. } = response;
         let message = || {
             let response: Value = serde_json::from_slice(&body).unwrap_or_default();
@@ -126,19 +138,25 @@ impl FunctionTarget {
     async fn invoke(&self, url: &str, event: Bytes) -> Result<Response, DeliveryError> {
         let busy = || DeliveryError::Target("all pods of the function are busy".to_owned());
         let until = Instant::now() + QUEUE_TIMEOUT;
-        let turn = timeout(QUEUE_TIMEOUT, self.turns.acquire()).await;
-        let turn = turn.ok().and_then(Result::ok).ok_or_else(busy)?;
+        let permit = timeout(QUEUE_TIMEOUT, self.permits.acquire())
+            .await
+            .ok()
+            .and_then(Result::ok)
+            .ok_or_else(busy)?;
+
         loop {
             let sent = Instant::now();
             let (wait_max, is_limited) = {
-                let (pods, _) = &*self.lock();
+                let pods = &self.concurrency.lock().pods;
                 (pods.wait_max(event.len(), sent), pods.has_sidecars())
             };
             // Without a sidecar, the call waits behind the others.
             let queue = if is_limited { wait_max } else { QUEUE_TIMEOUT };
-            let request = self.request(url, &event, queue + self.timeout + SIDECAR_TIME);
-            let request = request.header(QUEUE_WAIT, wait_max.as_millis().to_string());
+            let request = self
+                .request(url, &event, queue + self.timeout + SIDECAR_TIME)
+                .header(QUEUE_WAIT, wait_max.as_millis().to_string());
             let mut receiving = pin!(receive(request));
+
             let taken_after = Pods::taken_after(wait_max, event.len());
             let response = if let Ok(response) = timeout(taken_after, &mut receiving).await {
                 response
@@ -146,26 +164,32 @@ impl FunctionTarget {
                 let _taken = Taken::new(self);
                 receiving.await
             };
-            let response = response.map_err(|it| unreachable(&it))?;
+            let response = response.map_err(|error| unreachable(&error))?;
+
             let is_busy = response.status == StatusCode::TOO_MANY_REQUESTS;
             self.count(&response);
             if !is_busy || response.pod.is_none() {
-                let (pods, turns) = &mut *self.lock();
-                if pods.calls_max().is_some_and(|wanted| wanted < *turns) {
-                    *turns -= 1;
-                    turn.forget();
+                let Concurrency { pods, permits } = &mut *self.concurrency.lock();
+                if pods.calls_max().is_some_and(|wanted| wanted < *permits) {
+                    *permits -= 1;
+                    permit.forget();
                 }
                 return Ok(response);
             }
+
             // A pod whose queue is full does not wait.
             sleep(wait_max.saturating_sub(sent.elapsed())).await;
-            self.lock().0.moved(event.len(), Instant::now());
+            self.concurrency
+                .lock()
+                .pods
+                .moved(event.len(), Instant::now());
             if Instant::now() > until {
                 return Err(busy());
             }
         }
     }
 
+    /// Notes which pod has responded.
     fn count(&self, response: &Response) {
         // An error without a pod may be that of a proxy.
         if response.pod.is_none() && !response.status.is_success() {
@@ -176,14 +200,15 @@ impl FunctionTarget {
 
     /// Adapts the number of calls at the same time to what is known of the pods.
     fn update(&self, change: impl FnOnce(&mut Pods)) {
-        let (pods, turns) = &mut *self.lock();
+        let Concurrency { pods, permits } = &mut *self.concurrency.lock();
         change(pods);
+
         let wanted = pods.calls_max().unwrap_or(Semaphore::MAX_PERMITS);
-        if wanted > *turns {
-            self.turns.add_permits(wanted - *turns);
-            *turns = wanted;
+        if wanted > *permits {
+            self.permits.add_permits(wanted - *permits);
+            *permits = wanted;
         } else {
-            *turns -= self.turns.forget_permits(*turns - wanted);
+            *permits -= self.permits.forget_permits(*permits - wanted);
         }
     }
 
@@ -191,7 +216,7 @@ impl FunctionTarget {
     async fn post(&self, url: &str, event: Bytes) -> Result<Response, DeliveryError> {
         let mut request = self.request(url, &event, self.timeout);
         {
-            let (pods, _) = &mut *self.lock();
+            let pods = &mut self.concurrency.lock().pods;
             let now = Instant::now();
             if pods.wait_max(0, now).is_zero() {
                 pods.moved(0, now);
@@ -209,13 +234,12 @@ impl FunctionTarget {
     }
 
     fn request(&self, url: &str, event: &Bytes, timeout: Duration) -> RequestBuilder {
-        let request = self.environment.http.post(url);
-        let request = request.header("content-type", "application/json");
-        request.body(event.clone()).timeout(timeout)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, (Pods, usize)> {
-        self.pods.lock().unwrap_or_else(PoisonError::into_inner)
+        self.environment
+            .http
+            .post(url)
+            .header("content-type", "application/json")
+            .body(event.clone())
+            .timeout(timeout)
     }
 }
 
@@ -227,25 +251,27 @@ async fn receive(request: RequestBuilder) -> reqwest::Result<Response> {
     {
         body.extend_from_slice(&chunk);
     }
+
     let is_too_large = body.len() > RESPONSE_BYTES_MAX;
     if is_too_large {
         body = format!("the response has more than {RESPONSE_BYTES_MAX} bytes").into_bytes();
     }
+
     let pod = response.headers().get(INSTANCE);
     Ok(Response {
         status: response.status(),
         has_failed: is_too_large || response.headers().contains_key(FUNCTION_ERROR),
-        pod: pod.and_then(|it| it.to_str().ok()).map(str::to_owned),
+        pod: pod.and_then(|value| value.to_str().ok()).map(str::to_owned),
         body: body.into(),
     })
 }
 
-/// What `batchItemFailures` in the response says.
+/// The records that `batchItemFailures` in the response rejects.
 pub(super) fn rejected_records(batch: &Batch<'_>, response: &[u8]) -> Option<Rejection> {
     let failures = item_failures(batch, response)?;
     let reason = format!("the function returned {}", shorten(response));
     Some(match failures {
-        ItemFailures::From(offset) => Rejection::From(offset, reason),
+        ItemFailures::From(offset) => Rejection::From { offset, reason },
         ItemFailures::All => Rejection::Unknown(reason),
     })
 }
@@ -270,18 +296,18 @@ impl Target for FunctionTarget {
     }
 
     async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
-        let response = self.call(batch.source, kinesis_event(batch, None)).await?;
+        let response = self.call(batch.source, kinesis_event(batch)).await?;
         let rejection = rejected_records(batch, &response);
-        rejection.map_or(Ok(()), |it| Err(DeliveryError::Record(it)))
+        rejection.map_or(Ok(()), |rejection| Err(DeliveryError::Record(rejection)))
     }
 
     async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
-        let event = kinesis_event(batch, None);
+        let event = kinesis_event(batch);
         let event = String::from_utf8_lossy(&event);
         Ok(format!("call the function with {event}"))
     }
 }
 
 #[cfg(test)]
-#[path = "function_test.rs"]
+#[path = "target_test.rs"]
 mod tests;

@@ -1,7 +1,9 @@
 //! Real sidecars behind a stand-in for their Service, which gives each new connection to a random one.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
+use std::sync::Mutex;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::SeqCst;
 
 use anabranch_client::{Credentials, Kinesis};
 use anabranch_crds::Pipe;

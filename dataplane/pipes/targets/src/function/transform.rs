@@ -4,22 +4,23 @@
 
 use std::collections::HashMap;
 
+use anabranch_pipes_records::{
+    Batch, Capabilities, DeliveryError, Transform, Transformed, UserRecord, shorten,
+};
 use anabranch_wire::{Blob, Timestamp};
 use async_trait::async_trait;
 use base64_simd::STANDARD;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::function::FunctionTarget;
-use super::{Capabilities, DeliveryError, Transform, Transformed, shorten};
-use crate::batch::{Batch, UserRecord};
-use crate::function::encoded_bytes;
+use super::encoded_bytes;
+use super::target::FunctionTarget;
 
 /// The bytes of a record in an event, without its data and its partition key.
 const RECORD_BYTES: usize = 400;
 
 #[derive(Debug)]
-pub(crate) struct TransformTarget {
+pub struct TransformTarget {
     function: FunctionTarget,
 }
 
@@ -28,7 +29,7 @@ struct Response {
     records: Vec<ResponseRecord>,
 }
 
-/// Any value is taken, so that a wrong one costs only its own record.
+/// A record of the response. Its fields take any value, so that a wrong one fails only its own record.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct ResponseRecord {
@@ -41,7 +42,7 @@ struct ResponseRecord {
 }
 
 impl TransformTarget {
-    pub(crate) fn new(function: FunctionTarget) -> Self {
+    pub fn new(function: FunctionTarget) -> Self {
         Self { function }
     }
 }
@@ -116,8 +117,9 @@ fn transformation_event(batch: &Batch<'_>) -> Value {
     let source = batch.source;
     let account = source.stream_arn.split(':').nth(4).unwrap_or_default();
     let records = batch.records.iter().map(|record| {
-        let arrival = record.approximate_arrival_timestamp;
-        let arrival = arrival.map(Timestamp::as_millis);
+        let arrival = record
+            .approximate_arrival_timestamp
+            .map(Timestamp::as_millis);
         json!({
             "recordId": record.id(),
             "approximateArrivalTimestamp": arrival,

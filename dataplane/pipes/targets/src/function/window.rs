@@ -5,24 +5,27 @@
 
 use std::collections::HashMap;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_wire::versioned_json;
+use anabranch_pipes_records::{
+    Batch, Capabilities, Checkpoint, Confirmation, DeliveryError, Rejection, Target, UserRecord,
+    shorten,
+};
 use async_trait::async_trait;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::function::{FunctionTarget, rejected_records};
-use super::{Capabilities, Confirmation, DeliveryError, Rejection, ShardStates, Target, shorten};
-use crate::batch::{Batch, Checkpoint, UserRecord};
-use crate::function::{EVENT_BYTES_MAX, WindowBounds, WindowCall, kinesis_event};
+use super::target::{FunctionTarget, rejected_records};
+use super::{EVENT_BYTES_MAX, WindowBounds, WindowCall, window_event};
+use crate::state::ShardStates;
 
 /// The maximum size of a state. A larger one ends its window early, as in AWS Lambda.
 const STATE_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Debug)]
-pub(crate) struct WindowTarget {
+pub struct WindowTarget {
     function: FunctionTarget,
     length_millis: i64,
     states: Arc<dyn ShardStates>,
@@ -33,12 +36,22 @@ pub(crate) struct WindowTarget {
 /// The window of one shard.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub(crate) struct ShardWindow {
+pub struct ShardWindow {
     /// The last record that was processed.
     position: Option<Checkpoint>,
-    /// Milliseconds since 1970. `None` if no window is open.
+    /// The start of the open window, in milliseconds since 1970. `None` if no window is open.
     start: Option<i64>,
     state: Value,
+}
+
+/// What a call is for within its window.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum CallKind {
+    Records,
+    /// The last call, after the window has ended.
+    Final,
+    /// The last call of a window that ends early, because its state is too large.
+    FinalEarly,
 }
 
 impl ShardWindow {
@@ -52,11 +65,7 @@ impl ShardWindow {
 }
 
 impl WindowTarget {
-    pub(crate) fn new(
-        function: FunctionTarget,
-        length: Duration,
-        states: Arc<dyn ShardStates>,
-    ) -> Self {
+    pub fn new(function: FunctionTarget, length: Duration, states: Arc<dyn ShardStates>) -> Self {
         Self {
             function,
             length_millis: i64::try_from(length.as_millis()).unwrap_or(i64::MAX),
@@ -73,17 +82,17 @@ impl WindowTarget {
         start..start.saturating_add(self.length_millis)
     }
 
-    /// The last call of a window.
+    /// Makes the last call of a window, which has no records.
     async fn end(
         &self,
         batch: &Batch<'_>,
         start: i64,
         state: &Value,
-        is_early: bool,
+        kind: CallKind,
     ) -> Result<(), DeliveryError> {
-        let nothing = batch.part(0, 0);
-        let call = self.call(&nothing, start, state, [true, is_early]);
-        call.await.map(drop)
+        self.call(&batch.part(0, 0), start, state, kind)
+            .await
+            .map(drop)
     }
 
     async fn call(
@@ -91,7 +100,7 @@ impl WindowTarget {
         batch: &Batch<'_>,
         start: i64,
         state: &Value,
-        [is_final, is_early]: [bool; 2],
+        kind: CallKind,
     ) -> Result<bytes::Bytes, DeliveryError> {
         let time = |millis| jiff::Timestamp::from_millisecond(millis).unwrap_or_default();
         let call = WindowCall {
@@ -102,25 +111,27 @@ impl WindowTarget {
             state,
             shard_id: batch.shard,
             event_source_arn: &batch.source.stream_arn,
-            is_final,
-            is_early,
+            is_final: kind != CallKind::Records,
+            is_early: kind == CallKind::FinalEarly,
         };
-        let event = kinesis_event(batch, Some(call));
+        let event = window_event(batch, call);
         self.function.call(batch.source, event).await
     }
 
     async fn store(&self, shard_key: &str, window: ShardWindow) -> Result<(), DeliveryError> {
         self.states.store(shard_key, json!(window)).await?;
-        self.lock().insert(shard_key.to_owned(), Arc::new(window));
+        self.shards
+            .lock()
+            .insert(shard_key.to_owned(), Arc::new(window));
         Ok(())
     }
 
     fn stored(&self, shard_key: &str) -> Arc<ShardWindow> {
-        self.lock().get(shard_key).cloned().unwrap_or_default()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<String, Arc<ShardWindow>>> {
-        self.shards.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shards
+            .lock()
+            .get(shard_key)
+            .cloned()
+            .unwrap_or_default()
     }
 }
 
@@ -145,15 +156,17 @@ impl Target for WindowTarget {
         let before = self.stored(batch.shard_key);
         let Some(first) = batch.records.first() else {
             if let Some(start) = before.start {
-                self.end(batch, start, &before.state, false).await?;
+                self.end(batch, start, &before.state, CallKind::Final)
+                    .await?;
                 self.discard_window(batch.shard_key).await?;
             }
             return Ok(());
         };
+
         let start = self.start_of(first);
         let empty = json!({});
         let state = before.start.map_or(&empty, |_| &before.state);
-        let response = self.call(batch, start, state, [false, false]).await?;
+        let response = self.call(batch, start, state, CallKind::Records).await?;
         let rejection = rejected_records(batch, &response);
         let mut state = serde_json::from_slice::<Value>(&response).unwrap_or_default();
         let Some(state) = state.get_mut("state").map(Value::take) else {
@@ -162,14 +175,15 @@ impl Target for WindowTarget {
                 "a function with a tumblingWindow returns its state, such as {{\"state\": {{}}}}, but this one returned {returned}"
             )));
         };
+
         let done = match &rejection {
             None => batch.records.len(),
-            Some(Rejection::From(offset, _)) => *offset,
+            Some(Rejection::From { offset, .. }) => *offset,
             Some(_) => 0,
         };
         if let position @ Some(_) = batch.part(0, done).end() {
             let after = if state.to_string().len() > STATE_BYTES_MAX {
-                self.end(batch, start, &state, true).await?;
+                self.end(batch, start, &state, CallKind::FinalEarly).await?;
                 ShardWindow::ended(position)
             } else {
                 let start = Some(start);
@@ -181,7 +195,7 @@ impl Target for WindowTarget {
             };
             self.store(batch.shard_key, after).await?;
         }
-        rejection.map_or(Ok(()), |it| Err(DeliveryError::Record(it)))
+        rejection.map_or(Ok(()), |rejection| Err(DeliveryError::Record(rejection)))
     }
 
     async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
@@ -190,12 +204,13 @@ impl Target for WindowTarget {
 
     async fn checkpoint(&self, shard_key: &str) -> Result<Option<Checkpoint>, DeliveryError> {
         let window = match self.states.load(shard_key).await? {
-            Some((name, value)) => versioned_json::decode::<ShardWindow>(&name, &value)
-                .map_err(|error| DeliveryError::Configuration(error.to_string()))?,
+            Some(entry) => entry.decode::<ShardWindow>()?,
             None => ShardWindow::default(),
         };
         let position = window.position.clone();
-        self.lock().insert(shard_key.to_owned(), Arc::new(window));
+        self.shards
+            .lock()
+            .insert(shard_key.to_owned(), Arc::new(window));
         Ok(position)
     }
 

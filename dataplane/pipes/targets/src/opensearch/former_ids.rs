@@ -1,4 +1,4 @@
-//! The change from the document IDs of release 743f1a3, which lack the pipe and the stream, to IDs that cannot collide.
+//! Changes a pipe from the document IDs of release 0.2, which lack the pipe and the stream, to IDs that cannot collide.
 //!
 //! That release may have sent any record that arrived before the upgrade. So the pipe stores a time after the upgrade, once.
 //! Later records get new IDs. For an earlier record:
@@ -7,9 +7,11 @@
 //! * Otherwise the pipe reads the document with that ID. Unless that is the record, the record gets a new ID.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use anabranch_client::timestamp;
+use anabranch_pipes_records::{Batch, DeliveryError, RunKind, UserRecord};
 use anabranch_wire::pipe_state::{HEALTH, LEASES, PipeEntries};
 use anabranch_wire::versioned_json::decode;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
@@ -18,30 +20,29 @@ use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
 use super::TIMEOUT;
-use crate::batch::{Batch, UserRecord};
 use crate::connection::HttpEndpoint;
-use crate::former::{is_former_lease, state_failure};
-use crate::state::PipeState;
-use crate::targets::DeliveryError;
+use crate::former::is_former_lease;
+use crate::state::PipeStore;
 
 /// `documents/PIPE`: a [`Switch`]. It outlasts `anabranch pipe move`.
-pub(crate) const DOCUMENTS: &str = "documents/";
+pub const DOCUMENTS: &str = "documents/";
 
-/// How long a worker of that release may go on after it has lost its lease, and how far clocks may differ, in milliseconds.
+/// How long a worker of release 0.2 may continue after it has lost its lease, and how far clocks may differ, in milliseconds.
 const MARGIN: i64 = 60_000;
 
+/// When a pipe changes to the new IDs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Switch {
     /// Milliseconds since 1970. No record that arrives from then on has a former ID.
     at: i64,
-    /// Whether another pipe of that release writes to OpenSearch.
+    /// Whether another pipe of release 0.2 writes to OpenSearch.
     may_collide: bool,
 }
 
 #[derive(Debug)]
 pub(super) struct FormerIds {
-    state: PipeState,
+    store: Arc<dyn PipeStore>,
     multi_get: HttpEndpoint,
     search: HttpEndpoint,
     switch: OnceCell<Switch>,
@@ -70,9 +71,9 @@ struct Document {
 
 impl FormerIds {
     /// `bulk` is the Bulk API of one index.
-    pub(super) fn new(state: PipeState, bulk: &HttpEndpoint) -> Self {
+    pub(super) fn new(store: Arc<dyn PipeStore>, bulk: &HttpEndpoint) -> Self {
         Self {
-            state,
+            store,
             multi_get: bulk.sibling("_mget"),
             search: bulk.sibling("_search?allow_partial_search_results=false"),
             switch: OnceCell::new(),
@@ -86,31 +87,36 @@ impl FormerIds {
         documents: &[&[u8]],
     ) -> Result<HashMap<usize, String>, DeliveryError> {
         let switch = self.switch.get_or_try_init(|| self.load(batch)).await?;
-        let records = batch.records.iter().enumerate();
         // A dead letter has no document yet, and its former ID can be that of the next member of its aggregate.
-        let earlier =
-            records.filter(|(_, it)| it.arrival_millis() < switch.at && !batch.is_replay());
-        let mut ids: HashMap<_, _> = earlier.map(|(offset, it)| (offset, id(it))).collect();
+        let is_live = batch.run_kind == RunKind::Live;
+        let earlier = batch
+            .records
+            .iter()
+            .enumerate()
+            .filter(|(_, record)| is_live && record.arrival_millis() < switch.at);
+        let mut ids: HashMap<_, _> = earlier
+            .map(|(offset, record)| (offset, id(record)))
+            .collect();
         if switch.may_collide && !ids.is_empty() {
             let stored = self.read(&ids.values().collect::<Vec<_>>()).await?;
             ids.retain(|offset, id| {
                 stored
                     .get(id)
-                    .is_some_and(|it| is_same(it, documents[*offset]))
+                    .is_some_and(|document| is_same(document, documents[*offset]))
             });
         }
         Ok(ids)
     }
 
-    /// Of several workers, the first one decides.
+    /// Reads the switch, or stores it now. Of several workers, the first one decides.
     async fn load(&self, batch: &Batch<'_>) -> Result<Switch, DeliveryError> {
-        let state = &self.state;
         let pipe = &batch.source.pipe;
         let key = format!("{DOCUMENTS}{pipe}");
-        let listed = state
+        let entries = self
             .store
-            .list(vec![key.clone(), LEASES.into(), HEALTH.into()]);
-        let entries = listed.await.map_err(|it| state_failure(&it))?;
+            .list(vec![key.clone(), LEASES.into(), HEALTH.into()])
+            .await?;
+
         let mut stored = entries.get(&key).cloned();
         if stored.is_none() {
             let arrivals = batch.records.iter().map(UserRecord::arrival_millis);
@@ -118,30 +124,33 @@ impl FormerIds {
                 at: arrivals.fold(timestamp(SystemTime::now()).as_millis(), i64::max) + MARGIN,
                 may_collide: has_other_pipe(&entries, pipe),
             };
-            let written = state.replace(key.clone(), Value::Null, json!(switch)).await;
-            written.map_err(|it| state_failure(&it))?;
-            stored = state.entry(&key).await.map_err(|it| state_failure(&it))?;
+            stored = self.store.get_or_insert(&key, json!(switch)).await?;
         }
-        let switch = decode(&key, &stored.ok_or(DeliveryError::Superseded)?);
-        switch.map_err(|error| DeliveryError::Configuration(error.to_string()))
+        decode(&key, &stored.ok_or(DeliveryError::Superseded)?)
+            .map_err(|error| DeliveryError::Configuration(error.to_string()))
     }
 
-    /// The documents by ID. None if the pipe may not read them: a duplicate is better than a loss.
+    /// Reads the documents with these IDs. Finds none if the pipe may not read them: a duplicate is better than a loss.
     async fn read(&self, ids: &[&String]) -> Result<HashMap<String, Value>, DeliveryError> {
         let found = ask::<Documents>(&self.multi_get, json!({ "ids": ids })).await?;
-        let is_answered = |found: &Documents| found.docs.iter().all(|it| it.error.is_null());
+        let is_answered =
+            |found: &Documents| found.docs.iter().all(|document| document.error.is_null());
         let mut found = found.filter(is_answered);
         if found.is_none() {
             // Only a search reads a data stream, or an alias of several indexes. It sees documents after a refresh.
             let query = json!({ "size": ids.len(), "query": { "ids": { "values": ids } } });
-            found = ask::<Search>(&self.search, query).await?.map(|it| it.hits);
+            found = ask::<Search>(&self.search, query)
+                .await?
+                .map(|search| search.hits);
         }
-        let documents = found.into_iter().flat_map(|it| it.docs);
-        Ok(documents.map(|it| (it.id, it.source)).collect())
+        let documents = found.into_iter().flat_map(|found| found.docs);
+        Ok(documents
+            .map(|document| (document.id, document.source))
+            .collect())
     }
 }
 
-/// `None` if the index is missing, or the request is denied.
+/// Sends a query. Returns `None` if the index is missing, or the request is denied.
 async fn ask<T: serde::de::DeserializeOwned>(
     endpoint: &HttpEndpoint,
     body: Value,
@@ -154,8 +163,8 @@ async fn ask<T: serde::de::DeserializeOwned>(
     if matches!(response.status.as_u16(), 403 | 404) {
         return Ok(None);
     }
-    let read = serde_json::from_slice(&response.body).ok();
-    let read = read
+    let read = serde_json::from_slice(&response.body)
+        .ok()
         .filter(|_| response.status.is_success())
         .ok_or_else(|| {
             let summary = response.summary();
@@ -166,6 +175,7 @@ async fn ask<T: serde::de::DeserializeOwned>(
     read.map(Some)
 }
 
+/// The ID that release 0.2 gave the document of a record.
 fn id(record: &UserRecord) -> String {
     let first = format!("{}-{}", record.shard, record.sequence_number);
     match (record.kept_before, record.piece) {
@@ -177,17 +187,19 @@ fn id(record: &UserRecord) -> String {
 
 fn has_other_pipe(entries: &PipeEntries, pipe: &str) -> bool {
     entries.iter().any(|(key, health)| {
-        let other = key.strip_prefix(HEALTH).filter(|it| *it != pipe);
-        let lease = other.and_then(|it| entries.get(&format!("{LEASES}{it}")));
+        let other = key.strip_prefix(HEALTH).filter(|name| *name != pipe);
+        let lease = other.and_then(|name| entries.get(&format!("{LEASES}{name}")));
         health["target"] == "opensearch" && lease.is_some_and(is_former_lease)
     })
 }
 
-/// That release parsed and printed each document, which can change the last digit of a number.
+/// Compares a stored document with that of a record. Release 0.2 parsed and printed each document, which can change the last digit
+/// of a number.
 fn is_same(stored: &Value, document: &[u8]) -> bool {
     serde_json::from_slice::<Value>(document).is_ok_and(|own| {
         own == *stored
-            || serde_json::from_str::<Value>(&own.to_string()).is_ok_and(|it| it == *stored)
+            || serde_json::from_str::<Value>(&own.to_string())
+                .is_ok_and(|reparsed| reparsed == *stored)
     })
 }
 

@@ -1,12 +1,12 @@
-//! What a response of the Bulk API says about each document.
+//! Classifies what a response of the Bulk API says about each document.
 
 use std::collections::HashMap;
 
+use anabranch_pipes_records::{DeliveryError, Rejection, shorten};
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::connection::HttpResponse;
-use crate::targets::{DeliveryError, Rejection, shorten};
 
 /// Errors with the status 400 that are about the index or the cluster.
 const INDEX_ERRORS: [&str; 10] = [
@@ -52,15 +52,15 @@ pub(super) fn results(
             failure => failure,
         });
     }
-    let bulk = serde_json::from_slice::<BulkResponse>(&response.body).ok();
-    let bulk =
-        bulk.filter(|bulk| bulk.items.len() == count && bulk.items.iter().all(|it| it.len() == 1));
-    let bulk = bulk.ok_or_else(|| {
-        DeliveryError::Target(format!(
-            "the response is not that of the Bulk API: {}",
-            response.summary()
-        ))
-    })?;
+    let bulk = serde_json::from_slice::<BulkResponse>(&response.body)
+        .ok()
+        .filter(|bulk| bulk.items.len() == count && bulk.items.iter().all(|item| item.len() == 1))
+        .ok_or_else(|| {
+            DeliveryError::Target(format!(
+                "the response is not that of the Bulk API: {}",
+                response.summary()
+            ))
+        })?;
     let items = bulk.items.iter().flatten();
     Ok(items.map(|(action, item)| item.result(action)).collect())
 }
@@ -81,11 +81,14 @@ impl Item {
         let message = shorten(format!("{kind}: {}", reasons.join(": ")).as_bytes());
         // The reason of a mapping error quotes the document, which may contain any text.
         let is_about_index =
-            !kind.contains("pars") && INDEX_ERRORS.iter().any(|it| message.contains(it));
+            !kind.contains("pars") && INDEX_ERRORS.iter().any(|text| message.contains(text));
         Err(match (self.status, kind) {
             // With 429, the block is that of a full disk, and ends by itself.
             (_, "index_closed_exception") | (403, "cluster_block_exception") => {
-                DeliveryError::Held(0, format!("{message} (index {})", self.index))
+                DeliveryError::Held {
+                    confirmed: 0,
+                    reason: format!("{message} (index {})", self.index),
+                }
             }
             (_, "cluster_block_exception") => {
                 DeliveryError::Target(format!("{message} (index {})", self.index))
@@ -199,7 +202,7 @@ mod tests {
                 Err(DeliveryError::Record(_)) => "record",
                 Err(DeliveryError::Configuration(_)) => "configuration",
                 Err(DeliveryError::Superseded) => "conflict",
-                Err(DeliveryError::Held(..)) => "held",
+                Err(DeliveryError::Held { .. }) => "held",
                 Err(_) => "target",
             };
             assert_eq!(class, expected, "{action} {status} {kind}");

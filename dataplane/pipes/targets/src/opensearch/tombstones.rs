@@ -8,12 +8,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use anabranch_pipes_records::DeliveryError;
 use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use crate::connection::{HttpEndpoint, HttpResponse};
-use crate::targets::DeliveryError;
 
 /// The default of OpenSearch, and the least that the pipe accepts.
 pub(super) const LIFETIME_MIN: Duration = Duration::from_mins(1);
@@ -26,8 +26,14 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug)]
 pub(super) struct Tombstones {
     settings: HttpEndpoint,
-    /// With the time at which it was asked for.
-    lifetime: Mutex<Option<(Duration, Instant)>>,
+    last_read: Mutex<Option<Reading>>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Reading {
+    lifetime: Duration,
+    /// When the request for the setting was sent.
+    asked: Instant,
 }
 
 impl Tombstones {
@@ -36,26 +42,27 @@ impl Tombstones {
         let path = format!("_settings/{SETTING}?include_defaults=true&flat_settings=true");
         Self {
             settings: bulk.sibling(&path),
-            lifetime: Mutex::default(),
+            last_read: Mutex::default(),
         }
     }
 
-    /// Fails if it is too short.
+    /// How long the index keeps a tombstone. Fails if that time is too short.
     pub(super) async fn lifetime(&self) -> Result<Duration, DeliveryError> {
-        let mut known = self.lifetime.lock().await;
+        let mut last_read = self.last_read.lock().await;
         let asked = Instant::now();
-        if let Some((lifetime, _)) = known.filter(|(_, at)| at.elapsed() < READ_INTERVAL) {
-            return Ok(lifetime);
+        if let Some(recent) = last_read.filter(|reading| reading.asked.elapsed() < READ_INTERVAL) {
+            return Ok(recent.lifetime);
         }
+
         let response = self.settings.get(READ_TIMEOUT).await?;
         let lifetime = lifetime(&response)?;
         // The next request creates a missing index, maybe from a template.
-        *known = (response.status != 404).then_some((lifetime, asked));
+        *last_read = (response.status != 404).then_some(Reading { lifetime, asked });
         Ok(lifetime)
     }
 }
 
-/// A service without the setting, such as a serverless collection, counts as one with the default.
+/// The shortest lifetime in a response. A service without the setting, such as a serverless collection, counts as one with the default.
 fn lifetime(response: &HttpResponse) -> Result<Duration, DeliveryError> {
     match response.status.as_u16() {
         403 => {
@@ -72,7 +79,7 @@ fn lifetime(response: &HttpResponse) -> Result<Duration, DeliveryError> {
     let settings = indexes.iter().filter_map(|(index, all)| {
         let text = ["settings", "defaults"]
             .into_iter()
-            .find_map(|it| all[it][SETTING].as_str())?;
+            .find_map(|section| all[section][SETTING].as_str())?;
         Some((parse(text).unwrap_or_default(), index, text))
     });
     match settings.min() {
@@ -84,9 +91,9 @@ fn lifetime(response: &HttpResponse) -> Result<Duration, DeliveryError> {
     }
 }
 
-/// A time value of OpenSearch. `None` for `-1` and `0`.
+/// Parses a time value of OpenSearch. `None` for `-1` and `0`.
 fn parse(text: &str) -> Option<Duration> {
-    let (digits, unit) = text.split_at(text.find(|it: char| !it.is_ascii_digit())?);
+    let (digits, unit) = text.split_at(text.find(|letter: char| !letter.is_ascii_digit())?);
     let unit = match unit.trim().to_ascii_lowercase().as_str() {
         "nanos" => Duration::from_nanos(1),
         "micros" => Duration::from_micros(1),

@@ -5,13 +5,11 @@ use std::collections::HashSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use anabranch_crds::pipe::Mapping;
+use anabranch_pipes_records::mapping::{Column, DataType, Mapper, Value};
+use anabranch_pipes_records::{DeliveryError, RecordError, UserRecord};
 
-use crate::batch::UserRecord;
 use crate::connection::quote;
-use crate::decode::RecordError;
-use crate::mapping::{Column, DataType, Mapper, Value};
-use crate::targets::DeliveryError;
-use crate::targets::upsert::Upsert;
+use crate::upsert::Upsert;
 
 static VERSIONS: AtomicU64 = AtomicU64::new(0);
 
@@ -28,9 +26,9 @@ pub(super) struct TableColumn {
 
 #[derive(Debug)]
 pub(super) struct Table {
-    /// Quoted.
+    /// The quoted name.
     name: String,
-    /// Unique in the process.
+    /// Changes with the columns. No other table in the process has the same version.
     pub version: u64,
     pub columns: Vec<TableColumn>,
     mapper: Mapper,
@@ -105,6 +103,7 @@ impl Table {
             key: Vec::new(),
             unmapped: Vec::new(),
         };
+
         if let Some(key) = &self.key {
             let values = key.mapper.any_row(record)?;
             values.write_json(key.mapper.columns(), &mut row.key);
@@ -112,12 +111,13 @@ impl Table {
             if upsert.is_some_and(|upsert| upsert.is_deletion(record)) {
                 row.change = Change::Delete;
                 row.has_value = (0..self.columns.len())
-                    .map(|it| key.columns.contains(&it))
+                    .map(|index| key.columns.contains(&index))
                     .collect();
                 row.json = std::mem::take(&mut row.key);
                 return Ok(row);
             }
         }
+
         let mapped = self.mapper.row(record)?;
         for (column, value) in self.columns.iter().zip(&mapped.values) {
             if matches!(value, Value::Text(text) if text.contains('\0')) {
@@ -125,16 +125,17 @@ impl Table {
                 return Err(RecordError::Nul { column });
             }
         }
+
         row.has_value = mapped
             .values
             .iter()
-            .map(|it| !matches!(it, Value::Missing))
+            .map(|value| !matches!(value, Value::Missing))
             .collect();
         mapped.write_json(self.mapper.columns(), &mut row.json);
         row.unmapped = mapped
             .unmapped
             .iter()
-            .map(|it| Cow::Owned(it.to_string()))
+            .map(|name| Cow::Owned(name.to_string()))
             .collect();
         Ok(row)
     }
@@ -165,12 +166,16 @@ impl Table {
             Some(Change::Delete) => "delete its key from",
             _ => "insert it into",
         };
-        let mut names: Vec<&str> = self.used(rows).map(|(_, it)| it.name.as_str()).collect();
+        let mut names: Vec<&str> = self
+            .used(rows)
+            .map(|(_, column)| column.name.as_str())
+            .collect();
         names.sort_unstable();
         format!("{verb} {} ({})", self.name, names.join(", "))
     }
 
-    /// A missing value is NULL in a statement that names its column. That is wrong for a default, and for an update.
+    /// Whether two rows can share a statement. A missing value is NULL in a statement that names its column, which is wrong for a
+    /// column with a default, and for an update.
     fn is_alike(&self, one: &Row, other: &Row) -> bool {
         let mut columns = self
             .columns
@@ -182,6 +187,7 @@ impl Table {
             })
     }
 
+    /// The columns that at least one of the rows has a value for, with their indexes.
     fn used(&self, rows: &[&Row]) -> impl Iterator<Item = (usize, &TableColumn)> {
         let columns = self.columns.iter().enumerate();
         columns.filter(|(index, _)| rows.iter().any(|row| row.has_value[*index]))
@@ -204,6 +210,7 @@ impl Table {
             }
             names.push(name);
         }
+
         let names = names.join(", ");
         // Unlike `json_populate_recordset`, it gives no NULL to the other columns, which a domain can forbid.
         let source = format!(
@@ -250,7 +257,10 @@ fn json_list(rows: &[&Row]) -> String {
 
 impl Row {
     pub(super) fn memory_bytes(&self) -> usize {
-        let names = self.unmapped.iter().map(|it| size_of_val(it) + it.len());
+        let names = self
+            .unmapped
+            .iter()
+            .map(|name| size_of_val(name) + name.len());
         size_of::<Self>()
             + self.has_value.len()
             + self.json.capacity()
@@ -266,23 +276,26 @@ impl Key {
         mapping: &Mapping,
     ) -> Result<Self, DeliveryError> {
         let find = |name: &str| {
-            let exact = all.iter().position(|it| it.name == name);
+            let exact = all.iter().position(|column| column.name == name);
             exact.or_else(|| {
                 all.iter()
-                    .position(|it| it.name.to_lowercase() == name.to_lowercase())
+                    .position(|column| column.name.to_lowercase() == name.to_lowercase())
             })
         };
-        let columns = names.iter().map(|name| {
-            let message = || {
-                format!(
-                    "upsert.key names the column {name}, which does not exist: correct the name"
-                )
-            };
-            find(name).ok_or_else(|| DeliveryError::Configuration(message()))
-        });
-        let mut columns = columns.collect::<Result<Vec<_>, _>>()?;
+        let mut columns = names
+            .iter()
+            .map(|name| {
+                let message = || {
+                    format!(
+                        "upsert.key names the column {name}, which does not exist: correct the name"
+                    )
+                };
+                find(name).ok_or_else(|| DeliveryError::Configuration(message()))
+            })
+            .collect::<Result<Vec<_>, _>>()?;
         columns.sort_unstable();
         columns.dedup();
+
         let mut mapping = mapping.clone();
         mapping.retain(|name, _| find(name).is_some_and(|index| columns.contains(&index)));
         let required = columns.iter().map(|index| Column {

@@ -1,4 +1,4 @@
-//! What is put into a stream for a record. Pure.
+//! Decides which entries of `PutRecords` a record becomes. Pure.
 //!
 //! The KCL discards an aggregate that has a member outside of its shard, and the shards of the target are not those of the source.
 //! So an aggregate becomes one record for each of its keys, which is right for any shards.
@@ -7,17 +7,16 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 
 use anabranch_domain::HashKey;
+use anabranch_pipes_records::UserRecord;
 use anabranch_wire::shapes::PutRecordsRequestEntry;
 use anabranch_wire::{Aggregate, Blob, Text};
-
-use crate::batch::UserRecord;
 
 /// The limit of `PutRecords`, which does not look into an aggregate.
 const KEY_CHARS_MAX: usize = 256;
 
 #[derive(Debug)]
 pub(super) struct Entry<'a> {
-    /// The place of its record in the batch.
+    /// The offset of its record in the batch.
     pub(super) offset: usize,
     partition_key: Cow<'a, Option<Text>>,
     hash_key: Option<HashKey>,
@@ -40,17 +39,17 @@ impl Entry<'_> {
         PutRecordsRequestEntry {
             data: Blob::clone(&self.data),
             partition_key: Option::clone(&self.partition_key),
-            explicit_hash_key: self.hash_key.map(|it| Text::from(it.to_string())),
+            explicit_hash_key: self.hash_key.map(|key| Text::from(key.to_string())),
         }
     }
 
-    /// What it adds to a call.
+    /// The bytes that the entry adds to a call.
     pub(super) fn bytes(&self) -> usize {
         self.data.len() + self.partition_key().map_or(0, str::len)
     }
 }
 
-/// In the order of the records.
+/// The entries of the records, in their order.
 pub(super) fn entries(records: &[UserRecord]) -> Vec<Entry<'_>> {
     let mut entries = Vec::with_capacity(records.len());
     for (offset, record) in records.iter().enumerate() {
@@ -59,7 +58,7 @@ pub(super) fn entries(records: &[UserRecord]) -> Vec<Entry<'_>> {
                 &aggregate,
                 record.partition_key.as_deref().unwrap_or(&record.shard),
             );
-            entries.extend(groups.into_iter().map(|it| it.into_entry(offset)));
+            entries.extend(groups.into_iter().map(|group| group.into_entry(offset)));
         } else {
             entries.push(Entry {
                 offset,
@@ -72,7 +71,7 @@ pub(super) fn entries(records: &[UserRecord]) -> Vec<Entry<'_>> {
     entries
 }
 
-/// A member without a valid partition key gets `outer_key`.
+/// Groups the members of an aggregate by their keys. A member without a valid partition key gets `outer_key`.
 fn groups<'a>(aggregate: &'a Aggregate, outer_key: &'a str) -> Vec<Group<'a>> {
     let is_valid = |key: &&str| (1..=KEY_CHARS_MAX).contains(&key.chars().count());
     let mut groups = Vec::new();
@@ -81,7 +80,7 @@ fn groups<'a>(aggregate: &'a Aggregate, outer_key: &'a str) -> Vec<Group<'a>> {
         let partition_key = member.partition_key.filter(is_valid).unwrap_or(outer_key);
         let hash_key = member
             .explicit_hash_key
-            .and_then(|it| it.parse::<HashKey>().ok());
+            .and_then(|text| text.parse::<HashKey>().ok());
         let place = *places
             .entry((partition_key, hash_key))
             .or_insert(groups.len());
@@ -99,7 +98,7 @@ fn groups<'a>(aggregate: &'a Aggregate, outer_key: &'a str) -> Vec<Group<'a>> {
 
 impl Group<'_> {
     fn into_entry(self, offset: usize) -> Entry<'static> {
-        let hash_key = self.hash_key.map(|it| it.to_string());
+        let hash_key = self.hash_key.map(|key| key.to_string());
         let data = match <[Blob; 1]>::try_from(self.data) {
             Ok([only]) => only,
             Err(all) => Aggregate::pack(self.partition_key, hash_key.as_deref(), all),

@@ -3,12 +3,11 @@
 //! The engine retries whole records, by default without end. Forgetting a record costs only duplicates.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use anabranch_pipes_records::UserRecord;
 use anabranch_wire::Text;
+use parking_lot::Mutex;
 use ring::digest::{Digest, SHA256};
-
-use crate::batch::UserRecord;
 
 /// A record that is dead-lettered, discarded or skipped stays until this many others have followed.
 const RECORDS_MAX: usize = 1024;
@@ -26,7 +25,7 @@ struct Remainder {
 }
 
 impl Remainders {
-    /// `written` has an element for each entry of `record`.
+    /// Remembers which entries of `record` are in the stream. `written` has an element for each entry.
     pub(super) fn keep(&self, record: &UserRecord, written: Vec<bool>) {
         if !written.contains(&true) {
             return;
@@ -37,24 +36,22 @@ impl Remainders {
             digest: digest(record),
             written,
         };
-        let mut all = self.lock();
+        let mut all = self.0.lock();
         all.truncate(RECORDS_MAX - 1);
         all.push_front(remainder);
     }
 
-    /// Returns and forgets what [`Self::keep`] has got. Empty for any other record.
+    /// Returns and forgets what [`Self::keep`] has remembered of `record`. The result is empty for any other record.
     pub(super) fn take(&self, record: &UserRecord) -> Vec<bool> {
         let id = record.id();
-        let mut all = self.lock();
-        let place = (all.iter()).position(|it| it.id == id && it.shard == record.shard);
+        let mut all = self.0.lock();
+        let place = all
+            .iter()
+            .position(|kept| kept.id == id && kept.shard == record.shard);
         let found = place.and_then(|place| all.remove(place));
         drop(all);
-        let found = found.filter(|it| it.digest.as_ref() == digest(record).as_ref());
-        found.map(|it| it.written).unwrap_or_default()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, VecDeque<Remainder>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        let found = found.filter(|kept| kept.digest.as_ref() == digest(record).as_ref());
+        found.map(|kept| kept.written).unwrap_or_default()
     }
 }
 

@@ -14,7 +14,7 @@ use tracing::{info, warn};
 
 /// How long a call waits for a runtime that is starting.
 const RUNTIME_WAIT: Duration = Duration::from_secs(5);
-/// The events that wait in a pod, whose sidecar has 128 MiB.
+/// The most events that wait in a pod, whose sidecar has 128 MiB.
 const WAITING_MAX: usize = 6;
 /// How many calls that have timed out or were lost can still get a response.
 const ABANDONED_MAX: usize = 64;
@@ -26,9 +26,9 @@ const PROBE_AFTER_DRAIN: Duration = Duration::from_secs(3);
 /// How many processes of the function ask for events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Runtimes {
-    /// As in a pod. If it asks during a call, it has been restarted.
+    /// One process, as in a pod. If it asks for an event during a call, it has been restarted.
     One,
-    /// As many as the user starts.
+    /// As many processes as the user starts.
     Many,
 }
 
@@ -52,9 +52,9 @@ pub(super) enum Outcome {
     Response(Bytes),
     /// A JSON document with `errorType` and `errorMessage`.
     Error(Bytes),
-    /// Not called: the function works on other calls.
+    /// The function was not called, because it works on other calls.
     Busy,
-    /// Not called, for this reason.
+    /// The function was not called, for this reason.
     Unavailable(String),
 }
 
@@ -88,9 +88,25 @@ struct Running {
 
 impl Running {
     fn is_disconnected(&self) -> bool {
-        let connection = self.connection.as_ref();
-        connection.is_some_and(|it| it.strong_count() == 0)
+        self.connection
+            .as_ref()
+            .is_some_and(|connection| connection.strong_count() == 0)
     }
+}
+
+/// When a waiting call is returned to its caller, and why.
+struct WaitEnd {
+    at: Instant,
+    /// Whether the call waits for other calls. Otherwise it waits for a runtime.
+    is_busy: bool,
+}
+
+/// Whether the extensions let the next call start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum NextCall {
+    Free,
+    /// An extension still works on its last event.
+    Held,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -109,7 +125,7 @@ enum Phase {
 #[derive(Debug)]
 pub(super) struct Calls {
     runtimes: Runtimes,
-    /// Of the calls that start from now on.
+    /// The timeout of the calls that start from now on.
     pub(super) timeout: Duration,
     phase: Phase,
     waiting: VecDeque<Waiting>,
@@ -146,7 +162,7 @@ impl Calls {
 
     pub(super) fn submit(&mut self, call: Call, now: Instant) -> oneshot::Receiver<Outcome> {
         let (caller, outcome) = oneshot::channel();
-        self.waiting.retain(|it| !it.caller.is_closed());
+        self.waiting.retain(|waiting| !waiting.caller.is_closed());
         let is_pod = self.runtimes == Runtimes::One;
         let is_absent = match self.phase {
             Phase::Starting | Phase::Serving => false,
@@ -180,7 +196,7 @@ impl Calls {
         // Without this evidence, a process that has ended is noticed by the timeout.
         let is_pod = self.runtimes == Runtimes::One;
         let can_tell = !self.has_reconnected;
-        let is_lost = |it: &Running| is_pod || (is_new && can_tell && it.is_disconnected());
+        let is_lost = |call: &Running| is_pod || (is_new && can_tell && call.is_disconnected());
         if self.abandon(is_lost, Outcome::exited, now) {
             info!("the function ended during a call");
         }
@@ -192,12 +208,12 @@ impl Calls {
         if is_taken {
             return None;
         }
-        self.waiting.retain(|it| !it.caller.is_closed());
+        self.waiting.retain(|waiting| !waiting.caller.is_closed());
         let Waiting { call, caller, .. } = self.waiting.pop_front()?;
         self.running.push(Running {
             id: call.id.clone(),
             deadline: now + self.timeout,
-            connection: connection.map(|it| Arc::downgrade(&it.has_asked)),
+            connection: connection.map(|connection| Arc::downgrade(&connection.has_asked)),
             caller,
         });
         Some(call)
@@ -205,9 +221,9 @@ impl Calls {
 
     /// Ends a call with its runtime's response. Returns false if the ID is unknown.
     pub(super) fn finish(&mut self, id: &str, outcome: Outcome, now: Instant) -> bool {
-        let Some(index) = self.running.iter().position(|it| it.id == id) else {
+        let Some(index) = self.running.iter().position(|call| call.id == id) else {
             // Some clients end if the response to a call that has timed out is refused.
-            return self.abandoned.iter().any(|it| it == id);
+            return self.abandoned.iter().any(|abandoned| abandoned == id);
         };
         let call = self.running.swap_remove(index);
         self.has_reconnected |= call.is_disconnected();
@@ -224,7 +240,7 @@ impl Calls {
             let message = format!("Task timed out after {seconds:.2} seconds");
             Outcome::error("Sandbox.Timedout", &message)
         };
-        let has_timed_out = self.abandon(|it| it.deadline <= now, timed_out, now);
+        let has_timed_out = self.abandon(|call| call.deadline <= now, timed_out, now);
         if has_timed_out {
             warn!("call timed out: restart the function if it hangs");
             if self.phase == Phase::Serving {
@@ -234,15 +250,15 @@ impl Calls {
         has_timed_out
     }
 
-    /// Returns the calls that have waited long enough to their callers. `is_held`: extensions delay the next call.
-    pub(super) fn end_waits(&mut self, is_held: bool, now: Instant) {
-        if is_held {
+    /// Returns the calls that have waited long enough to their callers.
+    pub(super) fn end_waits(&mut self, next_call: NextCall, now: Instant) {
+        if next_call == NextCall::Held {
             self.idle_since = now;
         }
         let mut index = 0;
         while index < self.waiting.len() {
-            match self.end_of_wait(index, is_held) {
-                Some((end, is_busy)) if end <= now => {
+            match self.end_of_wait(index, next_call) {
+                Some(WaitEnd { at, is_busy }) if at <= now => {
                     let outcome = if is_busy {
                         Outcome::Busy
                     } else {
@@ -258,21 +274,27 @@ impl Calls {
     }
 
     /// When [`Self::time_out`] or [`Self::end_waits`] has something to do.
-    pub(super) fn next_deadline(&self, is_held: bool) -> Option<Instant> {
-        let waits = (0..self.waiting.len()).filter_map(|it| self.end_of_wait(it, is_held));
-        let calls = self.running.iter().map(|it| it.deadline);
-        waits.map(|(end, _)| end).chain(calls).min()
+    pub(super) fn next_deadline(&self, next_call: NextCall) -> Option<Instant> {
+        let waits = (0..self.waiting.len()).filter_map(|index| self.end_of_wait(index, next_call));
+        let calls = self.running.iter().map(|call| call.deadline);
+        waits.map(|end| end.at).chain(calls).min()
     }
 
-    /// Until when a call waits, and whether it waits for other calls. `None`: until those have ended.
-    fn end_of_wait(&self, index: usize, is_held: bool) -> Option<(Instant, bool)> {
+    /// Until when a call waits. `None` if it waits until the running calls have ended.
+    fn end_of_wait(&self, index: usize, next_call: NextCall) -> Option<WaitEnd> {
         let Waiting { call, since, .. } = &self.waiting[index];
-        let is_working = is_held || !self.running.is_empty();
+        let is_working = next_call == NextCall::Held || !self.running.is_empty();
         let wait_max = call.wait_max.filter(|_| self.runtimes == Runtimes::One);
         match wait_max {
-            Some(wait_max) if is_working || index > 0 => Some((*since + wait_max, true)),
+            Some(wait_max) if is_working || index > 0 => Some(WaitEnd {
+                at: *since + wait_max,
+                is_busy: true,
+            }),
             _ if is_working => None,
-            _ => Some((self.idle_since.max(*since) + RUNTIME_WAIT, false)),
+            _ => Some(WaitEnd {
+                at: self.idle_since.max(*since) + RUNTIME_WAIT,
+                is_busy: false,
+            }),
         }
     }
 
@@ -325,6 +347,7 @@ impl Calls {
         self.abandon(|_| true, Outcome::exited, now);
     }
 
+    /// Ends the running calls that `is_lost` chooses. Returns whether there was one.
     fn abandon(
         &mut self,
         is_lost: impl Fn(&Running) -> bool,
@@ -332,7 +355,7 @@ impl Calls {
         now: Instant,
     ) -> bool {
         let before = self.running.len();
-        for call in self.running.extract_if(.., |it| is_lost(it)) {
+        for call in self.running.extract_if(.., |call| is_lost(call)) {
             if self.abandoned.len() == ABANDONED_MAX {
                 self.abandoned.pop_front();
             }

@@ -37,9 +37,12 @@ impl Case {
     /// Goes to the next deadline. Returns the time until then.
     fn wait(&mut self) -> Duration {
         let before = self.now;
-        self.now = self.calls.next_deadline(false).expect("a deadline");
+        self.now = self
+            .calls
+            .next_deadline(NextCall::Free)
+            .expect("a deadline");
         self.calls.time_out(self.now);
-        self.calls.end_waits(false, self.now);
+        self.calls.end_waits(NextCall::Free, self.now);
         self.now - before
     }
 }
@@ -123,7 +126,7 @@ fn two_processes_work_at_the_same_time() {
     let mut case = Case::new(Runtimes::Many);
     let runtimes = [Connection::default(), Connection::default()];
     let callers = ["a", "b"].map(|id| case.submit(id, Some(Duration::ZERO)));
-    case.calls.end_waits(false, case.now);
+    case.calls.end_waits(NextCall::Free, case.now);
     let taken = runtimes.each_ref().map(|it| case.ask(it).expect("a call"));
     for (id, mut caller) in taken.iter().zip(callers) {
         assert!(case.respond(id));
@@ -160,7 +163,7 @@ fn a_busy_pod_returns_calls_after_their_wait_and_when_too_many_wait() {
     let mut case = Case::new(Runtimes::One);
     let runtime = Connection::default();
     let _running = case.submit("a", Some(Duration::ZERO));
-    case.calls.end_waits(false, case.now);
+    case.calls.end_waits(NextCall::Free, case.now);
     assert!(case.ask(&runtime).is_some(), "a free pod takes any call");
     let wait_max = Duration::from_millis(250);
     let mut caller = case.submit("b", Some(wait_max));

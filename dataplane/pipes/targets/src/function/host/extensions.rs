@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tracing::warn;
 
-/// As in AWS Lambda.
+/// The most extensions of one function, as in AWS Lambda.
 const EXTENSIONS_MAX: usize = 10;
 /// How long an extension may take from its registration to its first request for an event, as in AWS Lambda.
 const START_TIME: Duration = Duration::from_secs(10);
@@ -25,11 +25,20 @@ pub(super) enum EventType {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Activity {
-    /// It starts or works on an event, at most until then.
+    /// The extension starts or works on an event, at most until this time.
     Working(Instant),
+    /// The extension waits for an event.
     Asking,
-    /// It has disconnected, was too slow, or was started again. Nothing waits for it until it asks.
+    /// The extension has disconnected, was too slow, or was started again. Nothing waits for it until it asks.
     Absent,
+}
+
+/// An event that an extension has not taken yet.
+#[derive(Debug)]
+struct PendingEvent {
+    event: Value,
+    /// Until when the extension may work on the event.
+    deadline: Instant,
 }
 
 #[derive(Debug)]
@@ -37,7 +46,7 @@ struct Extension {
     id: String,
     name: String,
     types: Vec<EventType>,
-    events: VecDeque<(Value, Instant)>,
+    events: VecDeque<PendingEvent>,
     activity: Activity,
 }
 
@@ -51,7 +60,7 @@ pub(super) struct Extensions {
 pub(super) struct UnknownExtension;
 
 impl Extensions {
-    /// Returns false if there are too many.
+    /// Adds an extension. Returns false if there are too many.
     pub(super) fn register(
         &mut self,
         id: &str,
@@ -59,14 +68,21 @@ impl Extensions {
         types: Vec<EventType>,
         now: Instant,
     ) -> bool {
-        for earlier in self.all.iter_mut().filter(|it| it.name == name) {
+        for earlier in self
+            .all
+            .iter_mut()
+            .filter(|extension| extension.name == name)
+        {
             if earlier.activity != Activity::Asking {
                 earlier.activity = Activity::Absent;
             }
         }
         if self.all.len() == EXTENSIONS_MAX {
-            let mut all = self.all.iter();
-            let Some(absent) = all.position(|it| it.activity == Activity::Absent) else {
+            let Some(absent) = self
+                .all
+                .iter()
+                .position(|extension| extension.activity == Activity::Absent)
+            else {
                 return false;
             };
             self.all.remove(absent);
@@ -85,28 +101,33 @@ impl Extensions {
         true
     }
 
-    /// Returns the name of the extension.
+    /// Removes an extension, and returns its name.
     pub(super) fn remove(&mut self, id: &str) -> Result<String, UnknownExtension> {
-        let index = self.all.iter().position(|it| it.id == id);
+        let index = self.all.iter().position(|extension| extension.id == id);
         Ok(self.all.remove(index.ok_or(UnknownExtension)?).name)
     }
 
     /// The extension has finished its last event. Returns its next one.
     pub(super) fn next(&mut self, id: &str) -> Result<Option<Value>, UnknownExtension> {
-        let extension = self.all.iter_mut().find(|it| it.id == id);
-        let extension = extension.ok_or(UnknownExtension)?;
+        let extension = self
+            .all
+            .iter_mut()
+            .find(|extension| extension.id == id)
+            .ok_or(UnknownExtension)?;
         let next = extension.events.pop_front();
         extension.activity = match &next {
-            Some((_, deadline)) => Activity::Working(*deadline),
+            Some(pending) => Activity::Working(pending.deadline),
             None => Activity::Asking,
         };
-        Ok(next.map(|(event, _)| event))
+        Ok(next.map(|pending| pending.event))
     }
 
     /// A request for an event has ended. Without an event, the extension has gone.
     pub(super) fn stop_asking(&mut self, id: &str) {
         let mut all = self.all.iter_mut();
-        if let Some(extension) = all.find(|it| it.id == id && it.activity == Activity::Asking) {
+        if let Some(extension) =
+            all.find(|extension| extension.id == id && extension.activity == Activity::Asking)
+        {
             extension.activity = Activity::Absent;
         }
     }
@@ -114,11 +135,18 @@ impl Extensions {
     /// Gives an event to the extensions that have registered for it. Returns whether one of them is there.
     pub(super) fn announce(&mut self, kind: EventType, event: &Value, deadline: Instant) -> bool {
         let mut is_heard = false;
-        for extension in self.all.iter_mut().filter(|it| it.types.contains(&kind)) {
+        for extension in self
+            .all
+            .iter_mut()
+            .filter(|extension| extension.types.contains(&kind))
+        {
             if extension.events.len() == EVENTS_MAX {
                 extension.events.pop_front();
             }
-            extension.events.push_back((event.clone(), deadline));
+            extension.events.push_back(PendingEvent {
+                event: event.clone(),
+                deadline,
+            });
             if extension.activity != Activity::Absent {
                 extension.activity = Activity::Working(deadline);
                 is_heard = true;
@@ -129,17 +157,19 @@ impl Extensions {
 
     /// Until when the next call may have to wait for an extension. `None` if all are ready.
     pub(super) fn held_until(&self) -> Option<Instant> {
-        let deadlines = self.all.iter().filter_map(|it| match it.activity {
-            Activity::Working(deadline) => Some(deadline),
-            Activity::Asking | Activity::Absent => None,
-        });
+        let deadlines = self
+            .all
+            .iter()
+            .filter_map(|extension| match extension.activity {
+                Activity::Working(deadline) => Some(deadline),
+                Activity::Asking | Activity::Absent => None,
+            });
         deadlines.min()
     }
 
     /// Stops waiting for extensions whose time is over. Returns whether there was one.
     pub(super) fn time_out(&mut self, now: Instant) -> bool {
-        let is_late =
-            |it: &&mut Extension| matches!(it.activity, Activity::Working(end) if end <= now);
+        let is_late = |extension: &&mut Extension| matches!(extension.activity, Activity::Working(end) if end <= now);
         let mut has_timed_out = false;
         for extension in self.all.iter_mut().filter(is_late) {
             let name = &extension.name;

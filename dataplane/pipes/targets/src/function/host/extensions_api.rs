@@ -47,7 +47,7 @@ struct Registration {
 }
 
 fn header<'a>(headers: &'a HeaderMap, name: &str) -> &'a str {
-    let value = headers.get(name).and_then(|it| it.to_str().ok());
+    let value = headers.get(name).and_then(|value| value.to_str().ok());
     value.unwrap_or_default()
 }
 
@@ -102,22 +102,28 @@ async fn register(
 }
 
 /// Notices an extension that disconnects while it waits.
-struct Asking<'a>(&'a FunctionHost, &'a str);
+struct Asking<'a> {
+    host: &'a FunctionHost,
+    id: &'a str,
+}
 
 impl Drop for Asking<'_> {
     fn drop(&mut self) {
-        let Self(host, id) = self;
+        let Self { host, id } = self;
         host.update(|state, _| state.extensions.stop_asking(id));
     }
 }
 
 async fn next(State(host): State<Arc<FunctionHost>>, headers: HeaderMap) -> Response<Body> {
     let id = header(&headers, IDENTIFIER);
-    let _asking = Asking(&host, id);
+    let _asking = Asking { host: &host, id };
     // The first request can free a call, so it is a change also without an event.
     let event = match host.update(|state, _| state.extensions.next(id).transpose()) {
         Some(event) => event,
-        None => (host.update_when(|state, _| state.extensions.next(id).transpose())).await,
+        None => {
+            host.update_when(|state, _| state.extensions.next(id).transpose())
+                .await
+        }
     };
     let Ok(event) = event else {
         return unknown();
@@ -153,7 +159,7 @@ pub(super) async fn shut_down(host: &FunctionHost, reason: &str) {
         extensions.announce(EventType::Shutdown, &event, now + SHUTDOWN_TIME)
     });
     if is_heard {
-        // They do not say when they have finished: they exit.
+        // Extensions do not say when they have finished: they exit.
         sleep(SHUTDOWN_TIME).await;
     }
 }

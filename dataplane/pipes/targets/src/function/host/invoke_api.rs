@@ -44,8 +44,10 @@ async fn invoke(
         Ok(event) => event,
         Err(error) => return not_called(StatusCode::PAYLOAD_TOO_LARGE, &error.to_string()),
     };
-    let wait_max = headers.get(QUEUE_WAIT).and_then(|it| it.to_str().ok());
-    let wait_max = wait_max.and_then(|millis| millis.parse::<u32>().ok());
+    let wait_max = headers
+        .get(QUEUE_WAIT)
+        .and_then(|value| value.to_str().ok())
+        .and_then(|millis| millis.parse::<u32>().ok());
     let call = Call {
         id: random_uuid(),
         function_arn: function_arn(name, &host.settings),
@@ -74,7 +76,7 @@ async fn invoke(
 
 /// A caller names the function by its name or by its ARN.
 fn function_arn(named: String, settings: &FunctionSettings) -> String {
-    if named.starts_with("arn:") && named.bytes().all(|it| it.is_ascii_graphic()) {
+    if named.starts_with("arn:") && named.bytes().all(|byte| byte.is_ascii_graphic()) {
         return named;
     }
     let region = &settings.region;
@@ -115,14 +117,14 @@ async fn health(State(host): State<Arc<FunctionHost>>) -> StatusCode {
 
 /// Fails until the function has started for the first time.
 async fn readiness(State(host): State<Arc<FunctionHost>>) -> StatusCode {
-    probe_status(host.lock().calls.has_started())
+    probe_status(host.state.lock().calls.has_started())
 }
 
 /// Takes no more calls, and responds when the running one has ended. Kubernetes calls it before it stops the function.
 async fn drain(State(host): State<Arc<FunctionHost>>) -> StatusCode {
     let is_restart = host.update(|state, now| state.calls.drain(now));
-    let idle = host.update_when(|state, _| state.calls.is_idle().then_some(()));
-    idle.await;
+    host.update_when(|state, _| state.calls.is_idle().then_some(()))
+        .await;
     shut_down(&host, if is_restart { "timeout" } else { "spindown" }).await;
     StatusCode::OK
 }

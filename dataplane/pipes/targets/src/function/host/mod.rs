@@ -7,7 +7,7 @@ mod invoke_api;
 mod runtime_api;
 
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
 use axum::Router;
@@ -16,6 +16,7 @@ use axum::extract::connect_info::Connected;
 use axum::http::{Response, StatusCode};
 use axum::serve::IncomingStream;
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use serde_json::json;
 use tokio::net::TcpListener;
 use tokio::sync::Notify;
@@ -23,9 +24,9 @@ use tokio::time::timeout_at;
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument as _, info_span};
 
+use self::calls::{Calls, Connection, NextCall};
+use self::extensions::Extensions;
 pub use calls::Runtimes;
-use calls::{Calls, Connection};
-use extensions::Extensions;
 pub(crate) use invoke_api::{FUNCTION_ERROR, INSTANCE, QUEUE_WAIT};
 
 #[derive(Clone, Debug)]
@@ -121,17 +122,18 @@ impl FunctionHost {
         self.update(|state, now| state.calls.stop(now));
     }
 
-    /// Deadlines belong to the host, so they also hold when a caller has gone.
+    /// Ends the calls and the waits whose time is over. Deadlines belong to the host, so they also hold when a caller has gone.
     async fn keep_deadlines(&self) {
         loop {
             let changed = self.changed.notified();
             let (has_changed, next) = {
-                let mut state = self.lock();
+                let mut state = self.state.lock();
                 let now = Instant::now();
                 let has_changed = state.calls.time_out(now) | state.extensions.time_out(now);
                 let held = state.extensions.held_until();
-                state.calls.end_waits(held.is_some(), now);
-                let next = state.calls.next_deadline(held.is_some());
+                let next_call = held.map_or(NextCall::Free, |_| NextCall::Held);
+                state.calls.end_waits(next_call, now);
+                let next = state.calls.next_deadline(next_call);
                 (has_changed, next.into_iter().chain(held).min())
             };
             if has_changed {
@@ -144,8 +146,9 @@ impl FunctionHost {
         }
     }
 
+    /// Changes the state, and wakes all tasks that wait for a change.
     fn update<T>(&self, change: impl FnOnce(&mut HostState, Instant) -> T) -> T {
-        let result = change(&mut self.lock(), Instant::now());
+        let result = change(&mut self.state.lock(), Instant::now());
         self.changed.notify_waiters();
         result
     }
@@ -157,17 +160,13 @@ impl FunctionHost {
     ) -> T {
         loop {
             let changed = self.changed.notified();
-            let result = change(&mut self.lock(), Instant::now());
+            let result = change(&mut self.state.lock(), Instant::now());
             if let Some(result) = result {
                 self.changed.notify_waiters();
                 return result;
             }
             changed.await;
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HostState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -18,7 +18,7 @@ use super::extensions::EventType;
 use super::{FunctionHost, accepted, error_response, time_after};
 use crate::function::error_text;
 
-/// As in AWS Lambda.
+/// The largest response of a function, as in AWS Lambda.
 const RESPONSE_BYTES_MAX: usize = 6 << 20;
 
 pub(super) fn routes() -> Router<Arc<FunctionHost>> {
@@ -73,9 +73,9 @@ async fn next(
 
 /// Whether the client closes its connection after the response, as the shell script of a custom runtime does.
 fn is_single_request(headers: &HeaderMap) -> bool {
-    let text = |name: &str| headers.get(name).and_then(|it| it.to_str().ok());
+    let text = |name: &str| headers.get(name).and_then(|value| value.to_str().ok());
     let is_command = |agent: &str| agent.starts_with("curl/") || agent.starts_with("Wget");
-    text("connection").is_some_and(|it| it.eq_ignore_ascii_case("close"))
+    text("connection").is_some_and(|value| value.eq_ignore_ascii_case("close"))
         || text("user-agent").is_some_and(is_command)
 }
 

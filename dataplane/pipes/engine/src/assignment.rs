@@ -4,14 +4,15 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use anabranch_client::Position;
 use anabranch_wire::pipe_state::PipeLease;
 use serde_json::Value;
 
-/// How often a worker shows that it runs, and looks at the others.
-pub(crate) const BEAT_INTERVAL: Duration = Duration::from_secs(3);
-/// A worker is lost if its time does not change for this long.
+/// How often a worker stores a heartbeat, and reads those of the others.
+pub(crate) const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
+/// A worker is lost if its heartbeat does not change for this long.
 pub(crate) const LOST_AFTER: Duration = Duration::from_secs(10);
-/// Before that, it has missed a report, and its last one no longer counts.
+/// After this time, a worker has missed a heartbeat, and its last report no longer counts.
 const LATE_AFTER: Duration = Duration::from_secs(5);
 /// The entry of a lost worker is removed after this time.
 const FORGOTTEN_AFTER: Duration = Duration::from_secs(30);
@@ -31,71 +32,77 @@ pub(crate) struct Liveness {
     crashes: BTreeMap<String, Vec<Duration>>,
 }
 
+/// What this worker has seen of one worker.
 #[derive(Debug)]
 struct Seen {
-    beat: Value,
-    /// For how long `beat` has not changed.
+    heartbeat: Value,
+    /// For how long `heartbeat` has not changed.
     silence: Duration,
-    /// Since the worker has appeared, or has come back.
+    /// The time since the worker has appeared, or has come back.
     age: Duration,
-    is_suspect: bool,
+    /// Whether it appeared after two early crashes in its group. See [`PROBATION`].
+    needs_probation: bool,
 }
 
 /// The workers that run.
 #[derive(Debug, Default)]
 pub(crate) struct Workers {
-    /// Those with the same pipes as this one, which is among them. Without those on [`PROBATION`].
+    /// The workers with the same pipes as this one, which is among them. Workers on [`PROBATION`] are left out.
     pub group: BTreeSet<String>,
     pub all: BTreeSet<String>,
-    /// Those of other groups.
+    /// The workers of other groups.
     pub foreign: BTreeSet<String>,
-    /// Those of `all` that have missed a report.
+    /// The workers of `all` that have missed a heartbeat.
     pub late: BTreeSet<String>,
-    /// Whether one in the group reports no feature level, as release 743f1a3.
-    pub has_old: bool,
+    /// Whether a worker of the group reports no feature level, as those of release 0.2 do.
+    pub has_old_release: bool,
 }
 
 impl Liveness {
-    /// Takes the entries of the workers, `elapsed` after the last time.
-    pub(crate) fn observe(&mut self, beats: &BTreeMap<String, Value>, elapsed: Duration) {
-        // While the server was unavailable, the others could not show anything either.
-        let elapsed = elapsed.min(BEAT_INTERVAL * 2);
+    /// Takes the heartbeats of all workers, `elapsed` after the last call.
+    pub(crate) fn observe(&mut self, heartbeats: &BTreeMap<String, Value>, elapsed: Duration) {
+        // While the server was unavailable, the other workers could not store heartbeats either.
+        let elapsed = elapsed.min(HEARTBEAT_INTERVAL * 2);
         self.crashes.retain(|_, times| {
             for time in times.iter_mut() {
                 *time += elapsed;
             }
-            times.retain(|it| *it < CRASH_MEMORY);
+            times.retain(|age| *age < CRASH_MEMORY);
             !times.is_empty()
         });
+
         let mut earlier = std::mem::take(&mut self.seen);
-        for (key, beat) in beats {
+        for (key, heartbeat) in heartbeats {
             let group = key.split('/').next().unwrap_or_default();
             let before = earlier.remove(key);
-            let Some(mut seen) = before.filter(|it| it.beat == *beat || it.silence < LOST_AFTER)
+            let Some(mut seen) =
+                before.filter(|seen| seen.heartbeat == *heartbeat || seen.silence < LOST_AFTER)
             else {
                 let seen = Seen {
-                    beat: beat.clone(),
+                    heartbeat: heartbeat.clone(),
                     silence: Duration::ZERO,
                     age: Duration::ZERO,
-                    is_suspect: self.crashes.get(group).is_some_and(|it| it.len() > 1),
+                    needs_probation: self
+                        .crashes
+                        .get(group)
+                        .is_some_and(|crashes| crashes.len() > 1),
                 };
                 self.seen.insert(key.clone(), seen);
                 continue;
             };
+
             let was_live = seen.silence < LOST_AFTER;
             seen.age += elapsed;
-            seen.silence = if seen.beat == *beat {
+            seen.silence = if seen.heartbeat == *heartbeat {
                 seen.silence + elapsed
             } else {
                 Duration::ZERO
             };
-            seen.beat.clone_from(beat);
-            // One that never reported again was dead before this worker started.
-            if was_live
-                && seen.silence >= LOST_AFTER
-                && seen.silence < seen.age
-                && seen.age < PROBATION
-            {
+            seen.heartbeat.clone_from(heartbeat);
+            // A worker that never had a second heartbeat was dead before this worker started.
+            let is_newly_lost = was_live && seen.silence >= LOST_AFTER;
+            let was_seen_alive = seen.silence < seen.age;
+            if is_newly_lost && was_seen_alive && seen.age < PROBATION {
                 let times = self.crashes.entry(group.to_owned()).or_default();
                 times.insert(0, Duration::ZERO);
                 times.truncate(2);
@@ -104,21 +111,27 @@ impl Liveness {
         }
     }
 
-    /// `levels` has the keys of the workers that report a feature level.
+    /// The workers that run, as a worker of `group` sees them. `levels` has the keys of the workers that report a feature level.
     pub(crate) fn workers(&self, group: &str, levels: &BTreeSet<String>) -> Workers {
         let mut workers = Workers::default();
-        for (key, seen) in self.seen.iter().filter(|(_, it)| it.silence < LOST_AFTER) {
+        for (key, seen) in self
+            .seen
+            .iter()
+            .filter(|(_, seen)| seen.silence < LOST_AFTER)
+        {
             let Some((its_group, id)) = key.split_once('/') else {
                 continue;
             };
             workers.all.insert(id.to_owned());
-            (workers.late).extend((seen.silence >= LATE_AFTER).then(|| id.to_owned()));
+            if seen.silence >= LATE_AFTER {
+                workers.late.insert(id.to_owned());
+            }
             if its_group != group {
                 workers.foreign.insert(id.to_owned());
                 continue;
             }
-            workers.has_old |= !levels.contains(key);
-            if !seen.is_suspect || seen.age >= PROBATION {
+            workers.has_old_release |= !levels.contains(key);
+            if !seen.needs_probation || seen.age >= PROBATION {
                 workers.group.insert(id.to_owned());
             }
         }
@@ -130,8 +143,8 @@ impl Liveness {
         let silent = self
             .seen
             .iter()
-            .filter(|(_, it)| it.silence >= FORGOTTEN_AFTER);
-        silent.map(|(key, it)| (key, &it.beat))
+            .filter(|(_, seen)| seen.silence >= FORGOTTEN_AFTER);
+        silent.map(|(key, seen)| (key, &seen.heartbeat))
     }
 }
 
@@ -146,7 +159,8 @@ pub(crate) struct Changes {
     pub release: Vec<String>,
 }
 
-/// `pipes` are those that the group runs. A running worker of another group keeps its pipes.
+/// Decides which leases the worker `me` takes, keeps and releases. `pipes` are those that its group runs. A running worker of another
+/// group keeps its pipes.
 pub(crate) fn assign(
     me: &str,
     pipes: &BTreeSet<&str>,
@@ -165,7 +179,9 @@ pub(crate) fn assign(
             changes.release.push(pipe.clone());
         }
     }
-    let is_free = |pipe: &str| owner(pipe).is_none_or(|it| it != me && !workers.all.contains(it));
+
+    let is_free =
+        |pipe: &str| owner(pipe).is_none_or(|owner| owner != me && !workers.all.contains(owner));
     let free = pipes.iter().filter(|pipe| is_free(pipe) && is_mine(pipe));
     changes.take = free.map(|pipe| (*pipe).to_owned()).collect();
     changes
@@ -175,7 +191,8 @@ pub(crate) fn assign(
 /// are in milliseconds since 1970.
 pub(crate) fn next_lease(
     me: &str,
-    (from, latest): (&str, i64),
+    from: &str,
+    latest: i64,
     before: Option<&PipeLease>,
     now: i64,
 ) -> PipeLease {
@@ -190,15 +207,27 @@ pub(crate) fn next_lease(
             owner,
             epoch: before.map_or(0, |before| before.epoch.wrapping_add(1)),
             // A target may still have the checkpoints of a deleted pipe with the same name.
-            generation: before.map_or(now.unsigned_abs(), |it| it.generation.wrapping_add(1)),
+            generation: before.map_or(now.unsigned_abs(), |before| {
+                before.generation.wrapping_add(1)
+            }),
             from: from.to_owned(),
             // `Latest` must stay the same moment after a restart.
             start: match from {
                 "Latest" => anabranch_client::rfc3339(anabranch_wire::Timestamp(latest)),
                 from => from.to_owned(),
             },
-            unknown: before.map(|it| it.unknown.clone()).unwrap_or_default(),
+            unknown: before
+                .map(|before| before.unknown.clone())
+                .unwrap_or_default(),
         },
+    }
+}
+
+/// Parses `start` of a lease.
+pub(crate) fn parse_start(text: &str) -> Result<Position, String> {
+    match text {
+        "TrimHorizon" => Ok(Position::TrimHorizon),
+        text => text.parse(),
     }
 }
 
@@ -294,13 +323,13 @@ mod tests {
     #[test]
     fn after_two_early_crashes_a_new_worker_has_to_run_for_a_minute() {
         let mut liveness = Liveness::default();
-        let mut beats = BTreeMap::new();
+        let mut heartbeats = BTreeMap::new();
         let mut time = 0;
         let mut run = |worker: &str, looks: u32| {
             for _ in 0..looks {
                 time += 1;
-                beats.extend(["me", worker].map(|it| (format!("g/{it}"), Value::from(time))));
-                liveness.observe(&beats, BEAT_INTERVAL);
+                heartbeats.extend(["me", worker].map(|it| (format!("g/{it}"), Value::from(time))));
+                liveness.observe(&heartbeats, HEARTBEAT_INTERVAL);
             }
             liveness
                 .workers("g", &BTreeSet::new())
@@ -314,14 +343,14 @@ mod tests {
 
     #[test]
     fn a_worker_of_another_group_keeps_its_pipe_until_it_is_lost() {
-        let leases = BTreeMap::from([("p".to_owned(), next_lease("old", ("Latest", 0), None, 0))]);
+        let leases = BTreeMap::from([("p".to_owned(), next_lease("old", "Latest", 0, None, 0))]);
         let mut liveness = Liveness::default();
-        let mut look = |beat: u32, seconds: u64| {
-            let beats = [
+        let mut look = |heartbeat: u32, seconds: u64| {
+            let heartbeats = [
                 ("p/old".to_owned(), 0.into()),
-                ("p,q/new".to_owned(), beat.into()),
+                ("p,q/new".to_owned(), heartbeat.into()),
             ];
-            liveness.observe(&beats.into(), Duration::from_secs(seconds));
+            liveness.observe(&heartbeats.into(), Duration::from_secs(seconds));
             let workers = liveness.workers("p,q", &BTreeSet::new());
             let changes = assign("new", &["p"].into(), &leases, &workers);
             (changes.take.len(), liveness.forgotten().count())
@@ -331,6 +360,9 @@ mod tests {
         assert_eq!(look(1, 600), (0, 0));
         assert_eq!(look(2, 3), (0, 0));
         assert_eq!(look(3, 3), (1, 0));
-        assert_eq!((4..10).map(|beat| look(beat, 3)).last(), Some((1, 1)));
+        assert_eq!(
+            (4..10).map(|heartbeat| look(heartbeat, 3)).last(),
+            Some((1, 1))
+        );
     }
 }

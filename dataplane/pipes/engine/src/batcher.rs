@@ -9,12 +9,12 @@ use std::ops::Range;
 use std::time::Duration;
 
 use anabranch_crds::desired_pipe::BatchLimits;
+use anabranch_pipes_records::UserRecord;
 use anabranch_wire::Text;
 use tokio::time::Instant;
 
-use super::budget::memory;
-use super::queue::{Item, Signal};
-use crate::batch::UserRecord;
+use crate::budget::memory;
+use crate::queue::{Item, Signal};
 
 /// How far the clock of the server may be behind that of the worker, in milliseconds.
 const CLOCK_MARGIN: i64 = 2_000;
@@ -24,36 +24,36 @@ const ASK_INTERVAL: Duration = Duration::from_secs(1);
 const BACKLOG_PAUSE: Duration = Duration::from_secs(2);
 
 /// What the batches of a target depend on.
-pub(super) trait Shape {
+pub(crate) trait Shape {
     fn size(&self, record: &UserRecord) -> usize;
     fn window_of(&self, record: &UserRecord) -> Option<Range<i64>>;
 }
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Limits {
-    pub(super) batch: BatchLimits,
+pub(crate) struct Limits {
+    pub(crate) batch: BatchLimits,
     /// The largest sum of [`Shape::size`].
-    pub(super) size_max: usize,
+    pub(crate) size_max: usize,
     /// Whether the user records of a record stay together, even beyond `batch`.
-    pub(super) keeps_records: bool,
+    pub(crate) keeps_records: bool,
 }
 
 /// The facts of a moment.
 #[derive(Clone, Debug)]
-pub(super) struct Moment {
-    pub(super) now: Instant,
+pub(crate) struct Moment {
+    pub(crate) now: Instant,
     /// Milliseconds since 1970.
-    pub(super) millis: i64,
+    pub(crate) millis: i64,
     /// Whether more items can be taken without waiting.
-    pub(super) has_more: bool,
-    pub(super) memory_max: usize,
-    pub(super) open_window: Option<Range<i64>>,
+    pub(crate) has_more: bool,
+    pub(crate) memory_max: usize,
+    pub(crate) open_window: Option<Range<i64>>,
 }
 
 #[derive(Debug)]
-pub(super) enum Decision {
+pub(crate) enum Decision {
     Send(Vec<UserRecord>),
-    /// The batch of the last worker. It lacks the records that have expired.
+    /// Send again the batch that the last worker was sending. It lacks the records that have expired.
     Resume(Vec<UserRecord>),
     EndWindow,
     /// All records before the signal are finished.
@@ -65,16 +65,18 @@ pub(super) enum Decision {
 }
 
 #[derive(Debug)]
-pub(super) struct Batcher {
+pub(crate) struct Batcher {
     limits: Limits,
-    /// The shards that may have more records for the batch of the last worker. `None` without such a batch.
+    /// The shards that may have more records for the batch that the last worker was sending. `None` without such a batch.
     missing: Option<BTreeSet<Text>>,
     /// Records of the last item that are in no batch yet.
     waiting: VecDeque<UserRecord>,
     batch: OpenBatch,
     /// Signals behind the batch.
     signals: VecDeque<Signal>,
+    /// All records that arrived before this time have been received, in milliseconds since 1970.
     caught_up: i64,
+    /// When the server was last asked whether the shard has more records.
     asked: Option<Instant>,
 }
 
@@ -124,7 +126,7 @@ impl Due {
 }
 
 impl Batcher {
-    pub(super) fn new(limits: Limits, planned: Option<BTreeSet<Text>>) -> Self {
+    pub(crate) fn new(limits: Limits, planned: Option<BTreeSet<Text>>) -> Self {
         Self {
             limits,
             missing: planned,
@@ -136,8 +138,8 @@ impl Batcher {
         }
     }
 
-    /// Only after [`Decision::Wait`].
-    pub(super) fn push(&mut self, item: Item) {
+    /// Adds an item. Call this only after [`Decision::Wait`].
+    pub(crate) fn push(&mut self, item: Item) {
         match item {
             Item::Records(records) => self.waiting.extend(records),
             Item::Signal(Signal::Passed(shard)) => {
@@ -149,12 +151,12 @@ impl Batcher {
         }
     }
 
-    /// The memory of the records that it has.
-    pub(super) fn memory(&self) -> usize {
+    /// The memory of the records in the batcher.
+    pub(crate) fn memory(&self) -> usize {
         self.batch.memory + self.waiting.iter().map(memory).sum::<usize>()
     }
 
-    pub(super) fn decide(&mut self, shape: &impl Shape, moment: &Moment) -> Decision {
+    pub(crate) fn decide(&mut self, shape: &impl Shape, moment: &Moment) -> Decision {
         if let Some(missing) = &self.missing {
             self.batch.records.extend(self.waiting.drain(..));
             if !missing.is_empty() {
@@ -163,6 +165,7 @@ impl Batcher {
             self.missing = None;
             return Decision::Resume(self.take());
         }
+
         while let Some(record) = self.waiting.front() {
             let size = shape.size(record);
             let arrival = record.arrival_millis();
@@ -172,14 +175,10 @@ impl Batcher {
                     return Decision::EndWindow;
                 }
                 self.batch.window = shape.window_of(record);
-            } else if (self.is_full(moment)
-                || self.batch.bytes + record.data.len() > self.limits.batch.bytes_max)
-                && !self.belongs_to_last(record)
-                || self.batch.size.saturating_add(size) > self.limits.size_max
-                || self.batch.window.as_ref().is_some_and(is_outside)
-            {
+            } else if self.must_send_before(record, size, moment) {
                 return Decision::Send(self.take());
             }
+
             let wait = self.limits.batch.window;
             let due = self.batch.due.get_or_insert(Due::new(wait, moment.now));
             due.add(arrival, wait, moment);
@@ -188,11 +187,15 @@ impl Batcher {
             self.batch.memory += memory(record);
             self.batch.records.extend(self.waiting.pop_front());
         }
+
         let Some(due) = self.batch.due.map(Due::time) else {
             return self.decide_without_records(moment);
         };
         // The children of a shard wait for its last records.
-        let is_ending = self.signals.iter().any(|it| matches!(it, Signal::End(_)));
+        let is_ending = self
+            .signals
+            .iter()
+            .any(|signal| matches!(signal, Signal::End(_)));
         let is_due = is_ending || moment.now >= due;
         if self.is_full(moment) || (is_due && !moment.has_more) {
             return Decision::Send(self.take());
@@ -209,6 +212,7 @@ impl Batcher {
         if let Some(signal) = self.signals.pop_front() {
             return Decision::Reached(signal);
         }
+
         let Some(window) = moment.open_window.as_ref().filter(|_| !moment.has_more) else {
             return Decision::Wait(None);
         };
@@ -216,9 +220,12 @@ impl Batcher {
         if self.caught_up >= complete {
             return Decision::EndWindow;
         }
+
         let rest = u64::try_from(complete.saturating_sub(moment.millis)).unwrap_or(0);
-        let ask = moment.now + Duration::from_millis(rest);
-        let ask = self.asked.map_or(ask, |it| ask.max(it + ASK_INTERVAL));
+        let window_complete = moment.now + Duration::from_millis(rest);
+        let ask = self.asked.map_or(window_complete, |asked| {
+            window_complete.max(asked + ASK_INTERVAL)
+        });
         if ask > moment.now {
             return Decision::Wait(Some(ask));
         }
@@ -226,6 +233,20 @@ impl Batcher {
         Decision::Ask
     }
 
+    /// Whether the open batch has to be sent without `record`, which would add `size` to it.
+    fn must_send_before(&self, record: &UserRecord, size: usize, moment: &Moment) -> bool {
+        let exceeds_manifest = self.is_full(moment)
+            || self.batch.bytes + record.data.len() > self.limits.batch.bytes_max;
+        let exceeds_target = self.batch.size.saturating_add(size) > self.limits.size_max;
+        let is_in_other_window = self
+            .batch
+            .window
+            .as_ref()
+            .is_some_and(|window| !window.contains(&record.arrival_millis()));
+        (exceeds_manifest && !self.belongs_to_last(record)) || exceeds_target || is_in_other_window
+    }
+
+    /// Whether `record` has to stay with the last user record of the batch, because both are of the same record.
     fn belongs_to_last(&self, record: &UserRecord) -> bool {
         let last = self.batch.records.last();
         self.limits.keeps_records && last.is_some_and(|last| last.is_followed_by(record))

@@ -9,13 +9,13 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use anabranch_pipes_records::UserRecord;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedMutexGuard};
 use tokio::time::timeout;
-
-use crate::batch::UserRecord;
 
 /// The part of the limit that is counted. The requests and files that are made of the batches take up to as much again. The
 /// rest is for the code, the encoders and the allocator.
@@ -29,7 +29,7 @@ const SUBSCRIPTION_BYTES: usize = 256 << 10;
 const OVERDRAFT_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug)]
-pub(super) struct Budget {
+pub(crate) struct Budget {
     total: usize,
     used: AtomicUsize,
     subscriptions: AtomicUsize,
@@ -41,7 +41,7 @@ pub(super) struct Budget {
 
 /// What one pipe holds.
 #[derive(Debug)]
-pub(super) struct Share {
+pub(crate) struct Share {
     budget: Arc<Budget>,
     responses: AtomicUsize,
     records: AtomicUsize,
@@ -52,13 +52,14 @@ pub(super) struct Share {
     shortages: AtomicUsize,
     shortage: Notify,
     /// Lets the shards read in the order in which they asked.
-    turn: tokio::sync::Mutex<()>,
+    read_order: tokio::sync::Mutex<()>,
     /// Lets the shards of an unfinished batch read beyond the limit, one at a time.
-    plan_turn: Arc<tokio::sync::Mutex<()>>,
+    plan_permit: Arc<tokio::sync::Mutex<()>>,
 }
 
+/// What an amount counts.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Use {
+pub(crate) enum Use {
     /// Records that are not decoded yet.
     Response,
     Records,
@@ -67,21 +68,24 @@ pub(super) enum Use {
     Waiting,
 }
 
-/// Dropping it gives the memory back.
+/// An amount that is counted for a pipe. Dropping it gives the amount back.
 #[derive(Debug)]
-pub(super) struct Held {
+pub(crate) struct Held {
     share: Arc<Share>,
     usage: Use,
     amount: usize,
-    plan_turn: Option<OwnedMutexGuard<()>>,
+    plan_permit: Option<OwnedMutexGuard<()>>,
 }
 
 /// What one lane and its queue hold. Dropping it gives that back.
 #[derive(Debug)]
-pub(super) struct Account(Mutex<Held>, Arc<Share>);
+pub(crate) struct Account {
+    held: Mutex<Held>,
+    share: Arc<Share>,
+}
 
 impl Budget {
-    pub(super) fn new(total: usize) -> Self {
+    pub(crate) fn new(total: usize) -> Self {
         Self {
             total,
             used: AtomicUsize::new(0),
@@ -93,13 +97,13 @@ impl Budget {
         }
     }
 
-    /// For a process that may use `limit` bytes.
-    pub(super) fn within(limit: usize) -> Self {
+    /// The budget of a process that may use `limit` bytes.
+    pub(crate) fn within(limit: usize) -> Self {
         Self::new(limit / LIMIT_DIVISOR)
     }
 
-    pub(super) fn share(self: &Arc<Self>, pipe: &str) -> Arc<Share> {
-        let mut shares = self.shares.lock().unwrap_or_else(PoisonError::into_inner);
+    pub(crate) fn share(self: &Arc<Self>, pipe: &str) -> Arc<Share> {
+        let mut shares = self.shares.lock();
         if let Some(share) = shares.get(pipe).and_then(Weak::upgrade) {
             return share;
         }
@@ -113,8 +117,8 @@ impl Budget {
             waiting: AtomicUsize::new(0),
             shortages: AtomicUsize::new(0),
             shortage: Notify::new(),
-            turn: tokio::sync::Mutex::new(()),
-            plan_turn: Arc::default(),
+            read_order: tokio::sync::Mutex::new(()),
+            plan_permit: Arc::default(),
         });
         shares.insert(pipe.to_owned(), Arc::downgrade(&share));
         share
@@ -146,50 +150,51 @@ impl Budget {
 }
 
 impl Share {
-    /// Counts without waiting.
-    pub(super) fn hold(self: &Arc<Self>, usage: Use, amount: usize) -> Held {
+    /// Counts an amount without waiting.
+    pub(crate) fn hold(self: &Arc<Self>, usage: Use, amount: usize) -> Held {
         let mut held = Held {
             share: Arc::clone(self),
             usage,
             amount: 0,
-            plan_turn: None,
+            plan_permit: None,
         };
         held.resize(amount);
         held
     }
 
     /// Waits until the pipe may receive a response.
-    pub(super) async fn admit(self: &Arc<Self>, bytes: usize) -> Held {
+    pub(crate) async fn admit(self: &Arc<Self>, bytes: usize) -> Held {
         let budget = &self.budget;
-        let _turn = self.turn.lock().await;
+        let _in_order = self.read_order.lock().await;
         self.wait_until(|| self.room() > 0).await;
         if budget.is_far_exceeded() {
-            let _turn = budget.overdraft.lock().await;
+            let _one_at_a_time = budget.overdraft.lock().await;
             let recovered = budget.until(|| !budget.is_far_exceeded());
             let _ = timeout(OVERDRAFT_INTERVAL, recovered).await;
         }
         self.hold(Use::Response, bytes)
     }
 
-    /// The same for the records of the last worker's batch. Nothing is sent before that is whole, so nothing becomes free.
-    pub(super) async fn admit_for_plan(self: &Arc<Self>, bytes: usize) -> Held {
-        let mut plan_turn = None;
+    /// Admits a response with records of the last worker's batch, even beyond the limit. Nothing is sent before that batch is whole,
+    /// so no memory would become free.
+    pub(crate) async fn admit_for_plan(self: &Arc<Self>, bytes: usize) -> Held {
+        let mut plan_permit = None;
         if self.room() == 0 {
-            plan_turn = Some(Arc::clone(&self.plan_turn).lock_owned().await);
+            plan_permit = Some(Arc::clone(&self.plan_permit).lock_owned().await);
         }
         let mut held = self.hold(Use::Response, bytes);
-        held.plan_turn = plan_turn;
+        held.plan_permit = plan_permit;
         held
     }
 
     /// Waits until the pipe may decode records. Responses do not count here, because only decoding frees them.
-    pub(super) async fn wait_to_decode(self: &Arc<Self>) {
+    pub(crate) async fn wait_to_decode(self: &Arc<Self>) {
         let has_room = || self.records.load(Relaxed) < self.budget.pipe_limit();
         self.wait_until(has_room).await;
     }
 
     /// The bytes up to the limit of the pipe.
-    pub(super) fn room(&self) -> usize {
+    pub(crate) fn room(&self) -> usize {
         let held = self.responses.load(Relaxed) + self.records.load(Relaxed);
         self.budget.pipe_limit().saturating_sub(held)
     }
@@ -212,9 +217,9 @@ impl Drop for Share {
 }
 
 impl Held {
-    /// Also ends the turn of [`Share::admit_for_plan`]: the response has arrived.
-    pub(super) fn resize(&mut self, amount: usize) {
-        self.plan_turn = None;
+    /// Changes the amount. Also releases the permit of [`Share::admit_for_plan`], because the response has arrived.
+    pub(crate) fn resize(&mut self, amount: usize) {
+        self.plan_permit = None;
         let share = &*self.share;
         let budget = &*self.share.budget;
         let counters: &[&AtomicUsize] = match self.usage {
@@ -240,56 +245,60 @@ impl Drop for Held {
 }
 
 impl Account {
-    pub(super) fn new(share: Arc<Share>) -> Self {
-        Self(Mutex::new(share.hold(Use::Records, 0)), share)
+    pub(crate) fn new(share: Arc<Share>) -> Self {
+        Self {
+            held: Mutex::new(share.hold(Use::Records, 0)),
+            share,
+        }
     }
 
-    pub(super) fn take(&self, bytes: usize) {
+    pub(crate) fn take(&self, bytes: usize) {
         self.change(|held| held + bytes);
     }
 
-    pub(super) fn give_back(&self, bytes: usize) {
+    pub(crate) fn give_back(&self, bytes: usize) {
         self.change(|held| held - bytes);
     }
 
     /// Whether the pipe reads no more until it has sent something.
-    pub(super) fn is_short(&self) -> bool {
-        self.1.waiting.load(Relaxed) > 0 || self.1.room() == 0
+    pub(crate) fn is_short(&self) -> bool {
+        self.share.waiting.load(Relaxed) > 0 || self.share.room() == 0
     }
 
     /// Waits until [`Self::batch_memory_max`] may have shrunk since the call that has set `seen`.
-    pub(super) async fn shortage(&self, seen: &mut usize) {
-        let next = self.1.shortage.notified();
-        if self.1.shortages.load(Relaxed) == *seen {
+    pub(crate) async fn shortage(&self, seen: &mut usize) {
+        let next = self.share.shortage.notified();
+        if self.share.shortages.load(Relaxed) == *seen {
             next.await;
         }
-        *seen = self.1.shortages.load(Relaxed);
+        *seen = self.share.shortages.load(Relaxed);
     }
 
     /// What the queue may hold. A blocked lane leaves room for the others.
-    pub(super) fn queue_bytes_max(&self) -> usize {
-        self.1.room() / self.lanes()
+    pub(crate) fn queue_bytes_max(&self) -> usize {
+        self.share.room() / self.lanes()
     }
 
     /// The memory at which a batch is sent, although it is not full.
-    pub(super) fn batch_memory_max(&self) -> usize {
+    pub(crate) fn batch_memory_max(&self) -> usize {
         if !self.is_short() {
             return usize::MAX;
         }
-        (self.1.budget.pipe_limit() / 4 * 3 / self.lanes()).max(BATCH_BYTES_MIN)
+        (self.share.budget.pipe_limit() / 4 * 3 / self.lanes()).max(BATCH_BYTES_MIN)
     }
 
     fn lanes(&self) -> usize {
-        self.1.lanes.load(Relaxed).max(1)
+        self.share.lanes.load(Relaxed).max(1)
     }
 
     fn change(&self, change: impl FnOnce(usize) -> usize) {
-        let mut held = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut held = self.held.lock();
         let before = held.amount;
         let after = change(held.amount);
         held.resize(after);
+        // The lane counts only while it holds something. The addition wraps, so it can subtract 1.
         let lanes = usize::from(after > 0).wrapping_sub(usize::from(before > 0));
-        self.1.lanes.fetch_add(lanes, Relaxed);
+        self.share.lanes.fetch_add(lanes, Relaxed);
     }
 }
 
@@ -300,10 +309,13 @@ impl Drop for Account {
 }
 
 /// The memory of a record.
-pub(super) fn memory(record: &UserRecord) -> usize {
+pub(crate) fn memory(record: &UserRecord) -> usize {
     // The sequence number, a typical partition key, the entry in the ledger, and the headers of these allocations.
     const OVERHEAD: usize = 320;
-    let prepared = record.prepared.as_ref().map_or(0, |it| it.bytes);
+    let prepared = record
+        .prepared
+        .as_ref()
+        .map_or(0, |prepared| prepared.bytes);
     size_of::<UserRecord>() + OVERHEAD + record.data.len() + record.parsed.memory_bytes() + prepared
 }
 

@@ -5,56 +5,62 @@ use std::sync::Arc;
 
 use anabranch_crds::desired_pipe::Target;
 use anabranch_crds::{DesiredPipe, Secrets, pipe_loops};
+use anabranch_pipes_records::{DeliveryError, Filter};
+use anabranch_pipes_targets::{Connector, Environment};
 
-use crate::connection::Connector;
-use crate::environment::Environment;
-use crate::filter::Filter;
-use crate::targets::DeliveryError;
-
+/// The manifest of a pipe, with everything else that a run of it depends on.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ConfiguredPipe {
     pub pipe: DesiredPipe,
     pub(crate) secrets: Secrets,
-    /// Why the pipe must not run beside the others.
+    /// Why the pipe must not run together with the other pipes: it is part of a loop.
     pub(crate) problem: Option<String>,
-    /// The other pipes, those without a problem first. Empty without a `problem`.
+    /// The other pipes, those without a problem first. The list is empty if this pipe has no `problem`.
     others: Vec<DesiredPipe>,
 }
 
 impl ConfiguredPipe {
-    /// Pipes that run together. Of those in a loop, the newest does not run, or else one whose target is a stream.
+    /// Configures pipes that run together. Of the pipes in a loop, the newest does not run, or else one whose target is a stream.
     pub fn all(pipes: &[DesiredPipe], secrets: &Secrets) -> Vec<Arc<Self>> {
         let mut ordered: Vec<_> = pipes.iter().collect();
-        ordered.sort_by_key(|it| {
+        ordered.sort_by_key(|pipe| {
             (
-                it.created_at,
-                matches!(it.target, Target::Stream(_)),
-                &it.name,
+                pipe.created_at,
+                matches!(pipe.target, Target::Stream(_)),
+                &pipe.name,
             )
         });
         let loops = pipe_loops(ordered);
+
         let configure = |pipe: &DesiredPipe| {
             let mut configured = Self::new(pipe.clone(), secrets);
             if let Some(problem) = loops.get(&pipe.name) {
                 configured.problem = Some(problem.clone());
-                let others = pipes.iter().filter(|it| it.name != pipe.name);
+                let others = pipes.iter().filter(|other| other.name != pipe.name);
                 configured.others = others.cloned().collect();
-                (configured.others).sort_by_key(|it| loops.contains_key(&it.name));
+                configured
+                    .others
+                    .sort_by_key(|other| loops.contains_key(&other.name));
             }
             Arc::new(configured)
         };
         pipes.iter().map(configure).collect()
     }
 
-    /// What is left of the problem while the pipes in `paused` do not run. A pause by command is in no manifest.
+    /// The problem that remains while the pipes in `paused` do not run. A pause by command is in no manifest.
     pub(crate) fn problem_without(&self, paused: &BTreeSet<String>) -> Option<String> {
-        let running = self.others.iter().filter(|it| !paused.contains(&it.name));
+        let running = self
+            .others
+            .iter()
+            .filter(|other| !paused.contains(&other.name));
         pipe_loops(running.chain([&self.pipe])).remove(&self.pipe.name)
     }
 
     pub(crate) fn new(pipe: DesiredPipe, all: &Secrets) -> Self {
-        let used = pipe.secret_names().into_iter();
-        let secrets = used.filter_map(|name| Some((name.to_owned(), all.get(name)?.clone())));
+        let secrets = pipe
+            .secret_names()
+            .into_iter()
+            .filter_map(|name| Some((name.to_owned(), all.get(name)?.clone())));
         Self {
             secrets: secrets.collect(),
             problem: None,
@@ -78,7 +84,7 @@ impl ConfiguredPipe {
         environment: &Environment,
     ) -> Result<(), DeliveryError> {
         let files = match &self.pipe.target {
-            Target::S3(it) => Some(&it.location),
+            Target::S3(settings) => Some(&settings.location),
             _ => None,
         };
         for location in files.into_iter().chain(&self.pipe.failure_bucket) {

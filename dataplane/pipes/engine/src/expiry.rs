@@ -17,16 +17,17 @@ use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::pipe_task::{parse_start, stream_key};
-use super::run::{Run, Stop};
-use super::services::Services;
+use crate::assignment::parse_start;
 use crate::report::PipeReport;
+use crate::run::Run;
+use crate::services::Services;
 use crate::state::{ORIGINS, PipeState, UpdateError};
-use crate::stored::PipeOrigin;
+use crate::stored::{PipeOrigin, stream_key};
+use crate::tasks::Stop;
 
 /// No record of a younger shard has expired, in seconds.
 const YOUNG_SECS: u64 = 3600;
-/// Each one can receive 1 MiB.
+/// The most subscriptions at the same time. Each can receive 1 MiB.
 const SUBSCRIPTIONS_MAX: usize = 8;
 const BACKOFF: Duration = Duration::from_secs(5);
 /// After this many failures in a row, the status has the error, and the pause is longer.
@@ -34,18 +35,18 @@ const QUIET_FAILURES: u32 = 3;
 const BACKOFF_MAX: Duration = Duration::from_mins(1);
 
 /// Stores the origin of a pipe, unless it has one.
-pub(super) struct OriginTask {
-    pub(super) pipe: String,
-    pub(super) stream: String,
-    pub(super) lease: PipeLease,
-    pub(super) state: PipeState,
-    pub(super) services: Arc<dyn Services>,
-    pub(super) report: Arc<PipeReport>,
+pub(crate) struct OriginTask {
+    pub(crate) pipe: String,
+    pub(crate) stream: String,
+    pub(crate) lease: PipeLease,
+    pub(crate) state: PipeState,
+    pub(crate) services: Arc<dyn Services>,
+    pub(crate) report: Arc<PipeReport>,
 }
 
 impl OriginTask {
     /// Runs `work` to its end, and this task meanwhile.
-    pub(super) async fn beside(self, work: impl Future<Output = ()>) {
+    pub(crate) async fn beside(self, work: impl Future<Output = ()>) {
         let storing = async {
             let mut failures = 0_u32;
             while let Err(Stop::Problem(problem)) = self.store().await {
@@ -79,10 +80,12 @@ impl OriginTask {
         {
             return Ok(());
         }
+
         if let Position::Time(time) = start {
             let ahead = time.as_millis().saturating_sub(self.services.now());
             sleep(Duration::from_millis(ahead.try_into().unwrap_or(0))).await;
         }
+
         let summary = self.services.summary(&self.stream).await?;
         let listed = self.services.shards(&self.stream).await?;
         let consumer = format!(
@@ -91,24 +94,33 @@ impl OriginTask {
         );
         let selected = select_shards(&start, &listed);
         let start = StreamStart::new(&self.stream, start);
-        let finding = selected
+        let lookups: Vec<_> = selected
             .into_iter()
-            .map(|shard| self.first(&consumer, &start, shard));
-        let finding = stream::iter(finding.collect::<Vec<_>>()).buffer_unordered(SUBSCRIPTIONS_MAX);
-        let found: Vec<_> = finding.try_collect().await?;
+            .map(|shard| self.first(&consumer, &start, shard))
+            .collect();
+        let found: Vec<_> = stream::iter(lookups)
+            .buffer_unordered(SUBSCRIPTIONS_MAX)
+            .try_collect()
+            .await?;
+
         let origin = PipeOrigin {
             generation: self.lease.generation,
             stream: stream_key(&self.stream, &summary),
-            newest: (listed.into_iter().map(|it| it.shard_id).max()).unwrap_or_default(),
+            newest: listed
+                .into_iter()
+                .map(|shard| shard.shard_id)
+                .max()
+                .unwrap_or_default(),
             ordinals: found.into_iter().flatten().collect::<BTreeMap<_, _>>(),
         };
+
         let conditions = PipeEntries::from([(format!("{LEASES}{}", self.pipe), json!(self.lease))]);
         let entries = PipeEntries::from([(format!("{ORIGINS}{}", self.pipe), json!(origin))]);
         self.state.store.write(conditions, entries).await?;
         Ok(())
     }
 
-    /// The ordinal of the pipe's first record in a shard. `None` if the shard is closed, and has none.
+    /// The ID of a shard, and the ordinal of the pipe's first record in it. `None` if the shard is closed, and has no such record.
     async fn first(
         &self,
         consumer: &str,
@@ -116,20 +128,21 @@ impl OriginTask {
         shard: Shard,
     ) -> Result<Option<(String, u64)>, Stop> {
         let position = self.services.start_in(start, &shard.shard_id).await?;
-        let is_whole = |it| is_young(it, self.services.now()) && reads_all(&position, it);
+        let is_whole =
+            |starting| is_young(starting, self.services.now()) && reads_all(&position, starting);
         if starting_number(&shard).is_some_and(is_whole) {
             return Ok(Some((shard.shard_id, 0)));
         }
         let ordinal = self
             .services
-            .ordinal_at(consumer, &shard.shard_id, &position);
-        let ordinal = ordinal.await?;
-        Ok(ordinal.map(|it| (shard.shard_id, it)))
+            .ordinal_at(consumer, &shard.shard_id, &position)
+            .await?;
+        Ok(ordinal.map(|ordinal| (shard.shard_id, ordinal)))
     }
 }
 
 /// The origin of the pipe since its last move.
-pub(super) async fn load(
+pub(crate) async fn load(
     state: &PipeState,
     pipe: &str,
     stream: &str,
@@ -137,13 +150,13 @@ pub(super) async fn load(
 ) -> Result<Option<PipeOrigin>, CallError> {
     let key = format!("{ORIGINS}{pipe}");
     let stored = state.entry(&key).await?;
-    let origin = stored.and_then(|it| decode::<PipeOrigin>(&key, &it).ok());
-    Ok(origin.filter(|it| it.generation == lease.generation && it.is_in(stream)))
+    let origin = stored.and_then(|value| decode::<PipeOrigin>(&key, &value).ok());
+    Ok(origin.filter(|origin| origin.generation == lease.generation && origin.is_in(stream)))
 }
 
 /// Looks for the expired records of one shard.
 #[derive(Debug)]
-pub(super) struct Expiry {
+pub(crate) struct Expiry {
     state: PipeState,
     starting: SequenceNumber,
     /// The ordinal from the pipe's origin.
@@ -151,7 +164,7 @@ pub(super) struct Expiry {
 }
 
 impl Expiry {
-    pub(super) fn new(state: &PipeState, shard: &Shard, first: Option<u64>) -> Option<Self> {
+    pub(crate) fn new(state: &PipeState, shard: &Shard, first: Option<u64>) -> Option<Self> {
         Some(Self {
             state: state.clone(),
             starting: starting_number(shard)?,
@@ -159,15 +172,15 @@ impl Expiry {
         })
     }
 
-    /// The ordinal before which a reader from `position` gets no record, and from which it skips none.
-    pub(super) fn expected(&self, position: &Position) -> Option<u64> {
+    /// The ordinal of the first record that a reader from `position` must get, unless it has expired.
+    pub(crate) fn expected(&self, position: &Position) -> Option<u64> {
         // A start time that is ahead of the server's clock skips records that have not expired.
         let skips = matches!(position, Position::Time(_)) && !reads_all(position, self.starting);
         self.first.filter(|_| !skips)
     }
 
     /// Reports the records behind the last one that was read, if they have expired.
-    pub(super) async fn check(&self, run: &Run) -> Result<(), UpdateError> {
+    pub(crate) async fn check(&self, run: &Run) -> Result<(), UpdateError> {
         let shard = self.starting.shard().to_string();
         let id = shard.as_str().into();
         let next = run.journal.ledger().next_ordinal(&id).max(self.first);
@@ -177,6 +190,7 @@ impl Expiry {
         if is_young(self.starting, run.services.now()) {
             return Ok(());
         }
+
         let end = self.expired_until(run, next).await?;
         if end <= next {
             return Ok(());
@@ -184,16 +198,17 @@ impl Expiry {
         run.report
             .expired(&run.source.pipe, &shard, Some(&(next..end)));
         run.journal.ledger().expect(&id, Some(end));
-        // So that the next worker does not count them again.
+        // The origin moves past these records, so that the next worker does not count them again.
         let key = format!("{ORIGINS}{}", run.source.pipe);
-        let storing = self.state.update(&key, |before| {
-            let origin = decode::<PipeOrigin>(&key, before).ok().map(|mut origin| {
-                origin.ordinals.insert(shard.clone(), end);
-                json!(origin)
-            });
-            (origin, ())
-        });
-        storing.await
+        self.state
+            .update(&key, |before| {
+                let origin = decode::<PipeOrigin>(&key, before).ok().map(|mut origin| {
+                    origin.ordinals.insert(shard.clone(), end);
+                    json!(origin)
+                });
+                (origin, ())
+            })
+            .await
     }
 
     /// The first ordinal from `next` on that is not that of an expired record.
@@ -218,8 +233,9 @@ impl Expiry {
         Ok(last + 1)
     }
 
-    /// The server accepts any time in the number of an expired record. It rejects an ordinal behind the end, and a time
-    /// before the arrival of a record that it has. So this is wrong only for records from the first seconds of the shard.
+    /// Whether the record with this ordinal may have expired. The server accepts any time in the number of an expired record. It
+    /// rejects an ordinal behind the end, and a time before the arrival of a record that it has. So the answer is wrong only for
+    /// records from the first seconds of the shard.
     async fn may_have_expired(&self, run: &Run, ordinal: u64) -> Result<bool, CallError> {
         let created = Timestamp::from_secs(self.starting.shard_created_secs());
         let number = SequenceNumber::record(created, self.starting.shard(), ordinal, created);

@@ -1,13 +1,11 @@
 //! Turns a record of the stream into the user records of a pipe: unpacks, decodes and filters. Pure.
 
 use anabranch_crds::DesiredPipe;
+use anabranch_pipes_records::{
+    Decoder, Filter, FilterVerdict, RecordError, Unit, UserRecord, is_blank,
+};
 use anabranch_wire::shapes::Record;
 use anabranch_wire::{Aggregate, Blob, Text};
-
-use crate::batch::UserRecord;
-use crate::decode::{Decoder, RecordError, is_blank};
-use crate::filter::Filter;
-use crate::targets::Unit;
 
 /// What the members of one aggregate may decode to, in MiB. A member is decoded while the sum is not above it.
 const AGGREGATE_MIB_MAX: usize = 64;
@@ -50,15 +48,14 @@ impl Intake {
     /// do not pass.
     pub(crate) fn split(&self, shard: &Text, record: Record, found: &mut Vec<Decoded>) -> u64 {
         let mut unreadable = 0;
-        let mut passes = |verdict: Option<bool>| {
-            unreadable += u64::from(verdict.is_none());
-            verdict == Some(true)
-        };
+        let mut passes = |verdict| count_and_pass(verdict, &mut unreadable);
         let Some(decoder) = self.decoder else {
-            let record = self.filter_whole(record, passes);
-            found.extend(record.map(|it| UserRecord::whole(shard, it).into()));
+            if let Some(record) = self.filter_whole(record, passes) {
+                found.push(UserRecord::whole(shard, record).into());
+            }
             return unreadable;
         };
+
         let aggregate = Aggregate::parse(&record.data);
         let mut whole = UserRecord::whole(shard, record);
         let start = found.len();
@@ -66,15 +63,19 @@ impl Intake {
         let mut kept = 0;
         let data = std::mem::take(&mut whole.data);
         let mut decoded_bytes = 0;
+
         let mut add = |data: Blob, key: Option<&str>| {
             let length = data.len();
             let documents = if decoded_bytes > AGGREGATE_MIB_MAX << 20 {
                 let error = RecordError::TooLarge(AGGREGATE_MIB_MAX);
-                vec![(data, Some(error))]
+                vec![Document {
+                    data,
+                    error: Some(error),
+                }]
             } else {
                 documents(decoder, data)
             };
-            for (data, error) in documents {
+            for Document { data, error } in documents {
                 decoded_bytes += data.len();
                 let record = UserRecord {
                     part,
@@ -91,6 +92,7 @@ impl Intake {
                 }
             }
         };
+
         match &aggregate {
             None => add(data, None),
             Some(aggregate) => {
@@ -99,17 +101,18 @@ impl Intake {
                 }
             }
         }
+
         if let Some(last) = found[start..].last_mut() {
             last.record.is_last = true;
         }
         unreadable
     }
 
-    /// The record, or those of the records packed into it that pass. `None` if nothing does.
+    /// Filters a record that stays whole. Returns the record, or an aggregate of the members that pass. `None` if nothing passes.
     fn filter_whole(
         &self,
         record: Record,
-        mut passes: impl FnMut(Option<bool>) -> bool,
+        mut passes: impl FnMut(FilterVerdict) -> bool,
     ) -> Option<Record> {
         if self.filter.is_empty() {
             return Some(record);
@@ -122,16 +125,28 @@ impl Intake {
         Some(Record { data, ..record })
     }
 
-    /// `None` also if only some of the documents in `data` match, because it cannot be divided.
-    fn judge_whole(&self, data: &Blob) -> Option<bool> {
-        if let Some(verdict) = self.judge_data(data) {
-            return Some(verdict);
+    /// Tests data that cannot be divided. It counts as unreadable if only some of its documents match.
+    fn judge_whole(&self, data: &Blob) -> FilterVerdict {
+        let plain = self.judge_data(data);
+        if plain != FilterVerdict::Unreadable {
+            return plain;
         }
+
         let mut documents = Vec::new();
-        self.for_filter.decode(data.clone(), &mut documents).ok()?;
-        let mut verdicts = documents.iter().map(|it| self.judge_data(it));
-        let first = verdicts.next().unwrap_or(Some(false));
-        first.filter(|_| verdicts.all(|it| it == first))
+        if self
+            .for_filter
+            .decode(data.clone(), &mut documents)
+            .is_err()
+        {
+            return FilterVerdict::Unreadable;
+        }
+        let mut verdicts = documents.iter().map(|document| self.judge_data(document));
+        let first = verdicts.next().unwrap_or(FilterVerdict::NoMatch);
+        if verdicts.all(|verdict| verdict == first) {
+            first
+        } else {
+            FilterVerdict::Unreadable
+        }
     }
 
     /// The user records in what a transformation has made of `record`.
@@ -142,16 +157,17 @@ impl Intake {
         let length = data.len();
         let documents = documents(self.after_transform, data);
         let count = documents.len();
-        let pieces = documents.into_iter().zip(0..).enumerate();
-        let pieces = pieces.map(|(index, ((data, error), piece))| Decoded {
-            record: UserRecord {
-                piece,
-                is_last: record.is_last && index + 1 == count,
-                is_decoded: data.len() != length,
-                ..with_data(record, data)
+        let pieces = documents.into_iter().zip(0..).enumerate().map(
+            |(index, (Document { data, error }, piece))| Decoded {
+                record: UserRecord {
+                    piece,
+                    is_last: record.is_last && index + 1 == count,
+                    is_decoded: data.len() != length,
+                    ..with_data(record, data)
+                },
+                error,
             },
-            error,
-        });
+        );
         pieces.collect()
     }
 
@@ -160,37 +176,41 @@ impl Intake {
         let Some(decoder) = self.decoder else {
             return vec![record.clone().into()];
         };
-        let pieces = documents(decoder, record.data.clone()).into_iter().zip(0..);
-        let pieces = pieces.map(|((data, error), piece)| Decoded {
-            record: UserRecord {
-                piece,
-                ..with_data(record, data)
-            },
-            error,
-        });
-        let mut passes = |verdict: Option<bool>| {
-            *unreadable += u64::from(verdict.is_none());
-            verdict == Some(true)
-        };
-        let matching = pieces.filter(|it| it.error.is_some() || passes(self.judge(&it.record)));
-        matching.collect()
+        let pieces = documents(decoder, record.data.clone())
+            .into_iter()
+            .zip(0..)
+            .map(|(Document { data, error }, piece)| Decoded {
+                record: UserRecord {
+                    piece,
+                    ..with_data(record, data)
+                },
+                error,
+            });
+        pieces
+            .filter(|decoded| {
+                decoded.error.is_some() || count_and_pass(self.judge(&decoded.record), unreadable)
+            })
+            .collect()
     }
 
-    /// Whether a document passes the filter. `None` if the filter cannot read it.
-    fn judge(&self, record: &UserRecord) -> Option<bool> {
+    /// Tests one document.
+    fn judge(&self, record: &UserRecord) -> FilterVerdict {
         if self.filter.is_empty() {
-            return Some(true);
+            return FilterVerdict::Match;
         }
         match record.json() {
-            Ok(json) => Some(self.filter.matches_json(json)),
-            // It may have a byte order mark, which the target gets too.
+            Ok(json) => self.filter.evaluate_json(json),
+            // The data may have a byte order mark, which the target gets too.
             Err(_) => self.judge_data(&record.data),
         }
     }
 
-    fn judge_data(&self, data: &Blob) -> Option<bool> {
-        let verdict = self.filter.judge(data.as_ref());
-        verdict.or_else(|| is_blank(data.as_ref()).then_some(false))
+    /// Tests data that is not parsed yet. Blank data does not match, and does not count as unreadable.
+    fn judge_data(&self, data: &Blob) -> FilterVerdict {
+        match self.filter.evaluate(data.as_ref()) {
+            FilterVerdict::Unreadable if is_blank(data.as_ref()) => FilterVerdict::NoMatch,
+            verdict => verdict,
+        }
     }
 }
 
@@ -203,16 +223,34 @@ impl From<UserRecord> for Decoded {
     }
 }
 
+/// Whether a record with this verdict passes. Counts it in `unreadable` if the filter could not read it.
+fn count_and_pass(verdict: FilterVerdict, unreadable: &mut u64) -> bool {
+    *unreadable += u64::from(verdict == FilterVerdict::Unreadable);
+    verdict == FilterVerdict::Match
+}
+
+/// A decoded document, or data that could not be decoded.
+struct Document {
+    data: Blob,
+    error: Option<RecordError>,
+}
+
 /// The documents in `data`, or the data itself with the reason why it has none.
-fn documents(decoder: Decoder, data: Blob) -> Vec<(Blob, Option<RecordError>)> {
+fn documents(decoder: Decoder, data: Blob) -> Vec<Document> {
     let mut documents = Vec::new();
     match decoder.decode(data.clone(), &mut documents) {
-        Ok(()) => documents.into_iter().map(|it| (it, None)).collect(),
-        Err(error) => vec![(data, Some(error))],
+        Ok(()) => documents
+            .into_iter()
+            .map(|data| Document { data, error: None })
+            .collect(),
+        Err(error) => vec![Document {
+            data,
+            error: Some(error),
+        }],
     }
 }
 
-/// The same place in the stream with other data, and nothing that was derived from the old data.
+/// A user record at the same position in the stream, with other data and nothing that was derived from the old data.
 fn with_data(record: &UserRecord, data: Blob) -> UserRecord {
     UserRecord {
         shard: record.shard.clone(),

@@ -7,41 +7,46 @@
 
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use anabranch_client::CallError;
-use anabranch_wire::pipe_state::{FILES, LEASES, PipeEntries, PipeLease, WINDOWS};
+use anabranch_pipes_records::DeliveryError;
+use anabranch_pipes_targets::{ShardStates, StoredEntry};
+use anabranch_wire::pipe_state::{COLUMNS, FILES, LEASES, PipeEntries, PipeLease, WINDOWS};
 use async_trait::async_trait;
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
-use super::ledger::Ledger;
-use super::run::Stop;
 use crate::assignment::LOST_AFTER;
-use crate::state::{COLUMNS, PipeState, REVISIONS};
+use crate::ledger::Ledger;
+use crate::state::{PipeState, REVISIONS};
 use crate::stored::Plan;
-use crate::targets::{DeliveryError, ShardStates};
+use crate::tasks::Stop;
 
 const BACKOFF: Duration = Duration::from_millis(250);
 
 /// The right to write the entries of a pipe.
 #[derive(Debug)]
-pub(super) struct Owner {
-    pub(super) state: PipeState,
-    pub(super) pipe: String,
-    pub(super) lease: PipeLease,
+pub(crate) struct Owner {
+    pub(crate) state: PipeState,
+    pub(crate) pipe: String,
+    pub(crate) lease: PipeLease,
     /// The index of this worker's share. `None` if it has all shards.
-    pub(super) share: Option<usize>,
+    pub(crate) share: Option<usize>,
 }
 
-/// An entry, and the value that it must have.
-type Guard = (String, Value);
+/// An entry, and the value that it must have for a write to succeed.
+#[derive(Debug)]
+pub(crate) struct Guard {
+    key: String,
+    expected: Value,
+}
 
 impl Owner {
-    /// Writes entries in place of `revision`, or of whatever an earlier write with this lease has left. Fails when another
-    /// worker would take over. Returns false if the entry of `guard` has neither its expected nor its new value.
-    pub(super) async fn write(
+    /// Writes entries in place of `revision`, or of whatever an earlier write with this lease has left. Gives up after the time in
+    /// which another worker would take over. Returns false if the entry of `guard` has neither its expected nor its new value.
+    pub(crate) async fn write(
         &self,
         revision: &mut Value,
         guard: Option<Guard>,
@@ -50,13 +55,14 @@ impl Owner {
         // JSON numbers of up to 53 bits are exact everywhere.
         let next = json!(fastrand::u64(..1 << 53));
         entries.insert(self.revision_key(), next.clone());
+
         let mut last_error = None;
         let writing = async {
             while *revision != next {
                 match self.attempt(revision, guard.as_ref(), &entries).await {
                     Ok(Some(mut stored)) => {
                         *revision = stored.remove(&self.revision_key()).unwrap_or_default();
-                        if let Some((key, expected)) = &guard
+                        if let Some(Guard { key, expected }) = &guard
                             && let found = stored.remove(key).unwrap_or_default()
                             && found != *expected
                         {
@@ -73,6 +79,7 @@ impl Owner {
             }
             Ok(true)
         };
+
         let written = timeout(LOST_AFTER, writing).await;
         written.unwrap_or_else(|_| {
             let silent = || Stop::Problem("the server does not store the position".to_owned());
@@ -80,7 +87,7 @@ impl Owner {
         })
     }
 
-    /// Returns the stored revision and the guarded entry, or `None` if the lease is lost.
+    /// Tries one write. Returns the revision and the guarded entry as they are stored afterwards, or `None` if the lease is lost.
     async fn attempt(
         &self,
         revision: &Value,
@@ -93,8 +100,9 @@ impl Owner {
             (lease_key.clone(), lease.clone()),
             (self.revision_key(), revision.clone()),
         ]);
-        conditions.extend(guard.cloned());
+        conditions.extend(guard.map(|guard| (guard.key.clone(), guard.expected.clone())));
         let keys: Vec<String> = conditions.keys().cloned().collect();
+
         if self.state.store.write(conditions, entries.clone()).await? {
             let written = |key: String| entries.get(&key).cloned().map(|value| (key, value));
             return Ok(Some(keys.into_iter().filter_map(written).collect()));
@@ -111,11 +119,12 @@ impl Owner {
     }
 }
 
+/// The ledger of a run, together with the right to store it.
 #[derive(Debug)]
-pub(super) struct Journal {
+pub(crate) struct Journal {
     owner: Owner,
     ledger: Mutex<Ledger>,
-    /// Held during a write. Those who wait for it share the next one.
+    /// Locked during a write. The callers that wait for the lock share the next write.
     revision: tokio::sync::Mutex<Value>,
     /// Whether a change of the plan may be stored, although its write has not succeeded.
     is_plan_unknown: AtomicBool,
@@ -124,7 +133,7 @@ pub(super) struct Journal {
 }
 
 impl Journal {
-    pub(super) fn new(owner: Owner, ledger: Ledger, revision: Value) -> Self {
+    pub(crate) fn new(owner: Owner, ledger: Ledger, revision: Value) -> Self {
         Self {
             owner,
             ledger: Mutex::new(ledger),
@@ -134,27 +143,28 @@ impl Journal {
         }
     }
 
-    pub(super) fn ledger(&self) -> MutexGuard<'_, Ledger> {
-        self.ledger.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn ledger(&self) -> MutexGuard<'_, Ledger> {
+        self.ledger.lock()
     }
 
     /// Returns when all changes so far are stored. Without changes, it writes nothing.
-    pub(super) async fn flush(&self) -> Result<(), Stop> {
+    pub(crate) async fn flush(&self) -> Result<(), Stop> {
         let needed = self.ledger().version();
         let mut revision = self.revision.lock().await;
         loop {
             let Some(changes) = self.ledger().changes(needed) else {
                 return Ok(());
             };
+
             // If the plan was removed, another worker may have stored its own since.
             let has_plan = self.is_shared() && changes.entries.contains_key(&self.key(FILES, ""));
             if has_plan && self.is_plan_unknown.swap(true, Relaxed) {
                 return Err(Stop::Stopped);
             }
-            (self
-                .owner
-                .write(&mut revision, None, changes.entries.clone()))
-            .await?;
+
+            self.owner
+                .write(&mut revision, None, changes.entries.clone())
+                .await?;
             self.is_plan_unknown.store(false, Relaxed);
             self.ledger().stored(&changes);
             if changes.is_complete {
@@ -164,24 +174,30 @@ impl Journal {
     }
 
     /// Fails if the worker has lost its lease.
-    pub(super) async fn confirm_lease(&self) -> Result<(), Stop> {
+    pub(crate) async fn confirm_lease(&self) -> Result<(), Stop> {
         let mut revision = self.revision.lock().await;
-        let writing = self.owner.write(&mut revision, None, PipeEntries::new());
-        writing.await.map(drop)
+        self.owner
+            .write(&mut revision, None, PipeEntries::new())
+            .await
+            .map(drop)
     }
 
     /// Whether other workers run other shards of the pipe.
-    pub(super) fn is_shared(&self) -> bool {
+    pub(crate) fn is_shared(&self) -> bool {
         self.owner.share.is_some()
     }
 
     /// Stores a plan, and all changes before it. Returns false while another worker has one: a pipe has at most one plan, as in
-    /// release 743f1a3.
-    pub(super) async fn store_plan(&self, plan: &Plan) -> Result<bool, Stop> {
+    /// release 0.2.
+    pub(crate) async fn store_plan(&self, plan: &Plan) -> Result<bool, Stop> {
         if self.is_shared() && !self.ledger().has_plan() {
             self.flush().await?;
             let key = self.key(FILES, "");
-            if !self.swap((key, Value::Null), json!(plan)).await? {
+            let no_plan = Guard {
+                key,
+                expected: Value::Null,
+            };
+            if !self.swap(no_plan, json!(plan)).await? {
                 return Ok(false);
             }
         }
@@ -191,7 +207,7 @@ impl Journal {
 
     /// Replaces an entry that the workers share. Returns false if it has another value.
     async fn swap(&self, guard: Guard, value: Value) -> Result<bool, Stop> {
-        let entries = PipeEntries::from([(guard.0.clone(), value)]);
+        let entries = PipeEntries::from([(guard.key.clone(), value)]);
         let mut revision = self.revision.lock().await;
         self.owner.write(&mut revision, Some(guard), entries).await
     }
@@ -200,13 +216,17 @@ impl Journal {
         format!("{prefix}{}{rest}", self.owner.pipe)
     }
 
-    async fn get(&self, key: String) -> Result<Option<(String, Value)>, DeliveryError> {
-        let stored = self.owner.state.entry(&key).await;
-        let stored = stored.map_err(|error| DeliveryError::Target(error.to_string()))?;
-        Ok(stored.map(|value| (key, value)))
+    async fn get(&self, key: String) -> Result<Option<StoredEntry>, DeliveryError> {
+        let stored = self
+            .owner
+            .state
+            .entry(&key)
+            .await
+            .map_err(|error| DeliveryError::Target(error.to_string()))?;
+        Ok(stored.map(|value| StoredEntry { key, value }))
     }
 
-    /// After an error the entry may still be stored, so the target has to read it again.
+    /// Stores an entry. After an error it may still be stored, so the target has to read it again.
     async fn put(&self, key: String, value: Value) -> Result<(), DeliveryError> {
         self.ledger().set(key, value);
         self.flush().await.map_err(|_| DeliveryError::Superseded)
@@ -215,7 +235,7 @@ impl Journal {
 
 #[async_trait]
 impl ShardStates for Journal {
-    async fn load(&self, shard_key: &str) -> Result<Option<(String, Value)>, DeliveryError> {
+    async fn load(&self, shard_key: &str) -> Result<Option<StoredEntry>, DeliveryError> {
         self.get(self.key(WINDOWS, &format!("/{shard_key}"))).await
     }
 
@@ -224,16 +244,19 @@ impl ShardStates for Journal {
         self.put(key, state).await
     }
 
-    async fn load_columns(&self) -> Result<Option<(String, Value)>, DeliveryError> {
+    async fn load_columns(&self) -> Result<Option<StoredEntry>, DeliveryError> {
         let mut known = self.columns.lock().await;
         let stored = self.get(self.key(COLUMNS, "")).await?;
-        *known = json!(stored.as_ref().map(|(_, value)| value));
+        *known = json!(stored.as_ref().map(|entry| &entry.value));
         Ok(stored)
     }
 
     async fn store_columns(&self, columns: Value) -> Result<(), DeliveryError> {
         let mut known = self.columns.lock().await;
-        let guard = (self.key(COLUMNS, ""), known.clone());
+        let guard = Guard {
+            key: self.key(COLUMNS, ""),
+            expected: known.clone(),
+        };
         if !matches!(self.swap(guard, columns.clone()).await, Ok(true)) {
             return Err(DeliveryError::Superseded);
         }

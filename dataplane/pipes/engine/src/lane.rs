@@ -1,4 +1,4 @@
-//! Sends one batch after the other, until each record is delivered or dead-lettered.
+//! A lane sends one batch after the other, until each record is delivered or dead-lettered.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -7,21 +7,24 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use anabranch_crds::desired_pipe::BatchLimits;
+use anabranch_pipes_records::{
+    Batch, Confirmation, DeliveryError, Origin, PlannedFiles, Rejection, RunKind, Transform,
+    Transformed, Unit, UserRecord,
+};
 use anabranch_wire::Text;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use super::batcher::{Batcher, Decision, Limits, Moment, Shape};
-use super::feeder::Feeder;
-use super::queue::{Receiver, Signal};
-use super::run::{Run, Stop, within};
-use crate::batch::{Batch, Origin, PlannedFiles, UserRecord};
+use crate::batcher::{Batcher, Decision, Limits, Moment, Shape};
 use crate::dead_letters::Stage;
+use crate::feeder::Feeder;
+use crate::queue::{Receiver, Signal};
 use crate::report::{Cause, Place};
-use crate::retry::{Backoff, GiveUpReason, Part, Policy, Step};
+use crate::retry::{FailureCondition, Part, Policy, RETRY_BACKOFF, Step};
+use crate::run::{Run, within};
 use crate::stored::Plan;
-use crate::targets::{Confirmation, DeliveryError, Rejection, Transform, Transformed, Unit};
+use crate::tasks::Stop;
 
 /// The records of one call of a transformation, as in Amazon Data Firehose.
 const TRANSFORM_LIMITS: BatchLimits = BatchLimits {
@@ -31,16 +34,16 @@ const TRANSFORM_LIMITS: BatchLimits = BatchLimits {
 };
 
 /// How often a worker tries to store its plan while another one writes files.
-const TURN_INTERVAL: Duration = Duration::from_millis(100);
-/// How often a lane looks whether the workers of an earlier release have stopped.
+const PLAN_RETRY_INTERVAL: Duration = Duration::from_millis(100);
+/// How often a lane checks whether the workers of an earlier release have stopped.
 const UPGRADE_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
-pub(super) struct Lane {
+pub(crate) struct Lane {
     run: Arc<Run>,
-    /// Empty if the lane takes records of all shards.
+    /// The ID and the key are empty if the lane takes records of all shards.
     shard: ShardHandle,
-    /// Its number among the lanes of a shard.
+    /// The number of the lane among those of its shard.
     index: usize,
     place: Place,
     output: Output,
@@ -50,26 +53,41 @@ pub(super) struct Lane {
 
 /// What a lane knows of its shard.
 #[derive(Clone, Debug, Default)]
-pub(super) struct ShardHandle {
-    pub(super) id: Text,
+pub(crate) struct ShardHandle {
+    pub(crate) id: Text,
     /// See [`Batch::shard_key`].
-    pub(super) key: String,
+    pub(crate) key: String,
     /// Makes the reader ask the server whether the shard has more records.
-    pub(super) ask: Arc<Notify>,
+    pub(crate) ask: Arc<Notify>,
 }
 
+/// Where a lane sends its batches.
 #[derive(Debug)]
-pub(super) enum Output {
+pub(crate) enum Output {
     Target,
+    /// The batches go to a transformation, and its results to the feeder of the next lane.
     Transform(Arc<dyn Transform>, Box<Feeder>),
 }
 
 /// The batch that the last worker was sending.
 #[derive(Debug)]
-pub(super) struct Unfinished {
-    pub(super) shards: BTreeSet<Text>,
-    /// For files: their plan, and what tells the shards that they are written.
-    pub(super) files: Option<(Plan, CancellationToken)>,
+pub(crate) struct Unfinished {
+    pub(crate) shards: BTreeSet<Text>,
+    pub(crate) files: Option<ResumedFiles>,
+}
+
+/// The files that the last worker was writing.
+#[derive(Clone, Debug)]
+pub(crate) struct ResumedFiles {
+    pub(crate) plan: Plan,
+    /// Cancelled when the files are written, which lets the shards continue.
+    pub(crate) done: CancellationToken,
+}
+
+/// Records that are dead-lettered without another attempt.
+struct Abandoned {
+    part: Part<UserRecord>,
+    condition: FailureCondition,
 }
 
 impl Shape for Lane {
@@ -86,7 +104,7 @@ impl Shape for Lane {
 }
 
 impl Lane {
-    pub(super) fn new(run: &Arc<Run>, shard: ShardHandle, index: usize, output: Output) -> Self {
+    pub(crate) fn new(run: &Arc<Run>, shard: ShardHandle, index: usize, output: Output) -> Self {
         Self {
             place: run.report.new_place(),
             run: Arc::clone(run),
@@ -98,14 +116,17 @@ impl Lane {
     }
 
     /// Sends the records of `queue`, until its shard ends or the pipe stops.
-    pub(super) async fn run(
+    pub(crate) async fn run(
         mut self,
         mut queue: Receiver,
         unfinished: Option<Unfinished>,
     ) -> Result<(), Stop> {
-        let (planned, mut files) =
-            unfinished.map_or((None, None), |it| (Some(it.shards), it.files));
+        let (planned, mut files) = match unfinished {
+            Some(Unfinished { shards, files }) => (Some(shards), files),
+            None => (None, None),
+        };
         let mut batcher = Batcher::new(self.limits(), planned);
+
         while !self.run.tasks.stop.is_cancelled() {
             let moment = Moment {
                 now: Instant::now(),
@@ -119,7 +140,7 @@ impl Lane {
                     self.count_fill(&records);
                     self.process(records).await?;
                     queue.keep(batcher.memory());
-                    self.end_turn().await?;
+                    self.yield_to_other_workers().await?;
                 }
                 Decision::Resume(records) => {
                     self.resume(records, files.take()).await?;
@@ -174,24 +195,26 @@ impl Lane {
         Ok(())
     }
 
+    /// Sends the batch of the last worker again.
     async fn resume(
         &mut self,
         records: Vec<UserRecord>,
-        files: Option<(Plan, CancellationToken)>,
+        files: Option<ResumedFiles>,
     ) -> Result<(), Stop> {
-        self.files = files.as_ref().map(|(plan, _)| plan.files(records.len()));
+        self.files = files.as_ref().map(|files| files.plan.files(records.len()));
         if records.is_empty() {
             self.close_plan();
         } else {
             self.process(records).await?;
         }
-        if let Some((_, done)) = files {
-            done.cancel();
+        if let Some(files) = files {
+            files.done.cancel();
         }
         Ok(())
     }
 
     /// Sends a batch until each record is delivered or dead-lettered. A batch without records ends the open window.
+    #[tracing::instrument(name = "batch", skip_all, fields(pipe = self.run.source.pipe, shard = &*self.shard.id, records = records.len()))]
     async fn process(&mut self, records: Vec<UserRecord>) -> Result<(), Stop> {
         let run = Arc::clone(&self.run);
         let (policy, stage, needs_function) = match self.output {
@@ -199,18 +222,19 @@ impl Lane {
             Output::Transform(..) => (run.transform_policy(), Stage::DECODED, true),
         };
         let _counted = needs_function.then(|| run.report.batch());
-        // The next step is the last one.
+        // A stack: the next step is the last element.
         let mut steps = self.first_steps(records);
-        let mut backoff = Backoff::default();
+        let mut backoff = RETRY_BACKOFF;
+        // False once the target has taken records behind a rejected one.
         let mut is_in_order = true;
         while let Some(step) = steps.pop() {
             let mut part = match step {
-                Step::GiveUp(part, reason) => {
-                    run.give_up(self.place, &part, reason, stage).await?;
+                Step::DeadLetter(part, reason) => {
+                    run.dead_letter(self.place, &part, reason, stage).await?;
                     if is_in_order {
                         self.pass(&part.records, &steps);
                     }
-                    backoff = Backoff::default();
+                    backoff = RETRY_BACKOFF;
                     continue;
                 }
                 _ if run.tasks.stop.is_cancelled() => return Err(Stop::Stopped),
@@ -221,40 +245,49 @@ impl Lane {
                     part
                 }
             };
-            if let Some((first, reason)) = self.abandoned(&mut part, &policy) {
+            if let Some(abandoned) = self.abandoned(&mut part, &policy) {
                 steps.extend((!part.records.is_empty()).then_some(Step::Send(part)));
-                steps.push(Step::GiveUp(first, reason));
+                steps.push(Step::DeadLetter(abandoned.part, abandoned.condition));
                 continue;
             }
+
             self.end_at_record(&mut part.records).await?;
             match self.call(&part).await? {
                 Ok(()) => {
                     self.delivered(&part.records, is_in_order);
                     self.close_plan();
                     run.report.clear(self.place);
-                    backoff = Backoff::default();
+                    backoff = RETRY_BACKOFF;
                 }
                 Err(DeliveryError::Record(rejection)) => {
                     is_in_order &= !matches!(rejection, Rejection::Only(_));
                     let remainder = policy.after_rejection(part, rejection);
                     self.delivered(&remainder.delivered, is_in_order);
-                    let sends = remainder.steps.iter();
-                    if sends.filter(|it| !matches!(it, Step::GiveUp(..))).count() > 1 {
+                    let sends = remainder
+                        .steps
+                        .iter()
+                        .filter(|step| !matches!(step, Step::DeadLetter(..)));
+                    if sends.count() > 1 {
+                        // Each part gets files with a name of its own.
                         self.files = None;
                     }
                     steps.extend(remainder.steps.into_iter().rev());
                 }
-                Err(DeliveryError::Held(count, reason)) => {
-                    let confirmed = count.min(part.records.len().saturating_sub(1));
+                Err(DeliveryError::Held { confirmed, reason }) => {
+                    let confirmed = confirmed.min(part.records.len().saturating_sub(1));
                     self.delivered(&part.take_first(confirmed).records, is_in_order);
                     part.verdict.reason = reason;
                     self.wait_or_skip(part, &mut steps);
                 }
                 Err(error) => {
-                    if let DeliveryError::TargetAfter(count @ 1.., _) = error {
-                        let confirmed = count.min(part.records.len().saturating_sub(1));
+                    if let DeliveryError::TargetAfter {
+                        confirmed: confirmed @ 1..,
+                        ..
+                    } = error
+                    {
+                        let confirmed = confirmed.min(part.records.len().saturating_sub(1));
                         self.delivered(&part.take_first(confirmed).records, is_in_order);
-                        backoff = Backoff::default();
+                        backoff = RETRY_BACKOFF;
                     }
                     run.outage(self.place, &error, &mut backoff).await?;
                     steps.push(Step::Send(part));
@@ -265,12 +298,15 @@ impl Lane {
         Ok(())
     }
 
-    /// A replay can mix records for the function with those that it has transformed already. Each part has one kind.
+    /// Divides a batch into its first parts. A replay can mix records for the function with records that the function has transformed
+    /// already, and each part must have only one kind.
     fn first_steps(&self, mut records: Vec<UserRecord>) -> Vec<Step<UserRecord>> {
         let mut steps = Vec::new();
         while matches!(self.output, Output::Transform(..))
-            && let Some(kind) = records.last().map(|it| it.is_transformed)
-            && let Some(other) = records.iter().rposition(|it| it.is_transformed != kind)
+            && let Some(kind) = records.last().map(|last| last.is_transformed)
+            && let Some(other) = records
+                .iter()
+                .rposition(|record| record.is_transformed != kind)
         {
             steps.push(Step::Send(Part::new(records.split_off(other + 1))));
         }
@@ -278,13 +314,16 @@ impl Lane {
         steps
     }
 
-    /// For a part whose first record is held. It blocks the shard, and uses no attempt.
+    /// Plans the next step for a part whose first record is held. That record blocks the shard, and uses no attempt.
     fn wait_or_skip(&self, mut part: Part<UserRecord>, steps: &mut Vec<Step<UserRecord>>) {
-        let is_skipped = |it: &UserRecord| self.run.report.is_skipped(&it.sequence_number);
+        let is_skipped = |record: &UserRecord| self.run.report.is_skipped(&record.sequence_number);
         if part.records.first().is_some_and(is_skipped) {
             let first = part.take_first(1);
             steps.extend((!part.records.is_empty()).then_some(Step::Send(part)));
-            steps.push(Step::GiveUp(first, GiveUpReason::RetryAttemptsExhausted));
+            steps.push(Step::DeadLetter(
+                first,
+                FailureCondition::RetryAttemptsExhausted,
+            ));
         } else {
             steps.push(Step::Retry(part));
         }
@@ -298,12 +337,16 @@ impl Lane {
         }
         run.journal.ledger().mark_last(records);
         while run.report.has_old_workers() {
-            let ends: BTreeMap<_, _> = records.iter().map(|it| (&it.shard, it.is_last)).collect();
+            let ends: BTreeMap<_, _> = records
+                .iter()
+                .map(|record| (&record.shard, record.is_last))
+                .collect();
             if ends.values().all(|is_last| *is_last) {
                 break;
             }
             let problem = "a part of a record can be delivered only when all workers are upgraded";
-            (run.report).trouble(self.place, Cause::Configuration, problem);
+            run.report
+                .trouble(self.place, Cause::Configuration, problem);
             run.tasks.unless_stopped(sleep(UPGRADE_INTERVAL)).await?;
         }
         Ok(())
@@ -313,53 +356,62 @@ impl Lane {
         self.run.writes_files() && matches!(self.output, Output::Target)
     }
 
-    /// A file pipe gets more workers only if they would fill their batches.
+    /// Reports how full a batch of files is. A file pipe gets more workers only if they would fill their batches.
     fn count_fill(&self, records: &[UserRecord]) {
-        if self.writes_files() && !self.run.is_replay {
+        if self.writes_files() && self.run.kind == RunKind::Live {
             let limits = self.limits().batch;
-            let bytes: usize = records.iter().map(|it| it.data.len()).sum();
+            let bytes: usize = records.iter().map(|record| record.data.len()).sum();
             let by_size = bytes * 100 / limits.bytes_max.max(1);
             let by_count = records.len() * 100 / limits.records_max.max(1);
             self.run.report.filled(by_size.max(by_count));
         }
     }
 
-    /// Lets another worker write its files, also if this one has more.
-    async fn end_turn(&self) -> Result<(), Stop> {
+    /// Lets another worker write its files, even if this worker has more to write.
+    async fn yield_to_other_workers(&self) -> Result<(), Stop> {
         if self.writes_files() && self.run.journal.is_shared() {
             self.run.journal.flush().await?;
-            (self.run.tasks.unless_stopped(sleep(TURN_INTERVAL * 2))).await?;
+            self.run
+                .tasks
+                .unless_stopped(sleep(PLAN_RETRY_INTERVAL * 2))
+                .await?;
         }
         Ok(())
     }
 
-    /// Keeps dead-lettered records out of the batch that a later worker resumes. It would be halved in other places.
-    fn pass(&self, given_up: &[UserRecord], steps: &[Step<UserRecord>]) {
-        let (Some(last), Output::Target) = (given_up.last(), &self.output) else {
+    /// Keeps dead-lettered records out of the batch that a later worker resumes, which it would bisect in other places.
+    fn pass(&self, dead_lettered: &[UserRecord], steps: &[Step<UserRecord>]) {
+        let Some(last) = dead_lettered.last() else {
             return;
         };
-        let next = steps.iter().rev().find_map(|step| match step {
+        if !matches!(self.output, Output::Target) {
+            return;
+        }
+
+        let next_part = steps.iter().rev().find_map(|step| match step {
             Step::Send(part) | Step::Retry(part) => Some(&part.records[..]),
-            Step::GiveUp(..) => None,
+            Step::DeadLetter(..) => None,
         });
-        let mut next = next.unwrap_or_default().iter();
-        let next = next.find(|it| it.shard == last.shard);
+        let next = next_part
+            .unwrap_or_default()
+            .iter()
+            .find(|record| record.shard == last.shard);
         if next.is_none_or(|next| !last.checkpoint().covers(next)) {
             self.run.journal.ledger().passed(self.index, last);
         }
     }
 
     /// Takes the first records of `part` if they are too old, or if a user has skipped the first one.
-    fn abandoned(
-        &self,
-        part: &mut Part<UserRecord>,
-        policy: &Policy,
-    ) -> Option<(Part<UserRecord>, GiveUpReason)> {
+    fn abandoned(&self, part: &mut Part<UserRecord>, policy: &Policy) -> Option<Abandoned> {
         let rejections = part.verdict.rejections;
         let first = &part.records.first()?.sequence_number;
         if rejections > 0 && self.run.report.is_skipped(first) {
-            return Some((part.take_first(1), GiveUpReason::RetryAttemptsExhausted));
+            return Some(Abandoned {
+                part: part.take_first(1),
+                condition: FailureCondition::RetryAttemptsExhausted,
+            });
         }
+
         let is_old = |record: &&UserRecord| policy.is_expired(rejections, self.run.age(record));
         let old = part.records.iter().take_while(is_old).count();
         (old > 0).then(|| {
@@ -367,7 +419,10 @@ impl Lane {
             if rejections == 0 {
                 "the record is older than retry.maxAge".clone_into(&mut old.verdict.reason);
             }
-            (old, GiveUpReason::RecordAgeExceeded)
+            Abandoned {
+                part: old,
+                condition: FailureCondition::RecordAgeExceeded,
+            }
         })
     }
 
@@ -376,17 +431,18 @@ impl Lane {
             Some(first) => (&first.shard, first.sequence_number.to_string()),
             None => (&self.shard.id, self.window_name()),
         };
-        (self.run).blocked(self.place, shard, &record, &part.verdict.reason);
+        self.run
+            .blocked(self.place, shard, &record, &part.verdict.reason);
     }
 
     /// Stands for the end of the open window in the status and in `anabranch pipe skip`.
     fn window_name(&self) -> String {
         let window = self.run.outputs.target.open_window(&self.shard.key);
-        let end = window.map_or(0, |it| it.end / 1000);
+        let end = window.map_or(0, |window| window.end / 1000);
         format!("(end of a window, {end})")
     }
 
-    /// The outer error ends the lane, and the inner one is the answer of the target.
+    /// Makes one attempt. The outer error ends the lane, and the inner error is the answer of the target.
     async fn call(&mut self, part: &Part<UserRecord>) -> Result<Result<(), DeliveryError>, Stop> {
         let records = &part.records[..];
         if matches!(self.output, Output::Target) {
@@ -395,26 +451,32 @@ impl Lane {
             }
             self.store_plan(records).await?;
         }
+
         let files = self.files.clone().unwrap_or_default();
         let run = Arc::clone(&self.run);
         let shard = self.shard.clone();
         let batch = Batch {
             shard: &shard.id,
             shard_key: &shard.key,
+            run_kind: run.kind,
             ..Batch::of_files(&run.source, records, &files)
         };
         if let Output::Transform(transform, feeder) = &mut self.output {
             return transform_batch(&**transform, feeder, &batch).await;
         }
+
         let target = &run.outputs.target;
         let limit = run.capabilities.timeout;
         let is_rejected_end = records.is_empty() && part.verdict.rejections > 0;
         if is_rejected_end && run.report.is_skipped(&self.window_name()) {
             return Ok(within(limit, target.discard_window(&shard.key)).await);
         }
-        Ok(run.loudly(within(limit, target.send(&batch))).await)
+        Ok(run
+            .reporting_delay(within(limit, target.send(&batch)))
+            .await)
     }
 
+    /// If the files were planned with another layout, checks that the target can tell which records it has.
     async fn find_earlier_files(&self, records: &[UserRecord]) -> Result<(), DeliveryError> {
         let run = &self.run;
         let target = &self.run.outputs.target;
@@ -422,7 +484,7 @@ impl Lane {
             files
                 .layouts
                 .last()
-                .is_some_and(|it| Some(it) != target.layout().as_ref())
+                .is_some_and(|layout| Some(layout) != target.layout().as_ref())
         };
         let Some(files) = self.files.as_ref().filter(is_changed) else {
             return Ok(());
@@ -451,11 +513,13 @@ impl Lane {
                     layouts,
                 } = self.files.get_or_insert_with(new);
                 let layout = self.run.outputs.target.layout();
-                layouts.extend(layout.filter(|it| layouts.last() != Some(it)));
-                let lasts = records.chunk_by(|a, b| a.shard == b.shard);
-                let lasts = lasts.filter_map(<[UserRecord]>::last);
-                let mut ends = BTreeMap::new();
-                ends.extend(lasts.map(|it| (it.shard.to_string(), it.checkpoint())));
+                layouts.extend(layout.filter(|layout| layouts.last() != Some(layout)));
+                let ends = records
+                    .chunk_by(|a, b| a.shard == b.shard)
+                    .filter_map(<[UserRecord]>::last)
+                    .map(|last| (last.shard.to_string(), last.checkpoint()))
+                    .collect();
+
                 let plan = Plan {
                     name: name.clone(),
                     ends,
@@ -465,7 +529,10 @@ impl Lane {
                     layouts: layouts.clone(),
                 };
                 while !journal.store_plan(&plan).await? {
-                    self.run.tasks.unless_stopped(sleep(TURN_INTERVAL)).await?;
+                    self.run
+                        .tasks
+                        .unless_stopped(sleep(PLAN_RETRY_INTERVAL))
+                        .await?;
                 }
             }
         }
@@ -479,37 +546,45 @@ impl Lane {
         }
     }
 
-    /// Transformed records are not finished here, but by the next lane.
+    /// Notes that the target has taken records. Transformed records are not finished here, but by the next lane.
     fn delivered(&self, records: &[UserRecord], is_in_order: bool) {
         if records.is_empty() || !matches!(self.output, Output::Target) {
             return;
         }
         let run = &self.run;
         let target = run.checkpoint_target();
-        (run.journal.ledger()).delivered(self.index, records, is_in_order, target);
+        run.journal
+            .ledger()
+            .delivered(self.index, records, is_in_order, target);
         run.delivered.fetch_add(records.len() as u64, Relaxed);
         run.report.sent(records.len() as u64);
-        if let Some((total, sentence)) = run.outputs.target.unmapped() {
-            run.report.unmapped(total, sentence);
+        if let Some(summary) = run.outputs.target.unmapped() {
+            run.report.unmapped(summary);
         }
     }
 }
 
-/// Hands on the results before the first failed one, so that the order stays.
+/// Transforms a batch, and feeds the results to the next lane. It stops at the first failed record, so that the order stays.
 async fn transform_batch(
     transform: &dyn Transform,
     feeder: &mut Feeder,
     batch: &Batch<'_>,
 ) -> Result<Result<(), DeliveryError>, Stop> {
-    if batch.records.first().is_some_and(|it| it.is_transformed) {
+    if batch
+        .records
+        .first()
+        .is_some_and(|first| first.is_transformed)
+    {
         let records = batch.records.iter().cloned().map(Into::into);
         return feeder.feed(records.collect()).await.map(Ok);
     }
+
     let limit = transform.capabilities().timeout;
     let mut results = match within(limit, transform.transform(batch)).await {
         Ok(results) => results.into_iter(),
         Err(error) => return Ok(Err(error)),
     };
+
     let mut changed = Vec::new();
     let mut answer = Ok(());
     for (offset, record) in batch.records.iter().enumerate() {
@@ -518,7 +593,7 @@ async fn transform_batch(
             Transformed::Data(data) => feeder.run.intake.split_transformed(record, data),
             Transformed::Dropped => Vec::new(),
             Transformed::Failed(reason) => {
-                answer = Err(DeliveryError::Record(Rejection::From(offset, reason)));
+                answer = Err(DeliveryError::Record(Rejection::From { offset, reason }));
                 break;
             }
         };
@@ -532,9 +607,9 @@ async fn transform_batch(
     Ok(answer)
 }
 
-/// Sorts by time, and is different for each plan.
+/// The name of new files. Names sort by time, and each plan gets another one.
 fn file_name(now: i64) -> String {
-    let now = jiff::Timestamp::from_millisecond(now).unwrap_or_default();
-    let now = now.strftime("%Y%m%dT%H%M%SZ");
-    format!("{now}-{:08x}", fastrand::u32(..))
+    let timestamp = jiff::Timestamp::from_millisecond(now).unwrap_or_default();
+    let time = timestamp.strftime("%Y%m%dT%H%M%SZ");
+    format!("{time}-{:08x}", fastrand::u32(..))
 }

@@ -1,33 +1,51 @@
-//! All that a pipe stores about its progress, and what of it has changed. Pure.
+//! Keeps all that a pipe stores about its progress, and knows what has changed since the last write. Pure.
 //!
 //! **Invariant:** the changes of one moment are stored in one write. So the stored positions and the stored plan always fit.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use anabranch_consumers::Lease as ShardPosition;
 use anabranch_domain::SequenceNumber;
+use anabranch_pipes_records::{Checkpoint, UserRecord};
 use anabranch_wire::Text;
+use anabranch_wire::lease::Lease as ShardPosition;
 use anabranch_wire::pipe_state::{FILES, PipeEntries};
 use serde_json::{Value, json};
 
-use super::progress::Progress;
-use crate::batch::{Checkpoint, UserRecord};
+use crate::progress::Progress;
 use crate::stored::{Confirmed, LaneMarks, Plan, PositionBuilder, StoredPosition};
 
 /// The states of windows in one write. The server takes 16 MiB.
 const STATE_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Debug)]
-pub(super) struct Ledger {
+pub(crate) struct Ledger {
     builder: PositionBuilder,
     shards: BTreeMap<Text, ShardLedger>,
     /// Counts the changes.
     version: u64,
-    /// The plan, and the version of its last change if that is not stored.
-    plan: (Option<Plan>, Option<u64>),
-    /// Other entries that are not stored yet, with their versions and sizes.
-    entries: BTreeMap<String, (Value, u64, usize)>,
+    plan: Option<Plan>,
+    /// The version of the last change of the plan, if that change is not stored.
+    plan_changed: Option<u64>,
+    /// Other entries that are not stored yet.
+    entries: BTreeMap<String, PendingEntry>,
+}
+
+#[derive(Debug)]
+struct PendingEntry {
+    value: Value,
+    /// The version of the change that set the value.
+    version: u64,
+    /// The size of the value as JSON.
+    bytes: usize,
+}
+
+/// A record that was read from a shard.
+#[derive(Debug)]
+pub(crate) struct ReadRecord {
+    pub(crate) sequence_number: Text,
+    /// How many of its user records are on their way to the target.
+    pub(crate) user_records: usize,
 }
 
 #[derive(Debug)]
@@ -48,35 +66,36 @@ struct ShardLedger {
 
 /// Where a shard continues.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Resume {
+pub(crate) struct Resume {
     /// All records up to this one are finished.
-    pub(super) position: Option<Text>,
-    pub(super) lanes: Vec<LaneMarks>,
-    pub(super) confirmed: Option<Confirmed>,
-    pub(super) is_ended: bool,
+    pub(crate) position: Option<Text>,
+    pub(crate) lanes: Vec<LaneMarks>,
+    pub(crate) confirmed: Option<Confirmed>,
+    pub(crate) is_ended: bool,
 }
 
 /// What a target that stores checkpoints says about a shard.
 #[derive(Clone, Debug)]
-pub(super) struct InTarget {
-    pub(super) checkpoint: Option<Checkpoint>,
+pub(crate) struct InTarget {
+    pub(crate) checkpoint: Option<Checkpoint>,
     /// See [`Confirmed::target`].
-    pub(super) target: u32,
+    pub(crate) target: u32,
 }
 
 impl Resume {
     /// The stored position wins if it is later, because filtered records and dead letters never reach the target. But if
     /// the target has lost what it confirmed, as after a failover, its own checkpoint wins.
-    pub(super) fn of(
+    pub(crate) fn of(
         stored: Option<&StoredPosition>,
         lanes: usize,
         in_target: Option<InTarget>,
     ) -> Self {
-        let marks = stored.map(|it| it.lanes.clone());
+        let marks = stored.map(|stored| stored.lanes.clone());
         let mut resume = Self {
             position: stored.and_then(StoredPosition::sequence_number),
             // With another `parallelism`, the keys are in other lanes.
-            lanes: (marks.filter(|it| it.len() == lanes))
+            lanes: marks
+                .filter(|marks| marks.len() == lanes)
                 .unwrap_or_else(|| vec![LaneMarks::default(); lanes]),
             confirmed: None,
             is_ended: stored.is_some_and(StoredPosition::is_ended),
@@ -84,14 +103,19 @@ impl Resume {
         let Some(InTarget { checkpoint, target }) = in_target else {
             return resume;
         };
-        let confirmed = stored.and_then(|it| it.confirmed.as_ref());
-        if confirmed.is_some_and(|it| it.is_lost(checkpoint.as_ref(), target)) {
+
+        let confirmed = stored.and_then(|stored| stored.confirmed.as_ref());
+        if confirmed.is_some_and(|confirmed| confirmed.is_lost(checkpoint.as_ref(), target)) {
             resume = Self::of(None, lanes, None);
         }
+
         for lane in &mut resume.lanes {
             lane.done = lane.done.take().max(checkpoint.clone());
         }
-        if let Some(whole) = checkpoint.as_ref().filter(|it| it.within.is_none()) {
+        if let Some(whole) = checkpoint
+            .as_ref()
+            .filter(|checkpoint| checkpoint.within.is_none())
+        {
             resume.position = resume.position.max(Some(whole.sequence_number.clone()));
         }
         resume.confirmed = checkpoint.map(|at| Confirmed { at, target });
@@ -99,7 +123,7 @@ impl Resume {
     }
 
     /// The checkpoint from which the shard is read. `None`: the start of the pipe.
-    pub(super) fn floor(&self) -> Option<Checkpoint> {
+    pub(crate) fn floor(&self) -> Option<Checkpoint> {
         let slowest = self.lanes.iter().map(|lane| lane.done.clone()).min();
         let position = self.position.clone().map(Checkpoint::after);
         position.max(slowest.flatten())
@@ -107,18 +131,19 @@ impl Resume {
 }
 
 impl Ledger {
-    pub(super) fn new(builder: PositionBuilder, plan: Option<Plan>) -> Self {
+    pub(crate) fn new(builder: PositionBuilder, plan: Option<Plan>) -> Self {
         Self {
             builder,
             shards: BTreeMap::new(),
             version: 0,
-            plan: (plan, None),
+            plan,
+            plan_changed: None,
             entries: BTreeMap::new(),
         }
     }
 
     /// Starts to follow a shard. Its entry is written only if it differs from `stored`.
-    pub(super) fn open(
+    pub(crate) fn open(
         &mut self,
         shard: &Text,
         start: &'static str,
@@ -138,6 +163,7 @@ impl Ledger {
             is_ended: false,
             changed: None,
         };
+
         let entry = opened.entry(&self.builder, shard);
         if stored.is_none_or(|stored| !stored.has_same_progress(&entry)) {
             self.version += 1;
@@ -146,55 +172,58 @@ impl Ledger {
         self.shards.insert(shard.clone(), opened);
     }
 
-    /// Notes records that were read, each with the number of its user records that are on their way.
-    pub(super) fn read(&mut self, shard: &Text, records: Vec<(Text, usize)>) {
-        let (Some((first, _)), Some((last, _))) = (records.first(), records.last()) else {
+    /// Notes records that were read. A gap in the ordinals before them means that records have expired.
+    pub(crate) fn read(&mut self, shard: &Text, records: Vec<ReadRecord>) {
+        let Some((first, last)) = records.first().zip(records.last()) else {
             return;
         };
         if let Some(shard) = self.shards.get_mut(shard) {
-            let gap = shard.next_ordinal.zip(ordinal(first));
+            let gap = shard.next_ordinal.zip(ordinal(&first.sequence_number));
             if let Some((start, end)) = gap.filter(|(start, end)| start < end) {
-                let earlier = shard.expired.take().map_or(0, |it| it.end - it.start);
+                let earlier = shard
+                    .expired
+                    .take()
+                    .map_or(0, |range| range.end - range.start);
                 shard.expired = Some(start - earlier..end);
             }
-            shard.next_ordinal = ordinal(last).map(|it| it + 1);
+            shard.next_ordinal = ordinal(&last.sequence_number).map(|last| last + 1);
         }
         self.move_position(shard, |progress| {
-            for (sequence_number, user_records) in records {
-                progress.add(sequence_number, user_records);
+            for record in records {
+                progress.add(record.sequence_number, record.user_records);
             }
         });
     }
 
-    pub(super) fn next_ordinal(&self, shard: &Text) -> Option<u64> {
+    pub(crate) fn next_ordinal(&self, shard: &Text) -> Option<u64> {
         self.shards.get(shard)?.next_ordinal
     }
 
     /// Notes that the records before `ordinal` are not the pipe's, or are reported as expired.
-    pub(super) fn expect(&mut self, shard: &Text, ordinal: Option<u64>) {
+    pub(crate) fn expect(&mut self, shard: &Text, ordinal: Option<u64>) {
         if let Some(shard) = self.shards.get_mut(shard) {
             shard.next_ordinal = shard.next_ordinal.max(ordinal);
         }
     }
 
     /// Takes the shards with records that expired unread, each with a range of as many ordinals.
-    pub(super) fn take_expired(&mut self) -> Vec<(Text, Range<u64>)> {
-        let shards = self.shards.iter_mut();
-        shards
-            .filter_map(|(id, it)| Some((id.clone(), it.expired.take()?)))
+    pub(crate) fn take_expired(&mut self) -> Vec<(Text, Range<u64>)> {
+        self.shards
+            .iter_mut()
+            .filter_map(|(id, shard)| Some((id.clone(), shard.expired.take()?)))
             .collect()
     }
 
     /// Notes that `count` user records take the place of one. With 0, it is dropped or dead-lettered.
-    pub(super) fn replace(&mut self, record: &UserRecord, count: usize) {
+    pub(crate) fn replace(&mut self, record: &UserRecord, count: usize) {
         self.move_position(&record.shard, |progress| {
             progress.replace(&record.sequence_number, count);
         });
     }
 
-    /// Notes that the target has taken records of a lane. `is_in_order`: none before them is left in the lane. `target` is
-    /// set if the target stores checkpoints.
-    pub(super) fn delivered(
+    /// Notes that the target has taken records of a lane. They are `is_in_order` if no record before them is left in the lane.
+    /// `target` is set if the target stores checkpoints.
+    pub(crate) fn delivered(
         &mut self,
         lane: usize,
         records: &[UserRecord],
@@ -217,13 +246,13 @@ impl Ledger {
     }
 
     /// Notes that a lane has dead-lettered `record`, and has no record before it left.
-    pub(super) fn passed(&mut self, lane: usize, record: &UserRecord) {
+    pub(crate) fn passed(&mut self, lane: usize, record: &UserRecord) {
         let done = Some(record.checkpoint());
         self.change(&record.shard, |shard| shard.lanes[lane].done = done);
     }
 
     /// Notes the end of the batch that a lane is about to send.
-    pub(super) fn sending(&mut self, shard: &Text, lane: usize, end: Option<Checkpoint>) {
+    pub(crate) fn sending(&mut self, shard: &Text, lane: usize, end: Option<Checkpoint>) {
         let known = self.shards.get(shard);
         if known.is_some_and(|known| known.lanes[lane].sending != end) {
             self.change(shard, |shard| shard.lanes[lane].sending = end);
@@ -231,40 +260,42 @@ impl Ledger {
     }
 
     /// Takes the stored plan of this worker's shards. Returns it if it `is_current`, and removes it otherwise.
-    pub(super) fn take_over(&mut self, plan: Option<Plan>, is_current: bool) -> Option<Plan> {
-        self.plan = (plan.clone(), None);
+    pub(crate) fn take_over(&mut self, plan: Option<Plan>, is_current: bool) -> Option<Plan> {
+        self.plan.clone_from(&plan);
+        self.plan_changed = None;
         let plan = plan.filter(|_| is_current);
         self.set_plan(plan.clone());
         plan
     }
 
-    pub(super) fn has_plan(&self) -> bool {
-        self.plan.0.is_some()
+    pub(crate) fn has_plan(&self) -> bool {
+        self.plan.is_some()
     }
 
     /// Marks a user record as the last one of its record if those behind it are dropped or dead-lettered.
-    pub(super) fn mark_last(&self, records: &mut [UserRecord]) {
+    pub(crate) fn mark_last(&self, records: &mut [UserRecord]) {
         for of_record in records.chunk_by_mut(UserRecord::is_followed_by) {
             let count = of_record.len();
-            if let Some(last) = of_record.last_mut().filter(|it| !it.is_last) {
+            if let Some(last) = of_record.last_mut().filter(|last| !last.is_last) {
                 let shard = self.shards.get(&last.shard);
                 last.is_last =
-                    shard.is_some_and(|it| it.progress.left(&last.sequence_number) == count);
+                    shard.is_some_and(|shard| shard.progress.left(&last.sequence_number) == count);
             }
         }
     }
 
-    pub(super) fn set_plan(&mut self, plan: Option<Plan>) {
-        if self.plan.0 != plan {
+    pub(crate) fn set_plan(&mut self, plan: Option<Plan>) {
+        if self.plan != plan {
             self.version += 1;
-            self.plan = (plan, Some(self.version));
+            self.plan = plan;
+            self.plan_changed = Some(self.version);
         }
     }
 
     /// Notes that a closed shard is processed. Returns false, and changes nothing, if a record is left.
-    pub(super) fn end(&mut self, shard: &Text) -> bool {
+    pub(crate) fn end(&mut self, shard: &Text) -> bool {
         let known = self.shards.get(shard);
-        let is_finished = known.is_some_and(|it| it.progress.is_finished());
+        let is_finished = known.is_some_and(|known| known.progress.is_finished());
         if is_finished {
             self.change(shard, |shard| shard.is_ended = true);
         }
@@ -272,44 +303,56 @@ impl Ledger {
     }
 
     /// Sets any other entry. `null` removes it.
-    pub(super) fn set(&mut self, key: String, value: Value) {
+    pub(crate) fn set(&mut self, key: String, value: Value) {
         self.version += 1;
         let bytes = value.to_string().len();
-        self.entries.insert(key, (value, self.version, bytes));
+        self.entries.insert(
+            key,
+            PendingEntry {
+                value,
+                version: self.version,
+                bytes,
+            },
+        );
     }
 
-    pub(super) fn version(&self) -> u64 {
+    pub(crate) fn version(&self) -> u64 {
         self.version
     }
 
     /// The next write, if a change up to the version `needed` is not stored.
-    pub(super) fn changes(&self, needed: u64) -> Option<Changes> {
-        let shards = self.shards.iter().filter(|(_, it)| it.changed.is_some());
-        let is_needed = self.plan.1.is_some()
+    pub(crate) fn changes(&self, needed: u64) -> Option<Changes> {
+        let shards = self
+            .shards
+            .iter()
+            .filter(|(_, shard)| shard.changed.is_some());
+        let is_needed = self.plan_changed.is_some()
             || shards.clone().next().is_some()
-            || self.entries.values().any(|(_, at, _)| *at <= needed);
+            || self.entries.values().any(|entry| entry.version <= needed);
         if !is_needed {
             return None;
         }
+
         let mut entries = PipeEntries::new();
         for (id, shard) in shards {
             let entry = json!(shard.entry(&self.builder, id));
             entries.insert(self.builder.entry_name(id), entry);
         }
-        if self.plan.1.is_some() {
-            entries.insert(format!("{FILES}{}", self.builder.pipe), json!(self.plan.0));
+        if self.plan_changed.is_some() {
+            entries.insert(format!("{FILES}{}", self.builder.pipe), json!(self.plan));
         }
+        // The oldest of the other entries come first, as far as one write has room for them.
         let mut others: Vec<_> = self.entries.iter().collect();
-        others.sort_by_key(|(_, (_, version, _))| *version);
+        others.sort_by_key(|(_, entry)| entry.version);
         let mut total = 0;
         let mut is_complete = true;
-        for (key, (value, version, bytes)) in others {
+        for (key, entry) in others {
             if total > STATE_BYTES_MAX {
-                is_complete = *version > needed;
+                is_complete = entry.version > needed;
                 break;
             }
-            total += bytes;
-            entries.insert(key.clone(), value.clone());
+            total += entry.bytes;
+            entries.insert(key.clone(), entry.value.clone());
         }
         Some(Changes {
             entries,
@@ -319,15 +362,15 @@ impl Ledger {
     }
 
     /// Notes that a write has succeeded. What has changed again since stays changed.
-    pub(super) fn stored(&mut self, changes: &Changes) {
+    pub(crate) fn stored(&mut self, changes: &Changes) {
         let is_later = |version: &u64| *version > changes.version;
-        self.plan.1 = self.plan.1.filter(is_later);
+        self.plan_changed = self.plan_changed.filter(is_later);
         self.shards.retain(|_, shard| {
             shard.changed = shard.changed.filter(is_later);
             shard.changed.is_some() || !shard.is_ended
         });
         self.entries
-            .retain(|key, (_, version, _)| is_later(version) || !changes.entries.contains_key(key));
+            .retain(|key, entry| is_later(&entry.version) || !changes.entries.contains_key(key));
     }
 
     fn change(&mut self, shard: &Text, change: impl FnOnce(&mut ShardLedger)) {
@@ -338,7 +381,7 @@ impl Ledger {
         }
     }
 
-    /// Counts as a change only if the position moves.
+    /// Changes the progress of a shard. That counts as a change only if the position moves.
     fn move_position(&mut self, shard: &Text, change: impl FnOnce(&mut Progress)) {
         if let Some(shard) = self.shards.get_mut(shard) {
             let before = shard.progress.position().cloned();
@@ -353,16 +396,16 @@ impl Ledger {
 
 fn ordinal(sequence_number: &str) -> Option<u64> {
     let number = sequence_number.parse::<SequenceNumber>();
-    number.ok().map(|it| it.ordinal())
+    number.ok().map(|number| number.ordinal())
 }
 
 /// One write.
 #[derive(Debug)]
-pub(super) struct Changes {
-    pub(super) entries: PipeEntries,
+pub(crate) struct Changes {
+    pub(crate) entries: PipeEntries,
     version: u64,
     /// Whether it has all changes that were asked for.
-    pub(super) is_complete: bool,
+    pub(crate) is_complete: bool,
 }
 
 impl ShardLedger {
@@ -373,14 +416,18 @@ impl ShardLedger {
             Some(number) => number.as_str(),
             None => self.start,
         };
+
         let position = position.cloned().map(Checkpoint::after);
         let ahead = |mark: &Option<Checkpoint>| mark.clone().filter(|_| *mark > position);
-        let lanes = self.lanes.iter().map(|lane| LaneMarks {
-            done: ahead(&lane.done),
-            sending: ahead(&lane.sending),
-        });
-        let mut lanes: Vec<_> = lanes.collect();
-        if self.is_ended || lanes.iter().all(|it| *it == LaneMarks::default()) {
+        let mut lanes: Vec<_> = self
+            .lanes
+            .iter()
+            .map(|lane| LaneMarks {
+                done: ahead(&lane.done),
+                sending: ahead(&lane.sending),
+            })
+            .collect();
+        if self.is_ended || lanes.iter().all(|lane| *lane == LaneMarks::default()) {
             lanes.clear();
         }
         StoredPosition {

@@ -5,37 +5,36 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use anabranch_client::Position;
 use anabranch_crds::desired_pipe::Target as Spec;
+use anabranch_pipes_records::{DeliveryError, RunKind, Source};
 use anabranch_wire::pipe_state::{PipeEntries, PipeLease};
-use anabranch_wire::shapes::StreamDescriptionSummary;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::budget::Budget;
-use super::intake::Intake;
-use super::journal::{Journal, Owner};
-use super::ledger::Ledger;
-use super::replays::Replays;
-use super::run::{Run, Stop, Tasks, within};
-use super::services::{Outputs, Services};
-use super::shards::{Membership, OPEN_TIMEOUT, Shards, report_expired};
-use crate::batch::Source;
+use crate::assignment::parse_start;
+use crate::budget::Budget;
 use crate::configured::ConfiguredPipe;
+use crate::intake::Intake;
+use crate::journal::{Journal, Owner};
+use crate::ledger::Ledger;
+use crate::replays::Replays;
 use crate::report::PipeReport;
-use crate::retry::Backoff;
+use crate::retry::RETRY_BACKOFF;
+use crate::run::{Run, within};
+use crate::services::{Outputs, Services};
+use crate::shards::{Membership, OPEN_TIMEOUT, Shards, report_expired};
 use crate::state::PipeState;
-use crate::stored::{PositionBuilder, ReplayOrder};
-use crate::targets::DeliveryError;
+use crate::stored::{PositionBuilder, ReplayOrder, stream_key};
+use crate::tasks::{Stop, Tasks};
 
 /// How often changed positions are stored. After a crash, at most this much is sent again.
 const STORE_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a target that stores checkpoints is asked whether it still has them.
 const WATCH_INTERVAL: Duration = Duration::from_secs(5);
-/// How often a channel looks whether it still has its table. The response of a catalog lists all snapshots.
+/// How often a channel checks whether it still has its table. The response of a catalog lists all snapshots.
 const TABLE_INTERVAL: Duration = Duration::from_secs(20);
 /// How long a stop waits for batches that are being sent.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -44,24 +43,30 @@ const START_QUIET: Duration = Duration::from_secs(2);
 /// The pause after an error, before the pipe starts again.
 const BACKOFF: Duration = Duration::from_secs(2);
 
-pub(super) struct PipeTask {
-    pub(super) configured: Arc<ConfiguredPipe>,
-    pub(super) worker: String,
-    pub(super) lease: PipeLease,
+pub(crate) struct PipeTask {
+    pub(crate) configured: Arc<ConfiguredPipe>,
+    pub(crate) worker: String,
+    pub(crate) lease: PipeLease,
     /// `None` if this worker has all shards.
-    pub(super) membership: Option<Membership>,
-    pub(super) state: PipeState,
-    pub(super) services: Arc<dyn Services>,
-    pub(super) budget: Arc<Budget>,
-    pub(super) report: Arc<PipeReport>,
-    pub(super) replay: watch::Receiver<Option<ReplayOrder>>,
+    pub(crate) membership: Option<Membership>,
+    pub(crate) state: PipeState,
+    pub(crate) services: Arc<dyn Services>,
+    pub(crate) budget: Arc<Budget>,
+    pub(crate) report: Arc<PipeReport>,
+    pub(crate) replay: watch::Receiver<Option<ReplayOrder>>,
     /// The pipes that are paused by command.
-    pub(super) paused: watch::Receiver<BTreeSet<String>>,
+    pub(crate) paused: watch::Receiver<BTreeSet<String>>,
+}
+
+/// A run that has started, and its shards.
+struct Started {
+    run: Arc<Run>,
+    shards: Shards,
 }
 
 impl PipeTask {
     /// Runs the pipe until `stop` is cancelled or the lease is lost.
-    pub(super) async fn run(self, stop: CancellationToken) {
+    pub(crate) async fn run(self, stop: CancellationToken) {
         let pipe = &self.configured.pipe.name;
         self.report.reads(&self.configured.pipe.stream);
         let mut is_restart = false;
@@ -87,25 +92,22 @@ impl PipeTask {
         self.report.stopped(None);
     }
 
+    /// Starts the pipe, and runs it until it stops. Stores its last positions, and returns why it has stopped.
     async fn run_once(&self, stop: &CancellationToken, is_restart: bool) -> Stop {
         let tasks = Tasks::new(stop);
         let _aborts = tasks.abort.clone().drop_guard();
         let mut started = None;
         let running = async {
-            let (run, shards) = self.start_loudly(&tasks, is_restart).await?;
+            let Started { run, shards } = self.start_reporting_delay(&tasks, is_restart).await?;
             started = Some(Arc::clone(&run));
             self.report.started(run.pipe().batch.window);
             self.report.starts.started(run.pipe());
             shards.follow().await
         };
-        if let Err(error) = tasks.unless_stopped(running).await.and_then(|it| it) {
+        if let Err(error) = tasks.unless_stopped(running).await.flatten() {
             tasks.fail(error);
         }
-        // The batches that are being sent can end.
-        tasks.tracker.close();
-        let _ = timeout(STOP_TIMEOUT, tasks.tracker.wait()).await;
-        tasks.abort.cancel();
-        tasks.tracker.wait().await;
+        tasks.shut_down(STOP_TIMEOUT).await;
         let failure = tasks.take_failure().unwrap_or(Stop::Stopped);
         if let Some(run) = &started {
             // The last position can be behind a gap, which the next run then does not see.
@@ -121,11 +123,11 @@ impl PipeTask {
     }
 
     /// Starts the pipe, and reports it if that takes long.
-    async fn start_loudly(
+    async fn start_reporting_delay(
         &self,
         tasks: &Arc<Tasks>,
         is_restart: bool,
-    ) -> Result<(Arc<Run>, Shards), Stop> {
+    ) -> Result<Started, Stop> {
         let mut starting = Box::pin(self.start(tasks, is_restart));
         if let Ok(started) = timeout(START_QUIET, &mut starting).await {
             return started;
@@ -137,11 +139,7 @@ impl PipeTask {
         started
     }
 
-    async fn start(
-        &self,
-        tasks: &Arc<Tasks>,
-        is_restart: bool,
-    ) -> Result<(Arc<Run>, Shards), Stop> {
+    async fn start(&self, tasks: &Arc<Tasks>, is_restart: bool) -> Result<Started, Stop> {
         let pipe = &self.configured.pipe;
         if self.configured.problem.is_some() {
             let mut paused = self.paused.clone();
@@ -152,14 +150,15 @@ impl PipeTask {
                 Arc::clone(tasks),
             ));
         }
-        crate::filter::Filter::parse(&pipe.filter).map_err(Stop::Problem)?;
+        anabranch_pipes_records::Filter::parse(&pipe.filter).map_err(Stop::Problem)?;
         let summary = self.services.summary(&pipe.stream).await?;
         if summary.stream_status == "CREATING" {
-            // It does not have all of its shards yet.
+            // The stream does not have all of its shards yet.
             let problem = format!("the stream {} is being created", pipe.stream);
             return Err(Stop::Problem(problem));
         }
-        let share = self.membership.as_ref().map(|it| it.share);
+
+        let share = self.membership.as_ref().map(|member| member.share);
         let owner = Owner {
             state: self.state.clone(),
             pipe: pipe.name.clone(),
@@ -172,6 +171,7 @@ impl PipeTask {
             // A write of the last run may still be on its way, with the same lease.
             owner.write(&mut revision, None, PipeEntries::new()).await?;
         }
+
         let builder = PositionBuilder {
             pipe: pipe.name.clone(),
             worker: self.worker.clone(),
@@ -182,16 +182,18 @@ impl PipeTask {
         let run = self
             .open(Source::new(pipe, &summary), journal, tasks)
             .await?;
+
         let start = parse_start(&self.lease.start).map_err(Stop::Problem)?;
         let mut shards = Shards::new(
             Arc::clone(&run),
             self.state.clone(),
             builder.clone(),
-            (self.lease.clone(), start),
+            self.lease.clone(),
+            start,
             self.membership.clone(),
         );
         shards.resume().await?;
-        // A task of its own, so that nothing else delays it.
+        // Positions are stored by a task of their own, so that nothing else delays them.
         tasks.spawn(store_positions(Arc::clone(&run)));
         if run.checkpoint_target().is_some() {
             tasks.spawn(watch_target(Arc::clone(&run)));
@@ -208,7 +210,7 @@ impl PipeTask {
             };
             tasks.spawn(replays.run(Arc::clone(&run)));
         }
-        Ok((run, shards))
+        Ok(Started { run, shards })
     }
 
     async fn open(
@@ -217,11 +219,12 @@ impl PipeTask {
         journal: Arc<Journal>,
         tasks: &Arc<Tasks>,
     ) -> Result<Arc<Run>, Stop> {
-        let outputs = within(OPEN_TIMEOUT, self.open_outputs(&journal)).await;
-        let outputs = outputs.map_err(|error| {
-            self.report.starts.failed(&self.configured.pipe, &error);
-            Stop::Problem(error.to_string())
-        })?;
+        let outputs = within(OPEN_TIMEOUT, self.open_outputs(&journal))
+            .await
+            .map_err(|error| {
+                self.report.starts.failed(&self.configured.pipe, &error);
+                Stop::Problem(error.to_string())
+            })?;
         let capabilities = outputs.target.capabilities();
         let intake = Intake::new(&self.configured.pipe, capabilities.unit);
         Ok(Arc::new(Run {
@@ -235,7 +238,7 @@ impl PipeTask {
             intake: Arc::new(intake.map_err(Stop::Problem)?),
             journal,
             tasks: Arc::clone(tasks),
-            is_replay: false,
+            kind: RunKind::Live,
             delivered: AtomicU64::new(0),
             given_up: AtomicU64::new(0),
         }))
@@ -244,7 +247,11 @@ impl PipeTask {
     async fn open_outputs(&self, journal: &Arc<Journal>) -> Result<Outputs, DeliveryError> {
         let configured = &self.configured;
         let outputs = self.services.open(configured, journal.clone()).await?;
-        if self.membership.as_ref().is_some_and(|it| it.share > 0) {
+        if self
+            .membership
+            .as_ref()
+            .is_some_and(|member| member.share > 0)
+        {
             return Ok(outputs);
         }
         let has_started = self.report.starts.has_started(&configured.pipe);
@@ -257,6 +264,7 @@ impl PipeTask {
     }
 }
 
+/// Fails if the pipe is in a loop with pipes that are not paused.
 fn check_loop(
     configured: &ConfiguredPipe,
     paused: &mut watch::Receiver<BTreeSet<String>>,
@@ -272,8 +280,10 @@ async fn watch_loop(
     tasks: Arc<Tasks>,
 ) -> Result<(), Stop> {
     loop {
-        let changed = tasks.unless_stopped(paused.changed()).await?;
-        changed.map_err(|_| Stop::Stopped)?;
+        tasks
+            .unless_stopped(paused.changed())
+            .await?
+            .map_err(|_| Stop::Stopped)?;
         check_loop(&configured, &mut paused)?;
     }
 }
@@ -305,26 +315,11 @@ async fn watch_table(run: Arc<Run>) -> Result<(), Stop> {
     let place = run.report.new_place();
     loop {
         run.tasks.unless_stopped(sleep(TABLE_INTERVAL)).await?;
-        let mut backoff = Backoff::default();
+        let mut backoff = RETRY_BACKOFF;
         let ask = || within(run.capabilities.timeout, run.outputs.target.refresh());
         while let Err(error) = run.tasks.unless_stopped(ask()).await? {
             run.outage(place, &error, &mut backoff).await?;
         }
         run.report.clear(place);
-    }
-}
-
-/// See [`PositionBuilder::stream`].
-pub(super) fn stream_key(name: &str, summary: &StreamDescriptionSummary) -> String {
-    let account = summary.stream_arn.split(':').nth(4).unwrap_or_default();
-    let created = summary.stream_creation_timestamp.as_millis() / 1000;
-    format!("{account}:{name}:{created}")
-}
-
-/// Parses `start` of a lease.
-pub(crate) fn parse_start(text: &str) -> Result<Position, String> {
-    match text {
-        "TrimHorizon" => Ok(Position::TrimHorizon),
-        text => text.parse(),
     }
 }

@@ -11,19 +11,20 @@ use anabranch_client::{
     stream_summary,
 };
 use anabranch_crds::desired_pipe::Target as Spec;
+use anabranch_pipes_records::{Batch, DeliveryError, Source, Target, Transform, Transformed};
+use anabranch_pipes_targets::{Environment, ShardStates, StoredEntry};
 use anabranch_wire::Text;
+use anabranch_wire::pipe_state::COLUMNS;
 use anabranch_wire::shapes::Record;
 use async_trait::async_trait;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::batch::{Batch, Source};
+use crate::assignment::parse_start;
 use crate::configured::ConfiguredPipe;
-use crate::engine::intake::{Decoded, Intake};
-use crate::engine::parse_start;
-use crate::environment::Environment;
-use crate::state::{COLUMNS, PipeState};
-use crate::targets::{self, DeliveryError, ShardStates, Target, Transform, Transformed};
+use crate::intake::{Decoded, Intake};
+use crate::open::{open_target, open_transform};
+use crate::state::PipeState;
 
 /// How long the function of a transformation may take to start.
 const FUNCTION_START_TIMEOUT: Duration = Duration::from_mins(15);
@@ -54,7 +55,7 @@ pub enum Preview {
     Dropped,
     /// The text says what the target would do, as in `insert it into clicks`.
     Sent(String),
-    /// The target would refuse the record, for this reason.
+    /// The target would reject the record, for this reason.
     Refused(String),
 }
 
@@ -72,30 +73,34 @@ pub async fn preview(
     }
     let pipe = &configured.pipe;
     let kinesis = &environment.kinesis;
-    let states = Arc::new(Unchanged {
+    let states = Arc::new(ReadOnlyStates {
         state: PipeState::new(Arc::clone(kinesis)),
         columns: format!("{COLUMNS}{}", pipe.name),
         is_denied: AtomicBool::new(false),
     });
-    let target = targets::open(configured, environment, states.clone()).await;
-    let target = target.map_err(|error| error.to_string())?;
+    let target = open_target(configured, environment, states.clone())
+        .await
+        .map_err(|error| error.to_string())?;
     let mut warnings = check_destinations(configured, environment, declared_streams).await?;
+
     let preview = PipePreview {
         intake: Intake::new(pipe, target.capabilities().unit)?,
         target,
-        transform: targets::open_transform(configured, environment),
+        transform: open_transform(configured, environment),
         source: {
             let summary = stream_summary(kinesis, &pipe.stream).await;
             Source::new(pipe, &summary.map_err(|error| error.to_string())?)
         },
     };
+
     // New records are not waited for.
     let start = match pipe.from.as_str() {
         "Latest" => Position::TrimHorizon,
         from => parse_start(from)?,
     };
-    let known = list_shards(kinesis, &pipe.stream).await;
-    let known = known.map_err(|error| error.to_string())?;
+    let known = list_shards(kinesis, &pipe.stream)
+        .await
+        .map_err(|error| error.to_string())?;
     let mut left = count;
     let start = StreamStart::new(&pipe.stream, start);
     for shard in select_shards(start.position(), &known) {
@@ -123,6 +128,7 @@ pub async fn preview(
             }
         }
     }
+
     let warning = "a pipe that has run keeps its inferred columns, which were not checked: that needs anabranch:ListPipeState";
     warnings.extend(states.is_denied.load(Relaxed).then(|| warning.to_owned()));
     Ok(warnings)
@@ -156,6 +162,7 @@ async fn check_destinations(
             _ => return Err(error.to_string()),
         }
     }
+
     match timeout(BUCKETS_TIMEOUT, configured.check_buckets(environment)).await {
         Ok(Ok(())) => Ok(warnings),
         Ok(Err(error)) => Err(error.to_string()),
@@ -166,18 +173,19 @@ async fn check_destinations(
     }
 }
 
-/// The state of a pipe that does not run.
+/// Gives a target the stored columns of a pipe that does not run, and stores nothing.
 #[derive(Debug)]
-struct Unchanged {
+struct ReadOnlyStates {
     state: PipeState,
+    /// The key of the entry with the inferred columns.
     columns: String,
     /// Whether the user may not read the columns.
     is_denied: AtomicBool,
 }
 
 #[async_trait]
-impl ShardStates for Unchanged {
-    async fn load(&self, _: &str) -> Result<Option<(String, Value)>, DeliveryError> {
+impl ShardStates for ReadOnlyStates {
+    async fn load(&self, _: &str) -> Result<Option<StoredEntry>, DeliveryError> {
         Ok(None)
     }
 
@@ -185,7 +193,7 @@ impl ShardStates for Unchanged {
         Ok(())
     }
 
-    async fn load_columns(&self) -> Result<Option<(String, Value)>, DeliveryError> {
+    async fn load_columns(&self) -> Result<Option<StoredEntry>, DeliveryError> {
         let stored = match self.state.entry(&self.columns).await {
             // A user who may only read the stream sees what a new pipe would do, and is told so.
             Err(error) if error.kind() == Some("AccessDeniedException") => {
@@ -198,7 +206,10 @@ impl ShardStates for Unchanged {
                 DeliveryError::Target(format!("read the inferred columns: {error}"))
             })?,
         };
-        Ok(stored.map(|value| (self.columns.clone(), value)))
+        Ok(stored.map(|value| StoredEntry {
+            key: self.columns.clone(),
+            value,
+        }))
     }
 
     async fn store_columns(&self, _: Value) -> Result<(), DeliveryError> {
@@ -224,17 +235,21 @@ impl PipePreview {
                 _ => Preview::Unreadable,
             });
         }
-        found.retain(|it| it.error.is_none() || !it.record.is_blank());
+        found.retain(|decoded| decoded.error.is_none() || !decoded.record.is_blank());
         if found.is_empty() {
             return Ok(Preview::Blank);
         }
+
         if let Some(transform) = &self.transform {
             found = match self.transform(&**transform, found).await {
                 Ok(found) => found,
-                Err(DeliveryError::Record(it)) => return Ok(Preview::Refused(it.reason().into())),
+                Err(DeliveryError::Record(rejection)) => {
+                    return Ok(Preview::Refused(rejection.reason().into()));
+                }
                 Err(error) => return Err(error.to_string()),
             };
         }
+
         let count = found.len();
         let mut checked = Vec::new();
         for Decoded { mut record, error } in found {
@@ -256,12 +271,15 @@ impl PipePreview {
                 _ => Preview::Blank,
             });
         }
+
         let batch = Batch::of(&self.source, &checked);
         let limit = self.target.capabilities().timeout;
         match timeout(limit, self.target.preview(&batch)).await {
             Ok(Ok(effect)) => Ok(Preview::Sent(effect)),
-            Ok(Err(DeliveryError::Record(it))) => Ok(Preview::Refused(it.reason().into())),
-            Ok(Err(DeliveryError::Held(_, reason))) => Ok(Preview::Refused(reason)),
+            Ok(Err(DeliveryError::Record(rejection))) => {
+                Ok(Preview::Refused(rejection.reason().into()))
+            }
+            Ok(Err(DeliveryError::Held { reason, .. })) => Ok(Preview::Refused(reason)),
             Ok(Err(error)) => Err(error.to_string()),
             Err(_) => Err(format!("no response within {} s", limit.as_secs())),
         }
@@ -272,11 +290,13 @@ impl PipePreview {
         transform: &dyn Transform,
         found: Vec<Decoded>,
     ) -> Result<Vec<Decoded>, DeliveryError> {
-        let records = found.into_iter().map(|it| match it.error {
-            Some(reason) => Err(DeliveryError::rejected(reason)),
-            None => Ok(it.record),
-        });
-        let records = records.collect::<Result<Vec<_>, _>>()?;
+        let records = found
+            .into_iter()
+            .map(|decoded| match decoded.error {
+                Some(reason) => Err(DeliveryError::rejected(reason)),
+                None => Ok(decoded.record),
+            })
+            .collect::<Result<Vec<_>, _>>()?;
         let batch = Batch::of(&self.source, &records);
         let deadline = Instant::now() + FUNCTION_START_TIMEOUT;
         let results = loop {
@@ -286,6 +306,7 @@ impl PipePreview {
                 results => break results?,
             }
         };
+
         let mut changed = Vec::new();
         for (record, result) in records.iter().zip(results) {
             match result {

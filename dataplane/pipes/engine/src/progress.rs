@@ -1,4 +1,4 @@
-//! How far a shard is processed, if its records finish out of order. Pure.
+//! Tracks how far a shard is processed, if its records finish out of order. Pure.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,8 @@ use anabranch_wire::Text;
 
 /// Keeps only the unfinished records, so a blocked one costs no memory for those that pass it.
 #[derive(Debug, Default)]
-pub(super) struct Progress {
-    /// By sequence number. All numbers of a shard have the same length.
+pub(crate) struct Progress {
+    /// The keys are sequence numbers. All numbers of a shard have the same length, so they sort as text.
     unfinished: BTreeMap<Text, Unfinished>,
     /// The last record that was added.
     last: Option<Text>,
@@ -22,7 +22,7 @@ struct Unfinished {
 
 impl Progress {
     /// Starts after the record `position`.
-    pub(super) fn after(position: Option<Text>) -> Self {
+    pub(crate) fn after(position: Option<Text>) -> Self {
         Self {
             unfinished: BTreeMap::new(),
             last: position,
@@ -30,7 +30,7 @@ impl Progress {
     }
 
     /// Adds the next record. Without user records, it is finished.
-    pub(super) fn add(&mut self, sequence_number: Text, user_records: usize) {
+    pub(crate) fn add(&mut self, sequence_number: Text, user_records: usize) {
         let previous = self.last.replace(sequence_number.clone());
         if user_records > 0 {
             let record = Unfinished {
@@ -42,7 +42,7 @@ impl Progress {
     }
 
     /// Replaces one user record of a record by `count` others. With 0, that user record is finished.
-    pub(super) fn replace(&mut self, sequence_number: &Text, count: usize) {
+    pub(crate) fn replace(&mut self, sequence_number: &Text, count: usize) {
         // The usual case needs no search.
         if let Some(first) = self.unfinished.first_entry()
             && (count, first.get().user_records) == (0, 1)
@@ -61,7 +61,7 @@ impl Progress {
     }
 
     /// The sequence number up to which all records are finished. `None` before the first one.
-    pub(super) fn position(&self) -> Option<&Text> {
+    pub(crate) fn position(&self) -> Option<&Text> {
         match self.unfinished.first_key_value() {
             Some((_, first)) => first.previous.as_ref(),
             None => self.last.as_ref(),
@@ -69,12 +69,12 @@ impl Progress {
     }
 
     /// The number of unfinished user records of a record.
-    pub(super) fn left(&self, sequence_number: &Text) -> usize {
+    pub(crate) fn left(&self, sequence_number: &Text) -> usize {
         let record = self.unfinished.get(sequence_number);
-        record.map_or(0, |it| it.user_records)
+        record.map_or(0, |record| record.user_records)
     }
 
-    pub(super) fn is_finished(&self) -> bool {
+    pub(crate) fn is_finished(&self) -> bool {
         self.unfinished.is_empty()
     }
 }

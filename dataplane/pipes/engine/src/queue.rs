@@ -5,68 +5,77 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
+use anabranch_pipes_records::UserRecord;
 use anabranch_wire::Text;
 use tokio::sync::{Mutex, Notify, mpsc, oneshot};
 use tokio::time::sleep;
 
-use super::budget::{Account, Share, memory};
-use super::run::Stop;
-use crate::batch::UserRecord;
+use crate::budget::{Account, Share, memory};
+use crate::tasks::Stop;
 
 /// A batch does not wait longer for more records while their shards wait for its memory.
 const STARVATION: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
-pub(super) enum Item {
+pub(crate) enum Item {
     Records(Vec<UserRecord>),
     Signal(Signal),
 }
 
 /// Says something about the records before it.
 #[derive(Debug)]
-pub(super) enum Signal {
-    /// They are all that a shard has in the batch that the last worker was sending.
+pub(crate) enum Signal {
+    /// The records are all that this shard has in the batch that the last worker was sending.
     Passed(Text),
-    /// They are all that had arrived at this time, in milliseconds since 1970, and all that an earlier worker has read.
+    /// The records are all that had arrived at this time, in milliseconds since 1970, and all that an earlier worker has read.
     CaughtUp(i64),
-    /// They are the last ones of a shard. The lane answers when it has finished them.
+    /// The records are the last ones of a shard. The lane answers when it has finished them.
     End(oneshot::Sender<()>),
 }
 
+/// An item with the memory of its records.
+#[derive(Debug)]
+struct Queued {
+    item: Item,
+    bytes: usize,
+}
+
+/// The capacity of a queue, which its senders and its receiver share.
 #[derive(Debug)]
 struct Room {
     account: Account,
     bytes_max: usize,
     bytes: AtomicUsize,
     /// Lets the senders wait one after the other.
-    turn: Mutex<()>,
+    send_order: Mutex<()>,
     freed: Notify,
 }
 
 #[derive(Clone, Debug)]
-pub(super) struct Sender {
-    items: mpsc::UnboundedSender<(Item, usize)>,
+pub(crate) struct Sender {
+    items: mpsc::UnboundedSender<Queued>,
     room: Arc<Room>,
 }
 
 #[derive(Debug)]
-pub(super) struct Receiver {
-    items: mpsc::UnboundedReceiver<(Item, usize)>,
+pub(crate) struct Receiver {
+    items: mpsc::UnboundedReceiver<Queued>,
     room: Arc<Room>,
     /// The memory of the records that were received and are not finished.
     received: usize,
-    /// Whether no more records come until these are sent.
+    /// Whether no more records come until the received ones are sent.
     is_starved: bool,
+    /// The last count of [`Account::shortage`].
     shortages: usize,
 }
 
-pub(super) fn queue(share: Arc<Share>, bytes_max: usize) -> (Sender, Receiver) {
+pub(crate) fn queue(share: Arc<Share>, bytes_max: usize) -> (Sender, Receiver) {
     let (sender, items) = mpsc::unbounded_channel();
     let room = Arc::new(Room {
         account: Account::new(share),
         bytes_max,
         bytes: AtomicUsize::new(0),
-        turn: Mutex::new(()),
+        send_order: Mutex::new(()),
         freed: Notify::new(),
     });
     let sender = Sender {
@@ -85,12 +94,12 @@ pub(super) fn queue(share: Arc<Share>, bytes_max: usize) -> (Sender, Receiver) {
 
 impl Sender {
     /// Waits for room. An empty queue always has some.
-    pub(super) async fn send(&self, records: Vec<UserRecord>) -> Result<(), Stop> {
+    pub(crate) async fn send(&self, records: Vec<UserRecord>) -> Result<(), Stop> {
         if records.is_empty() {
             return Ok(());
         }
         let room = &self.room;
-        let _turn = room.turn.lock().await;
+        let _in_order = room.send_order.lock().await;
         loop {
             let queued = room.bytes.load(Relaxed);
             if queued == 0 || queued < room.bytes_max.min(room.account.queue_bytes_max()) {
@@ -102,23 +111,32 @@ impl Sender {
                 () = room.freed.notified() => {}
             }
         }
+
         let bytes = records.iter().map(memory).sum();
         room.account.take(bytes);
         room.bytes.fetch_add(bytes, Relaxed);
-        let sent = self.items.send((Item::Records(records), bytes));
-        sent.map_err(|_| Stop::Stopped)
+        self.items
+            .send(Queued {
+                item: Item::Records(records),
+                bytes,
+            })
+            .map_err(|_| Stop::Stopped)
     }
 
-    pub(super) fn signal(&self, signal: Signal) -> Result<(), Stop> {
-        let sent = self.items.send((Item::Signal(signal), 0));
-        sent.map_err(|_| Stop::Stopped)
+    pub(crate) fn signal(&self, signal: Signal) -> Result<(), Stop> {
+        self.items
+            .send(Queued {
+                item: Item::Signal(signal),
+                bytes: 0,
+            })
+            .map_err(|_| Stop::Stopped)
     }
 }
 
 impl Receiver {
     /// `None` if the senders are gone, which does not mean that their shards have ended. An item without records makes the
     /// lane look at [`Self::batch_memory_max`] again.
-    pub(super) async fn recv(&mut self) -> Option<Item> {
+    pub(crate) async fn recv(&mut self) -> Option<Item> {
         while self.received > 0 {
             tokio::select! {
                 biased;
@@ -134,7 +152,7 @@ impl Receiver {
         Some(self.take(next))
     }
 
-    fn take(&mut self, (item, bytes): (Item, usize)) -> Item {
+    fn take(&mut self, Queued { item, bytes }: Queued) -> Item {
         self.is_starved = false;
         self.received += bytes;
         self.room.bytes.fetch_sub(bytes, Relaxed);
@@ -142,18 +160,18 @@ impl Receiver {
         item
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.items.is_empty()
     }
 
     /// Gives back the memory of the received records, except for `bytes`.
-    pub(super) fn keep(&mut self, bytes: usize) {
+    pub(crate) fn keep(&mut self, bytes: usize) {
         let finished = self.received.saturating_sub(bytes);
         self.received -= finished;
         self.room.account.give_back(finished);
     }
 
-    pub(super) fn batch_memory_max(&self) -> usize {
+    pub(crate) fn batch_memory_max(&self) -> usize {
         if self.is_starved {
             return 0;
         }
@@ -167,7 +185,7 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
-    use crate::engine::budget::Budget;
+    use crate::budget::Budget;
 
     #[tokio::test]
     async fn large_records_wait_for_room() {

@@ -1,4 +1,6 @@
-//! Sends dead letters again: into their streams, or to their own pipe alone.
+//! The command `anabranch pipe replay`: sends dead letters again, into their streams or to their own pipe alone.
+//!
+//! For a replay to a pipe, the command only stores an order. The worker of the pipe carries it out, in `replays`.
 
 pub(crate) mod history;
 
@@ -8,17 +10,18 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anabranch_client::{Kinesis, Position, is_open, list_shards, rfc3339, timestamp};
+use anabranch_pipes_records::{Batch, DeliveryError, Source, Target as _, UserRecord};
+use anabranch_pipes_targets::StreamTarget;
 use anabranch_wire::Timestamp;
+use anabranch_wire::pipe_state::REPLAYS;
 use anabranch_wire::versioned_json::decode;
 use futures_util::TryStreamExt as _;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use crate::batch::{Batch, Source, UserRecord};
 use crate::dead_letters::{Arrived, DeadLetter, read_stream};
-use crate::state::{PipeState, REPLAYS};
+use crate::state::PipeState;
 use crate::stored::{ReplayOrder, ReplayResult};
-use crate::targets::{DeliveryError, StreamTarget, Target as _};
 
 /// `PutRecords` takes no more records, and little more than these bytes.
 const RECORDS_MAX: usize = 500;
@@ -32,7 +35,7 @@ const RESULT_TIMEOUT: Duration = Duration::from_hours(1);
 const WINDOW_BYTES_MAX: usize = 256 << 20;
 /// How long after its arrival time a dead letter can become readable, and still be confirmed: the timeout of the client.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
-/// The same for a stream with one shard, in which only a record of the same millisecond can be missing.
+/// The commit timeout of a stream with one shard, in which only a record of the same millisecond can be missing.
 const COMMIT_TIMEOUT_IN_SHARD: Duration = Duration::from_secs(1);
 /// A dead letter that is older by the clock of this machine needs no wait, in milliseconds.
 const RECENT: i64 = 120_000;
@@ -46,6 +49,14 @@ pub struct Replayed {
     pub incomplete: usize,
     /// Where the next replay starts, by the clock of the server. `None` if there were no failure records.
     pub until: Option<Timestamp>,
+}
+
+/// The end of a replay to a pipe.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FinishedReplay {
+    pub result: ReplayResult,
+    /// The dead letters before this time were replayed, in milliseconds since 1970.
+    pub until: i64,
 }
 
 /// Reads the failure records of the stream `failures` from `from` on, and puts their records back in the order in which their
@@ -62,18 +73,25 @@ pub async fn replay(
     };
     let read = |until: i64| {
         let letters = read_stream(Arc::clone(kinesis), failures.to_owned(), from.clone());
-        letters.try_filter(move |it| ready((start..until).contains(&it.time)))
+        letters.try_filter(move |arrived| ready((start..until).contains(&arrived.time)))
     };
-    let newest = read(i64::MAX).try_fold(None, |newest, it| ready(Ok(newest.max(Some(it.time)))));
-    let Some(until) = newest.await?.map(|newest| newest + 1) else {
+    let Some(until) = read(i64::MAX)
+        .try_fold(None, |newest, arrived| {
+            ready(Ok(newest.max(Some(arrived.time))))
+        })
+        .await?
+        .map(|newest| newest + 1)
+    else {
         return Ok(Replayed::default());
     };
     wait_for_commits(kinesis, failures, until).await?;
+
     let mut replayed = Replayed {
         until: Some(Timestamp(until)),
         ..Replayed::default()
     };
-    // Each read keeps the lowest dead letters from `first` on. A shard has a higher ID than its ancestors.
+    // The dead letters may not fit into memory, so they are read once for each window. A window keeps the lowest ones from `first`
+    // on. A shard has a higher ID than its ancestors, so parents come first.
     let mut first = None;
     loop {
         let mut window = BTreeMap::new();
@@ -82,8 +100,10 @@ pub async fn replay(
         let mut letters = read(until);
         replayed.incomplete = 0;
         while let Some(Arrived { letter, number, .. }) = letters.try_next().await? {
-            let key =
-                (letter.records.first()).map(|it| (it.shard.clone(), it.checkpoint(), number));
+            let key = letter
+                .records
+                .first()
+                .map(|record| (record.shard.clone(), record.checkpoint(), number));
             replayed.incomplete += usize::from(key.is_none());
             if key.is_none() || key < first || (end.is_some() && key >= end) {
                 continue;
@@ -94,10 +114,11 @@ pub async fn replay(
                 && window.len() > 1
                 && let Some((key, letter)) = window.pop_last()
             {
-                bytes = bytes - memory(&letter);
+                bytes -= memory(&letter);
                 end = key;
             }
         }
+
         for letter in window.values() {
             put(kinesis, letter).await?;
             replayed.records += letter.records.len();
@@ -112,9 +133,10 @@ pub async fn replay(
 /// Waits until the dead letters that have arrived before `until` are readable. The next replay does not read them.
 async fn wait_for_commits(kinesis: &Kinesis, failures: &str, until: i64) -> Result<(), String> {
     if timestamp(SystemTime::now()).as_millis() - until < RECENT {
-        let shards = list_shards(kinesis, failures).await;
-        let shards = shards.map_err(|error| error.to_string())?;
-        let has_several = shards.iter().filter(|it| is_open(it)).count() > 1;
+        let shards = list_shards(kinesis, failures)
+            .await
+            .map_err(|error| error.to_string())?;
+        let has_several = shards.iter().filter(|shard| is_open(shard)).count() > 1;
         sleep(if has_several {
             COMMIT_TIMEOUT
         } else {
@@ -126,12 +148,14 @@ async fn wait_for_commits(kinesis: &Kinesis, failures: &str, until: i64) -> Resu
 }
 
 fn memory(letter: &DeadLetter) -> usize {
-    let records = letter.records.iter();
-    records
-        .map(|it| 2 * size_of::<UserRecord>() + it.data.len())
+    letter
+        .records
+        .iter()
+        .map(|record| 2 * size_of::<UserRecord>() + record.data.len())
         .sum()
 }
 
+/// Puts the records of a dead letter into the stream that they came from.
 async fn put(kinesis: &Arc<Kinesis>, letter: &DeadLetter) -> Result<(), String> {
     let stream = letter.stream_arn.rsplit('/').next().unwrap_or_default();
     let target = StreamTarget::here(Arc::clone(kinesis), stream);
@@ -140,6 +164,7 @@ async fn put(kinesis: &Arc<Kinesis>, letter: &DeadLetter) -> Result<(), String> 
         stream_arn: letter.stream_arn.clone(),
         region: String::new(),
     };
+
     let mut rest = &letter.records[..];
     let mut progressed = Instant::now();
     while !rest.is_empty() {
@@ -151,8 +176,11 @@ async fn put(kinesis: &Arc<Kinesis>, letter: &DeadLetter) -> Result<(), String> 
         let count = fitting.count().max(1);
         let done = match target.send(&Batch::of(&source, &rest[..count])).await {
             Ok(()) => count,
-            Err(DeliveryError::TargetAfter(done @ 1.., _)) => done.min(count),
-            Err(DeliveryError::Target(_) | DeliveryError::TargetAfter(..))
+            Err(DeliveryError::TargetAfter {
+                confirmed: done @ 1..,
+                ..
+            }) => done.min(count),
+            Err(DeliveryError::Target(_) | DeliveryError::TargetAfter { .. })
                 if progressed.elapsed() < PUT_TIMEOUT =>
             {
                 sleep(POLL_INTERVAL).await;
@@ -166,23 +194,27 @@ async fn put(kinesis: &Arc<Kinesis>, letter: &DeadLetter) -> Result<(), String> 
     Ok(())
 }
 
-/// Lets the worker of a pipe deliver its dead letters since `from`, and waits for that. Returns the result, and the time up to
-/// which they were replayed. Times are in milliseconds since 1970. The error says what to do.
+/// Lets the worker of a pipe deliver its dead letters since `from`, in milliseconds since 1970, and waits for the result. The error
+/// says what to do.
 pub async fn replay_to_pipe(
     state: &PipeState,
     pipe: &str,
     from: i64,
     overwrites: bool,
-) -> Result<(ReplayResult, i64), String> {
+) -> Result<FinishedReplay, String> {
     let now = timestamp(SystemTime::now()).as_millis();
     let shared = state.shared().await.map_err(|error| error.to_string())?;
     if shared.recent_owner(pipe, now).is_none() || shared.paused.contains(pipe) {
         return Err(format!("no worker runs {pipe}: start or resume it first"));
     }
+
     let new = ReplayOrder {
         from,
         // Records that the last replay has rejected can have its end as their time.
-        until: (shared.replay_ends.get(pipe)).map_or(now, |end| now.max(end.saturating_add(1))),
+        until: shared
+            .replay_ends
+            .get(pipe)
+            .map_or(now, |end| now.max(end.saturating_add(1))),
         // JSON numbers of up to 53 bits are exact everywhere.
         id: fastrand::u64(..1 << 53),
         attempt: 0,
@@ -190,16 +222,17 @@ pub async fn replay_to_pipe(
         result: None,
     };
     let key = format!("{REPLAYS}{pipe}");
-    let history = state.replay_history(pipe).await;
-    let earlier = history.map_err(|error| error.to_string())?.replays;
-    let earlier = earlier.into_iter().map(|it| it.order);
-    let id = place(
-        state,
-        &key,
-        &new,
-        earlier.rev().find(|it| continues(it, &new)),
-    )
-    .await?;
+    let history = state
+        .replay_history(pipe)
+        .await
+        .map_err(|error| error.to_string())?;
+    let unfinished = history
+        .replays
+        .into_iter()
+        .map(|replay| replay.order)
+        .rfind(|order| continues(order, &new));
+    let id = place(state, &key, &new, unfinished).await?;
+
     let deadline = Instant::now() + RESULT_TIMEOUT;
     while Instant::now() < deadline {
         sleep(POLL_INTERVAL).await;
@@ -210,7 +243,10 @@ pub async fn replay_to_pipe(
             return Err("the replay has ended, and a later one has replaced its result".to_owned());
         }
         if let Some(result) = order.result {
-            return Ok((result, order.until));
+            return Ok(FinishedReplay {
+                result,
+                until: order.until,
+            });
         }
     }
     Err(format!(
@@ -227,17 +263,22 @@ async fn place(
     earlier: Option<ReplayOrder>,
 ) -> Result<u64, String> {
     let mut sent = None;
-    let placing = state.update(key, |stored| {
-        let order = parse_order(key, stored).and_then(|stored| match stored {
-            // The client repeats a write whose response is lost, and the second one then fails.
-            Some(stored) if sent == Some((stored.id, stored.attempt)) => Ok(stored),
-            stored => next_order(stored, new, earlier.clone()),
-        });
-        let changed = order.as_ref().ok().map(|it| json!(it));
-        sent = order.as_ref().ok().map(|it| (it.id, it.attempt));
-        (changed.filter(|it| it != stored), order.map(|it| it.id))
-    });
-    placing.await.map_err(|error| error.to_string())?
+    state
+        .update(key, |stored| {
+            let order = parse_order(key, stored).and_then(|stored| match stored {
+                // The client repeats a write whose response is lost, and the second one then fails.
+                Some(stored) if sent == Some((stored.id, stored.attempt)) => Ok(stored),
+                stored => next_order(stored, new, earlier.clone()),
+            });
+            let changed = order.as_ref().ok().map(|order| json!(order));
+            sent = order.as_ref().ok().map(|order| (order.id, order.attempt));
+            (
+                changed.filter(|order| order != stored),
+                order.map(|order| order.id),
+            )
+        })
+        .await
+        .map_err(|error| error.to_string())?
 }
 
 /// A second replay of the same dead letters would deliver them twice, so an unfinished one goes on.
@@ -246,7 +287,7 @@ fn next_order(
     new: &ReplayOrder,
     earlier: Option<ReplayOrder>,
 ) -> Result<ReplayOrder, String> {
-    if let Some(open) = stored.as_ref().filter(|it| it.result.is_none()) {
+    if let Some(open) = stored.as_ref().filter(|order| order.result.is_none()) {
         if open.from == new.from {
             return Ok(open.clone());
         }
@@ -255,7 +296,7 @@ fn next_order(
             "a replay with --from {from} is running: repeat that to wait for its end"
         ));
     }
-    let unfinished = stored.filter(|it| continues(it, new)).or(earlier);
+    let unfinished = stored.filter(|order| continues(order, new)).or(earlier);
     Ok(unfinished.map_or_else(
         || new.clone(),
         |unfinished| ReplayOrder {
@@ -267,8 +308,13 @@ fn next_order(
     ))
 }
 
+/// Whether `new` asks for the rest of a replay that has `ended` with an error.
 fn continues(ended: &ReplayOrder, new: &ReplayOrder) -> bool {
-    ended.from == new.from && ended.result.as_ref().is_some_and(|it| it.can_continue)
+    ended.from == new.from
+        && ended
+            .result
+            .as_ref()
+            .is_some_and(|result| result.can_continue)
 }
 
 /// `--from` for this time, in milliseconds since 1970.

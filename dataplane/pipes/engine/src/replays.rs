@@ -2,21 +2,26 @@
 //!
 //! The target notices a loss while it runs, and the pipe then restarts. So the history is compared with it only at the start.
 
+mod state;
+mod task;
+mod window;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_wire::pipe_state::{LEASES, PipeEntries, PipeLease};
+use anabranch_wire::pipe_state::{LEASES, PipeEntries, PipeLease, REPLAYS};
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::warn;
 
-use super::replay_task::replay;
-use super::run::{Run, Stop, within};
+use self::task::replay;
 use crate::replay::history::{self, History, ORDER, Replay};
 use crate::replay::start_of_replay;
-use crate::state::{PipeState, REPLAYS};
+use crate::run::{Run, within};
+use crate::state::PipeState;
 use crate::stored::{PositionBuilder, ReplayOrder, ReplayResult};
+use crate::tasks::Stop;
 
 /// The pause after a replay could not be checked or repeated.
 const BACKOFF: Duration = Duration::from_secs(10);
@@ -24,21 +29,22 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Longer than a destination may take for the largest dead letter.
 const LETTERS_TIMEOUT: Duration = Duration::from_mins(15);
 
-pub(super) struct Replays {
-    pub(super) builder: PositionBuilder,
-    pub(super) lease: PipeLease,
-    pub(super) state: PipeState,
-    pub(super) orders: watch::Receiver<Option<ReplayOrder>>,
+/// The task of a pipe's owner that runs replays.
+pub(crate) struct Replays {
+    pub(crate) builder: PositionBuilder,
+    pub(crate) lease: PipeLease,
+    pub(crate) state: PipeState,
+    pub(crate) orders: watch::Receiver<Option<ReplayOrder>>,
 }
 
 impl Replays {
-    pub(super) async fn run(mut self, run: Arc<Run>) -> Result<(), Stop> {
+    pub(crate) async fn run(mut self, run: Arc<Run>) -> Result<(), Stop> {
         let mut last = None;
-        let mut is_complete = false;
+        let mut has_checked_history = false;
         loop {
-            if !is_complete {
+            if !has_checked_history {
                 match self.repeat_lost(&run).await {
-                    Ok(()) => is_complete = true,
+                    Ok(()) => has_checked_history = true,
                     Err(Stop::Problem(problem)) => {
                         let pipe = &self.builder.pipe;
                         warn!(pipe, problem, "cannot check earlier replays, retrying");
@@ -46,12 +52,16 @@ impl Replays {
                     Err(other) => return Err(other),
                 }
             }
+
             let next = async {
-                let next = self.orders.wait_for(|it| it.is_some() && *it != last).await;
+                let next = self
+                    .orders
+                    .wait_for(|order| order.is_some() && *order != last)
+                    .await;
                 next.ok().and_then(|order| order.clone())
             };
             let next = run.tasks.unless_stopped(next);
-            let order = if is_complete {
+            let order = if has_checked_history {
                 next.await
             } else if let Ok(order) = timeout(BACKOFF, next).await {
                 order
@@ -65,16 +75,18 @@ impl Replays {
     }
 
     /// What the keys of a replay begin with.
-    pub(super) fn prefix(&self, order: &ReplayOrder) -> String {
+    pub(crate) fn prefix(&self, order: &ReplayOrder) -> String {
         format!("{}{}/", history::prefix(&self.builder.pipe), order.id)
     }
 
+    /// Runs the replay of an order, unless the order has changed, and stores its result.
     async fn answer(&self, run: &Arc<Run>, order: &ReplayOrder) -> Result<(), Stop> {
         let key = format!("{REPLAYS}{}", self.builder.pipe);
         let is_open = PipeEntries::from([(key.clone(), json!(order))]);
         if !self.write(is_open.clone(), PipeEntries::new()).await? {
             return Ok(());
         }
+
         let result = if wait_for_letters(run, order.until).await? {
             replay(self, run, order).await?
         } else {
@@ -86,10 +98,12 @@ impl Replays {
                 ..ReplayResult::default()
             }
         };
+
         let answer = ReplayOrder {
             result: Some(result),
             ..order.clone()
         };
+
         // The progress of this replay stays in any case, for a worker that sees the result late.
         let generation = run.checkpoint_target().and(Some(self.lease.generation));
         let mut entries = self.history().await?.pruning(order.id, generation);
@@ -98,7 +112,7 @@ impl Replays {
         self.write(is_open, entries).await.map(drop)
     }
 
-    /// Repeats the oldest one first. Each continues at the checkpoints of the target.
+    /// Repeats the replays whose rows the target has lost, the oldest first. Each continues at the checkpoints of the target.
     async fn repeat_lost(&self, run: &Arc<Run>) -> Result<(), Stop> {
         let Some(target) = run.checkpoint_target() else {
             return Ok(());
@@ -115,6 +129,7 @@ impl Replays {
             if !is_lost {
                 continue;
             }
+
             let from = start_of_replay(earlier.order.from);
             let mut loss = format!("the target has lost rows of the replay with --from {from}");
             if index == 0 && history.has_forgotten {
@@ -137,7 +152,7 @@ impl Replays {
         Ok(())
     }
 
-    /// Returns false if the replay waits for the user: it would overwrite newer rows, or go on behind its error.
+    /// Repeats one replay. Returns false if it waits for the user, because it would overwrite newer rows or continue behind its error.
     async fn repeat(&self, run: &Arc<Run>, mut order: ReplayOrder) -> Result<bool, Stop> {
         if let Some(result) = &mut order.result {
             if order.overwrites || result.error.is_some() {
@@ -145,7 +160,8 @@ impl Replays {
                 return self.keep(&order).await.map(|()| false);
             }
             // From its first write on, the positions of the replay no longer show the loss.
-            (order.result, order.attempt) = (None, order.attempt.saturating_add(1));
+            order.result = None;
+            order.attempt = order.attempt.saturating_add(1);
             self.keep(&order).await?;
         }
         let result = replay(self, run, &order).await?;
@@ -166,7 +182,7 @@ impl Replays {
         Ok(self.state.replay_history(&self.builder.pipe).await?)
     }
 
-    /// Also requires the lease.
+    /// Writes entries if `conditions` hold, and the worker still has its lease.
     async fn write(&self, mut conditions: PipeEntries, entries: PipeEntries) -> Result<bool, Stop> {
         conditions.insert(format!("{LEASES}{}", self.builder.pipe), json!(self.lease));
         Ok(self.state.store.write(conditions, entries).await?)
@@ -185,11 +201,12 @@ async fn wait_for_letters(run: &Run, until: i64) -> Result<bool, Stop> {
     Ok(true)
 }
 
-/// The target watches the checkpoints that it has returned here.
+/// Whether the target lacks rows of a replay. From now on, the target watches the checkpoints that it returns here.
 async fn has_lost(run: &Run, replay: &Replay, target: u32) -> Result<bool, Stop> {
     for (key, confirmed) in &replay.confirmed {
-        let asking = within(run.capabilities.timeout, run.outputs.target.checkpoint(key));
-        let found = (asking.await).map_err(|error| Stop::Problem(error.to_string()))?;
+        let found = within(run.capabilities.timeout, run.outputs.target.checkpoint(key))
+            .await
+            .map_err(|error| Stop::Problem(error.to_string()))?;
         if confirmed.is_lost(found.as_ref(), target) {
             return Ok(true);
         }

@@ -1,4 +1,4 @@
-//! What a pipe does and what is wrong, for its status, the log and the command line.
+//! Collects what a pipe does and what is wrong, for its status, the log and the command line.
 
 mod entry;
 mod fill;
@@ -10,11 +10,12 @@ mod starts;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
+use anabranch_pipes_records::mapping::UnmappedSummary;
+use anabranch_pipes_records::shorten;
 use anabranch_wire::pipe_state::{PAUSED_STATE, RecordId, STARTING, state_without_content};
-use serde::{Deserialize, Serialize};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::{error, warn};
 
@@ -26,9 +27,9 @@ use self::skipped::SkippedRecords;
 use self::starts::Starts;
 use crate::configured::ConfiguredPipe;
 use crate::dead_letters::LetterClock;
+use crate::health::{PipeHealth, PipePhase};
 use crate::spread::Load;
 use crate::stored::ShareReport;
-use crate::targets::shorten;
 
 /// Collects the facts about a pipe in one worker. The owner of the pipe also has those of its other workers.
 #[derive(Debug, Default)]
@@ -52,17 +53,17 @@ struct Facts {
     /// The other workers of the pipe, each with its last report.
     others: Vec<(String, Option<ShareReport>)>,
     has_old_workers: bool,
-    /// Without `fill_percent`.
+    /// The load of the pipe, except for `fill_percent`, which `fill` measures.
     load: Load,
     fill: Fill,
-    /// The number of places so far.
+    /// How many places were given out so far.
     places: u64,
     /// What keeps shards from continuing.
     troubles: BTreeMap<Place, Trouble>,
     /// Fields of delivered records that had no column.
     unmapped: u64,
-    /// The target's own count of them, which starts again with the pipe, and its sentence.
-    unmapped_by_target: (u64, String),
+    /// The target's own count of those fields, which starts again with the pipe, and its sentence.
+    unmapped_by_target: UnmappedSummary,
     /// Records that the target has taken.
     sent: u64,
     /// Records that were dead-lettered or discarded.
@@ -71,17 +72,15 @@ struct Facts {
     batch_window: Duration,
     /// Records that expired unread.
     expired: u64,
-    /// The ordinal up to which those of each shard are counted. A restart finds the same gap again.
+    /// For each shard, the ordinal up to which expired records are counted. A restart finds the same gap again.
     expired_until: BTreeMap<String, u64>,
     /// Batches that are being processed.
     batches: u32,
     /// The sum of the processing times of all batches until `batches` last changed.
     batch_time: Duration,
     batches_changed: Option<Instant>,
-    /// When `batch_time` was last sampled, its value then, and its growth before that in percent.
-    batches_sampled: Option<(Instant, Duration, u32)>,
-    /// When the rate was last measured, and `sent` at that time.
-    rate_measured: Option<(Instant, u64)>,
+    batches_sampled: Option<BatchSample>,
+    rate_measured: Option<RateSample>,
     /// Records that the target took in the interval of `per_minute`.
     rate_records: u64,
     per_minute: Option<u64>,
@@ -90,25 +89,41 @@ struct Facts {
     skipped: Option<String>,
 }
 
+/// The last sample of `Facts::batch_time`.
+#[derive(Debug)]
+struct BatchSample {
+    at: Instant,
+    batch_time: Duration,
+    /// The average number of batches between the sample before and this one, in percent.
+    percent: u32,
+}
+
+/// The start of the interval over which the rate is measured.
+#[derive(Clone, Copy, Debug)]
+struct RateSample {
+    at: Instant,
+    sent: u64,
+}
+
 /// What a worker does for a pipe.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum PipeRole {
-    /// Nothing any more. Only the counters of its report mean something.
+    /// The worker no longer does anything. Only the counters of its report are meaningful.
     #[default]
     None,
-    /// It would run the pipe, but a worker with other manifests has the lease. Its report says so.
+    /// The worker would run the pipe, but a worker with other manifests has the lease. Its report says so.
     Waiting,
-    /// It runs some of the shards, and its report is about these.
+    /// The worker runs some of the shards, and its report is about these.
     Member,
-    /// It has the lease. Its report is about the whole pipe, except for the counters.
+    /// The worker has the lease. Its report is about the whole pipe, except for the counters.
     Owner,
 }
 
-/// A part of a pipe that can be held up by itself.
+/// Identifies a part of a pipe that can be held up by itself, such as a lane or the reader of a shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Place(u64);
 
-/// What holds it up.
+/// What holds up a [`Place`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
     /// This record is rejected.
@@ -122,76 +137,37 @@ pub(crate) enum Cause {
 /// Why a shard does not continue.
 #[derive(Clone, Debug)]
 struct Trouble {
+    /// When the trouble began, for the status.
     since: SystemTime,
+    /// The same moment on the monotonic clock.
     started: Instant,
     cause: Cause,
     error: String,
 }
 
-/// Whether a pipe works, and why not. The later ones need a person more.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum PipePhase {
-    Running,
-    Paused,
-    /// Not all shards are read yet, and nothing has failed.
-    Starting,
-    TargetUnavailable,
-    /// A setting is wrong, or something that the pipe needs does not exist.
-    NotRunning,
-    /// The target refuses a record.
-    Blocked,
-}
-
-/// The state of a pipe in words.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PipeHealth {
-    pub phase: PipePhase,
-    /// One sentence.
-    pub state: String,
-    /// Records that the target has taken since the start of the process.
-    pub sent: u64,
-    /// Records that were dead-lettered or discarded since then.
-    pub given_up: u64,
-    /// Fields of delivered records that had no column, since then.
-    pub unmapped: u64,
-    /// A sentence that names them, and the notes about skipped records.
-    pub unmapped_fields: Option<String>,
-    /// Records that the target has taken per second in the last minute. `None` if it is suddenly much faster.
-    pub rate: Option<String>,
-    /// When the last error began, and its text.
-    pub last_error: Option<String>,
-    /// The record that the target refuses.
-    pub blocked: Option<RecordId>,
-}
-
-impl PipeHealth {
-    /// Whether nothing is wrong.
-    pub fn is_ready(&self) -> bool {
-        matches!(self.phase, PipePhase::Running | PipePhase::Paused)
-    }
-}
-
-/// A refusal is reported if it lasts longer than this. Halving a batch often ends it.
+/// A trouble is reported only if it lasts longer than this. Bisecting a batch often ends it.
 const TROUBLE_MIN: Duration = Duration::from_millis(500);
-/// The entries of `expired_until`: twice the open shards of the largest stream.
+/// The most entries of `expired_until`: twice the open shards of the largest stream.
 const EXPIRED_SHARDS_MAX: usize = 20_000;
 const RATE_INTERVAL: Duration = Duration::from_mins(1);
 const BATCHES_INTERVAL: Duration = Duration::from_secs(1);
 
 impl PipeReport {
+    /// Notes that the pipe does not run, and the `problem` that is the reason, if any.
     pub(crate) fn stopped(&self, problem: Option<String>) {
-        let mut facts = self.lock();
+        let mut facts = self.facts.lock();
         facts.troubles.clear();
-        facts.unmapped_by_target = (0, String::new());
+        facts.unmapped_by_target = UnmappedSummary::default();
         facts.has_started = false;
         facts.is_paused = false;
-        (facts.load, facts.fill) = Default::default();
+        facts.load = Load::default();
+        facts.fill = Fill::default();
         facts.problem = problem;
     }
 
     /// Notes that a run begins. The last error of another stream can quote a record that readers of this one may not see.
     pub(crate) fn reads(&self, stream: &str) {
-        let mut facts = self.lock();
+        let mut facts = self.facts.lock();
         if !facts.stream.is_empty() && facts.stream != stream {
             facts.last_error = LastError::default();
         }
@@ -201,7 +177,7 @@ impl PipeReport {
     /// The health for an entry that names `stream`. Until the next run begins, the errors may be about another one.
     fn health_in(&self, stream: &str) -> PipeHealth {
         let health = self.health();
-        let facts = self.lock();
+        let facts = self.facts.lock();
         if facts.stream.is_empty() || facts.stream == stream {
             return health;
         }
@@ -215,7 +191,7 @@ impl PipeReport {
 
     /// Notes that the pipe was told to stop.
     pub(crate) fn stopping(&self) {
-        let mut facts = self.lock();
+        let mut facts = self.facts.lock();
         facts.has_started = false;
         facts.is_paused = false;
         facts.load = Load::default();
@@ -223,7 +199,7 @@ impl PipeReport {
 
     /// Notes that the pipe has started.
     pub(crate) fn started(&self, window: Duration) {
-        let mut facts = self.lock();
+        let mut facts = self.facts.lock();
         facts.problem = None;
         facts.is_paused = false;
         facts.has_started = true;
@@ -233,11 +209,11 @@ impl PipeReport {
 
     /// How long a record may wait for its batch. Zero before the first start.
     pub fn batch_window(&self) -> Duration {
-        self.lock().batch_window
+        self.facts.lock().batch_window
     }
 
     pub fn role(&self) -> PipeRole {
-        self.lock().role
+        self.facts.lock().role
     }
 
     /// Whether this worker writes the status of the pipe.
@@ -246,44 +222,49 @@ impl PipeReport {
     }
 
     pub(crate) fn set_role(&self, role: PipeRole) {
-        self.lock().role = role;
+        self.facts.lock().role = role;
     }
 
+    /// Takes the other workers of the pipe, each with its last report.
     pub(crate) fn set_others(&self, others: &[(&str, Option<&ShareReport>)]) {
-        self.lock().recent_rejections.add_shares(others);
+        self.facts.lock().recent_rejections.add_shares(others);
         let others = others
             .iter()
-            .map(|(worker, it)| ((*worker).to_owned(), it.cloned()));
-        let mut facts = self.lock();
+            .map(|(worker, share)| ((*worker).to_owned(), share.cloned()));
+        let mut facts = self.facts.lock();
+        // The time so far counts with the batches of the earlier reports.
         facts.change_batches(0);
         facts.others = others.collect();
     }
 
     pub(crate) fn set_has_old_workers(&self, has_old_workers: bool) {
-        self.lock().has_old_workers = has_old_workers;
+        self.facts.lock().has_old_workers = has_old_workers;
     }
 
     /// Whether a worker that cannot continue inside a record may get the pipe.
     pub(crate) fn has_old_workers(&self) -> bool {
-        self.lock().has_old_workers
+        self.facts.lock().has_old_workers
     }
 
     /// Takes the number of open shards of each worker.
     pub(crate) fn listed(&self, open_shards: Vec<usize>, writes_files: bool) {
-        let load = &mut self.lock().load;
+        let load = &mut self.facts.lock().load;
         load.open_shards = open_shards;
         load.writes_files = writes_files;
     }
 
     /// Counts files that have this part of the largest batch.
     pub(crate) fn filled(&self, percent: usize) {
-        self.lock().fill.sum += percent;
+        self.facts.lock().fill.sum += percent;
     }
 
     pub(crate) fn load(&self) -> Load {
-        let mut facts = self.lock();
+        let mut facts = self.facts.lock();
         let own = facts.fill.measure(Instant::now());
-        let others = facts.others.iter().map(|(_, it)| it.as_ref()?.fill_percent);
+        let others = facts
+            .others
+            .iter()
+            .map(|(_, share)| share.as_ref()?.fill_percent);
         Load {
             fill_percent: others.chain([own]).sum(),
             ..facts.load.clone()
@@ -293,7 +274,7 @@ impl PipeReport {
     /// What a member tells the owner.
     pub(crate) fn share(&self, configured: &ConfiguredPipe, epoch: u64) -> ShareReport {
         let health = self.health_in(&configured.pipe.stream);
-        let mut facts = self.lock();
+        let mut facts = self.facts.lock();
         let now = Instant::now();
         let fill_percent = facts.fill.measure(now).filter(|_| facts.load.writes_files);
         ShareReport {
@@ -307,40 +288,44 @@ impl PipeReport {
             per_minute: facts.per_minute,
             batches_percent: facts.sample_batches(now),
             fill_percent,
-            letters_until: Some(self.letters.written_until()).filter(|it| *it > 0),
-            rejected_records: Some(facts.recent_rejections.count()).filter(|it| *it > 0),
+            letters_until: Some(self.letters.written_until()).filter(|until| *until > 0),
+            rejected_records: Some(facts.recent_rejections.count()).filter(|count| *count > 0),
         }
     }
 
-    /// All workers of the pipe have written their dead letters before this time.
+    /// The time before which all workers of the pipe have written their dead letters.
     pub(crate) fn letters_until(&self) -> i64 {
-        let facts = self.lock();
-        let others = facts
+        let facts = self.facts.lock();
+        facts
             .others
             .iter()
-            .map(|(_, it)| it.as_ref()?.letters_until);
-        others.fold(self.letters.written_until(), |all, it| {
-            all.min(it.unwrap_or(0))
-        })
+            .map(|(_, share)| {
+                share
+                    .as_ref()
+                    .and_then(|share| share.letters_until)
+                    .unwrap_or(0)
+            })
+            .fold(self.letters.written_until(), i64::min)
     }
 
     pub(crate) fn paused(&self) {
         self.stopped(None);
-        self.lock().is_paused = true;
+        self.facts.lock().is_paused = true;
     }
 
     pub(crate) fn new_place(&self) -> Place {
-        let mut facts = self.lock();
+        let mut facts = self.facts.lock();
         facts.places += 1;
         Place(facts.places)
     }
 
     pub(crate) fn sent(&self, records: u64) {
-        self.lock().sent += records;
+        self.facts.lock().sent += records;
     }
 
+    /// Counts records that were dead-lettered or discarded.
     pub(crate) fn given_up(&self, records: u64, reason: &str) {
-        let mut facts = self.lock();
+        let mut facts = self.facts.lock();
         facts.given_up += records;
         facts.recent_rejections.add(records);
         facts.last_error.note_dead_letters(|| {
@@ -351,13 +336,13 @@ impl PipeReport {
 
     /// Notes that records of a shard have expired unread: those with these ordinals, or an unknown number.
     pub(crate) fn expired(&self, pipe: &str, shard: &str, ordinals: Option<&Range<u64>>) {
-        let mut facts = self.lock();
+        let mut facts = self.facts.lock();
         if facts.expired_until.len() > EXPIRED_SHARDS_MAX {
             facts.expired_until.pop_first();
         }
         let what = match ordinals {
             None => {
-                // It counts as one record, so that the alert fires.
+                // The unknown number counts as one record, so that the alert fires.
                 let counted = facts.expired_until.insert(shard.to_owned(), u64::MAX);
                 facts.expired += u64::from(counted != Some(u64::MAX));
                 format!(
@@ -380,49 +365,52 @@ impl PipeReport {
 
     /// Shows a loss as the last error, and logs it unless it is that already.
     pub(crate) fn lost(&self, pipe: &str, what: &str) {
-        if self.lock().last_error.note_loss(what) {
+        if self.facts.lock().last_error.note_loss(what) {
             error!(pipe, problem = what, "records lost");
         }
     }
 
-    /// The same for a problem that does not hold up the pipe.
+    /// Shows a problem that does not hold up the pipe as the last error, and logs it unless it is that already.
     pub(crate) fn warning(&self, pipe: &str, what: &str) {
-        if self.lock().last_error.note(what) {
+        if self.facts.lock().last_error.note(what) {
             warn!(pipe, problem = what, "pipe continues with a problem");
         }
     }
 
     /// Records that expired before this worker read them.
     pub fn expired_records(&self) -> u64 {
-        self.lock().expired
+        self.facts.lock().expired
     }
 
     /// Takes the result of `Target::unmapped`.
-    pub(crate) fn unmapped(&self, total: u64, sentence: String) {
-        let mut facts = self.lock();
-        facts.unmapped += total.saturating_sub(facts.unmapped_by_target.0);
-        facts.unmapped_by_target = (total, sentence);
+    pub(crate) fn unmapped(&self, summary: UnmappedSummary) {
+        let mut facts = self.facts.lock();
+        facts.unmapped += summary.total.saturating_sub(facts.unmapped_by_target.total);
+        facts.unmapped_by_target = summary;
     }
 
     /// Notes that nothing holds up `place`.
     pub(crate) fn clear(&self, place: Place) {
-        self.lock().troubles.remove(&place);
+        self.facts.lock().troubles.remove(&place);
     }
 
+    /// Notes that `place` is held up, and shows `error` as the last error.
     pub(crate) fn trouble(&self, place: Place, cause: Cause, error: &str) {
-        self.lock().last_error.note(error);
+        self.facts.lock().last_error.note(error);
         self.hold_up(place, cause, error);
     }
 
-    /// Shows in the state only: as the last error, it would outlast the start and hide the next dead letters.
+    /// Notes a slow start, but only in the state. As the last error, it would outlast the start and hide the next dead letters.
     pub(crate) fn slow_start(&self, place: Place) {
         self.hold_up(place, Cause::Target, "the pipe has not started yet");
     }
 
     fn hold_up(&self, place: Place, cause: Cause, error: &str) {
-        let mut facts = self.lock();
-        let before = facts.troubles.get(&place);
-        let before = before.filter(|before| before.cause == cause);
+        let mut facts = self.facts.lock();
+        let before = facts
+            .troubles
+            .get(&place)
+            .filter(|before| before.cause == cause);
         let (since, started) = before.map_or_else(
             || (SystemTime::now(), Instant::now()),
             |before| (before.since, before.started),
@@ -437,32 +425,36 @@ impl PipeReport {
     }
 
     pub(crate) fn skip(&self, sequence_number: Option<&String>) {
-        self.lock().skipped = sequence_number.cloned();
+        self.facts.lock().skipped = sequence_number.cloned();
     }
 
     /// Whether a user has decided to skip this record.
     pub(crate) fn is_skipped(&self, sequence_number: &str) -> bool {
-        self.lock().skipped.as_deref() == Some(sequence_number)
+        self.facts.lock().skipped.as_deref() == Some(sequence_number)
     }
 
     pub fn health(&self) -> PipeHealth {
-        let mut facts = self.lock();
+        let mut facts = self.facts.lock();
         facts.measure_rate(Instant::now());
-        let troubles = facts.troubles.values();
-        let lasting = troubles.filter(|trouble| trouble.started.elapsed() >= TROUBLE_MIN);
-        // The first of those that need a person most.
-        let worst = lasting.min_by_key(|trouble| match trouble.cause {
-            Cause::Record(_) => 0,
-            Cause::Configuration => 1,
-            Cause::Target | Cause::Stream => 2,
-        });
+        // The first of the lasting troubles that need a person most urgently.
+        let worst = facts
+            .troubles
+            .values()
+            .filter(|trouble| trouble.started.elapsed() >= TROUBLE_MIN)
+            .min_by_key(|trouble| match trouble.cause {
+                Cause::Record(_) => 0,
+                Cause::Configuration => 1,
+                Cause::Target | Cause::Stream => 2,
+            });
         let blocked = worst.and_then(|trouble| match &trouble.cause {
             Cause::Record(record) => Some(record.clone()),
             _ => None,
         });
-        // A later record of the shard may have been rejected since.
-        let blocking = worst.filter(|_| blocked.is_some());
-        let blocking = blocking.map(|it| format!("{}: {}", rfc3339(it.since), it.error));
+        // The error of the blocking record stays the last error, although a later record of the shard may have been rejected since.
+        let blocking = worst
+            .filter(|_| blocked.is_some())
+            .map(|trouble| format!("{}: {}", rfc3339_seconds(trouble.since), trouble.error));
+
         let (phase, state) = match (&facts.problem, worst) {
             (Some(problem), _) => (PipePhase::NotRunning, problem.clone()),
             (None, Some(trouble)) => trouble.state(),
@@ -470,9 +462,12 @@ impl PipeReport {
             (None, None) if facts.has_started => (PipePhase::Running, "running".to_owned()),
             (None, None) => (PipePhase::Starting, STARTING.to_owned()),
         };
-        let others = facts.others.iter().map(|(_, it)| it.as_ref()?.per_minute);
+        let others = facts
+            .others
+            .iter()
+            .map(|(_, share)| share.as_ref()?.per_minute);
         let per_minute: Option<u64> = others.chain([facts.per_minute]).sum();
-        let sentence = &facts.unmapped_by_target.1;
+        let sentence = &facts.unmapped_by_target.sentence;
         let mut health = PipeHealth {
             phase,
             state,
@@ -492,20 +487,16 @@ impl PipeReport {
 
     /// Counts a batch until the result is dropped.
     pub(crate) fn batch(&self) -> RunningBatch<'_> {
-        self.lock().change_batches(1);
+        self.facts.lock().change_batches(1);
         RunningBatch(self)
     }
 
     /// The sum of the processing times of all batches so far. Its growth per second is the average number of batches that
     /// were processed at the same time, in all workers of the pipe.
     pub fn batch_time(&self) -> Duration {
-        let mut facts = self.lock();
+        let mut facts = self.facts.lock();
         facts.change_batches(0);
         facts.batch_time
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Facts> {
-        self.facts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -523,36 +514,44 @@ impl Trouble {
             Cause::Configuration => (PipePhase::NotRunning, for_target()),
             Cause::Stream => (PipePhase::NotRunning, "waiting for the stream".to_owned()),
         };
-        let since = rfc3339(self.since);
+        let since = rfc3339_seconds(self.since);
         (phase, format!("{what} since {since}: {}", self.error))
     }
 }
 
 impl Facts {
     fn measure_rate(&mut self, now: Instant) {
-        let (since, before) = *self.rate_measured.get_or_insert((now, self.sent));
-        let elapsed = now.saturating_duration_since(since);
-        let records = self.sent - before;
+        let sample = RateSample {
+            at: now,
+            sent: self.sent,
+        };
+        let start = *self.rate_measured.get_or_insert(sample);
+        let elapsed = now.saturating_duration_since(start.at);
+        let records = self.sent - start.sent;
+
         if elapsed >= RATE_INTERVAL {
             self.per_minute = Some((records * RATE_INTERVAL.as_secs()).div_ceil(elapsed.as_secs()));
             self.rate_records = records;
-            self.rate_measured = Some((now, self.sent));
+            self.rate_measured = Some(sample);
         } else if self.per_minute.is_some()
             && records > 2 * self.rate_records + RATE_INTERVAL.as_secs()
         {
             // The pipe catches up: neither the last rate nor the slow part of this interval says how fast it is.
             self.per_minute = None;
-            self.rate_measured = Some((now, self.sent));
+            self.rate_measured = Some(sample);
         }
     }
 
+    /// Adds the time since the last call to `batch_time`, and then changes the number of running batches.
     fn change_batches(&mut self, change: i32) {
         let now = Instant::now();
         let since = self.batches_changed.replace(now).unwrap_or(now);
-        let others = self.others.iter().filter_map(|(_, it)| it.as_ref());
-        let percent = others.fold(self.batches * 100, |sum, it| {
-            sum.saturating_add(it.batches_percent)
-        });
+        let percent = self
+            .others
+            .iter()
+            .filter_map(|(_, share)| share.as_ref())
+            .map(|share| share.batches_percent)
+            .fold(self.batches * 100, u32::saturating_add);
         self.batch_time += (now - since) * percent / 100;
         self.batches = self.batches.saturating_add_signed(change);
     }
@@ -560,14 +559,24 @@ impl Facts {
     /// The average number of batches lately, in percent. Any work counts as at least 1.
     fn sample_batches(&mut self, now: Instant) -> u32 {
         self.change_batches(0);
-        let sample = (self.batches_sampled).get_or_insert((now, self.batch_time, 0));
-        let elapsed = now.saturating_duration_since(sample.0);
+        let batch_time = self.batch_time;
+        let sample = self.batches_sampled.get_or_insert(BatchSample {
+            at: now,
+            batch_time,
+            percent: 0,
+        });
+
+        let elapsed = now.saturating_duration_since(sample.at);
         if elapsed >= BATCHES_INTERVAL {
-            let busy = self.batch_time.saturating_sub(sample.1).as_micros() * 100;
+            let busy = batch_time.saturating_sub(sample.batch_time).as_micros() * 100;
             let percent = u32::try_from(busy.div_ceil(elapsed.as_micros())).unwrap_or(u32::MAX);
-            *sample = (now, self.batch_time, percent);
+            *sample = BatchSample {
+                at: now,
+                batch_time,
+                percent,
+            };
         }
-        sample.2
+        sample.percent
     }
 }
 
@@ -576,11 +585,11 @@ pub(crate) struct RunningBatch<'a>(&'a PipeReport);
 
 impl Drop for RunningBatch<'_> {
     fn drop(&mut self) {
-        self.0.lock().change_batches(-1);
+        self.0.facts.lock().change_batches(-1);
     }
 }
 
-/// Rounded to two digits, so that the text seldom changes.
+/// The rate, rounded down to two digits so that the text seldom changes.
 fn per_second(records: u64, elapsed: Duration) -> String {
     match records / elapsed.as_secs().max(1) {
         0 if records > 0 => "<1/s".to_owned(),
@@ -592,7 +601,8 @@ fn per_second(records: u64, elapsed: Duration) -> String {
     }
 }
 
-fn rfc3339(time: SystemTime) -> String {
+/// The time in whole seconds.
+fn rfc3339_seconds(time: SystemTime) -> String {
     let time = jiff::Timestamp::try_from(time).unwrap_or_default();
     format!("{time:.0}")
 }
@@ -677,7 +687,7 @@ mod tests {
             report.set_others(&[("b", None)]);
         }
         report.set_others(&[]);
-        assert_eq!(report.lock().recent_rejections.count(), 4);
+        assert_eq!(report.facts.lock().recent_rejections.count(), 4);
     }
 
     #[test]
@@ -695,7 +705,10 @@ mod tests {
     #[test]
     fn fields_without_a_column_are_no_error() {
         let report = PipeReport::default();
-        report.unmapped(1, "1 value had no column: a".to_owned());
+        report.unmapped(UnmappedSummary {
+            total: 1,
+            sentence: "1 value had no column: a".to_owned(),
+        });
         let health = report.health();
         assert_eq!((health.unmapped, health.last_error), (1, None));
         assert_eq!(

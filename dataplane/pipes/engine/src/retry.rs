@@ -1,14 +1,18 @@
 //! Decides what to do with records that the target rejected. Pure.
 //!
-//! As in AWS Lambda, a rejected batch is halved until the record at fault is alone, and halving does not use up attempts:
+//! As in AWS Lambda, a rejected batch is bisected until the record at fault is alone, and bisecting does not use up attempts:
 //! <https://docs.aws.amazon.com/lambda/latest/dg/services-kinesis-batchfailurereporting.html>
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anabranch_crds::desired_pipe::RetryPolicy;
+use anabranch_domain::Backoff;
+use anabranch_pipes_records::{RejectedRecord, Rejection};
 
-use crate::targets::Rejection;
+/// The pauses between the attempts of a batch. See [`with_jitter`].
+pub(crate) const RETRY_BACKOFF: Backoff =
+    Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
 
 /// Records that are sent in one request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,18 +30,20 @@ pub(crate) struct Verdict {
     pub is_partial: bool,
 }
 
+/// What a lane does next with a part.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Step<T> {
-    /// Send it now.
+    /// Send the part now.
     Send(Part<T>),
-    /// Send it after a pause.
+    /// Send the part after a pause.
     Retry(Part<T>),
-    GiveUp(Part<T>, GiveUpReason),
+    /// Write the part as a dead letter, or discard it if the pipe has no `onFailure`.
+    DeadLetter(Part<T>, FailureCondition),
 }
 
 /// The `condition` of a failure record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum GiveUpReason {
+pub(crate) enum FailureCondition {
     RetryAttemptsExhausted,
     RecordAgeExceeded,
 }
@@ -46,7 +52,7 @@ pub(crate) enum GiveUpReason {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Remainder<T> {
     pub delivered: Vec<T>,
-    /// In the order in which to take them.
+    /// The steps, in the order in which to take them.
     pub steps: Vec<Step<T>>,
 }
 
@@ -79,6 +85,7 @@ pub(crate) struct Policy {
 }
 
 impl Policy {
+    /// Decides which records of a rejected part are delivered, and what happens to the others.
     pub(crate) fn after_rejection<T>(&self, part: Part<T>, rejection: Rejection) -> Remainder<T> {
         let Part {
             mut records,
@@ -91,33 +98,39 @@ impl Policy {
             Rejection::TooLarge(_) if count > 1 => halves(records),
             Rejection::Unknown(_) if count > 1 && self.retry.bisect => halves(records),
             Rejection::Unknown(reason) | Rejection::TooLarge(reason) => {
-                vec![self.judge(records, before, reason, false)]
+                vec![self.judge(records, before, reason, Scope::Request)]
             }
-            Rejection::From(offset, reason) => {
+            Rejection::From { offset, reason } => {
                 let offset = offset.min(count.saturating_sub(1));
                 delivered.extend(records.drain(..offset));
                 // After some progress, another record is at fault than before.
                 let before = if offset == 0 { before } else { 0 };
                 let is_alone = self.retry.bisect && records.len() > 1;
                 let rest = is_alone.then(|| Step::Send(Part::new(records.split_off(1))));
-                let rejected = self.judge(records, before, reason, true);
+                let rejected = self.judge(records, before, reason, Scope::Record);
                 std::iter::once(rejected).chain(rest).collect()
             }
             // An answer that names no record of the request confirms none.
             Rejection::Found(named) | Rejection::Only(named)
-                if named.is_empty() || named.iter().any(|(offset, _)| *offset >= count) =>
+                if named.is_empty() || named.iter().any(|record| record.offset >= count) =>
             {
-                let reason = named.into_iter().next().unwrap_or_default().1;
+                let reason = named
+                    .into_iter()
+                    .next()
+                    .map(|first| first.reason)
+                    .unwrap_or_default();
                 let part = Part { records, verdict };
                 return self.after_rejection(part, Rejection::Unknown(reason));
             }
-            Rejection::Found(named) => self.isolate(records, before, named.into_iter().collect()),
+            Rejection::Found(named) => self.isolate(records, before, reasons_by_offset(named)),
             Rejection::Only(named) => {
-                let mut reasons: BTreeMap<usize, String> = named.into_iter().collect();
+                let mut reasons = reasons_by_offset(named);
                 let mut steps = Vec::new();
                 for (offset, record) in records.into_iter().enumerate() {
                     match reasons.remove(&offset) {
-                        Some(reason) => steps.push(self.judge(vec![record], before, reason, true)),
+                        Some(reason) => {
+                            steps.push(self.judge(vec![record], before, reason, Scope::Record));
+                        }
                         None => delivered.push(record),
                     }
                 }
@@ -142,7 +155,7 @@ impl Policy {
                 good.push(record);
                 continue;
             };
-            let step = self.judge(vec![record], before, reason, false);
+            let step = self.judge(vec![record], before, reason, Scope::Request);
             if matches!(step, Step::Retry(_)) && !good.is_empty() {
                 steps.push(Step::Send(Part::new(std::mem::take(&mut good))));
             }
@@ -152,18 +165,18 @@ impl Policy {
         steps
     }
 
-    /// Counts a rejection of exactly these records.
-    fn judge<T>(&self, records: Vec<T>, before: u32, reason: String, is_partial: bool) -> Step<T> {
+    /// Counts a rejection of exactly these records, which were rejected `before` times already.
+    fn judge<T>(&self, records: Vec<T>, before: u32, reason: String, scope: Scope) -> Step<T> {
         let verdict = Verdict {
             rejections: self.count_rejection(before),
             reason,
-            is_partial,
+            is_partial: scope == Scope::Record,
         };
         // The end of a window has no records, and waits for the function as in AWS.
         let is_over = self.is_exhausted(verdict.rejections) && !records.is_empty();
         let part = Part { records, verdict };
         if is_over {
-            Step::GiveUp(part, GiveUpReason::RetryAttemptsExhausted)
+            Step::DeadLetter(part, FailureCondition::RetryAttemptsExhausted)
         } else {
             Step::Retry(part)
         }
@@ -177,34 +190,41 @@ impl Policy {
     }
 
     pub(crate) fn is_exhausted(&self, rejections: u32) -> bool {
-        self.retry.attempts_max.is_some_and(|it| rejections > it)
+        self.retry.attempts_max.is_some_and(|max| rejections > max)
     }
 
     /// Whether a record of this age is dead-lettered before its next attempt.
     pub(crate) fn is_expired(&self, rejections: u32, age: Duration) -> bool {
-        (rejections > 0 || self.expires_unsent) && self.retry.age_max.is_some_and(|it| age > it)
+        (rejections > 0 || self.expires_unsent) && self.retry.age_max.is_some_and(|max| age > max)
     }
+}
+
+/// What has failed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Scope {
+    /// The whole request.
+    Request,
+    /// Only a record: the request succeeded, and its response named the record.
+    Record,
+}
+
+fn reasons_by_offset(records: Vec<RejectedRecord>) -> BTreeMap<usize, String> {
+    records
+        .into_iter()
+        .map(|record| (record.offset, record.reason))
+        .collect()
 }
 
 fn halves<T>(mut records: Vec<T>) -> Vec<Step<T>> {
     let second = records.split_off(records.len() / 2);
-    [records, second].map(|it| Step::Send(Part::new(it))).into()
+    [records, second]
+        .map(|half| Step::Send(Part::new(half)))
+        .into()
 }
 
-/// A pause that doubles each time.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Backoff(u32);
-
-impl Backoff {
-    const MIN: Duration = Duration::from_millis(100);
-    const MAX: Duration = Duration::from_secs(10);
-
-    /// `random` spreads the shards over the last quarter of the pause.
-    pub(crate) fn next(&mut self, random: u8) -> Duration {
-        let pause = (Self::MIN * (1 << self.0)).min(Self::MAX);
-        self.0 = (self.0 + 1).min(8);
-        pause.saturating_sub(pause * u32::from(random) / 1024)
-    }
+/// Shortens a pause by up to a quarter, so that the shards do not all retry at the same moment.
+pub(crate) fn with_jitter(pause: Duration, random: u8) -> Duration {
+    pause.saturating_sub(pause * u32::from(random) / 1024)
 }
 
 #[cfg(test)]
@@ -234,7 +254,7 @@ mod tests {
             let (name, Part { records, verdict }) = match step {
                 Step::Send(part) => ("send", part),
                 Step::Retry(part) => ("retry", part),
-                Step::GiveUp(part, _) => ("give up", part),
+                Step::DeadLetter(part, _) => ("give up", part),
             };
             format!(
                 ", {name} {records:?} {}{}",
@@ -244,9 +264,14 @@ mod tests {
         format!("{delivered:?}{}", steps.collect::<String>())
     }
 
-    fn named(records: &[(usize, &str)]) -> Vec<(usize, String)> {
+    fn named(records: &[(usize, &str)]) -> Vec<RejectedRecord> {
         let records = records.iter();
-        records.map(|(at, why)| (*at, (*why).to_owned())).collect()
+        records
+            .map(|(at, why)| RejectedRecord {
+                offset: *at,
+                reason: (*why).to_owned(),
+            })
+            .collect()
     }
 
     #[test]
@@ -257,7 +282,10 @@ mod tests {
             ((1, 4), unknown(), "[], retry [0] 5a"),
             (
                 (5, 0),
-                Rejection::From(2, "a".to_owned()),
+                Rejection::From {
+                    offset: 2,
+                    reason: "a".to_owned(),
+                },
                 "[0, 1], retry [2] 1a, send [3, 4] 0",
             ),
             (
@@ -285,7 +313,13 @@ mod tests {
         let next = |part, rejection| next(policy(Some(1), false), part, rejection);
         let reason = || "a".to_owned();
         assert_eq!(
-            next((5, 0), Rejection::From(2, reason())),
+            next(
+                (5, 0),
+                Rejection::From {
+                    offset: 2,
+                    reason: reason()
+                }
+            ),
             "[0, 1], retry [2, 3, 4] 1a"
         );
         assert_eq!(
@@ -334,14 +368,14 @@ mod tests {
             let (mut sent, mut given_up) = (Vec::new(), Vec::new());
             while let Some(step) = steps.pop() {
                 match step {
-                    Step::GiveUp(part, _) => given_up.extend(part.records),
+                    Step::DeadLetter(part, _) => given_up.extend(part.records),
                     Step::Send(part) | Step::Retry(part) => match part.records.iter().position(|it| bad[*it]) {
                         None => sent.extend(part.records),
                         Some(offset) => {
                             let rejection = match form {
                                 0 => Rejection::Unknown(String::new()),
                                 1 => Rejection::Found(named(&[(offset, "")])),
-                                _ => Rejection::From(offset, String::new()),
+                                _ => Rejection::From { offset, reason: String::new() },
                             };
                             let remainder = policy(Some(2), true).after_rejection(part, rejection);
                             sent.extend(remainder.delivered);

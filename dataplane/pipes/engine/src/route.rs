@@ -3,64 +3,72 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use anabranch_pipes_records::{Checkpoint, Confirmation, Piece, UserRecord};
 use anabranch_wire::Text;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use super::budget::Share;
-use super::feeder::{Feeder, hold};
-use super::intake::Decoded;
-use super::lane::{Lane, Output, ShardHandle, Unfinished};
-use super::queue::{Sender, Signal, queue};
-use super::run::{Run, Stop};
-use crate::batch::{Checkpoint, UserRecord};
+use crate::budget::Share;
 use crate::dead_letters::Stage;
+use crate::feeder::{DroppedParts, Feeder, Refresh, hold};
+use crate::intake::Decoded;
+use crate::lane::{Lane, Output, ResumedFiles, ShardHandle, Unfinished};
+use crate::queue::{Sender, Signal, queue};
 use crate::report::Place;
+use crate::run::Run;
 use crate::stored::{LaneMarks, Plan};
-use crate::targets::Confirmation;
+use crate::tasks::Stop;
 
 /// The memory of the records that wait for one lane of a shard.
 const QUEUE_BYTES_MAX: usize = 8 << 20;
 
 /// The lane that all shards of a file target share.
 #[derive(Debug)]
-pub(super) struct FileLane {
+pub(crate) struct FileLane {
     queue: Sender,
-    /// The files that the last worker was writing.
-    plan: Option<(Plan, CancellationToken)>,
+    resumed: Option<ResumedFiles>,
 }
 
 impl FileLane {
     /// `None` if the target takes no files.
-    pub(super) fn start(run: &Arc<Run>, plan: Option<Plan>) -> Option<Self> {
+    pub(crate) fn start(run: &Arc<Run>, plan: Option<Plan>) -> Option<Self> {
         if !run.writes_files() {
             return None;
         }
         // The next files fill while the last ones are written.
         let (queue, receiver) = queue(share(run), run.pipe().batch.bytes_max.max(QUEUE_BYTES_MAX));
-        let done = CancellationToken::new();
-        let unfinished = plan.clone().map(|plan| Unfinished {
-            shards: plan.ends.keys().map(|it| Text::from(&**it)).collect(),
-            files: Some((plan, done.clone())),
+        let resumed = plan.map(|plan| ResumedFiles {
+            plan,
+            done: CancellationToken::new(),
+        });
+        let unfinished = resumed.clone().map(|files| Unfinished {
+            shards: files
+                .plan
+                .ends
+                .keys()
+                .map(|shard| Text::from(shard.as_str()))
+                .collect(),
+            files: Some(files),
         });
         let lane = Lane::new(run, ShardHandle::default(), 0, Output::Target);
         run.tasks.spawn(lane.run(receiver, unfinished));
-        let plan = plan.map(|plan| (plan, done));
-        Some(Self { queue, plan })
+        Some(Self { queue, resumed })
     }
 }
 
+/// Distributes the user records of one shard over its lanes.
 #[derive(Debug)]
-pub(super) struct Route {
+pub(crate) struct Route {
     run: Arc<Run>,
     place: Place,
     entries: Vec<Entry>,
     /// An earlier worker has finished the records of each lane up to here.
     done: Vec<Option<Checkpoint>>,
-    /// The last record in the batches that it was sending.
-    pub(super) planned_end: Option<Text>,
+    /// The last record in the batches that the earlier worker was sending.
+    pub(crate) planned_end: Option<Text>,
 }
 
+/// Where the records for one lane go first.
 #[derive(Debug)]
 enum Entry {
     Feeder(Box<Feeder>),
@@ -70,7 +78,7 @@ enum Entry {
 
 impl Route {
     /// Starts one lane for each of `marks`.
-    pub(super) fn start(
+    pub(crate) fn start(
         run: &Arc<Run>,
         shard: &ShardHandle,
         marks: Vec<LaneMarks>,
@@ -84,14 +92,17 @@ impl Route {
             entries: Vec::new(),
             done: marks
                 .iter()
-                .map(|it| it.done.clone().filter(is_skipped))
+                .map(|marks| marks.done.clone().filter(is_skipped))
                 .collect(),
             planned_end: None,
         };
+
         for (index, marks) in marks.into_iter().enumerate() {
             let feeder = Box::new(feeder(run, shard, index, marks, files));
             let end = feeder.planned_end.as_ref();
-            route.planned_end = (route.planned_end).max(end.map(|it| it.sequence_number.clone()));
+            route.planned_end = route
+                .planned_end
+                .max(end.map(|end| end.sequence_number.clone()));
             let entry = match run.outputs.transform.clone() {
                 None => Entry::Feeder(feeder),
                 Some(transform) => {
@@ -108,11 +119,12 @@ impl Route {
     }
 
     /// Waits until the lanes have room for the records.
-    pub(super) async fn send(&mut self, records: Vec<Decoded>) -> Result<(), Stop> {
+    pub(crate) async fn send(&mut self, records: Vec<Decoded>) -> Result<(), Stop> {
         let count = self.entries.len();
         if count == 1 {
             return self.send_to(0, records).await;
         }
+
         let mut by_lane: Vec<Vec<Decoded>> = (0..count).map(|_| Vec::new()).collect();
         for decoded in records {
             let key = decoded.record.partition_key.as_deref().unwrap_or_default();
@@ -129,6 +141,7 @@ impl Route {
             Entry::Feeder(feeder) => return feeder.feed(records).await,
             Entry::Transform(queue) => queue,
         };
+
         let mut decodable = Vec::with_capacity(records.len());
         for decoded in records {
             let has_no_document = decoded.error.is_some() && decoded.record.is_blank();
@@ -142,14 +155,14 @@ impl Route {
                     is_transformed: decoded.record.is_transformed,
                     ..Stage::DECODED
                 };
-                hold(&self.run, self.place, decoded, stage, true).await?;
+                hold(&self.run, self.place, decoded, stage, Refresh::NotNeeded).await?;
             }
         }
         queue.send(decodable).await
     }
 
     /// See [`Signal::CaughtUp`].
-    pub(super) async fn caught_up(&mut self, time: i64) -> Result<(), Stop> {
+    pub(crate) async fn caught_up(&mut self, time: i64) -> Result<(), Stop> {
         self.planned_end = None;
         for entry in &mut self.entries {
             entry.signal(Signal::CaughtUp(time)).await?;
@@ -158,7 +171,7 @@ impl Route {
     }
 
     /// Returns when all records are finished.
-    pub(super) async fn end(mut self) -> Result<(), Stop> {
+    pub(crate) async fn end(mut self) -> Result<(), Stop> {
         let mut answers = Vec::new();
         for entry in &mut self.entries {
             let (answer, answered) = oneshot::channel();
@@ -181,22 +194,25 @@ impl Entry {
     }
 }
 
-pub(super) fn share(run: &Run) -> Arc<Share> {
+pub(crate) fn share(run: &Run) -> Arc<Share> {
     run.budget.share(&run.source.pipe)
 }
 
 /// Whether everything that a transformation makes of `record` is finished.
 fn is_done(done: Option<&Checkpoint>, record: &UserRecord) -> bool {
     done.is_some_and(|done| {
-        *done
-            >= Checkpoint {
-                sequence_number: record.sequence_number.clone(),
-                within: Some((record.part, u32::MAX)),
-            }
+        let after_all_pieces = Checkpoint {
+            sequence_number: record.sequence_number.clone(),
+            within: Some(Piece {
+                part: record.part,
+                piece: u32::MAX,
+            }),
+        };
+        *done >= after_all_pieces
     })
 }
 
-/// Starts the lane of the feeder, unless it is the one for files.
+/// Creates a feeder, and starts its lane unless that is the shared lane for files.
 fn feeder(
     run: &Arc<Run>,
     shard: &ShardHandle,
@@ -204,9 +220,9 @@ fn feeder(
     LaneMarks { done, sending }: LaneMarks,
     files: Option<&FileLane>,
 ) -> Feeder {
-    let plan = files.and_then(|files| files.plan.as_ref());
+    let resumed = files.and_then(|files| files.resumed.as_ref());
     let (lane, planned_end) = if let Some(files) = files {
-        let end = plan.and_then(|(plan, _)| plan.ends.get(shard.id.as_str()));
+        let end = resumed.and_then(|resumed| resumed.plan.ends.get(shard.id.as_str()));
         (files.queue.clone(), end.cloned())
     } else {
         let repeats = run.capabilities.confirmation == Confirmation::SameBatch;
@@ -220,6 +236,7 @@ fn feeder(
         run.tasks.spawn(lane.run(receiver, unfinished));
         (queue, end)
     };
+
     Feeder {
         run: Arc::clone(run),
         shard: shard.id.clone(),
@@ -227,8 +244,8 @@ fn feeder(
         lane,
         done,
         planned_end,
-        plan_done: plan.map(|(_, done)| done.clone()),
-        planned_files: plan.map(|(plan, _)| plan.files(0)),
-        dropped: (Text::default(), 0),
+        plan_done: resumed.map(|resumed| resumed.done.clone()),
+        planned_files: resumed.map(|resumed| resumed.plan.files(0)),
+        dropped: DroppedParts::default(),
     }
 }

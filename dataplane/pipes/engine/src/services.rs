@@ -9,6 +9,8 @@ use anabranch_client::{
     stream_summary, timestamp,
 };
 use anabranch_domain::SequenceNumber;
+use anabranch_pipes_records::{DeliveryError, Source, Target, Transform};
+use anabranch_pipes_targets::{Environment, ShardStates};
 use anabranch_wire::Action;
 use anabranch_wire::shapes::{
     GetRecordsInput, GetRecordsOutput, GetShardIteratorOutput, Shard, StreamDescriptionSummary,
@@ -18,25 +20,23 @@ use async_trait::async_trait;
 use futures_util::StreamExt as _;
 use futures_util::stream::{BoxStream, unfold};
 
-use crate::batch::Source;
 use crate::configured::ConfiguredPipe;
 use crate::dead_letters::{self, DeadLetters};
-use crate::environment::Environment;
-use crate::targets::{self, DeliveryError, ShardStates, Target, Transform};
+use crate::open::{open_target, open_transform};
 
 /// Where the records of a pipe go.
 #[derive(Clone, Debug)]
-pub(super) struct Outputs {
-    pub(super) target: Arc<dyn Target>,
-    pub(super) transform: Option<Arc<dyn Transform>>,
-    pub(super) dead_letters: Option<Arc<dyn DeadLetters>>,
+pub(crate) struct Outputs {
+    pub(crate) target: Arc<dyn Target>,
+    pub(crate) transform: Option<Arc<dyn Transform>>,
+    pub(crate) dead_letters: Option<Arc<dyn DeadLetters>>,
 }
 
-pub(super) type ShardEvents = BoxStream<'static, Result<ShardEvent, CallError>>;
+pub(crate) type ShardEvents = BoxStream<'static, Result<ShardEvent, CallError>>;
 
 /// Each call to the server has a deadline, and so has the silence between two events.
 #[async_trait]
-pub(super) trait Services: Debug + Send + Sync {
+pub(crate) trait Services: Debug + Send + Sync {
     /// Milliseconds since 1970.
     fn now(&self) -> i64;
 
@@ -82,14 +82,18 @@ pub(super) trait Services: Debug + Send + Sync {
     }
 }
 
+/// The services of a real server and real targets.
 #[derive(Debug)]
-pub(super) struct RealServices(pub(super) Arc<Environment>);
+pub(crate) struct RealServices(pub(crate) Arc<Environment>);
 
 impl RealServices {
     async fn iterator(&self, stream: &str, shard: &str, at: Position) -> Result<String, CallError> {
         let input = at.shard_iterator_input(stream, shard);
-        let calling = self.0.kinesis.call(Action::GetShardIterator, &input);
-        let output: GetShardIteratorOutput = calling.await?;
+        let output: GetShardIteratorOutput = self
+            .0
+            .kinesis
+            .call(Action::GetShardIterator, &input)
+            .await?;
         Ok(output.shard_iterator.unwrap_or_default())
     }
 }
@@ -145,20 +149,27 @@ impl Services for RealServices {
             starting_position: position.starting_position(),
             ..Default::default()
         };
-        let event = self.0.kinesis.subscribe(&input).await?.next().await;
-        let event = event.map_err(|end| CallError::Unreadable {
-            action: Action::SubscribeToShard.name(),
-            reason: format!("it has ended without an event: {end:?}"),
-        })?;
+        let event = self
+            .0
+            .kinesis
+            .subscribe(&input)
+            .await?
+            .next()
+            .await
+            .map_err(|end| CallError::Unreadable {
+                action: Action::SubscribeToShard.name(),
+                reason: format!("it has ended without an event: {end:?}"),
+            })?;
         let parse = |number: &str| number.parse::<SequenceNumber>().ok();
-        Ok(
-            match (event.records.first(), &event.continuation_sequence_number) {
-                (Some(first), _) => parse(&first.sequence_number).map(|it| it.ordinal()),
-                (None, number) => {
-                    (number.as_ref().and_then(|it| parse(it))).map(|it| it.ordinal_after())
-                }
-            },
-        )
+        let ordinal = match event.records.first() {
+            Some(first) => parse(&first.sequence_number).map(|number| number.ordinal()),
+            None => event
+                .continuation_sequence_number
+                .as_ref()
+                .and_then(|text| parse(text))
+                .map(|number| number.ordinal_after()),
+        };
+        Ok(ordinal)
     }
 
     async fn oldest(&self, stream: &str, shard: &str) -> Result<Option<SequenceNumber>, CallError> {
@@ -168,7 +179,10 @@ impl Services for RealServices {
             ..GetRecordsInput::default()
         };
         let output: GetRecordsOutput = self.0.kinesis.call(Action::GetRecords, &input).await?;
-        Ok((output.records.first()).and_then(|it| it.sequence_number.parse().ok()))
+        Ok(output
+            .records
+            .first()
+            .and_then(|record| record.sequence_number.parse().ok()))
     }
 
     async fn accepts(&self, stream: &str, number: SequenceNumber) -> Result<bool, CallError> {
@@ -186,8 +200,8 @@ impl Services for RealServices {
         states: Arc<dyn ShardStates>,
     ) -> Result<Outputs, DeliveryError> {
         Ok(Outputs {
-            target: targets::open(configured, &self.0, states).await?,
-            transform: targets::open_transform(configured, &self.0),
+            target: open_target(configured, &self.0, states).await?,
+            transform: open_transform(configured, &self.0),
             dead_letters: dead_letters::open(configured, &self.0)?,
         })
     }

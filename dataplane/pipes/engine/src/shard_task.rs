@@ -10,29 +10,31 @@ use futures_util::StreamExt as _;
 use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
-use super::budget::{Held, Share, Use, memory};
-use super::expiry::Expiry;
-use super::intake::Decoded;
-use super::lane::ShardHandle;
-use super::route::{Route, share};
-use super::run::{Run, Stop};
+use crate::budget::{Held, Share, Use, memory};
+use crate::expiry::Expiry;
+use crate::intake::Decoded;
+use crate::lane::ShardHandle;
+use crate::ledger::ReadRecord;
 use crate::report::{Cause, Place};
+use crate::route::{Route, share};
+use crate::run::Run;
+use crate::tasks::Stop;
 
 /// The memory of the user records that are handed over together. Decoding can make far more of one response.
 const CHUNK_BYTES: usize = 1 << 20;
 /// After this silence, the server is asked whether the records of the last worker's batch have expired.
 const PLAN_SILENCE: Duration = Duration::from_secs(1);
-/// The subscription waits meanwhile.
+/// The timeout of the question whether the shard has more records. The subscription waits meanwhile.
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(super) struct ShardTask {
-    pub(super) run: Arc<Run>,
-    pub(super) shard: ShardHandle,
-    pub(super) route: Route,
+pub(crate) struct ShardTask {
+    pub(crate) run: Arc<Run>,
+    pub(crate) shard: ShardHandle,
+    pub(crate) route: Route,
     /// Where the next record is.
-    pub(super) position: Position,
-    pub(super) place: Place,
-    pub(super) expiry: Option<Expiry>,
+    pub(crate) position: Position,
+    pub(crate) place: Place,
+    pub(crate) expiry: Option<Expiry>,
 }
 
 /// How much of a response the lanes have got.
@@ -45,7 +47,7 @@ enum HandedOver {
 
 impl ShardTask {
     /// Processes the shard to its end, and returns its children.
-    pub(super) async fn run(mut self) -> Result<Vec<ChildShard>, Stop> {
+    pub(crate) async fn run(mut self) -> Result<Vec<ChildShard>, Stop> {
         let run = Arc::clone(&self.run);
         let children = run.tasks.unless_stopped(self.read()).await??;
         self.route.end().await?;
@@ -55,17 +57,23 @@ impl ShardTask {
     async fn read(&mut self) -> Result<Vec<ChildShard>, Stop> {
         let run = Arc::clone(&self.run);
         let shard = self.shard.clone();
-        let read = |from| (run.services).read(&run.source, &run.pipe().stream, &shard.id, from);
+        let read = |from| {
+            run.services
+                .read(&run.source, &run.pipe().stream, &shard.id, from)
+        };
+
         if let Some(expiry) = &self.expiry
             && let Err(error) = expiry.check(&run).await
         {
             // The next record shows the gap too.
             warn!(pipe = run.source.pipe, %error, "cannot look for expired records");
         }
+
         let mut events = read(self.position.clone());
         let budget = share(&run);
         let _subscription = budget.hold(Use::Subscription, 1);
         let mut admitted = None;
+
         loop {
             let event = tokio::select! {
                 biased;
@@ -80,14 +88,15 @@ impl ShardTask {
                 }
             };
             match event.transpose()? {
-                // The connection was lost during the wait. The shard keeps its turn.
+                // The connection was lost during the wait. The shard stays admitted.
                 Some(ShardEvent::Announced { .. }) if admitted.is_some() => {}
                 Some(ShardEvent::Announced { bytes }) => {
                     admitted = Some(self.admit(&budget, bytes).await);
                 }
                 Some(ShardEvent::Records(records)) => {
-                    let response = admitted.take();
-                    let response = response.unwrap_or_else(|| budget.hold(Use::Response, 0));
+                    let response = admitted
+                        .take()
+                        .unwrap_or_else(|| budget.hold(Use::Response, 0));
                     if self.hand_over(records, &budget, response).await? != HandedOver::All {
                         events = read(self.position.clone());
                     }
@@ -111,12 +120,14 @@ impl ShardTask {
     async fn ask(&mut self) -> Result<(), Stop> {
         let run = &self.run;
         let asked = run.services.now();
-        let answer =
-            (run.services).is_caught_up(&run.pipe().stream, &self.shard.id, &self.position);
+        let answer = run
+            .services
+            .is_caught_up(&run.pipe().stream, &self.shard.id, &self.position);
         let answer = match timeout(ASK_TIMEOUT, answer).await {
             Ok(answer) => answer.map_err(|error| error.to_string()),
             Err(_) => Err(format!("no response within {} s", ASK_TIMEOUT.as_secs())),
         };
+
         match &answer {
             Ok(_) => run.report.clear(self.place),
             Err(error) => run.report.trouble(self.place, Cause::Stream, error),
@@ -143,7 +154,8 @@ impl ShardTask {
             skipped.unreadable.add(unreadable);
             return;
         }
-        let members = Aggregate::parse(&record.data).map_or(1, |it| it.records().len());
+        let members =
+            Aggregate::parse(&record.data).map_or(1, |aggregate| aggregate.records().len());
         skipped.misrouted.add(members as u64);
         info!(
             pipe = self.run.source.pipe,
@@ -154,7 +166,7 @@ impl ShardTask {
         );
     }
 
-    /// `response` counts the records until they are decoded.
+    /// Decodes the records of a response, and gives them to the lanes in chunks. `response` counts their memory until they are decoded.
     async fn hand_over(
         &mut self,
         records: Vec<Record>,
@@ -168,6 +180,7 @@ impl ShardTask {
         self.run.report.clear(self.place);
         let mut undecoded: usize = records.iter().map(record_memory).sum();
         response.resize(undecoded);
+
         let mut found = Vec::new();
         let mut read = Vec::new();
         let mut bytes = 0;
@@ -176,22 +189,36 @@ impl ShardTask {
             if read.is_empty() && self.route.planned_end.is_none() {
                 share.wait_to_decode().await;
             }
+
             let number = record.sequence_number.clone();
             let before = found.len();
             undecoded -= record_memory(&record);
             self.take_in(record, &mut found);
             let added = found[before..].iter();
-            bytes += added.map(|it| memory(&it.record)).sum::<usize>();
-            let is_past_plan = (self.route.planned_end.as_ref()).is_some_and(|end| number >= *end);
+            bytes += added.map(|decoded| memory(&decoded.record)).sum::<usize>();
+
+            let is_past_plan = self
+                .route
+                .planned_end
+                .as_ref()
+                .is_some_and(|end| number >= *end);
             let after_plan = is_past_plan.then(|| Position::After(number.to_string()));
-            read.push((number, found.len() - before));
+            read.push(ReadRecord {
+                sequence_number: number,
+                user_records: found.len() - before,
+            });
+
             let is_last = records.peek().is_none();
             if is_past_plan || bytes >= CHUNK_BYTES || is_last {
-                (self.run.journal.ledger()).read(&self.shard.id, std::mem::take(&mut read));
+                self.run
+                    .journal
+                    .ledger()
+                    .read(&self.shard.id, std::mem::take(&mut read));
                 let _decoded = share.hold(Use::Records, std::mem::take(&mut bytes));
                 response.resize(undecoded);
                 self.route.send(std::mem::take(&mut found)).await?;
             }
+
             if let Some(position) = after_plan {
                 self.route.caught_up(i64::MIN).await?;
                 // The response was admitted beyond the limit, and its rest would wait until all shards have passed.

@@ -5,44 +5,45 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_client::{Position, StreamStart, select_shards};
-use anabranch_consumers::PIPE_POSITIONS;
 use anabranch_wire::Text;
-use anabranch_wire::pipe_state::{PipeLease, WINDOWS};
+use anabranch_wire::pipe_state::{PIPE_POSITIONS, PipeLease, WINDOWS};
 use anabranch_wire::shapes::Shard;
 use serde_json::Value;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep};
 
-use super::expiry::{self, Expiry};
-use super::lane::ShardHandle;
-use super::ledger::{InTarget, Resume};
-use super::route::{FileLane, Route};
-use super::run::{Run, Stop, within};
-use super::shard_order::{ShardOrder, Survey, has_expired};
-use super::shard_task::ShardTask;
+use crate::expiry::{self, Expiry};
+use crate::lane::ShardHandle;
+use crate::ledger::{InTarget, Resume};
+use crate::route::{FileLane, Route};
+use crate::run::{Run, within};
+use crate::shard_order::{KnownShards, ShardOrder, has_expired};
+use crate::shard_task::ShardTask;
 use crate::spread::{Layout, open_shards, parents};
 use crate::state::PipeState;
 use crate::stored::{
     AT_TIMESTAMP, PipeOrigin, Plan, PositionBuilder, StoredPosition, TRIM_HORIZON,
 };
+use crate::tasks::Stop;
 
 /// How often the positions of expired shards are removed.
 const PRUNE_INTERVAL: Duration = Duration::from_hours(1);
 /// How often the positions are read while a shard waits for a parent on another worker.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a target may take to open, and to say what it has.
-pub(super) const OPEN_TIMEOUT: Duration = Duration::from_mins(2);
+pub(crate) const OPEN_TIMEOUT: Duration = Duration::from_mins(2);
 
 /// The place of this worker in the layout of a pipe.
 #[derive(Clone, Debug)]
-pub(super) struct Membership {
+pub(crate) struct Membership {
     /// The index of its share. The owner has 0.
-    pub(super) share: usize,
-    /// The layout has new shards.
-    pub(super) changed: Arc<Notify>,
+    pub(crate) share: usize,
+    /// Notified when the layout has new shards.
+    pub(crate) changed: Arc<Notify>,
 }
 
-pub(super) struct Shards {
+/// Decides when the shards of one run start, and follows them to their ends.
+pub(crate) struct Shards {
     run: Arc<Run>,
     state: PipeState,
     builder: PositionBuilder,
@@ -59,7 +60,9 @@ pub(super) struct Shards {
     /// Whether a shard may become ready without a signal.
     polls: bool,
     files: Option<FileLane>,
-    ended: (mpsc::UnboundedSender<Text>, mpsc::UnboundedReceiver<Text>),
+    /// The task of a shard sends its ID when it has finished the shard.
+    ended_sender: mpsc::UnboundedSender<Text>,
+    ended: mpsc::UnboundedReceiver<Text>,
 }
 
 /// A shard whose position is known.
@@ -70,7 +73,8 @@ struct Ready {
     expiry: Option<Expiry>,
 }
 
-pub(super) fn report_expired(run: &Run) {
+/// Moves the expired records that the ledger has found into the report.
+pub(crate) fn report_expired(run: &Run) {
     let expired = run.journal.ledger().take_expired();
     for (shard, ordinals) in expired {
         run.report
@@ -79,13 +83,15 @@ pub(super) fn report_expired(run: &Run) {
 }
 
 impl Shards {
-    pub(super) fn new(
+    pub(crate) fn new(
         run: Arc<Run>,
         state: PipeState,
         builder: PositionBuilder,
-        (lease, start): (PipeLease, Position),
+        lease: PipeLease,
+        start: Position,
         membership: Option<Membership>,
     ) -> Self {
+        let (ended_sender, ended) = mpsc::unbounded_channel();
         Self {
             start: StreamStart::new(&run.pipe().stream, start),
             run,
@@ -99,33 +105,43 @@ impl Shards {
             opened_before: BTreeSet::new(),
             polls: false,
             files: None,
-            ended: mpsc::unbounded_channel(),
+            ended_sender,
+            ended,
         }
     }
 
     /// Continues where the last workers have stopped.
-    pub(super) async fn resume(&mut self) -> Result<(), Stop> {
+    pub(crate) async fn resume(&mut self) -> Result<(), Stop> {
         let progress = self.state.progress(&self.builder.pipe).await?;
         let listed = self.list().await?;
         let has_positions = !progress.positions.is_empty();
-        let opened = progress.positions.iter().filter_map(|it| self.shard_of(it));
+        let opened = progress
+            .positions
+            .iter()
+            .filter_map(|position| self.shard_of(position));
         self.opened_before = opened.collect();
         let stored = self.without_leftovers(progress.positions, &listed);
+
         let is_current = self.run.writes_files() && !(has_positions && stored.is_empty());
         // All shards of a plan are with one worker.
-        let plan = (progress.plan).filter(|it| it.ends.keys().all(|shard| self.is_mine(shard)));
+        let plan = progress
+            .plan
+            .filter(|plan| plan.ends.keys().all(|shard| self.is_mine(shard)));
         let plan = self.run.journal.ledger().take_over(plan, is_current);
+
         // No shard starts until the positions of all were read.
         let ready = self.prepare(&listed, stored, plan.as_ref()).await?;
         if self.is_newer_than(&listed) {
             let problem = "the stream does not list its newest shards yet";
             return Err(Stop::Problem(problem.to_owned()));
         }
-        // The records of other shards have expired.
+        // The planned records of other shards have expired.
         let plan = plan.map(|mut plan| {
-            (plan.ends).retain(|shard, _| ready.iter().any(|it| it.shard.id == shard.as_str()));
+            plan.ends
+                .retain(|shard, _| ready.iter().any(|ready| ready.shard.id == shard.as_str()));
             plan
         });
+
         // From now on, the pipe is a consumer with a lag.
         self.run.journal.flush().await?;
         self.files = FileLane::start(&self.run, plan);
@@ -134,9 +150,12 @@ impl Shards {
     }
 
     /// Starts the children of the shards that end.
-    pub(super) async fn follow(mut self) -> Result<(), Stop> {
-        let changed = self.membership.as_ref().map(|it| Arc::clone(&it.changed));
-        let changed = changed.unwrap_or_default();
+    pub(crate) async fn follow(mut self) -> Result<(), Stop> {
+        let changed = self
+            .membership
+            .as_ref()
+            .map(|member| Arc::clone(&member.changed))
+            .unwrap_or_default();
         let mut pruned = Instant::now();
         loop {
             let mut ended = Vec::new();
@@ -147,26 +166,36 @@ impl Shards {
             };
             let is_due = tokio::select! {
                 biased;
-                _ = self.ended.1.recv_many(&mut ended, usize::MAX) => true,
+                _ = self.ended.recv_many(&mut ended, usize::MAX) => true,
                 () = changed.notified() => true,
                 () = sleep(pause) => self.polls,
             };
+
             self.end(&ended).await?;
             if is_due {
                 let listed = self.list().await?;
                 let progress = self.state.progress(&self.builder.pipe).await?;
-                let positions = progress.positions.into_iter();
-                let stored = positions.filter_map(|it| Some((self.shard_of(&it)?, it)));
-                let stored = stored.collect();
+                let stored = progress
+                    .positions
+                    .into_iter()
+                    .filter_map(|position| Some((self.shard_of(&position)?, position)))
+                    .collect();
                 let ready = self.prepare(&listed, stored, None).await?;
                 self.read(ready);
             }
+
             if pruned.elapsed() >= PRUNE_INTERVAL {
                 pruned = Instant::now();
-                // It is tried again later.
-                let listing = self.run.services.shards(&self.run.pipe().stream);
-                let listed = listing.await.unwrap_or_default();
-                let expired = self.prunable.extract_if(.., |it| has_expired(it, &listed));
+                // If the list fails, the next interval tries again.
+                let listed = self
+                    .run
+                    .services
+                    .shards(&self.run.pipe().stream)
+                    .await
+                    .unwrap_or_default();
+                let expired = self
+                    .prunable
+                    .extract_if(.., |shard| has_expired(shard, &listed));
                 for shard in expired.collect::<Vec<_>>() {
                     self.remove(&self.builder.key(&shard));
                 }
@@ -184,7 +213,7 @@ impl Shards {
             self.order.finish(shard);
             self.prunable.insert(shard.to_string());
         }
-        // Before their children, whose lag counts only from here on.
+        // The ends are stored before the children start, whose lag counts only from then on.
         self.run.journal.flush().await
     }
 
@@ -202,7 +231,7 @@ impl Shards {
         Ok(listed)
     }
 
-    /// A shard that had expired before any worker got it is the owner's to clean up.
+    /// Whether this worker has a shard. The owner cleans up a shard that had expired before any worker got it.
     fn is_mine(&self, shard: &str) -> bool {
         let spread = self.membership.as_ref().zip(self.layout.as_ref());
         spread.is_none_or(|(me, layout)| layout.share_of_shard(shard).unwrap_or(0) == me.share)
@@ -210,10 +239,11 @@ impl Shards {
 
     fn is_newer_than(&self, listed: &[Shard]) -> bool {
         let layout = self.layout.as_ref();
-        self.order.is_newer_than(listed) || layout.is_some_and(|it| it.is_newer_than(listed))
+        self.order.is_newer_than(listed)
+            || layout.is_some_and(|layout| layout.is_newer_than(listed))
     }
 
-    /// `None` if the position is one in another stream.
+    /// The shard of a position. `None` if the position is in another stream.
     fn shard_of(&self, position: &StoredPosition) -> Option<String> {
         let (stream, shard) = position.position.key.rsplit_once(':')?;
         (stream == self.builder.stream).then(|| shard.to_owned())
@@ -225,7 +255,7 @@ impl Shards {
         positions: Vec<StoredPosition>,
         listed: &[Shard],
     ) -> BTreeMap<String, StoredPosition> {
-        let without_time = |stream: &str| stream.rsplit_once(':').map(|it| it.0.to_owned());
+        let without_time = |stream: &str| stream.rsplit_once(':').map(|(name, _)| name.to_owned());
         let name = without_time(&self.builder.stream);
         let mut stored = BTreeMap::new();
         for position in positions {
@@ -261,8 +291,10 @@ impl Shards {
         plan: Option<&Plan>,
     ) -> Result<Vec<Ready>, Stop> {
         let selected = select_shards(self.start.position(), listed).into_iter();
-        let survey = Survey {
-            selected: selected.map(|it| (it.shard_id.clone(), it)).collect(),
+        let known = KnownShards {
+            selected: selected
+                .map(|shard| (shard.shard_id.clone(), shard))
+                .collect(),
             stored,
         };
         let mut ready = Vec::new();
@@ -270,22 +302,26 @@ impl Shards {
         let origin = self.origin().await?;
         let stream = self.builder.stream.clone();
         let first = |shard: &str| origin.as_ref()?.first(&stream, shard);
+
         // Parents come first in the order of IDs.
-        for (id, listing) in &survey.selected {
+        for (id, listing) in &known.selected {
             let is_mine = self.is_mine(id);
-            let stored = survey.stored.get(id);
+            let stored = known.stored.get(id);
             if self.order.has_started(id) {
                 continue;
             }
-            // Release 743f1a3 could start a merged shard before a parent. Its files need the same records again.
-            let is_planned = plan.is_some_and(|it| it.paths.is_none() && it.ends.contains_key(id));
-            if !is_planned && !self.order.is_ready(listing, &survey) {
+
+            // Release 0.2 could start a merged shard before a parent. Its files need the same records again.
+            let is_planned =
+                plan.is_some_and(|plan| plan.paths.is_none() && plan.ends.contains_key(id));
+            if !is_planned && !self.order.is_ready(listing, &known) {
                 is_waiting |= is_mine;
                 continue;
             }
             if !is_mine && !stored.is_some_and(StoredPosition::is_ended) {
                 continue;
             }
+
             let shard = ShardHandle {
                 key: format!("{}#{}", self.builder.key(id), self.lease.generation),
                 id: Text::from(id.as_str()),
@@ -300,7 +336,7 @@ impl Shards {
                 self.order.start(id);
                 for parent in parents(listing).filter(|_| stored.is_none()) {
                     let was_opened = self.opened_before.contains(parent)
-                        || survey.stored.contains_key(parent)
+                        || known.stored.contains_key(parent)
                         || self.order.has_started(parent);
                     if !was_opened && has_expired(parent, listed) && first(parent).is_some() {
                         self.run.report.expired(&self.builder.pipe, parent, None);
@@ -310,7 +346,7 @@ impl Shards {
                 ready.push(self.open(shard, resume, stored, expiry).await?);
             }
         }
-        self.polls = is_waiting && self.layout.is_some() || self.is_newer_than(listed);
+        self.polls = (is_waiting && self.layout.is_some()) || self.is_newer_than(listed);
         Ok(ready)
     }
 
@@ -320,13 +356,15 @@ impl Shards {
         Ok(expiry::load(&self.state, pipe, stream, &self.lease).await?)
     }
 
+    /// Asks a target that stores checkpoints how far it has a shard.
     async fn in_target(&self, shard: &ShardHandle) -> Result<Option<InTarget>, Stop> {
         let Some(target) = self.run.checkpoint_target() else {
             return Ok(None);
         };
         let asking = self.run.outputs.target.checkpoint(&shard.key);
-        let checkpoint = within(OPEN_TIMEOUT, asking).await;
-        let checkpoint = checkpoint.map_err(|error| Stop::Problem(error.to_string()))?;
+        let checkpoint = within(OPEN_TIMEOUT, asking)
+            .await
+            .map_err(|error| Stop::Problem(error.to_string()))?;
         Ok(Some(InTarget { checkpoint, target }))
     }
 
@@ -344,12 +382,18 @@ impl Shards {
             Some(floor) => Position::After(floor.sequence_number.to_string()),
             None => self.run.services.start_in(&self.start, &shard.id).await?,
         };
+
         let start = match self.start.position() {
             Position::TrimHorizon => TRIM_HORIZON,
             _ => AT_TIMESTAMP,
         };
-        (self.run.journal.ledger()).open(&shard.id, start, resume.clone(), stored);
-        let expected = expiry.as_ref().and_then(|it| it.expected(&position));
+        self.run
+            .journal
+            .ledger()
+            .open(&shard.id, start, resume.clone(), stored);
+        let expected = expiry
+            .as_ref()
+            .and_then(|expiry| expiry.expected(&position));
         self.run.journal.ledger().expect(&shard.id, expected);
         Ok(Ready {
             shard,
@@ -359,6 +403,7 @@ impl Shards {
         })
     }
 
+    /// Starts the tasks that read the shards.
     fn read(&self, ready: Vec<Ready>) {
         let run = &self.run;
         for ready in ready {
@@ -372,7 +417,7 @@ impl Shards {
                 expiry: ready.expiry,
                 place: run.report.new_place(),
             };
-            let ended = self.ended.0.clone();
+            let ended = self.ended_sender.clone();
             run.tasks.spawn(async move {
                 task.run().await?;
                 ended.send(id).map_err(|_| Stop::Stopped)

@@ -18,24 +18,24 @@ use crate::assignment::{Workers, ranked};
 const SETTLE_TIME: Duration = Duration::from_secs(5);
 /// A worker that has not reported on its shards for this long has another manifest, or hangs.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long the pipe then does without it.
+/// How long the pipe then runs without that worker.
 const EXCLUDED_TIME: Duration = Duration::from_mins(5);
 /// The percent of a batch that each worker must fill in a `batch.window` before a file pipe gets more workers.
 const GROW_PERCENT: usize = 150;
-/// Below this, it gets fewer.
+/// If each worker fills less than this percent, a file pipe gets fewer workers.
 const SHRINK_PERCENT: usize = 75;
 
 /// Which worker runs which shards of a pipe. A pipe on one worker has none.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Layout {
-    /// Those of the lease.
+    /// The epoch and the generation of the lease.
     pub epoch: u64,
     pub generation: u64,
     /// A checksum of the owner's manifest.
     pub manifest: u32,
     /// See `PositionBuilder::stream`. `None` until the shards were listed.
     pub stream: Option<String>,
-    /// The first one is that of the lease's owner.
+    /// The first share is that of the lease's owner.
     pub shares: Vec<Share>,
 }
 
@@ -43,12 +43,12 @@ pub(crate) struct Layout {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Share {
     pub worker: String,
-    /// The numbers in their IDs.
+    /// The numbers in the IDs of the shards.
     pub shards: BTreeSet<u64>,
 }
 
 impl Layout {
-    /// `None` for one worker.
+    /// A layout in which no worker has a shard yet. `None` for one worker.
     pub(crate) fn new(lease: &PipeLease, manifest: u32, workers: Vec<String>) -> Option<Self> {
         let shares = workers.into_iter().map(|worker| Share {
             worker,
@@ -66,25 +66,34 @@ impl Layout {
 
     pub(crate) fn belongs_to(&self, lease: &PipeLease) -> bool {
         (self.epoch, self.generation) == (lease.epoch, lease.generation)
-            && (self.shares.first()).is_some_and(|it| Some(&it.worker) == lease.owner.as_ref())
+            && self
+                .shares
+                .first()
+                .is_some_and(|share| Some(&share.worker) == lease.owner.as_ref())
     }
 
     pub(crate) fn share_of_worker(&self, worker: &str) -> Option<usize> {
-        self.shares.iter().position(|it| it.worker == worker)
+        self.shares.iter().position(|share| share.worker == worker)
     }
 
     pub(crate) fn share_of_shard(&self, shard: &str) -> Option<usize> {
         let number = shard_number(shard);
-        (self.shares.iter()).position(|it| it.shards.contains(&number))
+        self.shares
+            .iter()
+            .position(|share| share.shards.contains(&number))
     }
 
-    /// Whether it has a shard that `listed` lacks because the list is too old.
+    /// Whether the layout has a shard that `listed` lacks because the list is too old.
     pub(crate) fn is_newer_than(&self, listed: &[Shard]) -> bool {
         let newest = self
             .shares
             .iter()
-            .filter_map(|it| it.shards.last().copied());
-        newest.max() > listed.iter().map(|it| shard_number(&it.shard_id)).max()
+            .filter_map(|share| share.shards.last().copied());
+        newest.max()
+            > listed
+                .iter()
+                .map(|shard| shard_number(&shard.shard_id))
+                .max()
     }
 
     /// Adds the shards that no worker has. An open one goes to the worker with the fewest.
@@ -92,14 +101,15 @@ impl Layout {
         self.stream = Some(stream.to_owned());
         let open = open_shards(listed);
         let mut counts = self.open_shards(listed);
-        for id in listed.iter().map(|it| it.shard_id.as_str()) {
+        for id in listed.iter().map(|shard| shard.shard_id.as_str()) {
             if self.share_of_shard(id).is_some() {
                 continue;
             }
             let number = shard_number(id);
             let share = if open.contains(id) {
-                let fewest = (0..counts.len()).min_by_key(|share| counts[*share]);
-                let fewest = fewest.unwrap_or_default();
+                let fewest = (0..counts.len())
+                    .min_by_key(|share| counts[*share])
+                    .unwrap_or_default();
                 counts[fewest] += 1;
                 fewest
             } else {
@@ -120,7 +130,7 @@ impl Layout {
     }
 }
 
-/// Equal for workers that may share the pipe. Another release can compute another one.
+/// A checksum of a manifest. It is equal for workers that may share the pipe. Another release can compute another checksum.
 pub(crate) fn checksum(pipe: &DesiredPipe) -> u32 {
     crc32fast::hash(format!("{pipe:?}").as_bytes())
 }
@@ -138,7 +148,7 @@ pub(crate) fn parents(shard: &Shard) -> impl Iterator<Item = &str> {
 /// The shards without children.
 pub(crate) fn open_shards(listed: &[Shard]) -> BTreeSet<&str> {
     let closed: BTreeSet<&str> = listed.iter().flat_map(parents).collect();
-    let ids = listed.iter().map(|it| it.shard_id.as_str());
+    let ids = listed.iter().map(|shard| shard.shard_id.as_str());
     ids.filter(|id| !closed.contains(id)).collect()
 }
 
@@ -152,15 +162,22 @@ pub(crate) struct Load {
     pub fill_percent: Option<usize>,
 }
 
+/// A worker of a layout other than the owner.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Member<'a> {
+    pub worker: &'a str,
+    /// Whether it reports on its shards.
+    pub has_reported: bool,
+}
+
 /// What the owner sees of a running pipe at one moment.
 #[derive(Debug)]
 pub(crate) struct Observation<'a> {
     pub now: Instant,
     pub workers: &'a Workers,
-    /// The other workers of the layout, and whether each reports on its shards.
-    pub others: &'a [(&'a str, bool)],
+    pub others: &'a [Member<'a>],
     pub load: Load,
-    /// A restart would interrupt the replay.
+    /// Whether a replay runs, which a restart would interrupt.
     pub is_replaying: bool,
 }
 
@@ -171,7 +188,7 @@ pub(crate) struct Balancer {
     others_max: usize,
     /// Since when each worker of the layout has not reported.
     silent: BTreeMap<String, Instant>,
-    /// Until when.
+    /// Until when each worker that did not report is left out.
     excluded: BTreeMap<String, Instant>,
     /// Since when another layout is better.
     outdated: Option<Instant>,
@@ -180,10 +197,15 @@ pub(crate) struct Balancer {
 impl Balancer {
     /// The workers for a new layout, beginning with the owner `me`.
     pub(crate) fn workers(&self, pipe: &str, me: &str, workers: &Workers) -> Vec<String> {
-        let others = ranked(pipe, &workers.group).into_iter();
-        let others = others.filter(|it| *it != me && !self.excluded.contains_key(*it));
+        let others = ranked(pipe, &workers.group)
+            .into_iter()
+            .filter(|worker| *worker != me && !self.excluded.contains_key(*worker));
         // A worker of an earlier release takes a lease without waiting for the others.
-        let count = if workers.has_old { 0 } else { self.others_max };
+        let count = if workers.has_old_release {
+            0
+        } else {
+            self.others_max
+        };
         let all = std::iter::once(me).chain(others.take(count));
         all.map(str::to_owned).collect()
     }
@@ -192,9 +214,14 @@ impl Balancer {
     pub(crate) fn observe(&mut self, pipe: &str, me: &str, seen: &Observation<'_>) -> bool {
         let now = seen.now;
         self.excluded.retain(|_, until| now < *until);
+
         let before = std::mem::take(&mut self.silent);
         let mut is_urgent = false;
-        for &(worker, has_reported) in seen.others {
+        for &Member {
+            worker,
+            has_reported,
+        } in seen.others
+        {
             let since = before.get(worker).copied().unwrap_or(now);
             if !seen.workers.group.contains(worker) {
                 is_urgent = true;
@@ -205,6 +232,7 @@ impl Balancer {
                 self.silent.insert(worker.to_owned(), since);
             }
         }
+
         if let Some(count) = useful_workers(seen.others.len() + 1, &seen.load) {
             self.others_max = count - 1;
         }
@@ -212,11 +240,14 @@ impl Balancer {
         let counts = seen.load.open_shards.iter();
         let fewest = counts.clone().min();
         let most = counts.max();
-        let is_uneven = fewest.zip(most).is_some_and(|(a, b)| b - a > 1);
+        let is_uneven = fewest
+            .zip(most)
+            .is_some_and(|(fewest, most)| most - fewest > 1);
         // A pipe that has not listed its shards is paused, or may need long to start.
         let is_outdated = most.is_some() && (is_uneven || wanted.len() != seen.others.len() + 1);
         let since = self.outdated.take().unwrap_or(now);
-        let restarts = is_urgent || is_outdated && !seen.is_replaying && now - since >= SETTLE_TIME;
+        let has_settled = now - since >= SETTLE_TIME;
+        let restarts = is_urgent || (is_outdated && has_settled && !seen.is_replaying);
         if restarts {
             self.silent.clear();
         } else if is_outdated {
@@ -226,7 +257,8 @@ impl Balancer {
     }
 }
 
-/// One for each open shard. For files, only as many as fill their batches. `None` before the shards are known.
+/// How many workers a pipe can use: one for each open shard, but for files only as many as fill their batches. `None` before the
+/// shards are known.
 fn useful_workers(current: usize, load: &Load) -> Option<usize> {
     let open: usize = load.open_shards.iter().sum();
     let for_files = match load.fill_percent {
@@ -261,7 +293,7 @@ mod tests {
 
     #[test]
     fn new_shards_go_to_the_worker_with_the_fewest_and_no_shard_moves() {
-        let lease = next_lease("a", ("TrimHorizon", 0), None, 0);
+        let lease = next_lease("a", "TrimHorizon", 0, None, 0);
         let workers = ["a", "b", "c"].map(str::to_owned).into();
         let mut layout = Layout::new(&lease, 0, workers).expect("several workers");
         let mut listed: Vec<_> = (0..4).map(|number| shard(number, None)).collect();
@@ -281,7 +313,7 @@ mod tests {
         }
         assert!(layout.is_newer_than(&listed[..7]) && !layout.is_newer_than(&listed[1..]));
         assert!(layout.belongs_to(&lease));
-        assert!(!layout.belongs_to(&next_lease("a", ("TrimHorizon", 0), Some(&lease), 0)));
+        assert!(!layout.belongs_to(&next_lease("a", "TrimHorizon", 0, Some(&lease), 0)));
     }
 
     #[test]
@@ -311,13 +343,20 @@ mod tests {
         others: &[(&str, bool)],
         open_shards: &[usize],
     ) -> Option<(u64, usize)> {
+        let others: Vec<_> = others
+            .iter()
+            .map(|&(worker, has_reported)| Member {
+                worker,
+                has_reported,
+            })
+            .collect();
         let mut balancer = Balancer::default();
         let start = Instant::now();
         let second = (0..60).find(|second| {
             let seen = Observation {
                 now: start + Duration::from_secs(*second),
                 workers,
-                others,
+                others: &others,
                 load: Load {
                     open_shards: open_shards.to_vec(),
                     ..Load::default()
@@ -334,7 +373,7 @@ mod tests {
         let two = group(&["a", "b"]);
         let three = group(&["a", "b", "c"]);
         let mixed = Workers {
-            has_old: true,
+            has_old_release: true,
             ..group(&["a", "b", "c"])
         };
         assert_eq!(restart(&three, &[], &[1]), None);

@@ -7,12 +7,11 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use anabranch_client::{CallError, Kinesis, Operation};
-use anabranch_consumers::PIPE_POSITIONS;
-pub(crate) use anabranch_wire::pipe_state::{COLUMNS, REPLAYED, REPLAYS};
+use anabranch_pipes_targets::{DOCUMENTS, VERSIONS};
 use anabranch_wire::pipe_state::{
-    FILES, HEALTH, IDENTITIES, LEASES, ListPipeStateInput, ListPipeStateOutput, PAUSED,
-    PipeEntries, PipeLease, SHARES, SKIPPED, WINDOWS, WORKERS, WritePipeStateInput,
-    WritePipeStateOutput,
+    COLUMNS, FILES, HEALTH, IDENTITIES, LEASES, ListPipeStateInput, ListPipeStateOutput, PAUSED,
+    PIPE_POSITIONS, PipeEntries, PipeLease, REPLAYS, SHARES, SKIPPED, WINDOWS, WORKERS,
+    WritePipeStateInput, WritePipeStateOutput,
 };
 use anabranch_wire::shapes::Shard;
 use anabranch_wire::versioned_json::{Unreadable, decode};
@@ -23,7 +22,6 @@ use crate::assignment::Workers;
 use crate::replay::history::{self, History};
 use crate::spread::Layout;
 use crate::stored::{Identity, Plan, ReplayOrder, ShareReport, StoredPosition};
-use crate::targets::{DOCUMENTS, VERSIONS};
 
 /// `revision/PIPE` for the owner, and `revision/PIPE/SHARE` for the other workers: a random number that each write of their
 /// progress replaces.
@@ -33,15 +31,15 @@ pub(crate) const ORIGINS: &str = "origin/";
 
 /// `layout/PIPE`: a [`Layout`].
 const LAYOUTS: &str = "layout/";
-/// `level/GROUP/WORKER`: the feature level of a worker. Release 743f1a3 has none.
+/// `level/GROUP/WORKER`: the feature level of a worker. Release 0.2 has none.
 const LEVELS: &str = "level/";
-/// Layouts, and checkpoints inside records.
+/// The feature level of this release, which has layouts, and checkpoints inside records.
 const LEVEL: u32 = 1;
 
-/// A worker whose time is older than this, in milliseconds, does not keep a user from deleting its pipe.
+/// A worker whose heartbeat is older than this, in milliseconds, does not keep a user from deleting its pipe.
 const STALE_AFTER_MILLIS: i64 = 15_000;
 
-/// How often [`PipeState::update`] writes. Each failure is the success of another writer.
+/// How often [`PipeState::update`] tries to write. Each failure is the success of another writer.
 const CONFLICTS_MAX: usize = 20;
 
 /// A map with conditional writes.
@@ -82,12 +80,12 @@ pub struct PipeState {
     pub(crate) store: Arc<dyn StateStore>,
 }
 
-/// What the workers decide by.
+/// The entries that all workers read regularly, and base their decisions on.
 #[derive(Debug, Default)]
 pub(crate) struct SharedState {
-    /// When each worker last showed that it runs, by its own clock. The keys are `GROUP/WORKER`.
+    /// The last heartbeat of each worker, by its own clock. The keys are `GROUP/WORKER`.
     pub workers: BTreeMap<String, Value>,
-    /// The keys of those that report a feature level.
+    /// The keys of the workers that report a feature level.
     pub levels: BTreeSet<String>,
     pub leases: BTreeMap<String, PipeLease>,
     /// The leases as they are stored. Another release may encode the same lease differently.
@@ -102,9 +100,9 @@ pub(crate) struct SharedState {
     pub replays: BTreeMap<String, ReplayOrder>,
     /// The end of the last replay of each pipe, with a result or without.
     pub replay_ends: BTreeMap<String, i64>,
-    /// Those that belong to the leases.
+    /// The layouts that belong to the current leases, by pipe.
     pub layouts: BTreeMap<String, Layout>,
-    /// By pipe and worker. `None` if this release cannot read it.
+    /// The reports of the workers that share a pipe, by pipe and worker. A report is `None` if this release cannot read it.
     pub shares: BTreeMap<String, BTreeMap<String, Option<ShareReport>>>,
     /// The UIDs of the objects that the leases were taken for.
     pub uids: BTreeMap<String, String>,
@@ -113,12 +111,26 @@ pub(crate) struct SharedState {
 
 /// What a worker stores when it takes a lease.
 pub(crate) struct Takeover<'a> {
-    /// The lease so far, and how it is stored.
-    pub before: Option<(&'a PipeLease, &'a Value)>,
+    pub before: Option<StoredLease<'a>>,
     pub lease: &'a PipeLease,
     pub layout: Option<Layout>,
     pub uid: Option<&'a str>,
     pub health: Value,
+}
+
+/// A lease, and the value that stores it.
+#[derive(Clone, Copy)]
+pub(crate) struct StoredLease<'a> {
+    pub lease: &'a PipeLease,
+    pub stored: &'a Value,
+}
+
+/// How an attempt to take a lease has ended.
+pub(crate) enum TakeOutcome {
+    /// The worker has the lease. A pipe on one worker has no layout.
+    Taken(Option<Layout>),
+    /// The lease has changed since it was read.
+    Conflict,
 }
 
 /// Why it is not known how far a pipe is.
@@ -170,9 +182,8 @@ impl PipeState {
         Ok(SharedState::of(entries))
     }
 
-    /// Shows the others that a worker runs, together with `entries`. `now` is in milliseconds since 1970, and `None` removes the
-    /// worker.
-    pub(crate) async fn beat(
+    /// Stores the heartbeat of a worker, together with `entries`. `now` is in milliseconds since 1970, and `None` removes the worker.
+    pub(crate) async fn heartbeat(
         &self,
         group: &str,
         worker: &str,
@@ -184,13 +195,15 @@ impl PipeState {
             format!("{LEVELS}{group}/{worker}"),
             json!(now.and(Some(LEVEL))),
         );
-        let written = self.store.write(PipeEntries::new(), entries);
-        written.await.map(drop)
+        self.store
+            .write(PipeEntries::new(), entries)
+            .await
+            .map(drop)
     }
 
-    /// Removes the worker with the key `GROUP/WORKER`, unless it has shown since `beat` that it runs.
-    pub(crate) async fn forget_worker(&self, key: &str, beat: Value) -> Result<(), CallError> {
-        let conditions = PipeEntries::from([(format!("{WORKERS}{key}"), beat)]);
+    /// Removes the worker with the key `GROUP/WORKER`, unless it has stored a later heartbeat.
+    pub(crate) async fn forget_worker(&self, key: &str, heartbeat: Value) -> Result<(), CallError> {
+        let conditions = PipeEntries::from([(format!("{WORKERS}{key}"), heartbeat)]);
         let entries = [WORKERS, LEVELS].map(|prefix| (format!("{prefix}{key}"), Value::Null));
         self.store.write(conditions, entries.into()).await.map(drop)
     }
@@ -226,13 +239,12 @@ impl PipeState {
         Err(UpdateError::Contended(key.to_owned()))
     }
 
-    /// Takes a lease. Returns the layout that was stored with it, or `None` if the lease has changed since it was read.
-    #[allow(clippy::option_option, reason = "a pipe on one worker has no layout")]
+    /// Takes a lease, and stores the layout with it if the pipe has no unfinished files.
     pub(crate) async fn take(
         &self,
         pipe: &str,
         takeover: Takeover<'_>,
-    ) -> Result<Option<Option<Layout>>, CallError> {
+    ) -> Result<TakeOutcome, CallError> {
         let Takeover {
             before,
             lease,
@@ -241,15 +253,18 @@ impl PipeState {
             health,
         } = takeover;
         let key = |prefix: &str| format!("{prefix}{pipe}");
-        let mut expected = json!(before.map(|(_, stored)| stored));
+        let mut expected = json!(before.map(|before| before.stored));
         let mut entries = PipeEntries::new();
-        if let Some((before, stored)) = before.filter(|it| it.0.generation != lease.generation) {
-            // The pipe moves. Its workers could add a position that the list lacks.
-            let Some(free) = self.release(pipe, before, stored).await? else {
-                return Ok(None);
+
+        if let Some(before) = before.filter(|before| before.lease.generation != lease.generation) {
+            // The pipe moves. The lease is freed first, or its workers could add a position after the positions were listed.
+            let Some(free) = self.release(pipe, before.lease, before.stored).await? else {
+                return Ok(TakeOutcome::Conflict);
             };
-            (expected, entries) = (free, self.without_progress(pipe).await?);
+            expected = free;
+            entries = self.without_progress(pipe).await?;
         }
+
         let identity = uid.map(|uid| Identity {
             uid: uid.to_owned(),
             epoch: lease.epoch,
@@ -261,6 +276,7 @@ impl PipeState {
             (key(IDENTITIES), json!(identity)),
             (key(HEALTH), json!(health)),
         ]);
+
         let conditions = PipeEntries::from([(key(LEASES), expected)]);
         if layout.is_some() {
             // The shards of unfinished files have to stay together.
@@ -269,10 +285,14 @@ impl PipeState {
             conditions.insert(key(FILES), Value::Null);
             entries.insert(key(LAYOUTS), json!(layout));
             if self.store.write(conditions, entries).await? {
-                return Ok(Some(layout));
+                return Ok(TakeOutcome::Taken(layout));
             }
         }
-        Ok(self.store.write(conditions, entries).await?.then_some(None))
+        if self.store.write(conditions, entries).await? {
+            Ok(TakeOutcome::Taken(None))
+        } else {
+            Ok(TakeOutcome::Conflict)
+        }
     }
 
     /// Frees a lease, and returns it. `None` if it is no longer `stored`.
@@ -303,7 +323,7 @@ impl PipeState {
         self.store.write(conditions, entries).await.map(drop)
     }
 
-    /// Returns the layout, in which each of the listed shards has a worker. `None` if it has ended.
+    /// Gives each of the listed shards a worker, and returns the layout. `None` if the layout has ended.
     pub(crate) async fn extend_layout(
         &self,
         pipe: &str,
@@ -312,18 +332,21 @@ impl PipeState {
         listed: &[Shard],
     ) -> Result<Option<Layout>, UpdateError> {
         let key = format!("{LAYOUTS}{pipe}");
-        let is_of_stream = |layout: &Layout| layout.stream.as_ref().is_none_or(|it| it == stream);
-        let extending = self.update(&key, |stored| {
-            let before = decode::<Layout>(&key, stored).ok();
-            let before = before.filter(|it| it.belongs_to(lease));
-            let mut layout = before.clone();
-            if let Some(layout) = layout.as_mut().filter(|it| is_of_stream(it)) {
-                layout.extend(stream, listed);
-            }
-            ((layout != before).then(|| json!(layout)), layout)
-        });
-        let layout = extending.await?;
-        if layout.as_ref().is_some_and(|it| !is_of_stream(it)) {
+        let is_of_stream =
+            |layout: &Layout| layout.stream.as_ref().is_none_or(|name| name == stream);
+        let layout = self
+            .update(&key, |stored| {
+                let before = decode::<Layout>(&key, stored)
+                    .ok()
+                    .filter(|layout| layout.belongs_to(lease));
+                let mut layout = before.clone();
+                if let Some(layout) = layout.as_mut().filter(|layout| is_of_stream(layout)) {
+                    layout.extend(stream, listed);
+                }
+                ((layout != before).then(|| json!(layout)), layout)
+            })
+            .await?;
+        if layout.as_ref().is_some_and(|layout| !is_of_stream(layout)) {
             // The stream was created again.
             self.end_layout(pipe, &json!(lease)).await?;
             return Ok(None);
@@ -365,9 +388,11 @@ impl PipeState {
         entries.extend(others.map(|prefix| (format!("{prefix}{pipe}"), Value::Null)));
         let replayed = self.store.list(vec![history::prefix(pipe)]).await?;
         entries.extend(replayed.into_keys().map(|key| (key, Value::Null)));
+
         if !self.store.write(conditions, entries).await? {
             return Ok(());
         }
+
         // Its workers may have added a position since the list. Without a lease, they add no more.
         let no_lease = PipeEntries::from([(format!("{LEASES}{pipe}"), Value::Null)]);
         let left = self.without_progress(pipe).await?;
@@ -384,6 +409,7 @@ impl PipeState {
         if !is_known {
             return Err(DeleteError::Unknown(pipe.to_owned()));
         }
+
         if let Some(worker) = state.recent_owner(pipe, now) {
             let pipe = pipe.to_owned();
             let worker = worker.to_owned();
@@ -392,16 +418,20 @@ impl PipeState {
         Ok(self.remove(pipe, PipeEntries::new()).await?)
     }
 
-    /// `null` for all entries that say how far a pipe is.
+    /// The write that removes all entries with the progress of a pipe.
     async fn without_progress(&self, pipe: &str) -> Result<PipeEntries, CallError> {
         let prefixes = [PIPE_POSITIONS, WINDOWS, REVISIONS, SHARES];
-        let prefixes = prefixes.map(|prefix| format!("{prefix}{pipe}/"));
-        let keys = self.store.list(prefixes.into()).await?.into_keys();
-        let keys = keys.chain([format!("{FILES}{pipe}")]);
+        let below_pipe = prefixes.map(|prefix| format!("{prefix}{pipe}/"));
+        let keys = self
+            .store
+            .list(below_pipe.into())
+            .await?
+            .into_keys()
+            .chain([format!("{FILES}{pipe}")]);
         Ok(keys.map(|key| (key, Value::Null)).collect())
     }
 
-    /// The positions and the plan of one moment.
+    /// Reads the positions and the plan in one request, so that they are consistent.
     pub(crate) async fn progress(&self, pipe: &str) -> Result<StoredProgress, ReadError> {
         let positions = format!("{PIPE_POSITIONS}{pipe}/");
         let plan = format!("{FILES}{pipe}");
@@ -440,16 +470,28 @@ impl SharedState {
                 LEVELS => state.levels.extend([name]),
                 HEALTH => state.health.extend([(name, value)]),
                 PAUSED => state.paused.extend([name]),
-                SKIPPED => (state.skipped).extend(value.as_str().map(|it| (name, it.to_owned()))),
-                REPLAYS => {
-                    let order = decode::<ReplayOrder>(&key, &value).ok();
-                    (state.replay_ends).extend(order.as_ref().map(|it| (name.clone(), it.until)));
-                    let order = order.filter(|order| order.result.is_none());
-                    state.replays.extend(order.map(|it| (name, it)));
+                SKIPPED => {
+                    if let Some(sequence_number) = value.as_str() {
+                        state.skipped.insert(name, sequence_number.to_owned());
+                    }
                 }
-                LAYOUTS => (state.layouts).extend(decode(&key, &value).map(|it| (name, it))),
+                REPLAYS => {
+                    if let Ok(order) = decode::<ReplayOrder>(&key, &value) {
+                        state.replay_ends.insert(name.clone(), order.until);
+                        if order.result.is_none() {
+                            state.replays.insert(name, order);
+                        }
+                    }
+                }
+                LAYOUTS => {
+                    if let Ok(layout) = decode(&key, &value) {
+                        state.layouts.insert(name, layout);
+                    }
+                }
                 IDENTITIES => {
-                    identities.extend(decode::<Identity>(&key, &value).map(|it| (name, it)));
+                    if let Ok(identity) = decode::<Identity>(&key, &value) {
+                        identities.push((name, identity));
+                    }
                 }
                 SHARES => {
                     let (pipe, worker) = name.split_once('/').unwrap_or_default();
@@ -466,22 +508,32 @@ impl SharedState {
                 _ => {}
             }
         }
+        // A layout or an identity of an earlier lease does not count.
         let leases = &state.leases;
-        (state.layouts)
-            .retain(|pipe, it| leases.get(pipe).is_some_and(|lease| it.belongs_to(lease)));
-        identities.retain(|(pipe, it)| leases.get(pipe).is_some_and(|lease| it.belongs_to(lease)));
-        let uids = identities.into_iter().map(|(pipe, it)| (pipe, it.uid));
-        state.uids = uids.collect();
+        state.layouts.retain(|pipe, layout| {
+            leases
+                .get(pipe)
+                .is_some_and(|lease| layout.belongs_to(lease))
+        });
+        state.uids = identities
+            .into_iter()
+            .filter(|(pipe, identity)| {
+                leases
+                    .get(pipe)
+                    .is_some_and(|lease| identity.belongs_to(lease))
+            })
+            .map(|(pipe, identity)| (pipe, identity.uid))
+            .collect();
         state
     }
 
     /// Whether the owner of a pipe runs.
     pub(crate) fn has_owner(&self, pipe: &str, workers: &Workers) -> bool {
-        let owner = self.leases.get(pipe).and_then(|it| it.owner.as_ref());
+        let owner = self.leases.get(pipe).and_then(|lease| lease.owner.as_ref());
         owner.is_some_and(|owner| workers.all.contains(owner))
     }
 
-    /// What a worker reports about its shards under the lease of now.
+    /// What a worker reports about its shards under the current lease.
     fn share(&self, pipe: &str, worker: &str) -> Option<&ShareReport> {
         let share = self.shares.get(pipe)?.get(worker)?.as_ref()?;
         (share.epoch == self.leases.get(pipe)?.epoch).then_some(share)
@@ -489,27 +541,30 @@ impl SharedState {
 
     /// Whether a worker other than the owner still works under the lease of a pipe.
     pub(crate) fn is_shared(&self, pipe: &str, workers: &Workers) -> bool {
-        let mut workers = workers.all.iter();
-        workers.any(|worker| self.share(pipe, worker).is_some())
+        workers
+            .all
+            .iter()
+            .any(|worker| self.share(pipe, worker).is_some())
     }
 
     /// The workers of a pipe's layout without the owner, each with its report.
     pub(crate) fn other_shares(&self, pipe: &str) -> Vec<(&str, Option<&ShareReport>)> {
-        let shares = self
-            .layouts
+        self.layouts
             .get(pipe)
             .into_iter()
-            .flat_map(|it| &it.shares[1..]);
-        let shares = shares.map(|it| (it.worker.as_str(), self.share(pipe, &it.worker)));
-        shares.collect()
+            .flat_map(|layout| &layout.shares[1..])
+            .map(|share| (share.worker.as_str(), self.share(pipe, &share.worker)))
+            .collect()
     }
 
-    /// The owner of a pipe, if its clock says that it has shown lately that it runs. For commands: workers trust no clocks.
+    /// The owner of a pipe, if its last heartbeat is recent. Only commands use this, because workers do not compare clocks.
     pub(crate) fn recent_owner(&self, pipe: &str, now: i64) -> Option<&str> {
         let owner = self.leases.get(pipe)?.owner.as_deref()?;
-        let is_recent = self.workers.iter().any(|(key, beat)| {
+        let is_recent = self.workers.iter().any(|(key, heartbeat)| {
             key.split_once('/').is_some_and(|(_, id)| id == owner)
-                && (beat.as_i64()).is_some_and(|at| now.saturating_sub(at) < STALE_AFTER_MILLIS)
+                && heartbeat
+                    .as_i64()
+                    .is_some_and(|at| now.saturating_sub(at) < STALE_AFTER_MILLIS)
         });
         is_recent.then_some(owner)
     }

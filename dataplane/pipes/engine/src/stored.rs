@@ -2,20 +2,22 @@
 
 use std::collections::BTreeMap;
 
-use anabranch_consumers::{Lease as ShardPosition, PIPE_POSITIONS};
+use anabranch_domain::ShardId;
+use anabranch_pipes_records::{Checkpoint, Origin, PlannedFiles};
 use anabranch_wire::Text;
-use anabranch_wire::pipe_state::{PipeLease, RecordId};
+use anabranch_wire::lease::Lease as ShardPosition;
+use anabranch_wire::pipe_state::{PIPE_POSITIONS, PipeLease, RecordId};
+use anabranch_wire::shapes::StreamDescriptionSummary;
 use anabranch_wire::versioned_json::{Unreadable, decode};
 use serde::ser::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
-use crate::batch::{Checkpoint, Origin, PlannedFiles};
-use crate::report::PipePhase;
+use crate::health::PipePhase;
 
 /// The checkpoint of a shard before its first record, if the pipe starts at the oldest record.
 pub(crate) const TRIM_HORIZON: &str = "TRIM_HORIZON";
-/// The same for every other start.
+/// The checkpoint of a shard before its first record, for every other start.
 pub(crate) const AT_TIMESTAMP: &str = "AT_TIMESTAMP";
 
 /// How far a shard is processed. A release that knows only `position` sends some records again, and loses none.
@@ -23,13 +25,14 @@ pub(crate) const AT_TIMESTAMP: &str = "AT_TIMESTAMP";
 pub(crate) struct StoredPosition {
     #[serde(flatten)]
     pub position: ShardPosition,
-    /// One for each lane, or none if no lane is ahead of the position.
+    /// The marks of each lane. The list is empty if no lane is ahead of the position.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lanes: Vec<LaneMarks>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confirmed: Option<Confirmed>,
 }
 
+/// How far one lane is beyond the position of its shard.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LaneMarks {
     /// The lane has finished its records up to here.
@@ -49,9 +52,9 @@ pub(crate) struct Confirmed {
 }
 
 impl Confirmed {
-    /// Whether the target with this address and checkpoint has lost it. Another database starts where the pipe is.
+    /// Whether the target with this address and checkpoint has lost what it confirmed. Another database starts where the pipe is.
     pub(crate) fn is_lost(&self, checkpoint: Option<&Checkpoint>, target: u32) -> bool {
-        checkpoint.map_or(self.target == target, |it| *it < self.at)
+        checkpoint.map_or(self.target == target, |checkpoint| *checkpoint < self.at)
     }
 }
 
@@ -64,15 +67,18 @@ impl StoredPosition {
             let detail = format!("{checkpoint:?} is not a sequence number");
             return Err(Unreadable::content(key, &detail));
         }
-        match entry.position.shard() {
-            Some((Some(_), _)) => Ok(entry),
-            _ => Err(Unreadable::content(key, &"it names no stream and shard")),
+        if !names_stream_and_shard(&entry.position.key) {
+            return Err(Unreadable::content(key, &"it names no stream and shard"));
         }
+        Ok(entry)
     }
 
     pub(crate) fn sequence_number(&self) -> Option<Text> {
         let checkpoint: Checkpoint = self.position.checkpoint.parse().ok()?;
-        (checkpoint.within.is_none()).then_some(checkpoint.sequence_number)
+        checkpoint
+            .within
+            .is_none()
+            .then_some(checkpoint.sequence_number)
     }
 
     pub(crate) fn is_ended(&self) -> bool {
@@ -87,6 +93,15 @@ impl StoredPosition {
     }
 }
 
+/// Whether a lease key ends with `STREAM:CREATION_TIME:SHARD`.
+fn names_stream_and_shard(key: &str) -> bool {
+    let mut parts = key.rsplit(':');
+    let has_shard = parts
+        .next()
+        .is_some_and(|shard| shard.parse::<ShardId>().is_ok());
+    has_shard && parts.nth(1).is_some()
+}
+
 /// Which records are in the files that are being written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(remote = "Self")]
@@ -96,25 +111,27 @@ pub(crate) struct Plan {
     /// The last record of each shard.
     #[serde(alias = "endsInside")]
     pub ends: BTreeMap<String, Checkpoint>,
-    /// How the paths follow from the records. `None` in the plans of release 743f1a3.
+    /// How the paths follow from the records. `None` in the plans of release 0.2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paths: Option<u32>,
     /// How many user records the files have. `None` if that is not known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub records: Option<usize>,
-    /// See [`crate::batch::Batch::layouts`].
+    /// See [`anabranch_pipes_records::Batch::layouts`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub layouts: Vec<Value>,
 }
 
-/// Release 743f1a3 would take an end inside a record for that of the whole record, and lose its rest. It ignores a plan without
-/// `ends`, and writes its records again.
+/// An end inside a record is stored as `endsInside`. Release 0.2 would take it for the end of the whole record, and lose the rest.
+/// That release ignores a plan without `ends`, and writes its records again.
 impl Serialize for Plan {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut stored =
             Self::serialize(self, serde_json::value::Serializer).map_err(S::Error::custom)?;
-        if self.ends.values().any(|it| it.within.is_some())
-            && let Some(ends) = stored.as_object_mut().and_then(|it| it.remove("ends"))
+        if self.ends.values().any(|end| end.within.is_some())
+            && let Some(ends) = stored
+                .as_object_mut()
+                .and_then(|members| members.remove("ends"))
         {
             stored["endsInside"] = ends;
         }
@@ -131,7 +148,7 @@ impl<'de> Deserialize<'de> for Plan {
 impl Plan {
     pub(crate) const PATHS: u32 = 2;
 
-    /// Its files for the next worker, which has read `records` of its records again.
+    /// The files of the plan for the next worker, which has read `records` of the planned records again.
     pub(crate) fn files(&self, records: usize) -> PlannedFiles {
         let origin = match self.paths {
             Some(_) if self.records.is_some_and(|planned| planned <= records) => Origin::Resumed,
@@ -150,7 +167,7 @@ impl Plan {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ShareReport {
-    /// That of the lease under which it works.
+    /// The epoch of the lease under which the worker runs.
     pub epoch: u64,
     /// The server hides the errors from those who may not read this stream.
     pub stream: String,
@@ -159,7 +176,7 @@ pub(crate) struct ShareReport {
     pub last_error: Option<String>,
     pub blocked: Option<RecordId>,
     pub unmapped: Option<String>,
-    /// Records that the target has taken.
+    /// Records that the target has taken in the last minute.
     pub per_minute: Option<u64>,
     /// The average number of batches that wait for the function, in percent.
     pub batches_percent: u32,
@@ -168,17 +185,17 @@ pub(crate) struct ShareReport {
     /// See `LetterClock::written_until`. `None` before the first replay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub letters_until: Option<i64>,
-    /// Records that it has lately dead-lettered or discarded.
+    /// Records that the worker has lately dead-lettered or discarded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejected_records: Option<u64>,
 }
 
-/// The object that a pipe's entries belong to. It is not in the lease, because release 743f1a3 cannot take a lease with more
+/// The object that a pipe's entries belong to. It is not in the lease, because release 0.2 cannot take a lease with more
 /// members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Identity {
     pub uid: String,
-    /// Those of the lease that was taken with it.
+    /// The epoch and the generation of the lease that was taken for the object.
     pub epoch: u64,
     pub generation: u64,
 }
@@ -193,7 +210,7 @@ impl Identity {
 /// Where the records of a pipe began when it was created or moved. Only for counting those that expire unread.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PipeOrigin {
-    /// That of the lease.
+    /// The generation of the lease.
     pub generation: u64,
     /// See [`PositionBuilder::stream`].
     pub stream: String,
@@ -209,7 +226,8 @@ impl PipeOrigin {
         self.stream.split(':').nth(1) == Some(name)
     }
 
-    /// `None` if the shard has no record for the pipe. Later shards and streams have only such records.
+    /// The ordinal of the pipe's first record in a shard, or `None` if the shard has no record for the pipe. All records of later shards
+    /// and streams are for the pipe.
     pub(crate) fn first(&self, stream: &str, shard: &str) -> Option<u64> {
         if stream != self.stream {
             return Some(0);
@@ -262,6 +280,13 @@ pub(crate) struct PositionBuilder {
     pub stream: String,
 }
 
+/// The value of [`PositionBuilder::stream`] for a stream.
+pub(crate) fn stream_key(name: &str, summary: &StreamDescriptionSummary) -> String {
+    let account = summary.stream_arn.split(':').nth(4).unwrap_or_default();
+    let created = summary.stream_creation_timestamp.as_millis() / 1000;
+    format!("{account}:{name}:{created}")
+}
+
 impl PositionBuilder {
     /// The lease key of a shard.
     pub(crate) fn key(&self, shard: &str) -> String {
@@ -286,13 +311,13 @@ impl PositionBuilder {
 
 #[cfg(test)]
 mod tests {
+    use anabranch_pipes_targets::ShardWindow;
     use anabranch_wire::pipe_state::StoredPipeHealth;
     use serde::de::DeserializeOwned;
     use serde_json::json;
 
     use super::*;
     use crate::spread::Layout;
-    use crate::targets::ShardWindow;
 
     /// These values are on disks: they never change.
     const LEASE: &str =

@@ -4,13 +4,15 @@
 //! gives those workers time to store their positions. That only avoids duplicates: the lease fences them in any case.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_client::CallError;
+use anabranch_pipes_targets::Environment;
 use anabranch_wire::pipe_state::{HEALTH, PipeEntries, PipeLease, SHARES};
 use anabranch_wire::versioned_json::Unreadable;
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
@@ -18,22 +20,22 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use super::budget::Budget;
-use super::expiry::OriginTask;
-use super::pipe_task::PipeTask;
-use super::services::{RealServices, Services};
-use super::shards::Membership;
-use crate::assignment::{BEAT_INTERVAL, Liveness, Workers, assign, next_lease};
+use crate::assignment::{HEARTBEAT_INTERVAL, Liveness, Workers, assign, next_lease};
+use crate::budget::Budget;
 use crate::configured::ConfiguredPipe;
-use crate::environment::Environment;
-use crate::report::{PipePhase, PipeReport, PipeRole};
-use crate::spread::{Balancer, Layout, Observation, checksum};
-use crate::state::{PipeState, SharedState, Takeover};
+use crate::expiry::OriginTask;
+use crate::health::PipePhase;
+use crate::pipe_task::PipeTask;
+use crate::report::{PipeReport, PipeRole};
+use crate::services::{RealServices, Services};
+use crate::shards::Membership;
+use crate::spread::{Balancer, Layout, Member, Observation, checksum};
+use crate::state::{PipeState, SharedState, StoredLease, TakeOutcome, Takeover};
 use crate::stored::ReplayOrder;
 
-/// Pipes that a worker releases or takes before it shows again that it runs.
+/// The most pipes that a worker releases or takes before its next heartbeat.
 const CHANGES_MAX: usize = 100;
-/// How often a worker looks at the others while a pipe starts or changes hands.
+/// How often a worker reads the state while a pipe starts or moves to another worker.
 const HANDOVER_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the other workers of a pipe get to notice that they have to stop, and to do so.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(9);
@@ -67,18 +69,18 @@ pub struct Worker {
     held: BTreeMap<String, Held>,
     /// Pipes that this worker would run if it could read their leases.
     blocked: BTreeSet<String>,
-    /// Since when it waits for the other workers of a pipe to stop.
+    /// Since when this worker has waited for the other workers of a pipe to stop.
     draining: BTreeMap<String, Instant>,
     reports: Reports,
-    /// The state at the last look.
+    /// The state as it was last read.
     seen: Arc<SharedState>,
-    /// Its paused pipes, for the pipes in a loop.
+    /// The pipes that are paused in that state. The pipes in a loop watch them.
     paused: watch::Sender<BTreeSet<String>>,
     liveness: Liveness,
-    looked: Instant,
-    /// Until then, it looks more often.
-    hurries: Instant,
-    /// Whether it has sent a heartbeat. The first request creates the stream of the state.
+    last_reconcile: Instant,
+    /// Until this time, the worker reads the state every [`HANDOVER_INTERVAL`].
+    fast_poll_until: Instant,
+    /// Whether the worker has sent a heartbeat. The first request creates the stream of the state.
     has_announced: bool,
 }
 
@@ -87,6 +89,7 @@ pub type Reports = Arc<Mutex<BTreeMap<String, Arc<PipeReport>>>>;
 
 type Pipes = BTreeMap<String, Arc<ConfiguredPipe>>;
 
+/// A lease that this worker has.
 struct Held {
     lease: PipeLease,
     balancer: Balancer,
@@ -105,7 +108,9 @@ struct Running {
 
 impl Running {
     fn is_owner(&self) -> bool {
-        self.membership.as_ref().is_none_or(|it| it.share == 0)
+        self.membership
+            .as_ref()
+            .is_none_or(|member| member.share == 0)
     }
 }
 
@@ -114,12 +119,19 @@ impl Worker {
         let state = PipeState::new(Arc::clone(&settings.environment.kinesis));
         let budget = Budget::within(settings.environment.memory_limit);
         let services = Arc::new(RealServices(settings.environment));
-        let names = (settings.group, settings.id);
-        Self::with(names, settings.pipes, state, services, budget)
+        Self::with(
+            settings.group,
+            settings.id,
+            settings.pipes,
+            state,
+            services,
+            budget,
+        )
     }
 
-    pub(super) fn with(
-        (group, id): (String, String),
+    pub(crate) fn with(
+        group: String,
+        id: String,
         pipes: watch::Receiver<Vec<Arc<ConfiguredPipe>>>,
         state: PipeState,
         services: Arc<dyn Services>,
@@ -141,8 +153,8 @@ impl Worker {
             seen: Arc::default(),
             paused: watch::Sender::default(),
             liveness: Liveness::default(),
-            looked: Instant::now(),
-            hurries: Instant::now(),
+            last_reconcile: Instant::now(),
+            fast_poll_until: Instant::now(),
             has_announced: false,
         }
     }
@@ -159,21 +171,23 @@ impl Worker {
 
     async fn run_until(mut self, stop: CancellationToken) {
         while !stop.is_cancelled() {
-            match self.look().await {
+            match self.reconcile().await {
                 Ok(true) => continue,
                 Ok(false) => {}
                 // Running pipes continue. They find out themselves if they lose their leases.
                 Err(error) => warn!(%error, "cannot read the state of the pipes, retrying"),
             }
-            let hurries = Instant::now() < self.hurries;
+
+            let polls_fast = Instant::now() < self.fast_poll_until;
             tokio::select! {
                 biased;
                 () = stop.cancelled() => {}
                 Ok(()) = self.pipes.changed() => {}
                 Some(_) = self.tasks.join_next() => {}
-                () = sleep(if hurries { HANDOVER_INTERVAL } else { BEAT_INTERVAL }) => {}
+                () = sleep(if polls_fast { HANDOVER_INTERVAL } else { HEARTBEAT_INTERVAL }) => {}
             }
         }
+
         if !self.has_announced {
             return;
         }
@@ -183,9 +197,12 @@ impl Worker {
         if let Err(error) = self.hand_over().await {
             warn!(%error, "pipes not released: another worker takes them later");
         }
+
         // A panic is in the log.
         while self.tasks.join_next().await.is_some() {}
-        let ending = (self.state).beat(&self.group, &self.id, None, PipeEntries::new());
+        let ending = self
+            .state
+            .heartbeat(&self.group, &self.id, None, PipeEntries::new());
         if let Err(error) = ending.await {
             warn!(%error, "the other workers notice the end of this one later");
         }
@@ -197,35 +214,49 @@ impl Worker {
         let mut is_spread = false;
         for (name, held) in &self.held {
             let running = self.running.get(name);
-            if running.is_some_and(|it| it.membership.is_some()) || self.draining.contains_key(name)
+            if running.is_some_and(|running| running.membership.is_some())
+                || self.draining.contains_key(name)
             {
                 is_spread = true;
                 self.state.end_layout(name, &json!(held.lease)).await?;
             }
         }
+
         while self.tasks.join_next().await.is_some() {}
-        // The owners of other pipes may wait for this worker.
-        let shared = self.running.iter().filter(|(_, it)| !it.is_owner());
-        let shared = shared.map(|(name, _)| (format!("{SHARES}{name}/{}", self.id), Value::Null));
-        let mut shared: PipeEntries = shared.collect();
-        for (name, running) in self.running.iter().filter(|(_, it)| it.is_owner()) {
+        // The owners of other pipes may wait until the shares of this worker are gone.
+        let mut shared: PipeEntries = self
+            .running
+            .iter()
+            .filter(|(_, running)| !running.is_owner())
+            .map(|(name, _)| (format!("{SHARES}{name}/{}", self.id), Value::Null))
+            .collect();
+        for (name, running) in self
+            .running
+            .iter()
+            .filter(|(_, running)| running.is_owner())
+        {
             let report = self.report(name);
             if report.has_other_losses(self.seen.health.get(name)) {
                 shared.insert(format!("{HEALTH}{name}"), report.stored(&running.pipe));
             }
         }
+
         if !shared.is_empty() {
             let now = Some(self.services.now());
-            self.state.beat(&self.group, &self.id, now, shared).await?;
+            self.state
+                .heartbeat(&self.group, &self.id, now, shared)
+                .await?;
         }
+
         let workers = self.liveness.workers(&self.group, &self.seen.levels);
         while is_spread && Instant::now() < deadline {
             let state = self.state.shared().await?;
-            if !(self.held.keys()).any(|name| state.is_shared(name, &workers)) {
+            if !self.held.keys().any(|name| state.is_shared(name, &workers)) {
                 break;
             }
             sleep(HANDOVER_INTERVAL).await;
         }
+
         for (name, held) in std::mem::take(&mut self.held) {
             let stored = json!(held.lease);
             self.state.release(&name, &held.lease, &stored).await?;
@@ -233,40 +264,53 @@ impl Worker {
         Ok(())
     }
 
-    /// Returns whether there is more to do at once.
-    async fn look(&mut self) -> Result<bool, CallError> {
+    /// Stores a heartbeat, reads the state, and starts and stops pipes to match it. Returns whether there is more to do at once.
+    async fn reconcile(&mut self) -> Result<bool, CallError> {
         while self.tasks.try_join_next().is_some() {}
-        self.running.retain(|_, it| !it.task.is_finished());
-        let pipes = self.pipes.borrow_and_update().clone();
-        let pipes = pipes.into_iter().map(|it| (it.pipe.name.clone(), it));
-        let pipes: Pipes = pipes.collect();
-        if pipes.is_empty() && self.held.is_empty() && self.lock_reports().is_empty() {
+        self.running
+            .retain(|_, running| !running.task.is_finished());
+
+        let wanted = self.pipes.borrow_and_update().clone();
+        let pipes: Pipes = wanted
+            .into_iter()
+            .map(|configured| (configured.pipe.name.clone(), configured))
+            .collect();
+        if pipes.is_empty() && self.held.is_empty() && self.reports.lock().is_empty() {
             return Ok(false);
         }
+
         self.has_announced = true;
         let now = Some(self.services.now());
         let reports = self.changed_reports(&pipes);
-        self.state.beat(&self.group, &self.id, now, reports).await?;
+        self.state
+            .heartbeat(&self.group, &self.id, now, reports)
+            .await?;
+
         let state = Arc::new(self.state.shared().await?);
         let before = std::mem::replace(&mut self.seen, Arc::clone(&state));
         if before.paused != state.paused {
             self.paused.send_replace(state.paused.clone());
         }
-        let since = std::mem::replace(&mut self.looked, Instant::now());
-        self.liveness.observe(&state.workers, self.looked - since);
+        let since = std::mem::replace(&mut self.last_reconcile, Instant::now());
+        self.liveness
+            .observe(&state.workers, self.last_reconcile - since);
+
         let names = pipes.keys().map(String::as_str).collect();
         let workers = self.liveness.workers(&self.group, &state.levels);
         let changes = assign(&self.id, &names, &state.leases, &workers);
         self.update_running(&pipes, &before, &changes.keep, &workers);
         self.join(&pipes, &workers);
 
-        // Also those that this worker has, but does not run: after a change, or after the task has ended.
+        // The worker also takes the pipes that it has but does not run: after a change, or after the task has ended.
         let mut take: Vec<String> = changes.take.into_iter().chain(changes.keep).collect();
-        let unreadable = take.iter();
-        self.block(unreadable.filter_map(|name| Some((name, state.unreadable.get(name)?))));
+        self.block(
+            take.iter()
+                .filter_map(|name| Some((name, state.unreadable.get(name)?))),
+        );
         take.retain(|name| !self.blocked.contains(name));
         let mut release = changes.release;
         self.drain([&mut take, &mut release], &workers).await?;
+
         let has_more = take.len().max(release.len()) > CHANGES_MAX;
         for name in release.iter().take(CHANGES_MAX) {
             let lease = &state.leases[name];
@@ -277,10 +321,13 @@ impl Worker {
         for name in take.iter().take(CHANGES_MAX) {
             self.take(&pipes[name], &workers).await?;
         }
+
         self.update_roles(&pipes, &workers);
         let forgotten = self.liveness.forgotten().next();
-        if let Some((key, beat)) = forgotten.map(|(key, beat)| (key.clone(), beat.clone())) {
-            self.state.forget_worker(&key, beat).await?;
+        if let Some((key, heartbeat)) =
+            forgotten.map(|(key, heartbeat)| (key.clone(), heartbeat.clone()))
+        {
+            self.state.forget_worker(&key, heartbeat).await?;
         }
         Ok(has_more)
     }
@@ -301,12 +348,18 @@ impl Worker {
                 && state.leases.get(name) == Some(&running.lease)
                 && running.is_paused == state.paused.contains(name)
                 && running.membership.is_some() == layout.is_some();
+
             if !running.is_owner() {
                 is_current &= state.has_owner(name, workers);
             } else if let Some(held) = self.held.get_mut(name).filter(|_| is_current) {
                 let mut others = state.other_shares(name);
-                let reported = others.iter().map(|(worker, it)| (*worker, it.is_some()));
-                let reported: Vec<_> = reported.collect();
+                let reported: Vec<_> = others
+                    .iter()
+                    .map(|(worker, share)| Member {
+                        worker,
+                        has_reported: share.is_some(),
+                    })
+                    .collect();
                 for (worker, share) in &mut others {
                     let is_silent =
                         workers.late.contains(*worker) || !workers.all.contains(*worker);
@@ -314,7 +367,7 @@ impl Worker {
                 }
                 report.set_others(&others);
                 let seen = Observation {
-                    now: self.looked,
+                    now: self.last_reconcile,
                     workers,
                     others: &reported,
                     load: report.load(),
@@ -324,6 +377,7 @@ impl Worker {
                     && (running.stop.is_cancelled()
                         || !held.balancer.observe(name, &self.id, &seen));
             }
+
             if !is_current {
                 report.stopping();
                 running.stop.cancel();
@@ -333,14 +387,19 @@ impl Worker {
             {
                 membership.changed.notify_one();
             }
+
             pass_on(&state, name, workers, &report);
             let order = state.replays.get(name);
             if running.replay.borrow().as_ref() != order {
                 running.replay.send_replace(order.cloned());
             }
         }
+
         self.held.retain(|name, _| {
-            let owner = state.leases.get(name).and_then(|it| it.owner.as_ref());
+            let owner = state
+                .leases
+                .get(name)
+                .and_then(|lease| lease.owner.as_ref());
             owner == Some(&self.id)
         });
     }
@@ -361,34 +420,38 @@ impl Worker {
         }
     }
 
-    /// Keeps the pipes that no worker runs any more, and asks the workers of the others to stop.
+    /// Keeps in the lists only the pipes that no worker runs any more, and asks the workers of the other pipes to stop.
     async fn drain(
         &mut self,
         lists: [&mut Vec<String>; 2],
         workers: &Workers,
     ) -> Result<(), CallError> {
         let state = Arc::clone(&self.seen);
-        let now = self.looked;
+        let now = self.last_reconcile;
         let mut draining = BTreeMap::new();
         let mut ending = Vec::new();
         for names in lists {
             names.retain(|name| {
                 let running = self.running.get(name);
-                if running.is_some_and(|it| !it.stop.is_cancelled()) {
+                if running.is_some_and(|running| !running.stop.is_cancelled()) {
                     return false;
                 }
                 let since = self.draining.get(name).copied().unwrap_or(now);
                 let waits = state.is_shared(name, workers) && now - since < DRAIN_TIMEOUT;
                 if state.is_shared(name, workers) {
                     draining.insert(name.clone(), since);
-                    ending.extend(state.layouts.contains_key(name).then(|| name.clone()));
+                    if state.layouts.contains_key(name) {
+                        ending.push(name.clone());
+                    }
                 }
                 !waits && running.is_none()
             });
         }
         self.draining = draining;
         for name in ending.iter().take(CHANGES_MAX) {
-            (self.state.end_layout(name, &state.stored_leases[name])).await?;
+            self.state
+                .end_layout(name, &state.stored_leases[name])
+                .await?;
         }
         Ok(())
     }
@@ -405,12 +468,19 @@ impl Worker {
         }
     }
 
-    /// A report outlasts its task, so that its counters do.
+    /// Tells each report what this worker does for its pipe. A report outlasts its task, so that its counters do.
     fn update_roles(&mut self, pipes: &Pipes, workers: &Workers) {
         let mut waiting = BTreeSet::new();
-        for name in pipes.keys().filter(|it| !self.running.contains_key(*it)) {
-            let owner = self.seen.leases.get(name).and_then(|it| it.owner.as_ref());
-            if let Some(owner) = owner.filter(|it| workers.foreign.contains(*it)) {
+        for name in pipes
+            .keys()
+            .filter(|name| !self.running.contains_key(*name))
+        {
+            let owner = self
+                .seen
+                .leases
+                .get(name)
+                .and_then(|lease| lease.owner.as_ref());
+            if let Some(owner) = owner.filter(|owner| workers.foreign.contains(*owner)) {
                 let problem = format!(
                     "the worker {owner}, which has other manifests, has a pipe with this name: stop it there"
                 );
@@ -418,8 +488,9 @@ impl Worker {
                 waiting.insert(name);
             }
         }
-        let mut hurries = !self.draining.is_empty();
-        self.lock_reports().retain(|name, report| {
+
+        let mut polls_fast = !self.draining.is_empty();
+        self.reports.lock().retain(|name, report| {
             let role = if self.held.contains_key(name) || self.blocked.contains(name) {
                 PipeRole::Owner
             } else if self.running.contains_key(name) {
@@ -430,28 +501,34 @@ impl Worker {
                 PipeRole::None
             };
             report.set_role(role);
-            hurries |= role != PipeRole::None && report.health().phase == PipePhase::Starting;
+            polls_fast |= role != PipeRole::None && report.health().phase == PipePhase::Starting;
             role != PipeRole::None || pipes.contains_key(name)
         });
-        if hurries {
-            self.hurries = Instant::now() + BEAT_INTERVAL;
+        if polls_fast {
+            self.fast_poll_until = Instant::now() + HEARTBEAT_INTERVAL;
         }
     }
 
-    /// What the pipes do, where the state says something else. An idle pipe writes nothing.
+    /// The entries of health and shares that differ from the stored ones. An idle pipe writes nothing.
     fn changed_reports(&self, pipes: &Pipes) -> PipeEntries {
         let workers = self.liveness.workers(&self.group, &self.seen.levels);
         let mut entries = PipeEntries::new();
         for (name, shares) in &self.seen.shares {
-            let ended = shares.keys();
-            let ended = ended.filter(|it| **it == self.id || !workers.all.contains(*it));
-            entries.extend(ended.map(|it| (format!("{SHARES}{name}/{it}"), Value::Null)));
+            let ended = shares
+                .keys()
+                .filter(|worker| **worker == self.id || !workers.all.contains(*worker));
+            entries.extend(ended.map(|worker| (format!("{SHARES}{name}/{worker}"), Value::Null)));
         }
-        for (name, report) in &*self.lock_reports() {
-            if let Some(running) = self.running.get(name).filter(|it| !it.is_owner()) {
+
+        for (name, report) in &*self.reports.lock() {
+            if let Some(running) = self.running.get(name).filter(|running| !running.is_owner()) {
                 let share = report.share(&running.pipe, running.lease.epoch);
                 let key = format!("{SHARES}{name}/{}", self.id);
-                let stored = self.seen.shares.get(name).and_then(|it| it.get(&self.id));
+                let stored = self
+                    .seen
+                    .shares
+                    .get(name)
+                    .and_then(|shares| shares.get(&self.id));
                 if stored.and_then(Option::as_ref) == Some(&share) {
                     entries.remove(&key);
                 } else {
@@ -481,17 +558,22 @@ impl Worker {
         let uid = state.uids.get(name).map(String::as_str);
         if pipe.replaces(uid) {
             info!(pipe = name, "pipe created again, removing its old position");
-            self.hurries = Instant::now() + BEAT_INTERVAL;
+            self.fast_poll_until = Instant::now() + HEARTBEAT_INTERVAL;
             return self.state.remove_pipe(name, uid).await;
         }
         let before = state.leases.get(name);
         let now = self.services.now();
-        let latest = (pipe.latest_at).or(before.map_or(pipe.created_at, |_| pipe.applied_at));
-        let from = (pipe.from.as_str(), latest.map_or(now, |it| it.min(now)));
-        let lease = next_lease(&self.id, from, before, now);
+        // `Latest` stands for the moment at which the user asked for it.
+        let asked_at = pipe
+            .latest_at
+            .or(before.map_or(pipe.created_at, |_| pipe.applied_at));
+        let latest = asked_at.map_or(now, |time| time.min(now));
+        let lease = next_lease(&self.id, &pipe.from, latest, before, now);
+
         let is_paused = pipe.is_paused || state.paused.contains(name);
         let held = self.held.get(name).filter(|_| !is_paused);
-        let chosen = held.map(|it| it.balancer.workers(name, &self.id, workers));
+        let chosen = held.map(|held| held.balancer.workers(name, &self.id, workers));
+
         let report = self.report(name);
         report.set_others(&[]);
         report.stopping();
@@ -502,27 +584,37 @@ impl Worker {
         if pipe.may_replace(uid) {
             report.warning(name, UNKNOWN_SCOPE);
         }
+
         let takeover = Takeover {
-            before: before.zip(state.stored_leases.get(name)),
+            before: before
+                .zip(state.stored_leases.get(name))
+                .map(|(lease, stored)| StoredLease { lease, stored }),
             layout: Layout::new(&lease, checksum(pipe), chosen.unwrap_or_default()),
             lease: &lease,
             uid: pipe.uid.as_deref(),
             health: report.stored(configured),
         };
-        let Some(layout) = self.state.take(name, takeover).await? else {
+        let TakeOutcome::Taken(layout) = self.state.take(name, takeover).await? else {
             return Ok(());
         };
+
         if let Some(layout) = &layout {
-            let others = layout.shares[1..].iter().map(|it| (&*it.worker, None));
+            let others = layout.shares[1..]
+                .iter()
+                .map(|share| (&*share.worker, None));
             report.set_others(&others.collect::<Vec<_>>());
         }
         self.start(configured, lease.clone(), layout.map(|_| 0), workers);
-        let balancer = self.held.remove(name).map(|it| it.balancer);
-        let balancer = balancer.unwrap_or_default();
+        let balancer = self
+            .held
+            .remove(name)
+            .map(|it| it.balancer)
+            .unwrap_or_default();
         self.held.insert(name.clone(), Held { lease, balancer });
         Ok(())
     }
 
+    /// Starts the task of a pipe. `share` is the index of this worker's share, if several workers have the pipe.
     fn start(
         &mut self,
         configured: &Arc<ConfiguredPipe>,
@@ -537,6 +629,7 @@ impl Worker {
             report.joined();
         }
         pass_on(state, name, workers, &report);
+
         let stop = CancellationToken::new();
         let (replay, orders) = watch::channel(state.replays.get(name).cloned());
         let is_paused = state.paused.contains(name);
@@ -544,6 +637,7 @@ impl Worker {
             share,
             changed: Arc::default(),
         });
+
         let origin = OriginTask {
             pipe: name.clone(),
             stream: configured.pipe.stream.clone(),
@@ -552,6 +646,7 @@ impl Worker {
             services: Arc::clone(&self.services),
             report: Arc::clone(&report),
         };
+
         let task = if configured.pipe.is_paused || is_paused {
             report.paused();
             self.tasks
@@ -576,6 +671,7 @@ impl Worker {
                 _ => self.tasks.spawn(origin.beside(running)),
             }
         };
+
         let running = Running {
             pipe: Arc::clone(configured),
             lease,
@@ -586,21 +682,19 @@ impl Worker {
             replay,
         };
         self.running.insert(name.clone(), running);
-        self.hurries = Instant::now() + BEAT_INTERVAL;
+        self.fast_poll_until = Instant::now() + HEARTBEAT_INTERVAL;
     }
 
     fn report(&self, name: &str) -> Arc<PipeReport> {
-        Arc::clone(self.lock_reports().entry(name.to_owned()).or_default())
-    }
-
-    fn lock_reports(&self) -> MutexGuard<'_, BTreeMap<String, Arc<PipeReport>>> {
-        self.reports.lock().unwrap_or_else(PoisonError::into_inner)
+        Arc::clone(self.reports.lock().entry(name.to_owned()).or_default())
     }
 }
 
 /// Tells the tasks of a pipe what users and other workers have stored.
 fn pass_on(state: &SharedState, pipe: &str, workers: &Workers, report: &PipeReport) {
     report.skip(state.skipped.get(pipe));
-    report.set_has_old_workers(workers.has_old);
-    (report.letters).raise(state.replay_ends.get(pipe).copied().unwrap_or(0));
+    report.set_has_old_workers(workers.has_old_release);
+    report
+        .letters
+        .raise(state.replay_ends.get(pipe).copied().unwrap_or(0));
 }

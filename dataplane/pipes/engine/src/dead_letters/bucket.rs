@@ -1,9 +1,11 @@
-//! Dead letters in a bucket: one object for each, at `PREFIX` `PIPE/YYYY/MM/DD/HHMMSS.mmm-SHARD-RECORD.json`.
+//! Writes and reads dead letters in a bucket. Each is one object, at `PREFIX` `PIPE/YYYY/MM/DD/HHMMSS.mmm-SHARD-RECORD.json`.
 
 use std::future::ready;
 use std::ops::Range;
 use std::sync::Arc;
 
+use anabranch_pipes_records::{Batch, DeliveryError, UserRecord};
+use anabranch_pipes_targets::s3_failure;
 use async_trait::async_trait;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
@@ -11,23 +13,20 @@ use object_store::{ObjectStore, ObjectStoreExt as _};
 
 use super::format::{Failure, Reader, encode};
 use super::{DeadLetters, Letters};
-use crate::batch::{Batch, UserRecord};
-use crate::connection::s3_failure;
-use crate::targets::DeliveryError;
 
 #[derive(Debug)]
 pub(super) struct FailureBucket {
     pub(super) store: Arc<dyn ObjectStore>,
     pub(super) prefix: String,
-    /// Otherwise characters such as `*` are escaped, and replays look for them so.
+    /// Whether the prefix is used as it is. Otherwise characters such as `*` are escaped, also when a replay lists the objects.
     pub(super) has_exact_prefix: bool,
 }
 
 impl FailureBucket {
-    /// Paths sort by their times.
+    /// The path of an object. Paths sort by their times.
     fn path(&self, pipe: &str, millis: i64, rest: &str) -> Path {
-        let time = jiff::Timestamp::from_millisecond(millis).unwrap_or_default();
-        let time = time.strftime("%Y/%m/%d/%H%M%S%.3f");
+        let timestamp = jiff::Timestamp::from_millisecond(millis).unwrap_or_default();
+        let time = timestamp.strftime("%Y/%m/%d/%H%M%S%.3f");
         let key = format!("{}{pipe}/{time}{rest}", self.prefix);
         let exact = Path::parse(&key).ok().filter(|_| self.has_exact_prefix);
         exact.unwrap_or_else(|| Path::from(key))
@@ -64,17 +63,21 @@ impl DeadLetters for FailureBucket {
         let folder = Path::from(format!("{}{pipe}", self.prefix));
         let [from, until] = [time.start, time.end].map(|millis| self.path(pipe, millis, ""));
         let store = Arc::clone(&self.store);
-        let objects = self.store.list_with_offset(Some(&folder), &from);
-        let objects = objects.try_filter(move |it| ready(it.location < until));
-        let objects = objects.map_err(|error| format!("onFailure.s3: {error}"));
+        let objects = self
+            .store
+            .list_with_offset(Some(&folder), &from)
+            .try_filter(move |object| ready(object.location < until))
+            .map_err(|error| format!("onFailure.s3: {error}"));
         let letters = objects.try_filter_map(move |object| {
             let store = Arc::clone(&store);
             async move {
                 let path = object.location;
-                let document = async { store.get(&path).await?.bytes().await }.await;
-                let document = document.map_err(|error| format!("onFailure.s3: {error}"))?;
-                let letter = Reader::default().read(&document);
-                letter.map_err(|error| format!("{path} is not a failure record: {error}"))
+                let document = async { store.get(&path).await?.bytes().await }
+                    .await
+                    .map_err(|error| format!("onFailure.s3: {error}"))?;
+                Reader::default()
+                    .read(&document)
+                    .map_err(|error| format!("{path} is not a failure record: {error}"))
             }
         });
         letters.boxed()

@@ -1,9 +1,9 @@
-//! The times in the dead letters of one pipe in one worker. Pure.
+//! Assigns the times of the dead letters of one pipe in one worker. Pure.
 //!
 //! A replay takes the dead letters before a time, and the next one those from that time on. So a replay may start only when no
 //! worker can still finish a dead letter with an earlier time, whatever its clock says.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
 
 /// All times are in milliseconds since 1970.
 #[derive(Debug, Default)]
@@ -13,7 +13,7 @@ pub(crate) struct LetterClock(Mutex<Times>);
 struct Times {
     /// No later dead letter gets an earlier time.
     floor: i64,
-    /// Those of the dead letters that are being written: at most one for each lane.
+    /// The times of the dead letters that are being written: at most one for each lane.
     writing: Vec<i64>,
 }
 
@@ -25,15 +25,15 @@ pub(crate) struct Stamp<'a> {
 }
 
 impl LetterClock {
-    /// Takes the end of a replay.
+    /// Takes the end of a replay. No later dead letter gets a time before it.
     pub(crate) fn raise(&self, floor: i64) {
-        let mut times = self.lock();
+        let mut times = self.0.lock();
         times.floor = times.floor.max(floor);
     }
 
-    /// Keep the result until the write has ended.
+    /// The time for a new dead letter. Keep the result until the write has ended.
     pub(crate) fn stamp(&self, now: i64) -> Stamp<'_> {
-        let mut times = self.lock();
+        let mut times = self.0.lock();
         let time = now.max(times.floor);
         times.writing.push(time);
         Stamp { clock: self, time }
@@ -41,19 +41,15 @@ impl LetterClock {
 
     /// All dead letters before this time are written.
     pub(crate) fn written_until(&self) -> i64 {
-        let times = self.lock();
+        let times = self.0.lock();
         times.writing.iter().copied().fold(times.floor, i64::min)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Times> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 impl Drop for Stamp<'_> {
     fn drop(&mut self) {
-        let writing = &mut self.clock.lock().writing;
-        if let Some(index) = writing.iter().position(|it| *it == self.time) {
+        let writing = &mut self.clock.0.lock().writing;
+        if let Some(index) = writing.iter().position(|time| *time == self.time) {
             writing.swap_remove(index);
         }
     }

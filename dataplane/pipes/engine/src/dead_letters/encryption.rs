@@ -27,8 +27,9 @@ pub(super) async fn encrypt_like(
         stream_arn: None,
         stream_id: None,
     };
-    let starting = kinesis.call_without_output(Action::StartStreamEncryption, &input);
-    starting.await?;
+    kinesis
+        .call_without_output(Action::StartStreamEncryption, &input)
+        .await?;
     info!(
         stream = failures,
         source, "encryption started for dead letters"

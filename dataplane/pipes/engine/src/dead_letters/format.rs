@@ -1,27 +1,27 @@
-//! The failure record of AWS Lambda, with the records in `payload`. Pure.
+//! Writes and parses the failure record of AWS Lambda, with the records in `payload`. Pure.
 //!
 //! Source: <https://docs.aws.amazon.com/lambda/latest/dg/kinesis-on-failure-destination.html>
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_client::rfc3339;
+use anabranch_pipes_records::{Batch, UserRecord};
+use anabranch_pipes_targets::{function_arn, kinesis_event};
 use anabranch_wire::{Blob, Text, Timestamp};
 use base64_simd::STANDARD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::batch::{Batch, UserRecord};
-use crate::function::{function_arn, kinesis_event};
-use crate::retry::{GiveUpReason, Verdict};
+use crate::retry::{FailureCondition, Verdict};
 
 pub(super) const REASON_CHARS_MAX: usize = 10_000;
-/// Escaping can double it, and every stream takes 1 MiB.
+/// The text in one fragment. Escaping can double it, and every stream takes a record of 1 MiB.
 const FRAGMENT_BYTES: usize = 400 << 10;
 
 /// Why records are dead-lettered.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Failure<'a> {
-    pub reason: GiveUpReason,
+    pub reason: FailureCondition,
     pub verdict: &'a Verdict,
     pub stage: Stage,
     /// Milliseconds since 1970.
@@ -37,7 +37,7 @@ pub(crate) struct Stage {
 }
 
 impl Stage {
-    /// As a transformation gets them.
+    /// The stage in which a transformation gets records.
     pub(crate) const DECODED: Self = Self {
         is_transformed: false,
         is_decoded: true,
@@ -52,18 +52,22 @@ pub(crate) struct DeadLetter {
     /// Milliseconds since 1970.
     pub time: i64,
     pub stage: Stage,
-    /// None if the failure record lacks them.
+    /// The list is empty if the failure record lacks the records.
     pub records: Vec<UserRecord>,
 }
 
-/// The member `anabranch` of a failure record. Those of release 743f1a3 have none.
+/// The member `anabranch` of a failure record. Release 0.2 does not write it.
 #[derive(Default, Serialize, Deserialize)]
 struct Extension {
     #[serde(flatten)]
     stage: Stage,
     /// `part`, `piece` and `kept_before` of each record, from which a target makes its ID.
-    parts: Vec<(u32, u32, u32)>,
+    parts: Vec<Numbering>,
 }
+
+/// Stored as the list `[part, piece, kept_before]`.
+#[derive(Default, Serialize, Deserialize)]
+struct Numbering(u32, u32, u32);
 
 /// The member `payloadFragment`: a part of a payload that is too large for one record.
 #[derive(Serialize, Deserialize)]
@@ -74,15 +78,17 @@ struct Fragment {
     text: String,
 }
 
-/// One document. If that is larger than `bytes_max`, several that each have a fragment of the payload.
+/// Encodes a failure record as one document. If that is larger than `bytes_max`, returns several documents that each have a fragment
+/// of the payload.
 pub(super) fn encode(batch: &Batch<'_>, failure: Failure<'_>, bytes_max: usize) -> Vec<String> {
     let mut document = failure_record(batch, failure);
-    let payload = String::from_utf8(kinesis_event(batch, None)).expect("JSON");
+    let payload = String::from_utf8(kinesis_event(batch)).expect("JSON");
     document["payload"] = payload.as_str().into();
     let whole = document.to_string();
     if whole.len() <= bytes_max {
         return vec![whole];
     }
+
     document["payload"] = Value::Null;
     let id = format!("{:016x}", fastrand::u64(..));
     let mut texts = Vec::new();
@@ -92,6 +98,7 @@ pub(super) fn encode(batch: &Batch<'_>, failure: Failure<'_>, bytes_max: usize) 
         texts.push(text);
         rest = behind;
     }
+
     let fragments = texts.iter().enumerate().map(|(index, text)| {
         document["payloadFragment"] = json!(Fragment {
             id: id.clone(),
@@ -114,34 +121,34 @@ fn failure_record(batch: &Batch<'_>, failure: Failure<'_>) -> Value {
     let first = batch.records.first().map(UserRecord::id);
     let has_failed = verdict.rejections > 0 && !verdict.is_partial;
     json!({
-        "requestContext": {
-            "requestId": format!("{}-{}", batch.shard, first.unwrap_or_default()),
-            "functionArn": function_arn(source),
-            "condition": format!("{:?}", failure.reason),
-            "approximateInvokeCount": verdict.rejections,
-        },
-        "responseContext": {
-            "statusCode": 200,
-            "executedVersion": "$LATEST",
-            "functionError": has_failed.then_some("Unhandled"),
-            "errorMessage": verdict.reason.chars().take(REASON_CHARS_MAX).collect::<String>(),
-        },
-        "version": "1.0",
-        "timestamp": rfc3339(Timestamp(failure.time)),
-        "KinesisBatchInfo": {
-            "shardId": batch.shard,
-            "startSequenceNumber": batch.first_sequence_number(),
-            "endSequenceNumber": batch.last_sequence_number(),
-            "approximateArrivalOfFirstRecord": arrival(batch.records.first()),
-            "approximateArrivalOfLastRecord": arrival(batch.records.last()),
-            "batchSize": batch.records.len(),
-            "streamArn": source.stream_arn,
-        },
-        "anabranch": Extension {
-            stage: failure.stage,
-            parts: batch.records.iter().map(|it| (it.part, it.piece, it.kept_before)).collect(),
-        },
-    })
+            "requestContext": {
+                "requestId": format!("{}-{}", batch.shard, first.unwrap_or_default()),
+                "functionArn": function_arn(source),
+                "condition": format!("{:?}", failure.reason),
+                "approximateInvokeCount": verdict.rejections,
+            },
+            "responseContext": {
+                "statusCode": 200,
+                "executedVersion": "$LATEST",
+                "functionError": has_failed.then_some("Unhandled"),
+                "errorMessage": verdict.reason.chars().take(REASON_CHARS_MAX).collect::<String>(),
+            },
+            "version": "1.0",
+            "timestamp": rfc3339(Timestamp(failure.time)),
+            "KinesisBatchInfo": {
+                "shardId": batch.shard,
+                "startSequenceNumber": batch.first_sequence_number(),
+                "endSequenceNumber": batch.last_sequence_number(),
+                "approximateArrivalOfFirstRecord": arrival(batch.records.first()),
+                "approximateArrivalOfLastRecord": arrival(batch.records.last()),
+                "batchSize": batch.records.len(),
+                "streamArn": source.stream_arn,
+            },
+            "anabranch": Extension {
+                stage: failure.stage,
+    parts: batch.records.iter().map(|record| Numbering(record.part, record.piece, record.kept_before)).collect(),
+            },
+        })
 }
 
 /// The members of a failure record that are needed.
@@ -160,11 +167,11 @@ struct FailureRecord {
     anabranch: Extension,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct RequestContext {
-    request_id: String,
     function_arn: String,
+    request_id: String,
 }
 
 #[derive(Deserialize)]
@@ -201,14 +208,23 @@ struct KinesisRecord {
 /// Reads failure records in their order, and puts fragments together.
 #[derive(Default)]
 pub(super) struct Reader {
-    /// By function and request: the ID of the fragments, the text so far, the next index, and the letter without records.
-    started: BTreeMap<(String, String), (String, String, usize, DeadLetter)>,
-    /// Those whose first fragment was not read.
+    started: BTreeMap<RequestContext, Assembly>,
+    /// The IDs of the payloads whose first fragment was not read.
     headless: BTreeSet<String>,
 }
 
+/// A dead letter of which some fragments were read.
+struct Assembly {
+    /// The ID that its fragments share.
+    id: String,
+    payload: String,
+    next_index: usize,
+    /// The letter without its records.
+    letter: DeadLetter,
+}
+
 impl Reader {
-    /// `None` if more fragments follow.
+    /// Reads one document. Returns `None` if more fragments follow.
     pub(super) fn read(&mut self, document: &[u8]) -> anyhow::Result<Option<DeadLetter>> {
         let failure: FailureRecord = serde_json::from_slice(document)?;
         let context = failure.request_context;
@@ -220,34 +236,44 @@ impl Reader {
             stage: failure.anabranch.stage,
             records: Vec::new(),
         };
-        let key = (context.function_arn, context.request_id);
+
         let payload = match (failure.payload, failure.payload_fragment) {
             (Some(payload), _) => payload,
             (None, None) => return Ok(Some(letter)),
             (None, Some(fragment)) => {
                 if fragment.index == 0 {
                     // A pipe that was interrupted writes all fragments again.
-                    let empty = (fragment.id.clone(), String::new(), 0, letter.clone());
-                    self.started.insert(key.clone(), empty);
+                    let empty = Assembly {
+                        id: fragment.id.clone(),
+                        payload: String::new(),
+                        next_index: 0,
+                        letter: letter.clone(),
+                    };
+                    self.started.insert(context.clone(), empty);
                 }
-                let started = self.started.get_mut(&key);
-                let started = started.filter(|it| it.0 == fragment.id && it.2 == fragment.index);
-                let Some((_, text, next, _)) = started else {
+                let continued = self.started.get_mut(&context).filter(|assembly| {
+                    assembly.id == fragment.id && assembly.next_index == fragment.index
+                });
+                let Some(assembly) = continued else {
                     return Ok(self.headless.insert(fragment.id).then_some(letter));
                 };
-                text.push_str(&fragment.text);
-                *next += 1;
-                if *next < fragment.count {
+                assembly.payload.push_str(&fragment.text);
+                assembly.next_index += 1;
+                if assembly.next_index < fragment.count {
                     return Ok(None);
                 }
-                self.started.remove(&key).map(|it| it.1).unwrap_or_default()
+                self.started
+                    .remove(&context)
+                    .map(|assembly| assembly.payload)
+                    .unwrap_or_default()
             }
         };
+
         let event: Event = serde_json::from_str(&payload)?;
         let shard = Text::from(failure.batch.shard_id);
         let mut parts = failure.anabranch.parts.into_iter();
         for EventRecord { kinesis } in event.records {
-            let (part, piece, kept_before) = parts.next().unwrap_or_default();
+            let Numbering(part, piece, kept_before) = parts.next().unwrap_or_default();
             let arrival = millis(kinesis.approximate_arrival_timestamp);
             letter.records.push(UserRecord {
                 shard: shard.clone(),
@@ -266,7 +292,9 @@ impl Reader {
 
     /// A letter whose last fragments are missing, after all documents were read.
     pub(super) fn next_unfinished(&mut self) -> Option<DeadLetter> {
-        self.started.pop_first().map(|(_, (.., letter))| letter)
+        self.started
+            .pop_first()
+            .map(|(_, assembly)| assembly.letter)
     }
 }
 
@@ -280,8 +308,9 @@ fn millis(seconds: f64) -> i64 {
 
 #[cfg(test)]
 mod tests {
+    use anabranch_pipes_records::Source;
+
     use super::*;
-    use crate::batch::Source;
 
     #[test]
     fn a_large_dead_letter_is_read_back_from_its_fragments() {
@@ -300,7 +329,7 @@ mod tests {
             ..UserRecord::default()
         }];
         let failure = Failure {
-            reason: GiveUpReason::RetryAttemptsExhausted,
+            reason: FailureCondition::RetryAttemptsExhausted,
             verdict: &Verdict::default(),
             stage: Stage::DECODED,
             time: 1_766_000_001_001,

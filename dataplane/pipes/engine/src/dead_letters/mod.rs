@@ -1,4 +1,4 @@
-//! Where records go that a pipe gives up: a stream or a bucket.
+//! The destinations of dead letters: a stream or a bucket. A dead letter has records that a pipe could not deliver.
 
 mod bucket;
 mod clock;
@@ -11,19 +11,17 @@ use std::fmt::Debug;
 use std::ops::Range;
 use std::sync::Arc;
 
+use anabranch_pipes_records::{Batch, DeliveryError};
+use anabranch_pipes_targets::Environment;
 use async_trait::async_trait;
 use futures_util::stream::BoxStream;
 
+use crate::configured::ConfiguredPipe;
 pub(crate) use clock::LetterClock;
 pub(crate) use format::{DeadLetter, Failure, Stage};
 pub(crate) use stream::{Arrived, read_stream};
 
-use crate::batch::Batch;
-use crate::configured::ConfiguredPipe;
-use crate::environment::Environment;
-use crate::targets::DeliveryError;
-
-/// The error says what to do.
+/// Dead letters as they are read. The error says what to do.
 pub(crate) type Letters = BoxStream<'static, Result<DeadLetter, String>>;
 
 #[async_trait]
@@ -35,7 +33,7 @@ pub(crate) trait DeadLetters: Debug + Send + Sync {
     fn read(&self, pipe: &str, time: Range<i64>) -> Letters;
 }
 
-/// `None` if the pipe has no `onFailure`.
+/// Opens the destination that the manifest names. `None` if the pipe has no `onFailure`.
 pub(crate) fn open(
     configured: &ConfiguredPipe,
     environment: &Environment,

@@ -6,6 +6,7 @@ use std::future::ready;
 use std::ops::Range;
 
 use anabranch_client::rfc3339;
+use anabranch_pipes_records::{Batch, DeliveryError, UserRecord};
 use anabranch_wire::Timestamp;
 use async_trait::async_trait;
 use futures_util::StreamExt as _;
@@ -15,8 +16,6 @@ use serde_json::json;
 use super::bucket::FailureBucket;
 use super::format::{Failure, REASON_CHARS_MAX};
 use super::{DeadLetters, Letters};
-use crate::batch::{Batch, UserRecord};
-use crate::targets::DeliveryError;
 
 #[derive(Debug)]
 pub(super) struct References(pub(super) FailureBucket);
@@ -24,7 +23,10 @@ pub(super) struct References(pub(super) FailureBucket);
 #[async_trait]
 impl DeadLetters for References {
     async fn put(&self, batch: &Batch<'_>, failure: Failure<'_>) -> Result<(), DeliveryError> {
-        let lines = batch.records.iter().map(|it| line(batch, it, failure));
+        let lines = batch
+            .records
+            .iter()
+            .map(|record| line(batch, record, failure));
         let arrival = batch.records.first().map_or(0, UserRecord::arrival_millis);
         self.0.write(batch, arrival, lines.collect()).await
     }

@@ -1,4 +1,4 @@
-//! Dead letters in a stream on the server of the pipe.
+//! Writes and reads dead letters in a stream on the server of the pipe.
 
 use std::collections::VecDeque;
 use std::future::ready;
@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_client::{Kinesis, Position, ReadOptions, StreamEvent, StreamReader, list_shards};
+use anabranch_pipes_records::{Batch, DeliveryError};
 use anabranch_wire::shapes::{PutRecordInput, PutRecordOutput, Record};
 use anabranch_wire::{Action, Blob, Text, Timestamp};
 use async_trait::async_trait;
@@ -16,8 +17,6 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use super::encryption::encrypt_like;
 use super::format::{DeadLetter, Failure, Reader, encode};
 use super::{DeadLetters, Letters};
-use crate::batch::Batch;
-use crate::targets::DeliveryError;
 
 /// The largest record that every stream takes, less its partition key.
 const RECORD_BYTES_MAX: usize = (1 << 20) - 256;
@@ -35,51 +34,57 @@ pub(super) struct FailureStream {
 }
 
 impl FailureStream {
-    /// Returns whether the stream is encrypted.
+    /// Starts the encryption of the failure stream if it needs one. Returns whether the stream is encrypted.
     async fn encrypt(&self) -> Result<bool, DeliveryError> {
-        let started = encrypt_like(&self.kinesis, &self.name, &self.source).await;
-        started.map_err(|error| {
-            let message = format!(
-                "onFailure.stream {} must be encrypted, because the records are: {error}",
-                self.name
-            );
-            match error.kind() {
-                Some("AccessDeniedException" | "ResourceNotFoundException") => {
-                    DeliveryError::Configuration(message)
+        encrypt_like(&self.kinesis, &self.name, &self.source)
+            .await
+            .map_err(|error| {
+                let message = format!(
+                    "onFailure.stream {} must be encrypted, because the records are: {error}",
+                    self.name
+                );
+                match error.kind() {
+                    Some("AccessDeniedException" | "ResourceNotFoundException") => {
+                        DeliveryError::Configuration(message)
+                    }
+                    _ => DeliveryError::Target(message),
                 }
-                _ => DeliveryError::Target(message),
-            }
-        })
+            })
     }
 }
 
 #[async_trait]
 impl DeadLetters for FailureStream {
     async fn put(&self, batch: &Batch<'_>, failure: Failure<'_>) -> Result<(), DeliveryError> {
-        let has_encrypted = batch.records.iter().any(|it| it.is_encrypted);
+        let has_encrypted = batch.records.iter().any(|record| record.is_encrypted);
         let is_encrypted = has_encrypted && self.encrypt().await?;
         for document in encode(batch, failure, RECORD_BYTES_MAX) {
             let input = PutRecordInput {
                 stream_name: Some(self.name.clone()),
                 data: Blob::from(document.into_bytes()),
                 partition_key: Some(Text::from(batch.shard)),
-                // A gateway that has not learnt of the encryption refuses the put, and the engine repeats it.
+                // A gateway that has not learnt of the encryption rejects the put, and the engine repeats it.
                 requires_encryption: is_encrypted.then_some(true),
                 ..PutRecordInput::default()
             };
-            let put = self.kinesis.call(Action::PutRecord, &input).await;
-            let _: PutRecordOutput = put.map_err(|error| {
-                let message = format!("onFailure.stream {}: {error}", self.name);
-                match error.kind() {
-                    Some("ResourceNotFoundException") => DeliveryError::Configuration(message),
-                    // `PutRecord` has no message for a full disk.
-                    Some("InternalFailure") => DeliveryError::Target(format!(
-                        "{message}: see `anabranch status {}`",
-                        self.name
-                    )),
-                    _ => DeliveryError::Target(message),
-                }
-            })?;
+            let _: PutRecordOutput =
+                self.kinesis
+                    .call(Action::PutRecord, &input)
+                    .await
+                    .map_err(|error| {
+                        let message = format!("onFailure.stream {}: {error}", self.name);
+                        match error.kind() {
+                            Some("ResourceNotFoundException") => {
+                                DeliveryError::Configuration(message)
+                            }
+                            // `PutRecord` has no message for a full disk.
+                            Some("InternalFailure") => DeliveryError::Target(format!(
+                                "{message}: see `anabranch status {}`",
+                                self.name
+                            )),
+                            _ => DeliveryError::Target(message),
+                        }
+                    })?;
         }
         Ok(())
     }
@@ -88,8 +93,12 @@ impl DeadLetters for FailureStream {
         let pipe = pipe.to_owned();
         let from = Position::Time(Timestamp(time.start));
         let letters = read_stream(Arc::clone(&self.kinesis), self.name.clone(), from);
-        let is_wanted = move |it: &DeadLetter| ready(it.pipe == pipe && time.contains(&it.time));
-        letters.map_ok(|it| it.letter).try_filter(is_wanted).boxed()
+        let is_wanted =
+            move |letter: &DeadLetter| ready(letter.pipe == pipe && time.contains(&letter.time));
+        letters
+            .map_ok(|arrived| arrived.letter)
+            .try_filter(is_wanted)
+            .boxed()
     }
 }
 
@@ -115,8 +124,9 @@ pub(crate) fn read_stream(
         other => (other, i64::MIN),
     };
     let opening = async move {
-        let shards = list_shards(&kinesis, &stream).await;
-        let shards = shards.map_err(|error| error.to_string())?;
+        let shards = list_shards(&kinesis, &stream)
+            .await
+            .map_err(|error| error.to_string())?;
         let options = ReadOptions {
             stream: stream.clone(),
             from,
@@ -132,11 +142,16 @@ pub(crate) fn read_stream(
             start,
             newest: i64::MIN,
         };
-        Ok::<_, String>(try_unfold(reading, Reading::next))
+        let letters = try_unfold(reading, |mut reading| async move {
+            let arrived = reading.next().await?;
+            Ok(arrived.map(|arrived| (arrived, reading)))
+        });
+        Ok::<_, String>(letters)
     };
     once(opening).try_flatten().boxed()
 }
 
+/// The state of [`read_stream`].
 struct Reading {
     stream: String,
     events: StreamReader,
@@ -144,11 +159,13 @@ struct Reading {
     reader: Reader,
     /// A record that has arrived before this time need not be a failure record.
     start: i64,
+    /// The latest arrival time so far.
     newest: i64,
 }
 
 impl Reading {
-    async fn next(mut self) -> Result<Option<(Arrived, Self)>, String> {
+    /// The next dead letter. After the last record, returns the letters whose fragments are incomplete.
+    async fn next(&mut self) -> Result<Option<Arrived>, String> {
         loop {
             while let Some(record) = self.records.pop_front() {
                 let time = record
@@ -158,14 +175,11 @@ impl Reading {
                 let number = record.sequence_number;
                 match self.reader.read(record.data.as_ref()) {
                     Ok(Some(letter)) => {
-                        return Ok(Some((
-                            Arrived {
-                                letter,
-                                time,
-                                number,
-                            },
-                            self,
-                        )));
+                        return Ok(Some(Arrived {
+                            letter,
+                            time,
+                            number,
+                        }));
                     }
                     Err(error) if time >= self.start => {
                         let stream = &self.stream;
@@ -176,6 +190,7 @@ impl Reading {
                     Ok(None) | Err(_) => {}
                 }
             }
+
             let event = self.events.next().await;
             match event.map_err(|error| error.to_string())? {
                 Some(StreamEvent::Records { records, .. }) => self.records.extend(records),
@@ -184,15 +199,10 @@ impl Reading {
                     let time = self.newest;
                     let number = Text::default();
                     let unfinished = self.reader.next_unfinished();
-                    return Ok(unfinished.map(|letter| {
-                        (
-                            Arrived {
-                                letter,
-                                time,
-                                number,
-                            },
-                            self,
-                        )
+                    return Ok(unfinished.map(|letter| Arrived {
+                        letter,
+                        time,
+                        number,
                     }));
                 }
             }

@@ -3,12 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use anabranch_consumers::PIPE_POSITIONS;
-use anabranch_wire::pipe_state::PipeEntries;
+use anabranch_wire::pipe_state::{PIPE_POSITIONS, PipeEntries, REPLAYED};
 use anabranch_wire::versioned_json::decode;
 use serde_json::Value;
 
-use crate::state::REPLAYED;
 use crate::stored::{Confirmed, ReplayOrder, StoredPosition};
 
 /// The entry of a replay with its order. Without a result, the pipe is repeating it.
@@ -24,7 +22,7 @@ const ENTRIES_MAX: usize = 5_000;
 pub(crate) struct History {
     prefix: String,
     keys: Vec<String>,
-    /// The oldest first.
+    /// The oldest replay comes first.
     pub replays: Vec<Replay>,
     pub has_forgotten: bool,
 }
@@ -43,23 +41,26 @@ pub(crate) fn prefix(pipe: &str) -> String {
     format!("{REPLAYED}{pipe}/")
 }
 
-/// The target keeps the checkpoints of each replay apart.
+/// The key of a shard for the target, which keeps the checkpoints of each replay apart.
 pub(crate) fn key_in_target(shard: &str, replay: u64) -> String {
     format!("{shard}/replay-{replay}")
 }
 
 impl History {
-    /// `entries` are those below [`prefix`].
+    /// Reads the history from the entries below [`prefix`].
     pub(crate) fn of(pipe: &str, entries: &PipeEntries) -> Self {
         let prefix = prefix(pipe);
         let mut by_replay = BTreeMap::<&str, BTreeMap<&str, &Value>>::new();
         for (key, value) in entries {
-            if let Some((id, name)) = key.strip_prefix(&prefix).and_then(|it| it.split_once('/')) {
+            if let Some((id, name)) = key
+                .strip_prefix(&prefix)
+                .and_then(|rest| rest.split_once('/'))
+            {
                 by_replay.entry(id).or_default().insert(name, value);
             }
         }
         let mut replays: Vec<_> = by_replay.values().filter_map(Replay::of).collect();
-        replays.sort_by_key(|it| it.order.until);
+        replays.sort_by_key(|replay| replay.order.until);
         Self {
             has_forgotten: entries.contains_key(&format!("{prefix}{FORGOTTEN}")),
             keys: entries.keys().cloned().collect(),
@@ -68,13 +69,13 @@ impl History {
         }
     }
 
-    /// The write that leaves the replay `last`, and the newest ones with rows of `generation`.
+    /// The write that removes all replays but `last` and the newest ones with rows of `generation`.
     pub(crate) fn pruning(&self, last: u64, generation: Option<u64>) -> PipeEntries {
-        let has_rows = |it: &&Replay| {
-            it.order.id != last
+        let has_rows = |replay: &&Replay| {
+            replay.order.id != last
                 && generation.is_some()
-                && it.generation == generation
-                && (!it.confirmed.is_empty() || it.order.result.is_none())
+                && replay.generation == generation
+                && (!replay.confirmed.is_empty() || replay.order.result.is_none())
         };
         let mut kept = vec![last];
         let mut entries = 0;
@@ -82,10 +83,11 @@ impl History {
             entries += replay.entries;
             kept.extend((entries <= ENTRIES_MAX).then_some(replay.order.id));
         }
+
         let is_removed = |key: &&String| {
             let id = key
                 .strip_prefix(&self.prefix)
-                .and_then(|it| it.split_once('/'));
+                .and_then(|rest| rest.split_once('/'));
             id.is_some_and(|(id, _)| !id.parse().is_ok_and(|id| kept.contains(&id)))
         };
         let removed = self.keys.iter().filter(is_removed);
@@ -102,7 +104,7 @@ impl Replay {
         let order: ReplayOrder = decode(ORDER, entries.get(ORDER)?).ok()?;
         let positions = entries
             .iter()
-            .filter(|(it, _)| it.starts_with(PIPE_POSITIONS));
+            .filter(|(name, _)| name.starts_with(PIPE_POSITIONS));
         let confirmed = positions.filter_map(|(name, value)| {
             let stored = StoredPosition::decode(name, value).ok()?;
             let (_, shard) = stored.position.key.rsplit_once(':')?;
@@ -110,7 +112,7 @@ impl Replay {
         });
         Some(Self {
             confirmed: confirmed.collect(),
-            generation: entries.get(GENERATION).and_then(|it| it.as_u64()),
+            generation: entries.get(GENERATION).and_then(|value| value.as_u64()),
             entries: entries.len(),
             order,
         })

@@ -31,15 +31,20 @@ impl Prefixed {
     }
 
     fn keys(&self, entries: PipeEntries) -> PipeEntries {
-        let entries = entries.into_iter();
-        entries.map(|(key, value)| (self.key(key), value)).collect()
+        entries
+            .into_iter()
+            .map(|(key, value)| (self.key(key), value))
+            .collect()
     }
 }
 
 #[async_trait]
 impl StateStore for Prefixed {
     async fn list(&self, prefixes: Vec<String>) -> Result<PipeEntries, CallError> {
-        let prefixes = prefixes.into_iter().map(|it| self.key(it)).collect();
+        let prefixes = prefixes
+            .into_iter()
+            .map(|prefix| self.key(prefix))
+            .collect();
         let listed = self.store.list(prefixes).await?.into_iter();
         let plain = |key: &str| key.strip_prefix(&self.prefix).unwrap_or(key).to_owned();
         Ok(listed.map(|(key, value)| (plain(&key), value)).collect())

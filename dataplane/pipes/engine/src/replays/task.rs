@@ -10,27 +10,28 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use anabranch_crds::desired_pipe::Target as Spec;
+use anabranch_pipes_records::{Checkpoint, RunKind};
 use anabranch_wire::Text;
 use anabranch_wire::pipe_state::PipeEntries;
 use futures_util::TryStreamExt as _;
 use futures_util::future::try_join_all;
 use serde_json::{Value, json};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-use super::intake::Decoded;
-use super::journal::{Journal, Owner};
-use super::lane::ShardHandle;
-use super::ledger::{InTarget, Ledger, Resume};
-use super::replay_state;
-use super::replay_window::{Bounds, Shards, Window, remove, waves};
-use super::replays::Replays;
-use super::route::{FileLane, Route};
-use super::run::{Run, Stop, Tasks, within};
-use crate::batch::Checkpoint;
+use super::Replays;
+use super::state::below;
+use super::window::{Bounds, Shards, Window, remove, waves};
 use crate::dead_letters::{DeadLetter, DeadLetters};
+use crate::intake::Decoded;
+use crate::journal::{Journal, Owner};
+use crate::lane::ShardHandle;
+use crate::ledger::{InTarget, Ledger, ReadRecord, Resume};
 use crate::replay::history::{GENERATION, key_in_target};
+use crate::route::{FileLane, Route};
+use crate::run::{Run, within};
 use crate::state::StoredProgress;
 use crate::stored::{ReplayOrder, ReplayResult, StoredPosition, TRIM_HORIZON};
+use crate::tasks::{Stop, Tasks};
 
 /// The memory of the records that one read of the dead letters keeps.
 const WINDOW_BYTES_MAX: usize = 32 << 20;
@@ -42,7 +43,8 @@ const COUNTS: &str = "counts";
 /// No dead letter is further ahead of this worker's clock, in milliseconds.
 const CLOCK_MARGIN: i64 = 3_600_000;
 
-struct Sender<'a> {
+/// Reads the dead letters window by window, and gives their records to the lanes.
+struct Replayer<'a> {
     replays: &'a Replays,
     order: &'a ReplayOrder,
     letters: &'a dyn DeadLetters,
@@ -54,15 +56,15 @@ struct Sender<'a> {
     carried: BTreeSet<Text>,
 }
 
-/// Runs a replay of the pipe `of`, or continues it.
+/// Runs a replay beside the `live` run of its pipe, or continues the replay.
 pub(super) async fn replay(
     replays: &Replays,
-    of: &Arc<Run>,
+    live: &Arc<Run>,
     order: &ReplayOrder,
 ) -> Result<ReplayResult, Stop> {
     let mut result = ReplayResult::default();
-    match check(of, order) {
-        Ok(letters) => match attempt(replays, of, order, &**letters, &mut result).await {
+    match check(live, order) {
+        Ok(letters) => match attempt(replays, live, order, &**letters, &mut result).await {
             Err(Stop::Problem(problem)) => {
                 result.error = Some(problem);
                 result.can_continue = true;
@@ -78,14 +80,15 @@ pub(super) async fn replay(
     Ok(result)
 }
 
+/// Runs the replay with tasks and a journal of its own, and notes its counts in `result`.
 async fn attempt(
     replays: &Replays,
-    of: &Arc<Run>,
+    live: &Arc<Run>,
     order: &ReplayOrder,
     letters: &dyn DeadLetters,
     result: &mut ReplayResult,
 ) -> Result<(), Stop> {
-    let state = replay_state::below(replays.prefix(order), &replays.state);
+    let state = below(replays.prefix(order), &replays.state);
     let owner = Owner {
         state: state.clone(),
         pipe: replays.builder.pipe.clone(),
@@ -95,31 +98,34 @@ async fn attempt(
     // A write of the last attempt may still be on its way, with the same lease.
     let mut revision = Value::Null;
     owner.write(&mut revision, None, PipeEntries::new()).await?;
+
     let progress = state.progress(&replays.builder.pipe).await?;
     let counts = state.entry(COUNTS).await?.map(serde_json::from_value);
     let [delivered, rejected]: [u64; 2] = counts.and_then(Result::ok).unwrap_or_default();
     result.was_interrupted = !progress.positions.is_empty();
     let mut ledger = Ledger::new(replays.builder.clone(), progress.plan.clone());
     ledger.set(GENERATION.to_owned(), json!(replays.lease.generation));
-    let tasks = Tasks::new(&of.tasks.stop);
+
+    let tasks = Tasks::new(&live.tasks.stop);
     let _aborts = tasks.abort.clone().drop_guard();
     let run = Arc::new(Run {
-        configured: Arc::clone(&of.configured),
-        source: of.source.clone(),
-        services: Arc::clone(&of.services),
-        budget: Arc::clone(&of.budget),
-        report: Arc::clone(&of.report),
-        outputs: of.outputs.clone(),
-        capabilities: of.capabilities,
-        intake: Arc::clone(&of.intake),
+        configured: Arc::clone(&live.configured),
+        source: live.source.clone(),
+        services: Arc::clone(&live.services),
+        budget: Arc::clone(&live.budget),
+        report: Arc::clone(&live.report),
+        outputs: live.outputs.clone(),
+        capabilities: live.capabilities,
+        intake: Arc::clone(&live.intake),
         journal: Arc::new(Journal::new(owner, ledger, revision)),
         tasks: Arc::clone(&tasks),
-        is_replay: true,
+        kind: RunKind::Replay,
         delivered: AtomicU64::new(delivered),
         given_up: AtomicU64::new(rejected),
     });
     tasks.spawn(store_periodically(Arc::clone(&run)));
-    let mut sender = Sender {
+
+    let mut replayer = Replayer {
         replays,
         order,
         letters,
@@ -129,17 +135,18 @@ async fn attempt(
         bounds: BTreeMap::new(),
         carried: BTreeSet::new(),
     };
-    let sending = sender.send(progress, &mut result.incomplete);
-    let sent = tasks.unless_stopped(sending).await.and_then(|it| it);
-    let sent = sent.map_err(|error| {
-        tasks.fail(error);
-        tasks.take_failure().unwrap_or(Stop::Stopped)
-    });
+    let sending = replayer.send(progress, &mut result.incomplete);
+    let sent = tasks
+        .unless_stopped(sending)
+        .await
+        .flatten()
+        .map_err(|error| {
+            tasks.fail(error);
+            tasks.take_failure().unwrap_or(Stop::Stopped)
+        });
+
     tasks.stop.cancel();
-    tasks.tracker.close();
-    let _ = timeout(STOP_TIMEOUT, tasks.tracker.wait()).await;
-    tasks.abort.cancel();
-    tasks.tracker.wait().await;
+    tasks.shut_down(STOP_TIMEOUT).await;
     result.delivered = run.delivered.load(Relaxed);
     result.rejected = run.given_up.load(Relaxed);
     sent.and(store(&run).await)
@@ -147,7 +154,11 @@ async fn attempt(
 
 /// The dead letters of the pipe, or why they cannot be replayed.
 fn check<'a>(run: &'a Run, order: &ReplayOrder) -> Result<&'a Arc<dyn DeadLetters>, &'static str> {
-    let letters = (run.outputs.dead_letters.as_ref()).ok_or("the pipe has no onFailure")?;
+    let letters = run
+        .outputs
+        .dead_letters
+        .as_ref()
+        .ok_or("the pipe has no onFailure")?;
     let upserts = match &run.pipe().target {
         Spec::Function(function) if function.window().is_some() => {
             return Err("the windows of these records have ended: replay them into the stream");
@@ -178,7 +189,7 @@ async fn store(run: &Run) -> Result<(), Stop> {
     run.journal.flush().await
 }
 
-impl Sender<'_> {
+impl Replayer<'_> {
     async fn send(&mut self, progress: StoredProgress, incomplete: &mut u64) -> Result<(), Stop> {
         self.resume(progress).await?;
         let mut is_first_read = true;
@@ -189,18 +200,20 @@ impl Sender<'_> {
             let mut letters = self.letters.read(&self.run.source.pipe, time);
             *incomplete = 0;
             while let Some(letter) = letters.try_next().await.map_err(Stop::Problem)? {
-                let mut numbers = letter.records.iter().map(|it| &it.sequence_number);
-                if letter.records.is_empty() || numbers.any(|it| it.parse::<Checkpoint>().is_err())
+                let mut numbers = letter.records.iter().map(|record| &record.sequence_number);
+                if letter.records.is_empty()
+                    || numbers.any(|number| number.parse::<Checkpoint>().is_err())
                 {
                     *incomplete += 1;
                 } else {
                     window.add(decode(&self.run, letter, &mut unreadable));
                 }
             }
-            // Each window reads all dead letters.
+            // Each window reads all dead letters, so only the first one counts the unreadable records.
             if std::mem::take(&mut is_first_read) {
                 self.run.report.skipped.unreadable.add(unreadable);
             }
+
             let next = window.next_shard();
             let mut shards = window.into_shards(self.run.outputs.transform.is_some());
             if self.order.attempt > 0 && self.run.checkpoint_target().is_some() {
@@ -213,7 +226,8 @@ impl Sender<'_> {
         }
     }
 
-    /// After a failover, the replay gets to records again that it had rejected. Their newer dead letters belong to a later replay.
+    /// Removes the records that have a newer dead letter, which belongs to a later replay. After a failover, a replay gets to records
+    /// again that it had rejected.
     async fn remove_later_letters(&self, shards: &mut Shards) -> Result<(), Stop> {
         let time = self.order.until..self.run.services.now() + CLOCK_MARGIN;
         let mut letters = self.letters.read(&self.run.source.pipe, time);
@@ -225,13 +239,17 @@ impl Sender<'_> {
 
     /// Opens the shards that an earlier attempt has begun.
     async fn resume(&mut self, progress: StoredProgress) -> Result<(), Stop> {
-        let stored = progress.positions.iter().filter_map(|it| {
-            let (_, shard) = it.position.key.rsplit_once(':')?;
-            Some((Text::from(shard), it))
-        });
-        let stored: BTreeMap<Text, &StoredPosition> = stored.collect();
+        let stored: BTreeMap<Text, &StoredPosition> = progress
+            .positions
+            .iter()
+            .filter_map(|position| {
+                let (_, shard) = position.position.key.rsplit_once(':')?;
+                Some((Text::from(shard), position))
+            })
+            .collect();
         let plan = progress.plan.map(|mut plan| {
-            (plan.ends).retain(|shard, _| stored.contains_key(&Text::from(shard.as_str())));
+            plan.ends
+                .retain(|shard, _| stored.contains_key(&Text::from(shard.as_str())));
             plan
         });
         self.files = FileLane::start(&self.run, plan);
@@ -251,17 +269,22 @@ impl Sender<'_> {
             let lease = &self.replays.lease;
             format!("{key}/replay#{}", lease.generation)
         };
-        let asked = within(
+
+        let checkpoint = within(
             run.capabilities.timeout,
             run.outputs.target.checkpoint(&key),
-        );
-        let checkpoint = (asked.await).map_err(|error| Stop::Problem(error.to_string()))?;
+        )
+        .await
+        .map_err(|error| Stop::Problem(error.to_string()))?;
         let resume = Resume::of(
             stored,
             1,
             target.map(|target| InTarget { checkpoint, target }),
         );
-        (run.journal.ledger()).open(id, TRIM_HORIZON, resume.clone(), stored);
+        run.journal
+            .ledger()
+            .open(id, TRIM_HORIZON, resume.clone(), stored);
+
         let shard = ShardHandle {
             id: id.clone(),
             key,
@@ -278,7 +301,7 @@ impl Sender<'_> {
         Ok(())
     }
 
-    /// Ends the shards before `next`, which is the first one with records in a later window.
+    /// Sends one window. Ends the shards before `next`, which is the first shard with records in a later window.
     async fn send_window(&mut self, mut shards: Shards, next: Option<&Text>) -> Result<(), Stop> {
         for (shard, records) in &shards {
             if !self.routes.contains_key(shard) {
@@ -286,21 +309,29 @@ impl Sender<'_> {
             }
             let bounds = self.bounds.entry(shard.clone()).or_default();
             bounds.after = bounds.after.take().max(records.keys().last().cloned());
-            let read = records
-                .iter()
-                .map(|(at, all)| (at.sequence_number.clone(), all.len()));
+            let read = records.iter().map(|(after, user_records)| ReadRecord {
+                sequence_number: after.sequence_number.clone(),
+                user_records: user_records.len(),
+            });
             self.run.journal.ledger().read(shard, read.collect());
         }
-        // Then the next attempt knows of each shard whose records the target may have.
+        // After this write, the next attempt knows each shard whose records the target may have.
         self.run.journal.flush().await?;
         for shard in self.routes.keys() {
             shards.entry(shard.clone()).or_default();
         }
-        let planned = self.routes.iter().rfind(|(_, it)| it.planned_end.is_some());
+
+        let planned = self
+            .routes
+            .iter()
+            .rfind(|(_, route)| route.planned_end.is_some());
         for wave in waves(&shards, &self.carried, planned.map(|(shard, _)| shard)) {
             self.send_wave(&wave, &mut shards).await?;
             let mut ends = Vec::new();
-            for shard in wave.iter().filter(|it| next.is_none_or(|next| *it < next)) {
+            for shard in wave
+                .iter()
+                .filter(|shard| next.is_none_or(|next| *shard < next))
+            {
                 self.carried.remove(shard);
                 self.bounds.entry(shard.clone()).or_default().is_ended = true;
                 ends.extend(self.routes.remove(shard).map(Route::end));
@@ -313,11 +344,20 @@ impl Sender<'_> {
     /// Sends to all shards at once, because a shard waits behind a resumed plan until the others have passed it.
     async fn send_wave(&mut self, wave: &BTreeSet<Text>, shards: &mut Shards) -> Result<(), Stop> {
         let mut sends = Vec::new();
-        for (shard, route) in self.routes.iter_mut().filter(|(it, _)| wave.contains(*it)) {
-            let records = shards.remove(shard).unwrap_or_default().into_values();
-            let records: Vec<Decoded> = records.flatten().collect();
-            self.carried
-                .extend((!records.is_empty()).then(|| shard.clone()));
+        for (shard, route) in self
+            .routes
+            .iter_mut()
+            .filter(|(shard, _)| wave.contains(*shard))
+        {
+            let records: Vec<Decoded> = shards
+                .remove(shard)
+                .unwrap_or_default()
+                .into_values()
+                .flatten()
+                .collect();
+            if !records.is_empty() {
+                self.carried.insert(shard.clone());
+            }
             sends.push(async move {
                 route.send(records).await?;
                 match route.planned_end {
@@ -330,18 +370,21 @@ impl Sender<'_> {
     }
 }
 
+/// The user records of a dead letter. The steps that the letter has not been through are done now.
 fn decode(run: &Run, letter: DeadLetter, unreadable: &mut u64) -> Vec<Decoded> {
     let DeadLetter { records, stage, .. } = letter;
-    let decoded = records.into_iter().flat_map(|record| {
-        if stage.is_decoded {
-            vec![record.into()]
-        } else if stage.is_transformed {
-            run.intake.split_transformed(&record, record.data.clone())
-        } else {
-            run.intake.split_again(&record, unreadable)
-        }
-    });
-    let mut decoded: Vec<Decoded> = decoded.collect();
+    let mut decoded: Vec<Decoded> = records
+        .into_iter()
+        .flat_map(|record| {
+            if stage.is_decoded {
+                vec![record.into()]
+            } else if stage.is_transformed {
+                run.intake.split_transformed(&record, record.data.clone())
+            } else {
+                run.intake.split_again(&record, unreadable)
+            }
+        })
+        .collect();
     for Decoded { record, .. } in &mut decoded {
         record.is_transformed = stage.is_transformed;
     }

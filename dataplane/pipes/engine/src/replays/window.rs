@@ -6,14 +6,19 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
+use anabranch_pipes_records::Checkpoint;
 use anabranch_wire::Text;
 
-use super::budget::memory;
-use super::intake::Decoded;
-use crate::batch::Checkpoint;
+use crate::budget::memory;
+use crate::intake::Decoded;
 
-/// A shard, and the checkpoint after one of its records.
-type Key = (Text, Checkpoint);
+/// A record: its shard, and the checkpoint after it.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    shard: Text,
+    after: Checkpoint,
+}
+
 /// The user records of each record, by shard and by the checkpoint after the record.
 pub(super) type Shards = BTreeMap<Text, BTreeMap<Checkpoint, Vec<Decoded>>>;
 
@@ -24,10 +29,11 @@ pub(super) struct Bounds {
     pub(super) after: Option<Checkpoint>,
     /// The last record in the batch of the last worker. That batch has to be in one window.
     pub(super) planned: Option<Checkpoint>,
-    /// All its records are finished. A dead letter that appears now had no confirmation, and was written again.
+    /// Whether all records of the shard are finished. A dead letter that appears now had no confirmation, and was written again.
     pub(super) is_ended: bool,
 }
 
+/// The lowest records that are not replayed yet, as far as they fit into memory.
 #[derive(Debug)]
 pub(super) struct Window<'a> {
     bounds: &'a BTreeMap<Text, Bounds>,
@@ -56,17 +62,21 @@ impl<'a> Window<'a> {
     pub(super) fn add(&mut self, letter: Vec<Decoded>) {
         let mut by_record = BTreeMap::<Key, Vec<Decoded>>::new();
         for decoded in letter {
-            let after = Checkpoint::after(decoded.record.sequence_number.clone());
-            let key = (decoded.record.shard.clone(), after);
+            let key = Key {
+                shard: decoded.record.shard.clone(),
+                after: Checkpoint::after(decoded.record.sequence_number.clone()),
+            };
             by_record.entry(key).or_default().push(decoded);
         }
+
         for (key, mut records) in by_record {
-            let bounds = self.bounds.get(&key.0).cloned().unwrap_or_default();
-            let is_planned = bounds.planned.is_some_and(|end| key.1 <= end);
+            let bounds = self.bounds.get(&key.shard).cloned().unwrap_or_default();
+            let is_planned = bounds.planned.is_some_and(|end| key.after <= end);
             let is_later = !is_planned && self.end.as_ref().is_some_and(|end| key >= *end);
-            if is_later || bounds.is_ended || bounds.after.is_some_and(|after| key.1 <= after) {
+            if is_later || bounds.is_ended || bounds.after.is_some_and(|after| key.after <= after) {
                 continue;
             }
+
             let kept = if is_planned {
                 self.planned.entry(key).or_default()
             } else {
@@ -75,6 +85,7 @@ impl<'a> Window<'a> {
             records.retain(|new| !kept.iter().any(|old| is_same(old, new)));
             self.bytes += if is_planned { 0 } else { bytes(&records) };
             kept.append(&mut records);
+
             while self.bytes > self.bytes_max
                 && self.others.len() > 1
                 && let Some((key, records)) = self.others.pop_last()
@@ -87,15 +98,15 @@ impl<'a> Window<'a> {
 
     /// The first shard with records that are left for a later window.
     pub(super) fn next_shard(&self) -> Option<Text> {
-        self.end.as_ref().map(|(shard, _)| shard.clone())
+        self.end.as_ref().map(|end| end.shard.clone())
     }
 
-    /// `transforms`: a function will split those into new pieces that it has not transformed yet.
+    /// Orders the records. If the pipe `transforms`, a function will split the untransformed records into new pieces.
     pub(super) fn into_shards(mut self, transforms: bool) -> Shards {
         self.others.append(&mut self.planned);
         let mut shards = Shards::new();
-        for ((shard, after), mut records) in self.others {
-            records.sort_by_key(|it| (it.record.part, it.record.piece));
+        for (Key { shard, after }, mut records) in self.others {
+            records.sort_by_key(|decoded| (decoded.record.part, decoded.record.piece));
             separate(&mut records, transforms);
             shards.entry(shard).or_default().insert(after, records);
         }
@@ -108,8 +119,8 @@ pub(super) fn remove(shards: &mut Shards, letter: &[Decoded]) {
     for other in letter {
         let after = Checkpoint::after(other.record.sequence_number.clone());
         let shard = shards.get_mut(&other.record.shard);
-        if let Some(records) = shard.and_then(|it| it.get_mut(&after)) {
-            records.retain(|it| !is_same(it, other));
+        if let Some(records) = shard.and_then(|shard| shard.get_mut(&after)) {
+            records.retain(|decoded| !is_same(decoded, other));
         }
     }
 }
@@ -117,7 +128,7 @@ pub(super) fn remove(shards: &mut Shards, letter: &[Decoded]) {
 /// Divides the shards into groups that are sent one after the other. The shards of a group share no partition key. That needs no
 /// list of shards, which lacks the expired ones.
 ///
-/// The keys of `carried` shards are not all known. Those up to `planned` were in one group for the last worker, and stay so.
+/// The keys of `carried` shards are not all known. The shards up to `planned` were in one group for the last worker, and stay so.
 pub(super) fn waves(
     shards: &Shards,
     carried: &BTreeSet<Text>,
@@ -128,8 +139,10 @@ pub(super) fn waves(
     let mut keys = HashSet::new();
     let mut has_unknown_keys = false;
     for (shard, records) in shards {
-        let own = records.values().flatten();
-        let own = own.map(|it| it.record.partition_key.as_deref());
+        let own = records
+            .values()
+            .flatten()
+            .map(|decoded| decoded.record.partition_key.as_deref());
         let waits = has_unknown_keys || own.clone().any(|key| keys.contains(&key));
         if waits && planned.is_none_or(|last| shard > last) {
             waves.push(std::mem::take(&mut wave));
@@ -144,7 +157,7 @@ pub(super) fn waves(
     waves
 }
 
-/// Gives each user record a checkpoint of its own. Dead letters of release 743f1a3 do not number them.
+/// Gives each user record a checkpoint of its own. Dead letters of release 0.2 do not number them.
 fn separate(records: &mut [Decoded], transforms: bool) {
     let mut before = None;
     for Decoded { record, .. } in records {
@@ -169,15 +182,15 @@ fn is_same(a: &Decoded, b: &Decoded) -> bool {
 }
 
 fn bytes(records: &[Decoded]) -> usize {
-    records.iter().map(|it| memory(&it.record)).sum()
+    records.iter().map(|decoded| memory(&decoded.record)).sum()
 }
 
 #[cfg(test)]
 mod tests {
+    use anabranch_pipes_records::UserRecord;
     use anabranch_wire::Blob;
 
     use super::*;
-    use crate::batch::UserRecord;
 
     fn record(shard: &str, number: u32, data: &str) -> Decoded {
         let record = UserRecord {

@@ -1,12 +1,13 @@
-//! The entry `health/PIPE`, which the owner of a pipe stores for the status.
+//! Builds and reads the entry `health/PIPE`, which the owner of a pipe stores for the status.
 
 use anabranch_wire::pipe_state::StoredPipeHealth;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+use super::PipeReport;
 use super::rejected::{RecentRejections, Tally};
-use super::{PipePhase, PipeReport};
 use crate::configured::ConfiguredPipe;
+use crate::health::PipePhase;
 
 /// The member of the entry that has its [`Losses`]. Only workers read it.
 const LOSSES: &str = "losses";
@@ -45,11 +46,11 @@ impl PipeReport {
         let Some(entry) = entry else { return };
         let losses = Losses::of(entry);
         if let Some(tally) = losses.unreadable {
-            self.skipped.unreadable.recent().resume(tally);
+            self.skipped.unreadable.recent.lock().resume(tally);
         }
         let Some(tally) = losses.rejected else { return };
         self.reads(stream);
-        let mut facts = self.lock();
+        let mut facts = self.facts.lock();
         facts.recent_rejections.resume(tally);
         if entry["stream"] == stream
             && let Some(line) = entry["lastError"].as_str()
@@ -62,14 +63,14 @@ impl PipeReport {
     pub(crate) fn joined(&self) {
         self.set_others(&[]);
         self.stopped(None);
-        self.lock().recent_rejections = RecentRejections::default();
+        self.facts.lock().recent_rejections = RecentRejections::default();
     }
 
     fn losses(&self) -> Losses {
-        let rejected = self.lock().recent_rejections.tally();
+        let rejected = self.facts.lock().recent_rejections.tally();
         Losses {
             rejected,
-            unreadable: self.skipped.unreadable.recent().tally(),
+            unreadable: self.skipped.unreadable.recent.lock().tally(),
         }
     }
 
@@ -87,7 +88,7 @@ impl PipeReport {
             blocked: health.blocked,
             unmapped: health.unmapped_fields,
             starts: self.starts.of(pipe),
-            rejected_records: self.lock().recent_rejections.count(),
+            rejected_records: self.facts.lock().recent_rejections.count(),
             has_dead_letters: pipe.failure_stream.is_some() || pipe.failure_bucket.is_some(),
             batch_window_seconds: pipe.batch.window.as_secs(),
         }

@@ -11,30 +11,37 @@ const FILL_PERCENT: usize = 1_600;
 
 #[derive(Debug, Default)]
 pub(super) struct Fill {
-    /// When the measurement began, and the window.
-    since: Option<(Instant, Duration)>,
-    /// The sum over the batches since then, in percent.
+    measuring: Option<Measuring>,
+    /// The sum over the batches of the current measurement, in percent.
     pub(super) sum: usize,
     percent: Option<usize>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Measuring {
+    since: Instant,
+    /// `batch.window` of the pipe.
+    window: Duration,
 }
 
 impl Fill {
     pub(super) fn since(now: Instant, window: Duration) -> Self {
         Self {
-            since: Some((now, window)),
+            measuring: Some(Measuring { since: now, window }),
             ..Self::default()
         }
     }
 
+    /// Ends the current measurement if it is long enough. Returns the result of the last one, in percent.
     pub(super) fn measure(&mut self, now: Instant) -> Option<usize> {
-        let (since, window) = self.since?;
+        let Measuring { since, window } = self.measuring?;
         let elapsed = now.saturating_duration_since(since);
         if elapsed >= FILL_INTERVAL
             && (elapsed >= window * FILL_WINDOWS || self.sum >= FILL_PERCENT)
         {
             let percent = self.sum as u128 * window.as_millis() / elapsed.as_millis();
             self.percent = usize::try_from(percent).ok();
-            self.since = Some((now, window));
+            self.measuring = Some(Measuring { since: now, window });
             self.sum = 0;
         }
         self.percent

@@ -2,11 +2,11 @@
 
 use std::time::{Duration, SystemTime};
 
-use super::rfc3339;
+use super::rfc3339_seconds;
 
 /// Dead letters replace an error only after this time, because each change of it is a write.
 const ERROR_SHOWN_MIN: Duration = Duration::from_mins(1);
-/// The same for a loss, which matters more than they do.
+/// Dead letters replace a loss only after this time, because a loss matters more than they do.
 const LOSS_SHOWN_MIN: Duration = Duration::from_hours(24);
 
 #[derive(Debug, Default)]
@@ -31,7 +31,7 @@ impl LastError {
     }
 
     pub(super) fn note_dead_letters(&mut self, text: impl FnOnce() -> String) {
-        let is_old = |it: &Entry| it.since.elapsed().is_ok_and(|age| age > it.shown_min);
+        let is_old = |entry: &Entry| entry.since.elapsed().is_ok_and(|age| age > entry.shown_min);
         if self.0.as_ref().is_none_or(is_old) {
             // The same text gets a new time too.
             self.0 = None;
@@ -42,7 +42,7 @@ impl LastError {
     /// When the error began, and its text.
     pub(super) fn line(&self) -> Option<String> {
         let entry = self.0.as_ref()?;
-        Some(format!("{}: {}", rfc3339(entry.since), entry.text))
+        Some(format!("{}: {}", rfc3339_seconds(entry.since), entry.text))
     }
 
     /// Continues from a result of [`Self::line`], unless there is an error already.
@@ -60,7 +60,7 @@ impl LastError {
     }
 
     fn replace(&mut self, text: &str, shown_min: Duration) -> bool {
-        let is_new = self.0.as_ref().is_none_or(|it| it.text != text);
+        let is_new = self.0.as_ref().is_none_or(|entry| entry.text != text);
         if is_new {
             self.0 = Some(Entry {
                 since: SystemTime::now(),

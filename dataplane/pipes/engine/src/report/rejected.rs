@@ -1,4 +1,4 @@
-//! The records that a pipe has lately not delivered, for the warning in its status.
+//! Counts the records that a pipe has lately not delivered, for the warning in its status.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -43,7 +43,7 @@ impl RecentRejections {
         let mut before = std::mem::take(&mut self.of_others);
         for (worker, share) in others {
             let included = before.remove(*worker).unwrap_or(0);
-            let count = share.map_or(included, |it| it.rejected_records.unwrap_or(0));
+            let count = share.map_or(included, |share| share.rejected_records.unwrap_or(0));
             // A lower count has started again.
             let new = count.checked_sub(included).unwrap_or(count);
             if new > 0 {
@@ -64,12 +64,12 @@ impl RecentRejections {
     }
 
     pub(super) fn tally(&self) -> Option<Tally> {
-        let is_shown = self.shown_until.is_some_and(|it| Instant::now() < it);
+        let is_shown = self.shown_until.is_some_and(|until| Instant::now() < until);
         is_shown.then_some(self.tally)
     }
 
     pub(super) fn count(&self) -> u64 {
-        self.tally().map_or(0, |it| it.records)
+        self.tally().map_or(0, |tally| tally.records)
     }
 }
 

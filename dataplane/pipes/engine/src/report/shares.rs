@@ -2,7 +2,7 @@
 
 use anabranch_wire::pipe_state::STARTING;
 
-use super::{PipeHealth, PipePhase};
+use crate::health::{PipeHealth, PipePhase};
 use crate::stored::ShareReport;
 
 /// The pipe is as healthy as its worst share.
@@ -15,7 +15,7 @@ pub(super) fn add_share(health: &mut PipeHealth, worker: &str, share: Option<&Sh
         return;
     };
     if health.phase != PipePhase::Blocked {
-        // Each begins with its time.
+        // Each error begins with its time, so the greater text is the later error.
         let own = health
             .last_error
             .take()

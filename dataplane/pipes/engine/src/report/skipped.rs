@@ -1,14 +1,15 @@
-//! The user records that a pipe has skipped, although no filter has excluded them and no target has rejected them.
+//! Counts the user records that a pipe has skipped, although no filter has excluded them and no target has rejected them.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use parking_lot::Mutex;
 
 use super::rejected::RecentRejections;
 
 #[derive(Debug, Default)]
 pub struct SkippedRecords {
-    /// Those that the filter cannot read.
+    /// The records that the filter cannot read.
     pub unreadable: Count,
     /// The members of aggregates that the KPL has sent again after a split.
     pub misrouted: Count,
@@ -18,29 +19,25 @@ pub struct SkippedRecords {
 #[derive(Debug, Default)]
 pub struct Count {
     total: AtomicU64,
-    /// It can include those of the pipe's last owner.
-    recent: Mutex<RecentRejections>,
+    /// The recent records, which can include those of the pipe's last owner.
+    pub(super) recent: Mutex<RecentRejections>,
 }
 
 impl Count {
     pub(crate) fn add(&self, records: u64) {
         if records > 0 {
             self.total.fetch_add(records, Relaxed);
-            self.recent().add(records);
+            self.recent.lock().add(records);
         }
     }
 
-    /// Those in this worker, since the start of the process.
+    /// The records in this worker, since the start of the process.
     pub fn total(&self) -> u64 {
         self.total.load(Relaxed)
     }
 
-    pub(super) fn recent(&self) -> MutexGuard<'_, RecentRejections> {
-        self.recent.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn in_words(&self) -> Option<String> {
-        match self.total().max(self.recent().count()) {
+        match self.total().max(self.recent.lock().count()) {
             0 => None,
             1 => Some("1 record".to_owned()),
             total => Some(format!("{total} records")),
@@ -49,13 +46,16 @@ impl Count {
 }
 
 impl SkippedRecords {
-    /// The notes about them and the sentence about `unmapped` fields, if there is any.
+    /// Joins the notes about skipped records and the sentence about `unmapped` fields. `None` if there is nothing to say.
     pub(super) fn note_before(&self, unmapped: &str) -> Option<String> {
         let unreadable = self.unreadable.in_words();
         let misrouted = self.misrouted.in_words();
         let notes = [
-            unreadable.map(|it| format!("the filter skipped {it} that it cannot read as JSON")),
-            misrouted.map(|it| format!("the pipe skipped {it} that the KPL resends after a split")),
+            unreadable
+                .map(|count| format!("the filter skipped {count} that it cannot read as JSON")),
+            misrouted.map(|count| {
+                format!("the pipe skipped {count} that the KPL resends after a split")
+            }),
             (!unmapped.is_empty()).then(|| unmapped.to_owned()),
         ];
         let notes: Vec<_> = notes.into_iter().flatten().collect();

@@ -1,6 +1,7 @@
 //! Runs real workers against a simulated stream, state and target, in paused time. A seed decides everything.
 //!
-//! Three workers share the pipe. For two minutes, they are killed, stopped and cut off; requests are lost, come late or hang; answers are lost;
+//! Three workers share the pipe. For two minutes, they are killed, stopped and cut off; requests are lost, come late or hang;
+//! answers are lost;
 //! subscriptions go silent; the target is down; the database fails over; shards split and merge. Then the faults end.
 //!
 //! `PIPE_SEEDS=1..5000 cargo test -p anabranch-pipes --lib simulation` runs more seeds.
@@ -24,10 +25,10 @@ use tokio_util::sync::CancellationToken;
 
 use self::targets::{Document, Fate};
 use self::world::{KEYS, Link, World, chance, shard_id, up_to};
-use super::budget::Budget;
-use super::{Reports, Worker};
+use crate::budget::Budget;
 use crate::configured::ConfiguredPipe;
 use crate::state::PipeState;
+use crate::{Reports, Worker};
 
 const FAULT_TIME: Duration = Duration::from_mins(2);
 /// After the faults, everything is delivered within this time.
@@ -190,9 +191,8 @@ impl Simulation {
         let state = PipeState {
             store: link.clone(),
         };
-        let names = (group.to_owned(), id.clone());
         let budget = Budget::new(if fastrand::bool() { 1 << 30 } else { 2_000 });
-        let worker = Worker::with(names, pipes, state, link, budget);
+        let worker = Worker::with(group.to_owned(), id.clone(), pipes, state, link, budget);
         self.reports.push(worker.reports());
         let stop = CancellationToken::new();
         let task = tokio::spawn(worker.run(stop.clone()));
@@ -306,7 +306,7 @@ impl Simulation {
     /// The records that the workers have counted as expired.
     fn expired(&self) -> u64 {
         let of_worker = |reports: &Reports| {
-            let reports = reports.lock().expect("no panic");
+            let reports = reports.lock();
             reports.values().map(|it| it.expired_records()).sum::<u64>()
         };
         self.reports.iter().map(of_worker).sum()

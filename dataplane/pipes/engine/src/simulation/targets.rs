@@ -5,6 +5,11 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use anabranch_pipes_records::{
+    Batch, Capabilities, Checkpoint, Confirmation, DeliveryError, RecordError, RejectedRecord,
+    Rejection, Target, Transform, Transformed, Unit, UserRecord,
+};
+use anabranch_pipes_targets::{ShardStates, StoredEntry};
 use anabranch_wire::Blob;
 use async_trait::async_trait;
 use futures_util::StreamExt as _;
@@ -14,14 +19,8 @@ use tokio::time::Instant;
 
 use super::Kind;
 use super::world::{Facts, World, chance};
-use crate::batch::{Batch, Checkpoint, UserRecord};
 use crate::dead_letters::{DeadLetter, DeadLetters, Failure, Letters};
-use crate::decode::RecordError;
-use crate::engine::services::Outputs;
-use crate::targets::{
-    Capabilities, Confirmation, DeliveryError, Rejection, ShardStates, Target, Transform,
-    Transformed, Unit,
-};
+use crate::services::Outputs;
 
 const WINDOW_MILLIS: i64 = 5_000;
 
@@ -142,18 +141,35 @@ impl Simulated {
         let reason = "bad".to_owned();
         let bad = documents.iter().enumerate();
         let bad = bad.filter(|(_, it)| self.fate(**it) == Fate::FailsSend);
-        let bad: Vec<_> = bad.map(|(offset, _)| (offset, reason.clone())).collect();
-        let Some(&(first, _)) = bad.first() else {
+        let bad: Vec<_> = bad
+            .map(|(offset, _)| RejectedRecord {
+                offset,
+                reason: reason.clone(),
+            })
+            .collect();
+        let Some(&RejectedRecord { offset: first, .. }) = bad.first() else {
             let is_throttled = self.world.facts().has_faults && chance(50);
             if scenario.kind == Kind::Function && is_throttled {
                 let taken = fastrand::usize(..documents.len());
-                return (taken, Err(DeliveryError::TargetAfter(taken, reason)));
+                return (
+                    taken,
+                    Err(DeliveryError::TargetAfter {
+                        confirmed: taken,
+                        reason,
+                    }),
+                );
             }
             return (documents.len(), Ok(()));
         };
         let (taken, rejection) = match scenario.kind {
             _ if !scenario.names_records => (0, Rejection::Unknown(reason)),
-            Kind::Function => (first, Rejection::From(first, reason)),
+            Kind::Function => (
+                first,
+                Rejection::From {
+                    offset: first,
+                    reason,
+                },
+            ),
             _ => (0, Rejection::Found(bad)),
         };
         (taken, Err(DeliveryError::Record(rejection)))
@@ -257,7 +273,7 @@ impl Target for Simulated {
         let mut state = ShardState::default();
         if self.world.scenario.kind == Kind::Database {
             state.checkpoint = self.call(move |it| it.checkpoint(&key)).await?;
-        } else if let Some((_, stored)) = self.states.load(shard_key).await? {
+        } else if let Some(StoredEntry { value: stored, .. }) = self.states.load(shard_key).await? {
             state = serde_json::from_value(stored).expect("a state");
         }
         self.shards().insert(shard_key.to_owned(), state.clone());

@@ -8,6 +8,8 @@ use std::time::Duration;
 
 use anabranch_client::{CallError, Position, ShardEvent, StreamStart};
 use anabranch_domain::{SequenceNumber, ShardId};
+use anabranch_pipes_records::{DeliveryError, Source};
+use anabranch_pipes_targets::ShardStates;
 use anabranch_wire::pipe_state::PipeEntries;
 use anabranch_wire::shapes::{
     ChildShard, HashKeyRange, Record, SequenceNumberRange, Shard, StreamDescriptionSummary,
@@ -22,11 +24,9 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::Scenario;
 use super::targets::{self, Received};
-use crate::batch::Source;
 use crate::configured::ConfiguredPipe;
-use crate::engine::services::{Outputs, Services, ShardEvents};
+use crate::services::{Outputs, Services, ShardEvents};
 use crate::state::StateStore;
-use crate::targets::{DeliveryError, ShardStates};
 
 /// Partition keys are the numbers below this one, and are their own hash keys.
 pub(super) const KEYS: u32 = 12;

@@ -33,11 +33,11 @@ pub enum BackupState {
     Current,
     /// The first round, or the first check, has not ended.
     Starting,
-    /// With the cause: the checks fail, or the age of the point is unknown.
+    /// The checks fail, or the age of the point is unknown. The text gives the cause.
     Unknown(String),
-    /// With the cause.
+    /// There is no recent restore point. The text gives the cause.
     Behind(String),
-    /// The bucket has lost this of the newest point.
+    /// The bucket has lost objects of the newest point. The text names them.
     Damaged(String),
 }
 
@@ -54,9 +54,9 @@ impl BackupReport {
 
     /// What a recent restore has not brought back.
     pub fn not_restored(&self, now: Timestamp) -> Option<String> {
-        let recent = self.partial_restore.as_ref();
-        let recent = recent.filter(|it| now < it.time.plus(PARTIAL_RESTORE_SHOWN))?;
-        Some(recent.missing.join("; "))
+        let restore = self.partial_restore.as_ref()?;
+        let is_recent = now < restore.time.plus(PARTIAL_RESTORE_SHOWN);
+        is_recent.then(|| restore.missing.join("; "))
     }
 
     /// The age of the newest complete point, if that is known.
@@ -77,19 +77,16 @@ impl BackupReport {
 
     pub fn state(&self, now: Timestamp) -> BackupState {
         if let Some(cause) = &self.refused_restore {
-            let causes = [Some(cause.as_str()), self.status.last_error.as_deref()];
-            let causes: Vec<_> = causes.into_iter().flatten().collect();
+            let mut causes = vec![cause.as_str()];
+            causes.extend(self.status.last_error.as_deref());
             return BackupState::Behind(causes.join("; "));
         }
-        if let Some(loss) = self
-            .status
-            .loss
-            .as_ref()
-            .filter(|_| !self.status.is_superseded)
+        let status = &self.status;
+        if let Some(loss) = &status.loss
+            && !status.is_superseded
         {
             return BackupState::Damaged(loss.clone());
         }
-        let status = &self.status;
         let age_max = point_age_max(Duration::from_secs(self.interval_seconds));
         let may_be_current = !status.is_superseded && status.rolled_back.is_empty();
         match (

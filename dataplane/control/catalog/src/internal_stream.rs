@@ -17,11 +17,12 @@ use crate::Catalog;
 /// Time between attempts to create a stream.
 const CREATE_INTERVAL: Duration = Duration::from_millis(500);
 
+/// A stream that replicates state of Anabranch itself, such as the lease tables. Clients do not see it.
 #[derive(Clone, Copy, Debug)]
 pub struct InternalStream {
     pub name: &'static str,
     pub shard_count: usize,
-    /// What the pods must understand.
+    /// The feature level that the pods need to store the stream.
     pub level: FeatureLevel,
 }
 

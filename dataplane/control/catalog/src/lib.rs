@@ -3,6 +3,9 @@
 //! All changes of desired state go through [`Catalog`]. Readers hold an immutable [`Snapshot`]. Writers submit a
 //! [`Change`], which the domain accepts or refuses in a pure function, so all implementations (a local store, the
 //! Kubernetes API) apply the same rules. Invariant: a snapshot is durable before readers see it.
+//!
+//! The crate also has the controllers that act on a catalog: [`Reconciler`] runs the tasks of streams, [`Executor`] splits and
+//! merges shards, and [`Autoscaler`] decides when. What is reported about an installation is in a [`StatusSource`].
 
 pub mod autoscaler;
 mod backup_report;
@@ -14,16 +17,15 @@ pub mod manifests;
 pub mod pipes;
 mod resharding;
 mod shard_limits;
+mod status;
 pub mod tasks;
 
 use std::sync::Arc;
 
 use anabranch_domain::catalog::{Change, ChangeError, Snapshot, Stream};
-use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::{PodName, ShardId, Timestamp};
 use anabranch_store::StoreError;
 pub use autoscaler::Autoscaler;
-use autoscaler::ScalingReport;
 pub use backup_report::{BackupReport, BackupState, PartialRestore};
 pub use changes::{StreamChange, stream_changes};
 use futures_util::future::BoxFuture;
@@ -31,18 +33,12 @@ pub use handovers::{HandoverCatalog, PodLogs};
 pub use internal_stream::InternalStream;
 pub use local::LocalCatalog;
 pub use resharding::{Executor, arm_failpoints};
+pub use shard_limits::effective_limits;
+pub use status::{LocalStatus, RecoveryNeeded, StatusSource};
 pub use tasks::Reconciler;
 use tokio::sync::watch;
 
-/// The condition `RecoveryNeeded` of a stream, unless it is false.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RecoveryNeeded {
-    pub message: String,
-    /// Whether the stream serves nothing until then.
-    pub is_stopped: bool,
-}
-
-/// Desired state that can be read, changed and watched.
+/// Desired state that can be read, changed and watched. The defaults are right for a catalog that is never outdated.
 pub trait Catalog: Send + Sync + 'static {
     /// The newest durable state. The call is cheap. A request uses one snapshot throughout.
     fn snapshot(&self) -> Arc<Snapshot>;
@@ -53,11 +49,12 @@ pub trait Catalog: Send + Sync + 'static {
     /// Notifies of each new snapshot, with its version.
     fn subscribe(&self) -> watch::Receiver<u64>;
 
-    /// Says that the log of `shard` seems to be closed, so that a snapshot may show its children sooner. Cheap.
+    /// Tells the catalog that the log of `shard` seems to be closed, so that a snapshot may show its children sooner. The call is
+    /// cheap.
     fn note_closed(&self, _stream: &Stream, _shard: ShardId) {}
 
-    /// Adds the open shards that only the shard pods know to the snapshot. Returns whether it then has all of `stream`.
-    /// Takes seconds if a pod is silent.
+    /// Adds the open shards that only the shard pods know to the snapshot. Returns whether the snapshot then has all open
+    /// shards of `stream`. The call takes seconds if a pod does not respond.
     fn find_new_shards<'a>(&'a self, _stream: &'a Stream) -> BoxFuture<'a, bool> {
         Box::pin(std::future::ready(true))
     }
@@ -66,11 +63,6 @@ pub trait Catalog: Send + Sync + 'static {
     /// API, an object that is missing in the snapshot may exist.
     fn is_current(&self) -> bool {
         true
-    }
-
-    /// Whether the operator's Lease has expired, as far as this process sees. A single server has no operator.
-    fn is_operator_down(&self) -> bool {
-        false
     }
 
     /// When a single server opened its data directory, which may be an older copy than the one it served before. `None`
@@ -82,41 +74,6 @@ pub trait Catalog: Send + Sync + 'static {
     /// Whether a stream that is created through the API can get a replica on this existing pod.
     fn may_place_new_stream_on(&self, _pod: &PodName) -> bool {
         true
-    }
-
-    /// The limits of each shard of `stream`.
-    fn limits_of(&self, _stream: &Stream) -> ShardLimits {
-        self.snapshot().limits.shard
-    }
-
-    /// Why the manifest of the stream is not applied, if the operator has rejected it.
-    fn rejection(&self, _stream: &Stream) -> Option<String> {
-        None
-    }
-
-    /// What the operator reports about records on the volumes that the stream does not serve.
-    fn recovery_needed(&self, _stream: &Stream) -> Option<RecoveryNeeded> {
-        None
-    }
-
-    /// What the autoscaler last reported. `None` if it does not scale the stream.
-    fn scaling(&self, _stream: &Stream) -> Option<ScalingReport> {
-        None
-    }
-
-    /// Takes a report of the autoscaler in this process. `None` if it does not scale the stream.
-    fn report_scaling(&self, _stream: &Stream, _report: Option<ScalingReport>) {}
-
-    /// The last report of the backup. `None` without a bucket.
-    fn backup(&self) -> Option<Arc<BackupReport>> {
-        None
-    }
-
-    fn report_backup(&self, _report: BackupReport) {}
-
-    /// Whether the backup was restored elsewhere, so that puts must fail. Cheap. A single server exits instead.
-    fn is_superseded(&self) -> bool {
-        false
     }
 }
 
@@ -133,4 +90,3 @@ pub enum CatalogError {
     #[error("change the catalog: {0}")]
     Unavailable(String),
 }
-pub use shard_limits::effective_limits;

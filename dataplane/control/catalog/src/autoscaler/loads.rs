@@ -8,8 +8,8 @@ use anabranch_domain::quota::{
     ON_DEMAND_SHARD_COUNT_DEFAULT, ON_DEMAND_SHARD_COUNT_MAX, cap_shards,
 };
 
-/// How many more open shards `stream` may have. `account` is [`Snapshot::shards_left`], which reads all streams. `pool` is
-/// what its pods can take, if that is known.
+/// How many more open shards `stream` may have. `account` is [`Snapshot::shards_left`], which the caller computes once because
+/// it reads all streams. `pool` is how many more shards the pods of the stream can take, if that is known.
 pub fn headroom(snapshot: &Snapshot, stream: &Stream, account: u32, pool: Option<u32>) -> Headroom {
     let per_stream = cap_shards(snapshot.limits.shards_per_stream);
     Headroom {
@@ -19,7 +19,7 @@ pub fn headroom(snapshot: &Snapshot, stream: &Stream, account: u32, pool: Option
     }
 }
 
-/// Since when a shard takes puts. A time in the future is that of a wrong clock, and must not hide the shard's readings.
+/// Since when a shard accepts writes. A time in the future is that of a wrong clock, and must not hide the shard's readings.
 pub fn opened_at(shard: &Shard, now: Timestamp) -> Timestamp {
     let opened_at = shard.opened_at.unwrap_or(shard.created);
     if opened_at > now.plus(RATE_WINDOW) {

@@ -1,8 +1,10 @@
 //! Metrics of the autoscaler, for alerts and dashboards. Its decisions do not use them.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use anabranch_autoscale::Plan;
+use parking_lot::Mutex;
 use prometheus::{GaugeVec, IntCounterVec, IntGaugeVec, Opts, Registry};
 
 /// Metrics with a `stream` label. The series of a stream end when it is deleted or not scaled any more.
@@ -16,7 +18,7 @@ pub struct ScalingMetrics {
     unmeasured: IntGaugeVec,
     reshards: IntCounterVec,
     /// Streams that have series.
-    streams: std::sync::Arc<std::sync::Mutex<BTreeSet<String>>>,
+    streams: Arc<Mutex<BTreeSet<String>>>,
 }
 
 impl ScalingMetrics {
@@ -62,7 +64,7 @@ impl ScalingMetrics {
                 "anabranch_autoscaler_unmeasured_shards",
                 "Open shards whose load is unknown",
             )?,
-            streams: std::sync::Arc::default(),
+            streams: Arc::default(),
         })
     }
 
@@ -83,23 +85,16 @@ impl ScalingMetrics {
         );
         // Prometheus misses the first increase of a counter that does not start at 0.
         self.reshards.with_label_values(&[stream]);
-        let mut streams = self
-            .streams
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
-        streams.insert(stream.to_owned());
+        self.streams.lock().insert(stream.to_owned());
     }
 
     pub fn resharded(&self, stream: &str) {
         self.reshards.with_label_values(&[stream]).inc();
     }
 
-    /// Removes the series of all other streams.
+    /// Removes the series of all streams that are not in `scaled`.
     pub fn retain(&self, scaled: &BTreeSet<String>) {
-        let mut streams = self
-            .streams
-            .lock()
-            .unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut streams = self.streams.lock();
         for removed in streams.difference(scaled) {
             let labels = [removed.as_str()];
             let _ = self.load.remove_label_values(&labels);

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  readings ───► StreamAutoscaler ─► ScalingAction ─► SetShardBoundaries
-//!                        └► autoscale::decide, in the domain
+//!                        └► anabranch_autoscale::decide
 //! ```
 //!
 //! All rules are in `anabranch_autoscale`. [`StreamAutoscaler`] handles one stream and has two callers:
@@ -17,7 +17,7 @@ mod standalone;
 mod stream_autoscaler;
 
 pub use anabranch_crds::data_stream::WindowStatus;
-pub use consumer_lags::ConsumerLags;
+pub use consumer_lags::{ConsumerLags, MeasuredLag};
 pub use loads::{headroom, opened_at};
 pub use metrics::ScalingMetrics;
 pub use policy::ScalingSettings;

@@ -1,9 +1,9 @@
-//! Translates the `autoscaling` section of a manifest into the [`Policy`] of the domain. Pure.
+//! Translates the `autoscaling` section of a manifest into the [`Policy`] of the autoscaler. Pure.
 
 use std::time::Duration;
 
 use anabranch_autoscale::{
-    self, Policy, RatePolicy, RateUnit, ScheduledMinimum, Strategy, WriteLimits,
+    self as autoscale, Policy, RatePolicy, RateUnit, ScheduledMinimum, Strategy, WriteLimits,
 };
 use anabranch_crds::Time;
 use anabranch_crds::data_stream::{
@@ -20,7 +20,7 @@ use super::loads::{on_demand_policy, warm_shards};
 pub struct ScalingSettings<'a> {
     pub autoscaling: Option<&'a Autoscaling>,
     pub is_paused: bool,
-    /// Applies if it is more than that of the stream in the catalog.
+    /// Applies if it is higher than the warm throughput of the stream in the catalog.
     pub warm_throughput_mibps: Option<u32>,
 }
 

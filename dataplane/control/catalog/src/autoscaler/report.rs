@@ -20,7 +20,7 @@ pub struct ScalingReport {
     pub recommended_shards: u32,
     /// The write load, as the number of shards that it would fill.
     pub load: f64,
-    /// The share of the write load that is refused.
+    /// The share of the write load that is throttled.
     pub throttled_share: f64,
     /// Why the autoscaler makes no change, if the reason is not the load.
     pub waiting: Option<String>,
@@ -47,14 +47,21 @@ impl ScalingReport {
         now: Timestamp,
     ) -> Self {
         let plan = &decision.plan;
-        let (text, at) = match &decision.action {
-            ScalingAction::None if before.is_none() => last_reshard(target.stream).unzip(),
-            ScalingAction::None => (None, None),
-            ScalingAction::Reshard(change) => (Some(change.reason.clone()), Some(now)),
-            ScalingAction::DryRun(change) => {
-                (Some(format!("{DRY_RUN}: {}", change.reason)), Some(now))
-            }
+        let new_decision = match &decision.action {
+            ScalingAction::None if before.is_none() => last_reshard(target.stream),
+            ScalingAction::None => None,
+            ScalingAction::Reshard(change) => Some(Decision {
+                text: change.reason.clone(),
+                at: now,
+            }),
+            ScalingAction::DryRun(change) => Some(Decision {
+                text: format!("{DRY_RUN}: {}", change.reason),
+                at: now,
+            }),
         };
+        let decided_at = new_decision.as_ref().map(|it| it.at);
+        let text = new_decision.map(|it| it.text);
+
         Self {
             is_paused: target.policy.is_paused,
             is_dry_run: target.is_dry_run,
@@ -67,7 +74,7 @@ impl ScalingReport {
             limited: plan.limited_by.as_ref().map(ToString::to_string),
             hot_keys: plan.hot_keys.iter().map(ToString::to_string).collect(),
             last_decision: text.or_else(|| before?.last_decision.clone()),
-            last_decision_at: at.or_else(|| before?.last_decision_at),
+            last_decision_at: decided_at.or_else(|| before?.last_decision_at),
             next_merge_at: plan.next_merge_at,
             windows,
             invalid_windows: None,
@@ -75,10 +82,21 @@ impl ScalingReport {
     }
 }
 
-/// The reason and the time of the autoscaler's newest reshard: the last decision of an earlier process.
-fn last_reshard(stream: &Stream) -> Option<(String, Timestamp)> {
-    let reshards = stream.reshards.values();
-    let own = reshards.filter(|it| is_autoscaler_reason(&it.reason));
-    let newest = own.max_by_key(|it| it.id.number())?;
-    Some((newest.reason.clone(), newest.created))
+/// A decision of the autoscaler, as users see it.
+struct Decision {
+    text: String,
+    at: Timestamp,
+}
+
+/// The autoscaler's newest reshard, which was the last decision of an earlier process.
+fn last_reshard(stream: &Stream) -> Option<Decision> {
+    let newest = stream
+        .reshards
+        .values()
+        .filter(|reshard| is_autoscaler_reason(&reshard.reason))
+        .max_by_key(|reshard| reshard.id.number())?;
+    Some(Decision {
+        text: newest.reason.clone(),
+        at: newest.created,
+    })
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use anabranch_autoscale::{Overloaded, PersistedHistory, Plan, Reading, WriteLimits};
 use anabranch_crds::DesiredStream;
 use anabranch_domain::catalog::{SetShardBoundaries, Shard, Snapshot, Stream};
+use anabranch_domain::health::OVERLOADED_AFTER;
 use anabranch_domain::load_meter::LoadReport;
 use anabranch_domain::{HashKey, StreamUid, Timestamp};
 use anabranch_process::{Clock, StateCache};
@@ -22,8 +23,8 @@ use super::{
     ConsumerLags, PersistSchedule, ScalingAction, ScalingDecision, ScalingMetrics, ScalingReport,
     ScalingSettings, ScalingTarget, StreamAutoscaler, headroom,
 };
-use crate::Catalog;
 use crate::shard_limits::effective_limits;
+use crate::{Catalog, LocalStatus, StatusSource as _};
 
 /// As short as a frequent Prometheus scrape interval.
 const DECISION_INTERVAL: Duration = Duration::from_secs(5);
@@ -34,6 +35,8 @@ const HISTORY_FILE: &str = "autoscaling.json";
 /// Scales the streams of a standalone server.
 pub struct Autoscaler {
     catalog: Arc<dyn Catalog>,
+    /// Takes the reports for users.
+    status: Arc<LocalStatus>,
     clock: Arc<dyn Clock>,
     /// Streams of the manifests, by stream name.
     desired_streams: HashMap<String, DesiredStream>,
@@ -41,20 +44,29 @@ pub struct Autoscaler {
     persist_schedule: PersistSchedule,
     shards: Arc<dyn ShardTuning>,
     lags: Arc<ConsumerLags>,
+    /// Returns for how long the server has been overloaded.
     overloaded_for: Box<dyn Fn() -> Duration + Send + Sync>,
     is_overloaded: bool,
     metrics: ScalingMetrics,
     streams: HashMap<StreamUid, StreamAutoscaler>,
     /// Streams with a hot key that is already logged.
     logged_hot_keys: HashSet<StreamUid>,
-    /// The boundaries (added, removed) that were last logged for streams in dry-run mode.
-    logged_dry_runs: HashMap<StreamUid, (Vec<HashKey>, Vec<HashKey>)>,
+    /// The change that was last logged for each stream in dry-run mode.
+    logged_dry_runs: HashMap<StreamUid, BoundaryChange>,
+}
+
+/// The hash keys at which a reshard splits and merges.
+#[derive(PartialEq, Eq)]
+struct BoundaryChange {
+    added: Vec<HashKey>,
+    removed: Vec<HashKey>,
 }
 
 impl Autoscaler {
     /// Loads the histories that the previous process persisted.
     pub fn new(
         catalog: Arc<dyn Catalog>,
+        status: Arc<LocalStatus>,
         shards: Arc<dyn ShardTuning>,
         clock: Arc<dyn Clock>,
         desired_streams: Vec<DesiredStream>,
@@ -72,6 +84,7 @@ impl Autoscaler {
             .map(|desired| (desired.stream_name.clone(), desired));
         Self {
             catalog,
+            status,
             clock,
             desired_streams: by_name.collect(),
             state_cache,
@@ -116,20 +129,26 @@ impl Autoscaler {
         self.persist();
     }
 
-    async fn scale_all(&mut self) {
-        let is_overloaded = (self.overloaded_for)() >= Overloaded::AFTER;
-        match (
-            std::mem::replace(&mut self.is_overloaded, is_overloaded),
-            is_overloaded,
-        ) {
+    /// Notes whether the server is overloaded, and logs when that changes.
+    fn observe_overload(&mut self) {
+        let was_overloaded = self.is_overloaded;
+        self.is_overloaded = (self.overloaded_for)() >= OVERLOADED_AFTER;
+        match (was_overloaded, self.is_overloaded) {
             (false, true) => warn!("server overloaded: puts are throttled, and no shard is split"),
             (true, false) => info!("server no longer overloaded"),
             _ => {}
         }
+    }
+
+    /// One round: decides on each autoscaled stream, reports the decision and carries it out.
+    async fn scale_all(&mut self) {
+        self.observe_overload();
+
         let snapshot = self.catalog.snapshot();
         let mut account = snapshot.shards_left();
-        let streams = snapshot.streams.values();
-        let mut targets: Vec<_> = streams
+        let mut targets: Vec<_> = snapshot
+            .streams
+            .values()
             .filter(|stream| stream.is_serving())
             .filter_map(|stream| self.target(&snapshot, stream, account))
             .collect();
@@ -143,10 +162,11 @@ impl Autoscaler {
             self.metrics
                 .show(target.stream.name.as_str(), &decision.plan);
             self.log_hot_keys(target.stream, &decision.plan);
-            let before = self.catalog.scaling(target.stream);
+            let before = self.status.scaling(target.stream);
             let windows = self.settings(target.stream).windows(now);
             let report = ScalingReport::of(target, &decision, windows, before.as_ref(), now);
-            self.catalog.report_scaling(target.stream, Some(report));
+            self.status
+                .report_scaling(&self.catalog.snapshot(), target.stream, report);
             has_change |= decision.action.is_reshard() || decision.has_observed_change;
             match decision.action {
                 ScalingAction::None => {}
@@ -170,9 +190,9 @@ impl Autoscaler {
             return;
         };
         for target in targets {
-            let lags = lags.remove(&target.stream.name).unwrap_or_default();
+            let of_stream = lags.remove(&target.stream.name).unwrap_or_default();
             let autoscaler = self.streams.entry(target.stream.uid).or_default();
-            autoscaler.observe_lags(lags, self.clock.now());
+            autoscaler.observe_lags(of_stream, self.clock.now());
         }
     }
 
@@ -183,11 +203,14 @@ impl Autoscaler {
             Reading::new(now, report.unwrap_or(LoadReport::IDLE)).ok()
         };
         let observation = autoscaler.observe(target, reading, now);
-        let sketches = observation.shards_to_sketch.iter().filter_map(|id| {
-            let shard = target.stream.shards.get(id)?;
-            Some((*id, self.shards.sketch(shard.uid)?))
-        });
-        let sketches = sketches.collect();
+        let sketches = observation
+            .shards_to_sketch
+            .iter()
+            .filter_map(|id| {
+                let shard = target.stream.shards.get(id)?;
+                Some((*id, self.shards.sketch(shard.uid)?))
+            })
+            .collect();
         autoscaler.decide(target, observation, &sketches, now)
     }
 
@@ -214,7 +237,7 @@ impl Autoscaler {
         }));
         let settings = self.settings(stream);
         let Some(policy) = settings.policy(stream, &limits, self.clock.now()) else {
-            self.catalog.report_scaling(stream, None);
+            self.status.clear_scaling(stream);
             return None;
         };
         Some(ScalingTarget {
@@ -260,7 +283,10 @@ impl Autoscaler {
 
     /// Logs a dry run when its boundaries change. Its reason has numbers that change in each round.
     fn log_dry_run(&mut self, stream: &Stream, change: SetShardBoundaries) {
-        let boundaries = (change.added, change.removed);
+        let boundaries = BoundaryChange {
+            added: change.added,
+            removed: change.removed,
+        };
         if self.logged_dry_runs.get(&stream.uid) != Some(&boundaries) {
             info!(stream = %stream.name, reason = change.reason, "would reshard, but autoscaling.dryRun is set");
             self.logged_dry_runs.insert(stream.uid, boundaries);

@@ -30,7 +30,7 @@ pub struct ScalingTarget<'a> {
     /// Limits of one shard.
     pub limits: WriteLimits,
     pub headroom: Headroom,
-    /// A process of the stream that throttles puts because it is full.
+    /// A process of the stream that throttles puts because it is overloaded.
     pub overloaded: Option<Overloaded>,
     /// Decide, but do not reshard.
     pub is_dry_run: bool,
@@ -60,9 +60,24 @@ pub enum ScalingAction {
 #[derive(Debug, Default)]
 pub struct StreamAutoscaler {
     history: History,
-    /// When the time of the next merge was computed, and that time.
-    next_merge: Option<(Timestamp, Option<Timestamp>)>,
+    merge_forecast: Option<MergeForecast>,
+    /// The number of open shards at the previous decision.
     open_shards: Option<u32>,
+}
+
+/// When shards will next be merged if the load stays as it is.
+#[derive(Debug, Clone, Copy)]
+struct MergeForecast {
+    computed_at: Timestamp,
+    /// `None` if no merge is expected.
+    merge_at: Option<Timestamp>,
+}
+
+impl MergeForecast {
+    fn is_current(&self, now: Timestamp) -> bool {
+        let valid = self.computed_at..self.computed_at.plus(NEXT_MERGE_INTERVAL);
+        valid.contains(&now) && self.merge_at.is_none_or(|at| at > now)
+    }
 }
 
 impl ScalingAction {
@@ -135,17 +150,15 @@ impl StreamAutoscaler {
         if let Some(what) = &target.overloaded {
             plan = plan.while_overloaded(what.clone());
         }
-        if plan.is_empty() && plan.hold.is_none() {
-            let is_current = |(found_at, at): &(Timestamp, Option<Timestamp>)| {
-                (*found_at..found_at.plus(NEXT_MERGE_INTERVAL)).contains(&now)
-                    && at.is_none_or(|at| at > now)
-            };
-            let find = || (now, next_merge_at(policy, &loads, &self.history, now));
-            self.next_merge = Some(self.next_merge.filter(is_current).unwrap_or_else(find));
-        } else {
-            self.next_merge = None;
-        }
-        plan.next_merge_at = self.next_merge.and_then(|(_, at)| at);
+        self.merge_forecast = match self.merge_forecast {
+            _ if !plan.is_empty() || plan.hold.is_some() => None,
+            Some(forecast) if forecast.is_current(now) => Some(forecast),
+            _ => Some(MergeForecast {
+                computed_at: now,
+                merge_at: next_merge_at(policy, &loads, &self.history, now),
+            }),
+        };
+        plan.next_merge_at = self.merge_forecast.and_then(|it| it.merge_at);
         let action = if plan.is_empty() {
             ScalingAction::None
         } else if target.is_dry_run {

@@ -1,16 +1,18 @@
-//! The catalog of a gateway: the stored one, with the handovers that are complete in the logs.
+//! The catalog of a gateway: the stored catalog, with the splits and merges that are already complete in the logs.
+//!
+//! If the stored catalog does not know the children of a closed shard, a *scan* lists the logs of all pods to find them.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::catalog::{Change, Handover, Snapshot, Stream, StreamStatus};
-use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::{PodName, ShardId, StreamName, StreamUid, Timestamp};
 use anabranch_shard_api::ShardLogs;
 use arc_swap::ArcSwap;
 use futures_util::future::BoxFuture;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, sleep_until, timeout};
 use tracing::debug;
@@ -18,25 +20,25 @@ use tracing::debug;
 use super::completion::Completion;
 use super::discovery::{Listing, PodLogs};
 use super::overlay::{Completed, Overlay};
-use crate::autoscaler::ScalingReport;
-use crate::{BackupReport, Catalog, CatalogError, RecoveryNeeded};
+use crate::{Catalog, CatalogError, StatusSource};
 
 /// How often the parents of running operations are checked. A request that meets a closed one does not wait for this.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// After an attempt that did not complete its handover. Every waiting put asks for the next one.
+/// The pause after an attempt that did not complete its handover. Every waiting put asks for the next one.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
-/// Enough to get past a silent pod, and for an election.
+/// Long enough to give up on a pod that does not respond, and to wait for an election.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(4);
-/// Between two surveys. Each one lists all logs of all pods.
-const SURVEY_INTERVAL_MIN: Duration = Duration::from_secs(1);
-/// Between the surveys that no request asks for, while the stored catalog may be outdated.
-const OUTAGE_SURVEY_INTERVAL: Duration = Duration::from_secs(10);
-/// How long a silent pod, or a child without a majority, can delay the next survey.
-const SURVEY_TIMEOUT: Duration = Duration::from_secs(3);
+/// The shortest time between two scans. Each one lists all logs of all pods.
+const SCAN_INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// The time between the scans that no request asks for, while the stored catalog may be outdated.
+const OUTAGE_SCAN_INTERVAL: Duration = Duration::from_secs(10);
+/// How long a silent pod, or a child without a majority, can delay the next scan.
+const SCAN_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Shows a split or merge as finished as soon as its logs allow that. [`Self::run`] must run.
 pub struct HandoverCatalog {
     stored: Arc<dyn Catalog>,
+    status: Arc<dyn StatusSource>,
     logs: Arc<dyn ShardLogs>,
     pods: Arc<dyn PodLogs>,
     overlay: ArcSwap<Overlay>,
@@ -46,11 +48,12 @@ pub struct HandoverCatalog {
     /// The shards that requests have found closed since [`Self::run`] last looked.
     noted: Mutex<BTreeMap<StreamName, BTreeSet<ShardId>>>,
     has_notes: Notify,
-    /// Locked during a survey.
-    last_survey: tokio::sync::Mutex<Option<Survey>>,
+    /// Locked during a scan.
+    last_scan: tokio::sync::Mutex<Option<Scan>>,
 }
 
-struct Survey {
+/// One listing of the logs of all pods.
+struct Scan {
     began: Instant,
     listing: Arc<Listing>,
 }
@@ -58,14 +61,14 @@ struct Survey {
 /// What [`HandoverCatalog::run`] does in the background.
 enum Work {
     Attempt(Handover),
-    Survey,
+    Scan,
 }
 
 /// Equal for work that must not run twice at a time.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum WorkId {
     Attempt { stream: StreamUid, epoch: u64 },
-    Survey,
+    Scan,
 }
 
 impl Work {
@@ -75,7 +78,7 @@ impl Work {
                 stream: handover.stream_uid,
                 epoch: handover.epoch,
             },
-            Self::Survey => WorkId::Survey,
+            Self::Scan => WorkId::Scan,
         }
     }
 }
@@ -83,6 +86,7 @@ impl Work {
 impl HandoverCatalog {
     pub fn new(
         stored: Arc<dyn Catalog>,
+        status: Arc<dyn StatusSource>,
         logs: Arc<dyn ShardLogs>,
         pods: Arc<dyn PodLogs>,
     ) -> Arc<Self> {
@@ -91,12 +95,13 @@ impl HandoverCatalog {
             version: watch::Sender::new(snapshot.version),
             overlay: ArcSwap::from_pointee(Overlay::new(snapshot, Vec::new())),
             stored,
+            status,
             logs,
             pods,
             update_lock: Mutex::default(),
             noted: Mutex::default(),
             has_notes: Notify::new(),
-            last_survey: tokio::sync::Mutex::default(),
+            last_scan: tokio::sync::Mutex::default(),
         })
     }
 
@@ -106,7 +111,7 @@ impl HandoverCatalog {
         versions.mark_changed();
         let mut polls = interval(POLL_INTERVAL);
         polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut outage_polls = interval(OUTAGE_SURVEY_INTERVAL);
+        let mut outage_polls = interval(OUTAGE_SCAN_INTERVAL);
         outage_polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut running = FuturesUnordered::new();
         let mut busy = HashSet::new();
@@ -131,19 +136,22 @@ impl HandoverCatalog {
 
     fn work_for_reshards(&self) -> Vec<Work> {
         let snapshot = self.snapshot();
-        let streams = snapshot.streams.values();
-        let updating = streams.filter(|it| it.status == StreamStatus::Updating);
-        let handovers = updating.flat_map(|it| Handover::running(it));
-        handovers.map(Work::Attempt).collect()
+        snapshot
+            .streams
+            .values()
+            .filter(|stream| stream.status == StreamStatus::Updating)
+            .flat_map(|stream| Handover::running(stream))
+            .map(Work::Attempt)
+            .collect()
     }
 
     fn work_for_outage(&self) -> Vec<Work> {
         let is_needed = !self.stored.is_current() && !self.snapshot().streams.is_empty();
-        Vec::from_iter(is_needed.then_some(Work::Survey))
+        Vec::from_iter(is_needed.then_some(Work::Scan))
     }
 
     fn work_for_notes(&self) -> Vec<Work> {
-        let noted = std::mem::take(&mut *lock(&self.noted));
+        let noted = std::mem::take(&mut *self.noted.lock());
         let snapshot = self.snapshot();
         let mut due = Vec::new();
         for (name, mut closed) in noted {
@@ -152,13 +160,13 @@ impl HandoverCatalog {
             };
             for handover in Handover::running(stream) {
                 let noted_before = closed.len();
-                closed.retain(|id| handover.parents.iter().all(|it| it.id != *id));
+                closed.retain(|id| handover.parents.iter().all(|parent| parent.id != *id));
                 if closed.len() < noted_before {
                     due.push(Work::Attempt(handover));
                 }
             }
             if closed.iter().any(|id| lacks_children(stream, *id)) {
-                due.push(Work::Survey);
+                due.push(Work::Scan);
             }
         }
         due
@@ -167,7 +175,7 @@ impl HandoverCatalog {
     async fn perform(&self, work: Work) -> WorkId {
         let id = work.id();
         match work {
-            Work::Survey => drop(self.survey().await),
+            Work::Scan => drop(self.scan().await),
             Work::Attempt(handover) => {
                 if !self.attempt(handover).await {
                     sleep(RETRY_PAUSE).await;
@@ -201,22 +209,22 @@ impl HandoverCatalog {
         false
     }
 
-    /// Completes the handovers that the pods show, and returns their logs. Concurrent callers share a survey that begins
+    /// Completes the handovers that the pods show, and returns their logs. Concurrent callers share a scan that begins
     /// after their calls.
-    async fn survey(&self) -> Arc<Listing> {
+    async fn scan(&self) -> Arc<Listing> {
         let asked_at = Instant::now();
-        let mut last = self.last_survey.lock().await;
+        let mut last = self.last_scan.lock().await;
         match &*last {
-            Some(survey) if survey.began > asked_at => return Arc::clone(&survey.listing),
-            Some(survey) => sleep_until(survey.began + SURVEY_INTERVAL_MIN).await,
+            Some(scan) if scan.began > asked_at => return Arc::clone(&scan.listing),
+            Some(scan) => sleep_until(scan.began + SCAN_INTERVAL_MIN).await,
             None => {}
         }
         let began = Instant::now();
         let mut listing = Listing::default();
-        // The next survey continues what takes longer.
-        let _ = timeout(SURVEY_TIMEOUT, self.follow_logs(&mut listing)).await;
+        // The next scan continues what takes longer.
+        let _ = timeout(SCAN_TIMEOUT, self.follow_logs(&mut listing)).await;
         let listing = Arc::new(listing);
-        *last = Some(Survey {
+        *last = Some(Scan {
             began,
             listing: Arc::clone(&listing),
         });
@@ -247,7 +255,7 @@ impl HandoverCatalog {
     /// False if the catalog contradicts the logs, or the operator has found volumes that it does not trust.
     fn may_complete(&self, snapshot: &Snapshot, handover: &Handover) -> bool {
         let stream = &snapshot.streams[&handover.stream];
-        let need = self.stored.recovery_needed(stream);
+        let need = self.status.recovery_needed(stream);
         snapshot.with_handover(handover, Timestamp::EPOCH).is_some()
             && !need.is_some_and(|it| it.is_stopped)
     }
@@ -257,7 +265,7 @@ impl HandoverCatalog {
             logs: &*self.logs,
             handover: &handover,
         };
-        // The other parent of a merge was found by its hash keys. It may have passed them on to the real one.
+        // The other parent of a merge was found by its hash keys. It may have passed them on to a later shard.
         if handover.parents.len() == 1 || completion.close_parents().await.is_ok() {
             self.attempt(handover).await;
         }
@@ -269,7 +277,7 @@ impl HandoverCatalog {
 
     /// Returns the newest snapshot, with `completed`.
     fn update(&self, completed: Option<Completed>) -> Arc<Snapshot> {
-        let _guard = lock(&self.update_lock);
+        let _guard = self.update_lock.lock();
         let stored = self.stored.snapshot();
         let mut overlay = Overlay::clone(&self.overlay.load());
         if !Arc::ptr_eq(&overlay.stored, &stored) {
@@ -286,18 +294,18 @@ impl HandoverCatalog {
 
 /// Whether only the pods can tell what replaces the closed shard `id`. An operator of release 0.3 opens its children itself.
 fn lacks_children(stream: &Stream, id: ShardId) -> bool {
-    let reshard = stream.running_reshard().into_iter();
-    let operations = reshard.flat_map(|it| &it.running);
-    let own = operations.filter(|it| it.parents.contains(&id));
-    let children = own.flat_map(|it| &it.children);
-    let mut children = children.filter_map(|child| stream.shards.get(child));
-    let parent = stream.shards.get(&id);
-    parent.is_some_and(|it| it.status.is_routable())
-        && children.all(|it| it.has_final_creation_time())
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    let is_routable = stream
+        .shards
+        .get(&id)
+        .is_some_and(|parent| parent.status.is_routable());
+    let mut known_children = stream
+        .running_reshard()
+        .into_iter()
+        .flat_map(|reshard| &reshard.running)
+        .filter(|operation| operation.parents.contains(&id))
+        .flat_map(|operation| &operation.children)
+        .filter_map(|child| stream.shards.get(child));
+    is_routable && known_children.all(|child| child.has_final_creation_time())
 }
 
 #[warn(clippy::missing_trait_methods)]
@@ -324,14 +332,14 @@ impl Catalog for HandoverCatalog {
     }
 
     fn note_closed(&self, stream: &Stream, shard: ShardId) {
-        let mut noted = lock(&self.noted);
+        let mut noted = self.noted.lock();
         noted.entry(stream.name.clone()).or_default().insert(shard);
         self.has_notes.notify_one();
     }
 
     fn find_new_shards<'a>(&'a self, stream: &'a Stream) -> BoxFuture<'a, bool> {
         Box::pin(async move {
-            let listing = self.survey().await;
+            let listing = self.scan().await;
             let snapshot = self.snapshot();
             let newest = snapshot.still_serving(stream);
             newest.is_none_or(|it| listing.confirms_open_shards(it))
@@ -342,47 +350,11 @@ impl Catalog for HandoverCatalog {
         self.stored.is_current()
     }
 
-    fn is_operator_down(&self) -> bool {
-        self.stored.is_operator_down()
-    }
-
     fn opened_at(&self) -> Option<Timestamp> {
         self.stored.opened_at()
     }
 
     fn may_place_new_stream_on(&self, pod: &PodName) -> bool {
         self.stored.may_place_new_stream_on(pod)
-    }
-
-    fn limits_of(&self, stream: &Stream) -> ShardLimits {
-        self.stored.limits_of(stream)
-    }
-
-    fn rejection(&self, stream: &Stream) -> Option<String> {
-        self.stored.rejection(stream)
-    }
-
-    fn recovery_needed(&self, stream: &Stream) -> Option<RecoveryNeeded> {
-        self.stored.recovery_needed(stream)
-    }
-
-    fn scaling(&self, stream: &Stream) -> Option<ScalingReport> {
-        self.stored.scaling(stream)
-    }
-
-    fn report_scaling(&self, stream: &Stream, report: Option<ScalingReport>) {
-        self.stored.report_scaling(stream, report);
-    }
-
-    fn backup(&self) -> Option<Arc<BackupReport>> {
-        self.stored.backup()
-    }
-
-    fn report_backup(&self, report: BackupReport) {
-        self.stored.report_backup(report);
-    }
-
-    fn is_superseded(&self) -> bool {
-        self.stored.is_superseded()
     }
 }

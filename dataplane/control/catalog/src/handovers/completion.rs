@@ -8,6 +8,7 @@ use anabranch_domain::{ShardPhase, Timestamp};
 use anabranch_shard_api::{LogsError, ShardLogs, ShardTarget};
 use futures_util::future::{join_all, try_join_all};
 
+/// One attempt to complete a handover. Each of its commands is idempotent.
 pub(super) struct Completion<'a> {
     pub(super) logs: &'a dyn ShardLogs,
     pub(super) handover: &'a Handover,
@@ -22,7 +23,7 @@ impl Completion<'_> {
             return Ok(None);
         }
         if !parents.iter().all(|it| is_closed(*it)) {
-            // The other parent still takes puts, and the child may have lost its log.
+            // The other parent still accepts writes, and the child may have lost its log.
             if self.facts(&handover.children).await?.contains(&None) {
                 return Ok(None);
             }
@@ -33,10 +34,16 @@ impl Completion<'_> {
         if !parents.iter().all(|it| is_closed(*it)) {
             return Ok(None);
         }
-        let arrivals = parents.iter().flatten().map(|it| it.last_arrival);
-        let last_arrival = arrivals.max().unwrap_or(Timestamp::EPOCH);
-        let children = handover.children.iter();
-        let activations = children.map(|it| self.activate(it, last_arrival));
+        let last_arrival = parents
+            .iter()
+            .flatten()
+            .map(|facts| facts.last_arrival)
+            .max()
+            .unwrap_or(Timestamp::EPOCH);
+        let activations = handover
+            .children
+            .iter()
+            .map(|child| self.activate(child, last_arrival));
         // A child that fails must not cancel the others.
         let results = join_all(activations).await;
         results.into_iter().collect::<Result<(), _>>()?;
@@ -48,7 +55,7 @@ impl Completion<'_> {
         let children = self.handover.child_ids();
         let epoch = self.handover.epoch;
         let parents = self.handover.parents.iter();
-        let closes = parents.map(|it| self.logs.close(self.target(it), epoch, &children));
+        let closes = parents.map(|parent| self.logs.close(self.target(parent), epoch, &children));
         try_join_all(closes).await.map(drop)
     }
 
@@ -62,7 +69,12 @@ impl Completion<'_> {
     }
 
     async fn facts(&self, shards: &[Arc<Shard>]) -> Result<Vec<Option<ShardFacts>>, LogsError> {
-        try_join_all(shards.iter().map(|it| self.logs.facts(self.target(it)))).await
+        try_join_all(
+            shards
+                .iter()
+                .map(|shard| self.logs.facts(self.target(shard))),
+        )
+        .await
     }
 
     fn target<'a>(&'a self, shard: &'a Shard) -> ShardTarget<'a> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anabranch_domain::catalog::{Handover, Shard, ShardStatus, Snapshot, Stream};
 use anabranch_domain::{PodName, ShardId, ShardPhase, StreamName};
-use anabranch_shard_api::{RemoteShards, StoredLog};
+use anabranch_shard_api::{RemoteVolumes, StoredLog};
 use futures_util::future::BoxFuture;
 use tracing::debug;
 
@@ -15,19 +15,22 @@ pub trait PodLogs: Send + Sync + 'static {
     fn list(&self) -> Vec<BoxFuture<'_, Vec<StoredLog>>>;
 }
 
-impl PodLogs for RemoteShards {
+impl PodLogs for RemoteVolumes {
     fn list(&self) -> Vec<BoxFuture<'_, Vec<StoredLog>>> {
         let requests = self.pods_with_address().into_iter().map(|pod| {
             Box::pin(async move {
-                let stored = self.stored_logs(&pod).await;
-                let stored = stored.inspect_err(|failure| debug!(%failure, "logs not listed"));
-                stored.unwrap_or_default().logs
+                self.stored_logs(&pod)
+                    .await
+                    .inspect_err(|failure| debug!(%failure, "logs not listed"))
+                    .unwrap_or_default()
+                    .logs
             }) as BoxFuture<'_, _>
         });
         requests.collect()
     }
 }
 
+/// The listed replicas of the shards of one stream name.
 type Replicas = BTreeMap<ShardId, Vec<StoredLog>>;
 
 /// The replicas that pods have listed. They include those of deleted streams with the same name.
@@ -62,32 +65,45 @@ impl Listing {
     pub(super) fn confirms_open_shards(&self, stream: &Stream) -> bool {
         let mut open = stream.shards.values().filter(|it| it.status.is_routable());
         open.all(|shard| {
-            let listed = self.0.get(&stream.name).and_then(|it| it.get(&shard.id));
+            let listed = self
+                .0
+                .get(&stream.name)
+                .and_then(|replicas| replicas.get(&shard.id));
             let mut logs = listed
                 .into_iter()
                 .flatten()
-                .filter(|it| it.uid == shard.uid);
-            logs.clone().count() * 2 > shard.replicas.len()
-                && logs.all(|log| log.summary.phase != ShardPhase::Closed)
+                .filter(|log| log.uid == shard.uid);
+            let is_majority = logs.clone().count() * 2 > shard.replicas.len();
+            is_majority && logs.all(|log| log.summary.phase != ShardPhase::Closed)
         })
     }
 }
 
+/// The handover that has closed the shard `id`. `None` if the listed replicas do not show all of it.
 fn handover_from(stream: &Stream, id: ShardId, replicas: &Replicas) -> Option<Handover> {
     let parent = stream.shards.get(&id)?;
-    let mut own = replicas.get(&id)?.iter().filter(|it| it.uid == parent.uid);
-    let closed = own.find(|it| it.summary.phase == ShardPhase::Closed)?;
-    let children = closed.summary.children.iter();
-    let children = children.map(|child| log_of_child(stream, parent, replicas.get(child)?));
-    let children: Vec<_> = children.collect::<Option<_>>()?;
+    let closed = replicas
+        .get(&id)?
+        .iter()
+        .find(|log| log.uid == parent.uid && log.summary.phase == ShardPhase::Closed)?;
+    let child_logs: Vec<_> = closed
+        .summary
+        .children
+        .iter()
+        .map(|child| log_of_child(stream, parent, replicas.get(child)?))
+        .collect::<Option<_>>()?;
+
+    // The parents are the open shards that have the hash keys of the children.
     let mut parent_ids = vec![
         stream
             .open_shards
-            .shard_of(children.first()?.range.start())?,
-        stream.open_shards.shard_of(children.last()?.range.end())?,
+            .shard_of(child_logs.first()?.range.start())?,
+        stream
+            .open_shards
+            .shard_of(child_logs.last()?.range.end())?,
     ];
     parent_ids.dedup();
-    let ranges: Vec<_> = children.iter().map(|it| (it.range, it.id)).collect();
+    let ranges: Vec<_> = child_logs.iter().map(|log| (log.range, log.id)).collect();
     let replaced = stream
         .open_shards
         .with_replaced_shards(&parent_ids, &ranges);
@@ -107,7 +123,7 @@ fn handover_from(stream: &Stream, id: ShardId, replicas: &Replicas) -> Option<Ha
         replicas: pods_of(log),
         archive: None,
     };
-    let children: Vec<_> = children.into_iter().map(child).map(Arc::new).collect();
+    let children: Vec<_> = child_logs.into_iter().map(child).map(Arc::new).collect();
     if !children.iter().all(|it| it.has_final_creation_time()) {
         return None;
     }
@@ -130,7 +146,7 @@ fn log_of_child<'a>(
     let possible = replicas.iter().filter(|log| {
         let mut entry = log.entry.iter();
         log.created > parent.created
-            && entry.all(|it| it.stream_uid == stream.uid && it.created == log.created)
+            && entry.all(|entry| entry.stream_uid == stream.uid && entry.created == log.created)
     });
     let newest = possible.clone().max_by_key(|log| log.last_entry)?;
     let mut uids = possible.map(|log| log.uid);

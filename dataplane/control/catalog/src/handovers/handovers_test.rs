@@ -16,7 +16,7 @@ use anabranch_domain::{
     StreamUid, Timestamp,
 };
 use anabranch_process::{Clock, SystemEntropy};
-use anabranch_shard::{ShardLimits, ShardRegistry};
+use anabranch_shard::{LocalLogs, ShardLimits, ShardRegistry};
 use anabranch_shard_api::{Append, LogsError, ShardLogs, ShardTarget, StoredLog};
 use anabranch_store::MemoryStore;
 use anabranch_store::entry::KeyRing;
@@ -78,6 +78,7 @@ struct Cluster {
     version: watch::Sender<u64>,
     clock: Arc<Ticking>,
     shards: Arc<ShardRegistry>,
+    logs: Arc<LocalLogs>,
     steps_left: AtomicUsize,
     /// A child that has lost its majority, and whose last replica has missed the activation.
     lost_child: OnceLock<ShardId>,
@@ -92,12 +93,18 @@ impl Cluster {
         let clock = Arc::new(Ticking(AtomicU64::new(1_700_000_000_000)));
         let store = Arc::new(MemoryStore::new());
         let limits = ShardLimits::default();
-        let shards = ShardRegistry::new(store, limits, KeyRing::new(), clock.clone());
+        let shards = Arc::new(ShardRegistry::new(
+            store,
+            limits,
+            KeyRing::new(),
+            clock.clone(),
+        ));
         let cluster = Arc::new(Self {
             newest: Mutex::new(Arc::new(Snapshot::new(account, Limits::unlimited()))),
             version: watch::Sender::new(0),
             clock,
-            shards: Arc::new(shards),
+            logs: Arc::new(LocalLogs::new(shards.clone())),
+            shards,
             steps_left: AtomicUsize::new(usize::MAX),
             lost_child: OnceLock::new(),
         });
@@ -173,7 +180,7 @@ impl Cluster {
                 summary: handle.summary().await.expect("readable"),
                 voters: vec![holder.clone()],
                 holder,
-                last_entry: (1, 1),
+                last_entry: anabranch_shard_api::EntryId { term: 1, index: 1 },
             });
         }
         logs
@@ -207,7 +214,12 @@ impl Cluster {
     /// A gateway that knows `stored`, and can list the logs as they are now.
     async fn gateway(&self, stored: Arc<dyn Catalog>) -> Arc<HandoverCatalog> {
         let listed = Arc::new(Listed(self.logs().await));
-        HandoverCatalog::new(stored, self.shards.clone(), listed)
+        HandoverCatalog::new(
+            stored,
+            Arc::new(crate::LocalStatus::default()),
+            self.logs.clone(),
+            listed,
+        )
     }
 }
 
@@ -250,7 +262,7 @@ impl ShardLogs for Cluster {
         if self.lost_child.get() == Some(&target.shard.id) {
             return Box::pin(async { Ok(None) });
         }
-        self.shards.facts(target)
+        self.logs.facts(target)
     }
 
     fn create_again<'a>(&'a self, target: ShardTarget<'a>) -> Answer<'a, ()> {
@@ -261,7 +273,7 @@ impl ShardLogs for Cluster {
     }
 
     fn create<'a>(&'a self, target: ShardTarget<'a>) -> Answer<'a, ()> {
-        self.step(self.shards.create(target))
+        self.step(self.logs.create(target))
     }
 
     fn close<'a>(
@@ -270,7 +282,7 @@ impl ShardLogs for Cluster {
         epoch: u64,
         children: &'a [ShardId],
     ) -> Answer<'a, ()> {
-        self.step(self.shards.close(target, epoch, children))
+        self.step(self.logs.close(target, epoch, children))
     }
 
     fn activate<'a>(
@@ -279,11 +291,11 @@ impl ShardLogs for Cluster {
         epoch: u64,
         floor: Timestamp,
     ) -> Answer<'a, ()> {
-        self.step(self.shards.activate(target, epoch, floor))
+        self.step(self.logs.activate(target, epoch, floor))
     }
 
     fn has_records<'a>(&'a self, target: ShardTarget<'a>) -> Answer<'a, bool> {
-        self.shards.has_records(target)
+        self.logs.has_records(target)
     }
 
     fn destroy<'a>(&'a self, _: ShardTarget<'a>) -> Answer<'a, ()> {
@@ -370,7 +382,7 @@ async fn continues_at_every_stop(change: impl Fn() -> Change, knows: Knows) -> V
             assert!(finds_all_shards(&gateway).await);
             for handover in Handover::running(&stream(&*cluster)) {
                 let completion = Completion {
-                    logs: &*cluster.shards,
+                    logs: &*cluster.logs,
                     handover: &handover,
                 };
                 assert_eq!(completion.run().await.expect("answered"), None);
@@ -442,7 +454,12 @@ async fn a_gateway_does_not_guess_between_logs_with_one_shard_id() {
         };
         let listed = Arc::new(Listed([&logs[..], &[other]].concat()));
         let stored = Arc::new(Outdated(before.clone()));
-        let gateway = HandoverCatalog::new(stored, cluster.shards.clone(), listed);
+        let gateway = HandoverCatalog::new(
+            stored,
+            Arc::new(crate::LocalStatus::default()),
+            cluster.logs.clone(),
+            listed,
+        );
         assert_eq!(finds_all_shards(&gateway).await, open == 3);
         assert_eq!(stream(&*gateway).open_shard_count(), open);
     }
@@ -498,6 +515,11 @@ async fn the_catalog_opens_a_child_that_has_lost_its_majority() {
 async fn a_gateway_cannot_rule_out_new_shards_while_the_pods_are_silent() {
     let cluster = Cluster::with_two_shards().await;
     let silent = Arc::new(Listed(Vec::new()));
-    let gateway = HandoverCatalog::new(cluster.clone(), cluster.shards.clone(), silent);
+    let gateway = HandoverCatalog::new(
+        cluster.clone(),
+        Arc::new(crate::LocalStatus::default()),
+        cluster.logs.clone(),
+        silent,
+    );
     assert!(!finds_all_shards(&gateway).await);
 }

@@ -9,7 +9,7 @@ use anabranch_domain::catalog::{Handover, Snapshot};
 #[derive(Clone)]
 pub(super) struct Completed {
     pub(super) handover: Arc<Handover>,
-    /// In its closed parents.
+    /// The arrival time of the last record in the closed parents.
     pub(super) last_arrival: Timestamp,
 }
 
@@ -18,6 +18,7 @@ pub(super) struct Overlay {
     pub(super) stored: Arc<Snapshot>,
     /// In the order of their completion, so parents come before their children.
     pub(super) completed: Vec<Completed>,
+    /// `stored` with all of `completed`.
     pub(super) snapshot: Arc<Snapshot>,
 }
 

@@ -5,32 +5,29 @@
 
 mod object;
 
-use std::collections::HashMap;
 use std::ops::ControlFlow;
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 
-use anabranch_domain::catalog::{
-    Account, Change, ObjectKey, Restore, RestoreError, Snapshot, Stream,
-};
+use anabranch_domain::Timestamp;
+use anabranch_domain::catalog::{Account, Change, ObjectKey, Restore, RestoreError, Snapshot};
 use anabranch_domain::quota::Limits;
 use anabranch_domain::sequence_number::DeletedStreams;
-use anabranch_domain::{StreamUid, Timestamp};
 use anabranch_process::Clock;
 use anabranch_store::keys::CatalogKey;
 use anabranch_store::{Family, Order, Store, StoreError, WriteSet, commit};
-use arc_swap::{ArcSwap, ArcSwapOption};
+use arc_swap::ArcSwap;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use tokio::sync::{Mutex, watch};
 use tracing::warn;
 
-use super::{BackupReport, Catalog, CatalogError};
-use crate::autoscaler::ScalingReport;
+use super::{Catalog, CatalogError};
 use crate::local::object::{StreamNames, key_on_disk};
 
-/// Bounds the size of a commit.
+/// The number of objects in one commit of an import.
 const IMPORTED_AT_ONCE: usize = 1_000;
 
+/// The [`Catalog`] in the store of a single server.
 pub struct LocalCatalog {
     state: Arc<State>,
 }
@@ -41,8 +38,6 @@ struct State {
     opened_at: Timestamp,
     newest: ArcSwap<Snapshot>,
     version: watch::Sender<u64>,
-    scaling: std::sync::Mutex<HashMap<StreamUid, ScalingReport>>,
-    backup: ArcSwapOption<BackupReport>,
     /// Held from the validation of a change until its snapshot is published.
     change_lock: Mutex<()>,
 }
@@ -72,8 +67,6 @@ impl LocalCatalog {
             clock,
             newest: ArcSwap::from_pointee(snapshot),
             version,
-            scaling: std::sync::Mutex::default(),
-            backup: ArcSwapOption::empty(),
             change_lock: Mutex::new(()),
         };
         Ok(Self {
@@ -90,10 +83,12 @@ impl LocalCatalog {
             let reshards = stream.reshards.keys();
             let mut objects = vec![ObjectKey::Stream(name.clone())];
             objects.extend(shards.map(|id| ObjectKey::Shard(name.clone(), *id)));
-            objects.extend(consumers.map(|it| ObjectKey::Consumer(name.clone(), it.clone())));
+            objects.extend(
+                consumers.map(|consumer| ObjectKey::Consumer(name.clone(), consumer.clone())),
+            );
             objects.extend(reshards.map(|id| ObjectKey::Reshard(name.clone(), *id)));
-            for objects in objects.chunks(IMPORTED_AT_ONCE) {
-                commit(store, write_set(catalog, catalog, objects)).await?;
+            for batch in objects.chunks(IMPORTED_AT_ONCE) {
+                commit(store, write_set(catalog, catalog, batch)).await?;
             }
         }
         Ok(())
@@ -101,10 +96,6 @@ impl LocalCatalog {
 }
 
 impl State {
-    fn scaling(&self) -> MutexGuard<'_, HashMap<StreamUid, ScalingReport>> {
-        self.scaling.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     async fn change(&self, change: Change) -> Result<Arc<Snapshot>, CatalogError> {
         let _guard = self.change_lock.lock().await;
         let before = self.newest.load_full();
@@ -150,33 +141,6 @@ impl Catalog for LocalCatalog {
     fn opened_at(&self) -> Option<Timestamp> {
         Some(self.state.opened_at)
     }
-
-    fn backup(&self) -> Option<Arc<BackupReport>> {
-        self.state.backup.load_full()
-    }
-
-    fn report_backup(&self, report: BackupReport) {
-        self.state.backup.store(Some(Arc::new(report)));
-    }
-
-    fn scaling(&self, stream: &Stream) -> Option<ScalingReport> {
-        self.state.scaling().get(&stream.uid).cloned()
-    }
-
-    fn report_scaling(&self, stream: &Stream, report: Option<ScalingReport>) {
-        let Some(report) = report else {
-            self.state.scaling().remove(&stream.uid);
-            return;
-        };
-        let streams = self.snapshot();
-        let mut reports = self.state.scaling();
-        reports.insert(stream.uid, report);
-        // Streams are deleted seldom, and reports arrive each 5 s.
-        if reports.len() > streams.streams.len() {
-            let is_known = |uid: &StreamUid| streams.streams.values().any(|it| it.uid == *uid);
-            reports.retain(|uid, _| is_known(uid));
-        }
-    }
 }
 
 /// The writes for all touched objects. They may use the disk space reserve: they are small, and deleting a stream needs
@@ -205,6 +169,7 @@ fn deleted_key() -> Vec<u8> {
     CatalogKey::Installation("deleted-streams".to_owned()).encode()
 }
 
+/// Reads all objects of the catalog from `store`.
 fn restore(store: &dyn Store, mut restore: Restore) -> Result<Snapshot, OpenError> {
     let mut names = StreamNames::default();
     let mut failed = None;

@@ -1,5 +1,6 @@
 //! Creates the missing streams of the manifests, and applies the planned changes to existing ones.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_access::{InvalidPolicy, ResourcePolicy};
@@ -41,6 +42,7 @@ pub enum ApplyError {
     Queue { queue: String, source: CatalogError },
 }
 
+/// What is needed to apply manifests.
 pub struct Applier<'a> {
     pub catalog: &'a dyn Catalog,
     /// Keys for encryption at rest.
@@ -166,8 +168,8 @@ fn failed(stream: &StreamName, source: CatalogError) -> ApplyError {
 async fn wait_changeable(
     applier: &Applier<'_>,
     name: &StreamName,
-) -> Result<std::sync::Arc<Snapshot>, ApplyError> {
-    let is_changeable = |stream: Option<&std::sync::Arc<Stream>>| {
+) -> Result<Arc<Snapshot>, ApplyError> {
+    let is_changeable = |stream: Option<&Arc<Stream>>| {
         stream.is_none_or(|stream| stream.status == StreamStatus::Active)
     };
     let mut versions = applier.catalog.subscribe();

@@ -115,8 +115,9 @@ fn distribution_change(desired: &DesiredStream, stream: &Stream) -> Option<Chang
 
 /// A manifest lists all shard-level metrics. Others are disabled.
 fn monitoring_changes(desired: &DesiredStream, stream: &Stream) -> Vec<Change> {
-    let requested = desired.shard_level_metrics.iter();
-    let requested: BTreeSet<ShardLevelMetric> = requested
+    let requested: BTreeSet<ShardLevelMetric> = desired
+        .shard_level_metrics
+        .iter()
         .filter_map(|metric| metric.as_str().parse().ok())
         .collect();
     let enabled = &stream.shard_level_metrics;

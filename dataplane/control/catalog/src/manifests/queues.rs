@@ -50,10 +50,11 @@ pub async fn apply_queues(
     for desired in desired_queues {
         let queue = &desired.queue_name;
         let uid = QueueUid::from_bits(applier.entropy.random_u128());
-        let planned = changes(desired, &applier.catalog.snapshot(), uid);
-        let planned = planned.map_err(|reason| ApplyError::InvalidQueue {
-            queue: queue.clone(),
-            reason,
+        let planned = changes(desired, &applier.catalog.snapshot(), uid).map_err(|reason| {
+            ApplyError::InvalidQueue {
+                queue: queue.clone(),
+                reason,
+            }
         })?;
         for change in planned {
             info!(queue, change = ?change, "applying a change of the manifest");
@@ -80,14 +81,18 @@ pub(super) fn changes(
         uid,
         QueueScope::from_bits(0),
         Timestamp::from_secs(0),
-    );
-    let wanted = wanted.ok_or("spec.queueName is not a valid queue name")?;
-    let stream = snapshot.stream(&desired.stream);
-    let stream = stream.filter(|it| !it.name.is_internal()).ok_or_else(|| {
-        let stream = &desired.stream;
-        format!("spec.stream: there is no stream {stream}: add its DataStream to the manifests")
-    })?;
-    let Some((known_stream, known)) = snapshot.queues().find(|(_, it)| it.name == wanted.name)
+    )
+    .ok_or("spec.queueName is not a valid queue name")?;
+    let stream = snapshot
+        .stream(&desired.stream)
+        .filter(|stream| !stream.name.is_internal())
+        .ok_or_else(|| {
+            let stream = &desired.stream;
+            format!("spec.stream: there is no stream {stream}: add its DataStream to the manifests")
+        })?;
+    let Some((known_stream, known)) = snapshot
+        .queues()
+        .find(|(_, queue)| queue.name == wanted.name)
     else {
         if let Some((_, other)) = snapshot.queue(wanted.id) {
             return Err(format!(
@@ -138,6 +143,7 @@ fn describe(start: QueueStart) -> String {
     }
 }
 
+/// The changes of the mutable fields that turn `known` into `wanted`.
 fn updates(wanted: Queue, known: &Queue) -> Vec<Change> {
     let resource = Resource::Queue(known.id);
     let attributes = wanted.attributes;

@@ -11,7 +11,7 @@ use super::{Applied, PipeCatalogError, PipeObject};
 #[derive(Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", deny_unknown_fields)]
 pub struct ApplyPipesInput {
-    /// Manifests.
+    /// The manifests of the pipes.
     pub pipes: Vec<Value>,
     pub secrets: Secrets,
 }
@@ -28,7 +28,11 @@ impl ApplyPipesInput {
 
     /// The names in the request, for the audit log.
     pub fn names(&self) -> Value {
-        let pipes: Vec<_> = (self.pipes.iter().map(|it| &it["metadata"]["name"])).collect();
+        let pipes: Vec<_> = self
+            .pipes
+            .iter()
+            .map(|pipe| &pipe["metadata"]["name"])
+            .collect();
         json!({ "Pipes": pipes, "Secrets": self.secrets.keys().collect::<Vec<_>>() })
     }
 }

@@ -37,23 +37,31 @@ pub(super) fn restore(
     secrets: Secrets,
     random: &dyn Fn() -> u128,
 ) -> Result<(), String> {
-    for manifest in manifests.iter().filter(|it| it["kind"] == "Pipe") {
+    for manifest in manifests
+        .iter()
+        .filter(|manifest| manifest["kind"] == "Pipe")
+    {
         let name = manifest["metadata"]["name"].as_str().unwrap_or_default();
         let pipe = parse_pipe(manifest).map_err(|error| format!("pipe {name}: {error}"))?;
-        let uid = pipe.metadata.uid.clone();
-        let uid = uid.filter(|uid| uid_scope(uid) == SCOPE);
-        let mut pipe = portable(&pipe);
-        let latest_at = (pipe.metadata.annotations.as_mut()).and_then(|it| it.remove(LATEST_AT));
-        pipe.metadata.annotations.take_if(|it| it.is_empty());
+        let uid = pipe
+            .metadata
+            .uid
+            .clone()
+            .filter(|uid| uid_scope(uid) == SCOPE);
+        let mut restored = portable(&pipe);
+        let annotations = &mut restored.metadata.annotations;
+        let latest_at = annotations.as_mut().and_then(|it| it.remove(LATEST_AT));
+        annotations.take_if(|it| it.is_empty());
         let stored = StoredPipe {
             uid: uid.unwrap_or_else(|| format!("{SCOPE}/{:032x}", random())),
             generation: 1,
             latest_at: latest_at.and_then(|time| time.parse().ok()),
-            manifest: Ok(pipe),
+            manifest: Ok(restored),
         };
         objects.pipes.insert(name.to_owned(), Arc::new(Ok(stored)));
     }
-    let secrets = secrets.into_iter().map(|(name, it)| (name, Ok(it)));
-    objects.secrets.extend(secrets);
+    for (name, entries) in secrets {
+        objects.secrets.insert(name, Ok(entries));
+    }
     Ok(())
 }

@@ -8,7 +8,7 @@ use super::Answer;
 
 /// The pipes with the label [`labels::CHANNEL`].
 pub trait ChannelStore: Send + Sync + 'static {
-    /// Reflects every change that was complete before the call.
+    /// All pipes of channels. The list reflects every change that was complete before the call.
     fn list(&self) -> Answer<'_, Vec<Pipe>>;
 
     /// The stream of each pipe, from memory.
@@ -17,10 +17,10 @@ pub trait ChannelStore: Send + Sync + 'static {
     /// The entries of a Secret. `None` if it does not exist.
     fn secret(&self, name: String) -> Answer<'_, Option<BTreeMap<String, String>>>;
 
-    /// `false` if any pipe has the name.
+    /// Creates a pipe. Returns `false` if any pipe has its name.
     fn create(&self, pipe: Pipe) -> Answer<'_, bool>;
 
-    /// `false` if the pipe is no longer as `before`, which [`Self::list`] has returned.
+    /// Replaces a pipe. Returns `false` if it is no longer equal to `before`, which [`Self::list`] has returned.
     fn replace(&self, before: Pipe, after: Pipe) -> Answer<'_, bool>;
 
     /// Deletes a listed pipe, unless it is gone. A later one with its name stays.

@@ -17,16 +17,31 @@ use tokio::sync::{Mutex, watch};
 use tracing::warn;
 
 use super::channel_store::channel_id;
-use super::objects::{Fresh, Objects, SCOPE};
+use super::objects::{NewPipeContext, Objects, SCOPE};
 use super::stored::{decode_pipe, decode_secret, encode_pipe, encode_secret};
 use super::{Answer, Applied, PipeCatalog, PipeCatalogError, PipeObject, PipeObserver, backup};
 
-/// The functions of `--manifests` take the ports from `--runtime-api` on. Those of applied pipes begin this far behind it.
+/// The functions of `--manifests` take the ports from `--runtime-api` on. The ports of applied pipes begin this much higher.
 const APPLIED_PORTS_OFFSET: u16 = 100;
 
+/// All pipes of a server, and the Secrets that they can use. Only tests can print it, because it contains passwords.
+#[cfg_attr(test, derive(Debug, Default, PartialEq))]
+pub struct CurrentPipes {
+    pub pipes: Vec<PipeObject>,
+    pub secrets: Secrets,
+}
+
+/// The pipes of a server as a backup stores them. Has no `Debug`, because it contains passwords.
+pub struct ExportedPipes {
+    pub manifests: Vec<Value>,
+    pub secrets: Secrets,
+}
+
+/// The [`PipeCatalog`] in the store of a single server.
 pub struct LocalPipeCatalog {
     state: Arc<State>,
     entropy: Arc<dyn Entropy>,
+    /// The lowest port for the Runtime API of an applied pipe. `None` if the system chooses the ports.
     first_port: Option<u16>,
 }
 
@@ -83,11 +98,11 @@ impl LocalPipeCatalog {
                 warn!(pipe, "a manifest replaces the applied pipe of its name");
             }
         }
-        let adding = self.change(move |objects| {
+        self.change(move |objects| {
             objects.set_files(&pipes, &secrets);
             Ok(())
-        });
-        adding.await
+        })
+        .await
     }
 
     /// Replaces the reasons why pipes cannot start.
@@ -102,17 +117,21 @@ impl LocalPipeCatalog {
         });
     }
 
-    /// All pipes, and the Secrets that they can use.
-    pub fn current(&self) -> (Vec<PipeObject>, Secrets) {
+    pub fn current(&self) -> CurrentPipes {
         let objects = self.newest();
-        (objects.list(), objects.all_secrets())
+        CurrentPipes {
+            pipes: objects.list(),
+            secrets: objects.all_secrets(),
+        }
     }
 
     /// The manifests and Secrets for a backup.
-    pub fn export(&self) -> (Vec<Value>, Secrets) {
-        let (pipes, secrets) = self.current();
-        let manifests = pipes.iter().filter_map(backup::manifest_of);
-        (manifests.collect(), secrets)
+    pub fn export(&self) -> ExportedPipes {
+        let CurrentPipes { pipes, secrets } = self.current();
+        ExportedPipes {
+            manifests: pipes.iter().filter_map(backup::manifest_of).collect(),
+            secrets,
+        }
     }
 
     /// Stores the pipes among the manifests of a backup, also if their Secrets are missing.
@@ -122,30 +141,32 @@ impl LocalPipeCatalog {
         secrets: Secrets,
     ) -> Result<(), PipeCatalogError> {
         let entropy = Arc::clone(&self.entropy);
-        let importing = self.change(move |objects| {
-            let restored = backup::restore(objects, &manifests, secrets, &|| entropy.random_u128());
-            restored.map_err(PipeCatalogError::Rejected)
-        });
-        importing.await
+        self.change(move |objects| {
+            backup::restore(objects, &manifests, secrets, &|| entropy.random_u128())
+                .map_err(PipeCatalogError::Rejected)
+        })
+        .await
     }
 
     fn newest(&self) -> Arc<Objects> {
         Arc::clone(&self.state.newest.borrow())
     }
 
-    fn change_with_fresh<T: Send + 'static>(
+    fn change_with_context<T: Send + 'static>(
         &self,
-        change: impl FnOnce(&mut Objects, &Fresh<'_>) -> Result<T, PipeCatalogError> + Send + 'static,
+        change: impl FnOnce(&mut Objects, &NewPipeContext<'_>) -> Result<T, PipeCatalogError>
+        + Send
+        + 'static,
     ) -> Answer<'_, T> {
         let entropy = Arc::clone(&self.entropy);
         let first_port = self.first_port;
         self.change(move |objects| {
-            let fresh = Fresh {
+            let context = NewPipeContext {
                 random: &|| entropy.random_u128(),
                 now: SystemClock.now().as_millis().cast_signed(),
                 first_port,
             };
-            change(objects, &fresh)
+            change(objects, &context)
         })
     }
 
@@ -181,14 +202,14 @@ impl PipeCatalog for LocalPipeCatalog {
         changes.mark_changed();
         Box::pin(async move {
             while changes.changed().await.is_ok() {
-                let (pipes, secrets) = self.current();
+                let CurrentPipes { pipes, secrets } = self.current();
                 observer(pipes, secrets);
             }
         })
     }
 
     fn apply(&self, pipes: Vec<Pipe>, secrets: Secrets) -> Answer<'_, Vec<Applied>> {
-        self.change_with_fresh(move |objects, fresh| objects.apply(&pipes, secrets, fresh))
+        self.change_with_context(move |objects, context| objects.apply(&pipes, secrets, context))
     }
 
     fn delete(&self, name: String) -> Answer<'_, ()> {
@@ -218,29 +239,34 @@ impl super::ChannelStore for LocalPipeCatalog {
     }
 
     fn create(&self, pipe: Pipe) -> Answer<'_, bool> {
-        self.change_with_fresh(move |objects, fresh| {
+        self.change_with_context(move |objects, context| {
             let name = pipe.metadata.name.as_deref().unwrap_or_default();
             if objects.pipes.contains_key(name) {
                 return Ok(false);
             }
-            objects.apply(&[pipe], Secrets::new(), fresh).map(|_| true)
+            objects
+                .apply(&[pipe], Secrets::new(), context)
+                .map(|_| true)
         })
     }
 
     fn replace(&self, before: Pipe, after: Pipe) -> Answer<'_, bool> {
-        self.change_with_fresh(move |objects, fresh| {
-            if objects.of_channels().all(|it| *it != before) {
+        self.change_with_context(move |objects, context| {
+            if objects.of_channels().all(|pipe| *pipe != before) {
                 return Ok(false);
             }
-            objects.apply(&[after], Secrets::new(), fresh).map(|_| true)
+            objects
+                .apply(&[after], Secrets::new(), context)
+                .map(|_| true)
         })
     }
 
     fn delete(&self, pipe: Pipe) -> Answer<'_, ()> {
         self.change(move |objects| {
             let name = &pipe.metadata.name;
-            let is_same =
-                |it: &Pipe| it.metadata.name == *name && channel_id(it) == channel_id(&pipe);
+            let is_same = |stored: &Pipe| {
+                stored.metadata.name == *name && channel_id(stored) == channel_id(&pipe)
+            };
             if !objects.of_channels().any(is_same) {
                 return Ok(());
             }
@@ -249,13 +275,22 @@ impl super::ChannelStore for LocalPipeCatalog {
     }
 }
 
+/// The writes that turn the stored form of `before` into that of `after`.
 fn write_set(before: &Objects, after: &Objects) -> WriteSet {
     let mut set = WriteSet::new();
     let pipe_key = |name: &String| CatalogKey::Pipe(name.clone()).encode();
     let secret_key = |name: &String| CatalogKey::Secret(name.clone()).encode();
-    let pipes = (before.pipes.keys()).filter(|it| !after.pipes.contains_key(*it));
-    let secrets = (before.secrets.keys()).filter(|it| !after.secrets.contains_key(*it));
-    for key in pipes.map(pipe_key).chain(secrets.map(secret_key)) {
+    let deleted_pipes = before
+        .pipes
+        .keys()
+        .filter(|name| !after.pipes.contains_key(*name))
+        .map(pipe_key);
+    let deleted_secrets = before
+        .secrets
+        .keys()
+        .filter(|name| !after.secrets.contains_key(*name))
+        .map(secret_key);
+    for key in deleted_pipes.chain(deleted_secrets) {
         set.delete(Family::Catalog, key);
     }
     for (name, stored) in &after.pipes {

@@ -50,7 +50,7 @@ async fn rejection(catalog: &LocalPipeCatalog, pipes: &[Pipe], secrets: Secrets)
 }
 
 fn first(catalog: &LocalPipeCatalog) -> Result<DesiredPipe, String> {
-    catalog.current().0.remove(0).desired
+    catalog.current().pipes.remove(0).desired
 }
 
 #[test]
@@ -78,10 +78,10 @@ async fn a_pipe_keeps_its_uid_until_it_is_deleted() {
     assert_eq!(apply(&catalog, &changed, Secrets::new()).await, [Changed]);
     let reopened = open(&store);
     assert_eq!(reopened.current(), catalog.current());
-    assert_eq!(reopened.current().1, secret("y"));
+    assert_eq!(reopened.current().secrets, secret("y"));
     assert_eq!(first(&reopened).expect("valid").uid, uid);
     reopened.delete("a".to_owned()).await.expect("known");
-    assert_eq!(open(&store).current(), (Vec::new(), Secrets::new()));
+    assert_eq!(open(&store).current(), super::CurrentPipes::default());
     assert_eq!(apply(&reopened, &[], secret("x")).await, [Unused]);
     apply(&reopened, &a, secret("x")).await;
     assert!(first(&reopened).expect("valid").replaces(uid.as_deref()));
@@ -99,7 +99,7 @@ async fn a_rejected_request_changes_nothing() {
     ] {
         let error = rejection(&catalog, &[good.clone(), bad], Secrets::new()).await;
         assert!(error.contains(reason), "{error}");
-        assert!(catalog.current().0.is_empty() && open(&store).current().0.is_empty());
+        assert!(catalog.current().pipes.is_empty() && open(&store).current().pipes.is_empty());
     }
 }
 
@@ -116,7 +116,7 @@ async fn files_replace_applied_objects_and_cannot_be_changed() {
     };
     catalog.add_files(&files).await.expect("stored");
     assert_eq!(first(&catalog).expect("valid").uid, None);
-    assert_eq!(open(&store).current(), (Vec::new(), Secrets::new()));
+    assert_eq!(open(&store).current(), super::CurrentPipes::default());
     let deleted = catalog.delete("a".to_owned()).await.expect_err("rejected");
     for error in [
         deleted.to_string(),
@@ -136,7 +136,7 @@ async fn a_function_keeps_its_port() {
     for name in ["b", "a", "b"] {
         apply(&open(&store), &[function(name)], Secrets::new()).await;
     }
-    let pipes = open(&store).current().0;
+    let pipes = open(&store).current().pipes;
     let ports: Vec<_> = (pipes.iter().map(super::PipeObject::runtime_api_port)).collect();
     assert_eq!(ports, [Some(9102), Some(9101)]);
     let mut copy = Pipe::clone(pipes[0].manifest.as_ref().expect("readable"));
@@ -163,7 +163,7 @@ async fn the_pipe_of_a_later_release_is_kept_and_does_not_run() {
         let catalog = open(&store);
         let error = first(&catalog).expect_err("unreadable");
         assert!(error.contains(reason), "{error}");
-        assert!(catalog.current().1.contains_key("its"));
+        assert!(catalog.current().secrets.contains_key("its"));
         let stored = store.get(Family::Catalog, &key).expect("readable");
         assert_eq!(stored, Some(later.into()));
     }

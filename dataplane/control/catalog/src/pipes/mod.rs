@@ -21,11 +21,12 @@ use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 pub use channel_store::ChannelStore;
-pub use local::LocalPipeCatalog;
+pub use local::{CurrentPipes, ExportedPipes, LocalPipeCatalog};
 
 /// Takes all pipes, and the Secrets that they use.
 pub type PipeObserver<'a> = &'a (dyn Fn(Vec<PipeObject>, Secrets) + Send + Sync);
 
+/// The result of a call to a catalog of pipes.
 type Answer<'a, T> = BoxFuture<'a, Result<T, PipeCatalogError>>;
 
 /// Pipes that can be listed, watched, applied and deleted.
@@ -53,7 +54,7 @@ pub struct PipeObject {
     pub generation: Option<i64>,
     /// `None` if this release cannot read it.
     pub manifest: Option<Arc<Pipe>>,
-    /// The error says what to write instead.
+    /// The validated spec. The error tells the author what to write instead.
     pub desired: Result<DesiredPipe, String>,
     /// On a single server it has only `state`, and only if the pipe cannot start.
     pub status: PipeStatus,

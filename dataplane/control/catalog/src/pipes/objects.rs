@@ -17,6 +17,7 @@ use super::{Applied, ApplyOutcome, PipeObject};
 /// The scope of UIDs. A restore brings back pipes and positions together, so one is enough.
 pub(super) const SCOPE: &str = "local";
 const PIPES_MAX: usize = 10_000;
+const IN_FILE: &str = "it is in the files of --manifests: change it there, and restart the server";
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Objects {
@@ -29,8 +30,8 @@ pub(super) struct Objects {
     pub problems: BTreeMap<String, String>,
 }
 
-/// What a new pipe gets from outside.
-pub(super) struct Fresh<'a> {
+/// The sources of the UID, the start time and the port of a new pipe.
+pub(super) struct NewPipeContext<'a> {
     pub random: &'a dyn Fn() -> u128,
     /// Milliseconds since 1970.
     pub now: i64,
@@ -40,7 +41,10 @@ pub(super) struct Fresh<'a> {
 
 impl Objects {
     pub(super) fn list(&self) -> Vec<PipeObject> {
-        let applied = self.pipes.iter().map(|(name, it)| self.object(name, it));
+        let applied = self
+            .pipes
+            .iter()
+            .map(|(name, stored)| self.object(name, stored));
         let all = self.file_pipes.iter().cloned().chain(applied);
         let with_problem = |mut object: PipeObject| {
             object.status.state = self.problems.get(&object.name).cloned();
@@ -51,45 +55,58 @@ impl Objects {
 
     /// The applied pipes that `CreateChannel` has made.
     pub(super) fn of_channels(&self) -> impl Iterator<Item = &Pipe> {
-        let stored = self
-            .pipes
+        self.pipes
             .values()
-            .filter_map(|it| it.as_ref().as_ref().ok());
-        let pipes = stored.filter_map(|it| it.manifest.as_ref().ok());
-        pipes.filter(|it| channel_id(it).is_some())
+            .filter_map(|stored| readable_manifest(stored))
+            .filter(|pipe| channel_id(pipe).is_some())
     }
 
     pub(super) fn all_secrets(&self) -> Secrets {
-        let applied = self.secrets.iter();
-        let applied = applied.filter_map(|(name, it)| Some((name.clone(), it.clone().ok()?)));
-        applied.chain(Secrets::clone(&self.file_secrets)).collect()
+        self.secrets
+            .iter()
+            .filter_map(|(name, entries)| Some((name.clone(), entries.clone().ok()?)))
+            .chain(Secrets::clone(&self.file_secrets))
+            .collect()
     }
 
     fn object(&self, name: &str, stored: &Result<StoredPipe, Unreadable>) -> PipeObject {
-        let (stored, manifest) = match stored.as_ref().map(|it| (it, &it.manifest)) {
-            Ok((stored, Ok(manifest))) => (stored, manifest),
-            Ok((_, Err(error))) | Err(error) => return PipeObject::unreadable(name.into(), error),
+        let stored = match stored {
+            Ok(stored) => stored,
+            Err(error) => return PipeObject::unreadable(name.into(), error),
         };
+        let manifest = match &stored.manifest {
+            Ok(manifest) => manifest,
+            Err(error) => return PipeObject::unreadable(name.into(), error),
+        };
+
         let mut object = PipeObject::new(manifest.clone(), Some(stored.uid.clone()));
         object.generation = Some(stored.generation);
         if let Ok(desired) = &mut object.desired {
             desired.latest_at = stored.latest_at;
         }
-        let secrets = object.desired.iter().flat_map(DesiredPipe::secret_names);
-        let mut errors = secrets.filter_map(|it| Some((it, self.secrets.get(it)?.as_ref().err()?)));
-        let error = errors.next().map(|(secret, error)| {
-            format!("this release cannot read the Secret {secret}: {error}: apply it again")
-        });
-        drop(errors);
-        if let Some(error) = error {
+        if let Ok(desired) = &object.desired
+            && let Some(error) = self.unreadable_secret(desired)
+        {
             object.desired = Err(error);
         }
         object
     }
 
+    /// The error for the first Secret of `pipe` that this release cannot read.
+    fn unreadable_secret(&self, pipe: &DesiredPipe) -> Option<String> {
+        pipe.secret_names().into_iter().find_map(|secret| {
+            let error = self.secrets.get(secret)?.as_ref().err()?;
+            Some(format!(
+                "this release cannot read the Secret {secret}: {error}: apply it again"
+            ))
+        })
+    }
+
     /// Adds the objects of the files. They replace applied ones with their names, as a later `apply` would.
     pub(super) fn set_files(&mut self, pipes: &[Pipe], secrets: &Secrets) {
-        let objects = pipes.iter().map(|it| PipeObject::new(portable(it), None));
+        let objects = pipes
+            .iter()
+            .map(|pipe| PipeObject::new(portable(pipe), None));
         self.file_pipes = Arc::new(objects.collect());
         self.file_secrets = Arc::new(secrets.clone());
         for object in &*self.file_pipes {
@@ -103,19 +120,19 @@ impl Objects {
         &mut self,
         pipes: &[Pipe],
         secrets: Secrets,
-        fresh: &Fresh<'_>,
+        context: &NewPipeContext<'_>,
     ) -> Result<Vec<Applied>, PipeCatalogError> {
         let mut applied = Vec::new();
         for pipe in pipes {
             let name = pipe.metadata.name.as_deref().unwrap_or_default();
-            let result = self.apply_pipe(name, portable(pipe), &secrets, fresh);
+            let result = self.apply_pipe(name, portable(pipe), &secrets, context);
             applied.push(result.map_err(|error| Rejected(format!("pipe {name}: {error}")))?);
         }
         if self.pipes.len() > PIPES_MAX {
             return Err(Rejected(format!("a server takes {PIPES_MAX} pipes")));
         }
         self.check_loops(&applied)?;
-        let (used, _) = self.used_secrets();
+        let used = self.used_secrets().names;
         for (name, entries) in secrets {
             let outcome = match self.file_secrets.get(&name) {
                 Some(of_file) if *of_file == entries => ApplyOutcome::Unchanged,
@@ -138,11 +155,14 @@ impl Objects {
         name: &str,
         mut pipe: Pipe,
         secrets: &Secrets,
-        fresh: &Fresh<'_>,
+        context: &NewPipeContext<'_>,
     ) -> Result<Applied, String> {
         let desired = DesiredPipe::of(&pipe).map_err(|error| error.to_string())?;
-        let is_allowed = |it: u8| it.is_ascii_lowercase() || it.is_ascii_digit() || it == b'-';
-        if !name.starts_with(|it: char| it.is_ascii_lowercase()) || !name.bytes().all(is_allowed) {
+        let is_allowed =
+            |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+        if !name.starts_with(|first: char| first.is_ascii_lowercase())
+            || !name.bytes().all(is_allowed)
+        {
             return Err("the name must begin with a-z, and have only a-z, 0-9 and '-'".to_owned());
         }
         if self.is_in_file(name) {
@@ -161,11 +181,12 @@ impl Objects {
             Some(Ok(before)) => Some(before),
             None => None,
         };
-        let old = before.map(|it| it.manifest.as_ref().ok());
+        // The outer option says whether the pipe exists, and the inner one whether its manifest is readable.
+        let old = before.map(|stored| stored.manifest.as_ref().ok());
         let mut port = None;
         if desired.function().is_some_and(|it| it.port.is_none()) {
             let wanted = port_annotation(&pipe).or(old.flatten().and_then(port_annotation));
-            port = self.choose_port(name, wanted, fresh.first_port)?;
+            port = self.choose_port(name, wanted, context.first_port)?;
         }
         if let Some(port) = port {
             let annotations = pipe.metadata.annotations.get_or_insert_default();
@@ -173,12 +194,12 @@ impl Objects {
         }
         let outcome = ApplyOutcome::of(old, &Some(&pipe));
         let has_same_spec = old.flatten().is_some_and(|old| old.spec == pipe.spec);
-        let new_uid = || format!("{SCOPE}/{:032x}", (fresh.random)());
+        let new_uid = || format!("{SCOPE}/{:032x}", (context.random)());
         let stored = StoredPipe {
             uid: before.map_or_else(new_uid, |it| it.uid.clone()),
             generation: before.map_or(0, |it| it.generation) + i64::from(!has_same_spec),
             latest_at: (desired.from == "Latest")
-                .then(|| before.and_then(|it| it.latest_at).unwrap_or(fresh.now)),
+                .then(|| before.and_then(|it| it.latest_at).unwrap_or(context.now)),
             manifest: Ok(pipe),
         };
         self.pipes.insert(name.to_owned(), Arc::new(Ok(stored)));
@@ -208,20 +229,27 @@ impl Objects {
         wanted: Option<&str>,
         first: Option<u16>,
     ) -> Result<Option<u16>, String> {
-        let others = self.pipes.iter().filter(|(other, _)| *other != name);
-        let taken = others.filter_map(|(other, stored)| {
-            let manifest = stored.as_ref().as_ref().ok()?.manifest.as_ref().ok()?;
-            Some((port_annotation(manifest)?.parse::<u16>().ok()?, other))
-        });
-        let taken: BTreeMap<_, _> = taken.collect();
+        let taken: BTreeMap<u16, &String> = self
+            .pipes
+            .iter()
+            .filter(|(other, _)| *other != name)
+            .filter_map(|(other, stored)| {
+                let port = port_annotation(readable_manifest(stored)?)?.parse().ok()?;
+                Some((port, other))
+            })
+            .collect();
         let Some(wanted) = wanted else {
             let free = |first| (first..=u16::MAX).find(|port| !taken.contains_key(port));
             let no_port = || format!("no port is left: set the annotation {RUNTIME_API_PORT}");
-            return first.map(|it| free(it).ok_or_else(no_port)).transpose();
+            return first
+                .map(|first| free(first).ok_or_else(no_port))
+                .transpose();
         };
-        let port = wanted.parse::<u16>().ok().filter(|port| *port > 0);
-        let port =
-            port.ok_or_else(|| format!("{RUNTIME_API_PORT} must be a port, such as 9101"))?;
+        let port = wanted
+            .parse::<u16>()
+            .ok()
+            .filter(|port| *port > 0)
+            .ok_or_else(|| format!("{RUNTIME_API_PORT} must be a port, such as 9101"))?;
         match taken.get(&port) {
             Some(other) => Err(format!("the function of {other} has the port {port}")),
             None => Ok(Some(port)),
@@ -242,29 +270,36 @@ impl Objects {
         self.file_pipes.iter().any(|it| it.name == name)
     }
 
-    /// The Secrets that applied pipes name, and whether all pipes were readable.
-    fn used_secrets(&self) -> (BTreeSet<String>, bool) {
-        let mut used = BTreeSet::new();
+    fn used_secrets(&self) -> UsedSecrets {
+        let mut names = BTreeSet::new();
         let mut is_complete = true;
         for stored in self.pipes.values() {
-            let stored = stored.as_ref().as_ref().ok();
-            let manifest = stored.and_then(|it| it.manifest.as_ref().ok());
-            match manifest.and_then(|it| DesiredPipe::of(it).ok()) {
-                Some(pipe) => used.extend(pipe.secret_names().into_iter().map(str::to_owned)),
-                None => is_complete = false,
+            match readable_manifest(stored).map(DesiredPipe::of) {
+                Some(Ok(pipe)) => names.extend(pipe.secret_names().into_iter().map(str::to_owned)),
+                Some(Err(_)) | None => is_complete = false,
             }
         }
-        (used, is_complete)
+        UsedSecrets { names, is_complete }
     }
 
     fn remove_unused_secrets(&mut self) {
-        if let (used, true) = self.used_secrets() {
-            self.secrets.retain(|name, _| used.contains(name));
+        let used = self.used_secrets();
+        if used.is_complete {
+            self.secrets.retain(|name, _| used.names.contains(name));
         }
     }
 }
 
-const IN_FILE: &str = "it is in the files of --manifests: change it there, and restart the server";
+/// The Secrets that applied pipes name.
+struct UsedSecrets {
+    names: BTreeSet<String>,
+    /// False if a pipe is unreadable, and so may name any Secret.
+    is_complete: bool,
+}
+
+fn readable_manifest(stored: &Result<StoredPipe, Unreadable>) -> Option<&Pipe> {
+    stored.as_ref().ok()?.manifest.as_ref().ok()
+}
 
 pub(super) fn port_annotation(pipe: &Pipe) -> Option<&str> {
     let annotations = pipe.metadata.annotations.as_ref()?;

@@ -12,7 +12,7 @@ const FORMAT: u32 = 1;
 
 pub(super) type SecretEntries = BTreeMap<String, String>;
 
-/// A stored value that this release cannot read. It stays stored.
+/// Why this release cannot read a stored value. The value stays stored.
 pub(super) type Unreadable = String;
 
 #[derive(Clone, Debug, PartialEq)]
@@ -21,7 +21,7 @@ pub(super) struct StoredPipe {
     pub generation: i64,
     /// When `from` became `Latest`, in milliseconds since 1970.
     pub latest_at: Option<i64>,
-    /// An error leaves the UID, so that a corrected manifest keeps the position.
+    /// A pipe with an unreadable manifest keeps its UID, so that a corrected manifest keeps the position.
     pub manifest: Result<Pipe, Unreadable>,
 }
 

@@ -84,7 +84,8 @@ impl Executor {
         while overtaken < OVERTAKEN_MAX {
             let snapshot = self.catalog.snapshot();
             let stream = snapshot.stream(name.as_str());
-            let Some(stream) = stream.filter(|it| it.uid == uid && it.is_serving()) else {
+            let Some(stream) = stream.filter(|stream| stream.uid == uid && stream.is_serving())
+            else {
                 return Ok(());
             };
             let Some(reshard) = stream.running_reshard() else {
@@ -144,7 +145,7 @@ impl Executor {
         let have_pods = versions.wait_for(|_| {
             let snapshot = self.catalog.snapshot();
             snapshot.still_serving(stream).is_none_or(|stream| {
-                let mut later = running(stream).filter(|it| !batch.contains(it));
+                let mut later = running(stream).filter(|operation| !batch.contains(operation));
                 !later.any(|operation| awaits_pods(stream, operation))
             })
         });
@@ -153,8 +154,10 @@ impl Executor {
         let Some(stream) = snapshot.still_serving(stream) else {
             return Ok(());
         };
-        let later = running(stream).filter(|it| !batch.contains(it));
-        let creations: Vec<_> = later.map(|it| self.create_logs(stream, it)).collect();
+        let creations: Vec<_> = running(stream)
+            .filter(|operation| !batch.contains(operation))
+            .map(|operation| self.create_logs(stream, operation))
+            .collect();
         worst(join_all(creations).await)
     }
 
@@ -172,15 +175,16 @@ impl Executor {
         };
         let operations = running(stream).filter(|it| batch.contains(it));
         let (sender, mut handed_over) = mpsc::unbounded_channel();
-        let handovers = operations.map(move |operation| {
-            let sender = sender.clone();
-            async move {
-                // The receiver outlives the handovers.
-                let _ = sender.send(self.hand_over(stream, operation).await?);
-                Ok::<(), ReshardError>(())
-            }
-        });
-        let handovers: Vec<_> = handovers.collect();
+        let handovers: Vec<_> = operations
+            .map(move |operation| {
+                let sender = sender.clone();
+                async move {
+                    // The receiver outlives the handovers.
+                    let _ = sender.send(self.hand_over(stream, operation).await?);
+                    Ok::<(), ReshardError>(())
+                }
+            })
+            .collect();
         let finishing = async {
             while let Some(first) = handed_over.recv().await {
                 let mut finished = vec![first];
@@ -246,6 +250,7 @@ impl Executor {
     }
 }
 
+/// The splits and merges of `stream` that have begun and are not finished.
 fn running(stream: &Stream) -> std::slice::Iter<'_, RunningOperation> {
     let reshard = stream.running_reshard();
     reshard.map_or(&[][..], |it| &it.running).iter()
@@ -257,7 +262,7 @@ fn awaits_pods(stream: &Stream, operation: &RunningOperation) -> bool {
         stream
             .shards
             .get(id)
-            .is_some_and(|it| !it.replicas.is_empty())
+            .is_some_and(|shard| !shard.replicas.is_empty())
     };
     operation.parents.iter().any(has_pods) && !operation.children.iter().all(has_pods)
 }
@@ -269,6 +274,7 @@ fn worst(results: impl IntoIterator<Item = Result<(), ReshardError>>) -> Result<
     worst.map_or(Ok(()), Err)
 }
 
+/// Fails if a test has armed the fail-point.
 pub(super) fn pass(point: &'static str) -> Result<(), ReshardError> {
     store_failpoints::pass(point).map_err(ReshardError::Injected)
 }

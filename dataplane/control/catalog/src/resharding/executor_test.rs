@@ -13,7 +13,7 @@ use anabranch_domain::{
     HashKey, InitialState, Record, ShardId, ShardPhase, ShardUid, StreamName, StreamUid, Timestamp,
 };
 use anabranch_process::{Clock, Entropy};
-use anabranch_shard::{ShardLimits, ShardRegistry};
+use anabranch_shard::{LocalLogs, ShardLimits, ShardRegistry};
 use anabranch_shard_api::{Append, AppendError, LogsError, ShardLogs, ShardTarget};
 use anabranch_store::entry::KeyRing;
 use anabranch_store::{MemoryStore, Store, StoreError};
@@ -134,7 +134,11 @@ impl Process {
     }
 
     fn executor(&self) -> Executor {
-        self.executor_with(self.shards.clone())
+        self.executor_with(self.logs())
+    }
+
+    fn logs(&self) -> Arc<LocalLogs> {
+        Arc::new(LocalLogs::new(self.shards.clone()))
     }
 
     fn executor_with(&self, logs: Arc<dyn ShardLogs>) -> Executor {
@@ -210,7 +214,7 @@ impl CrashPlan {
     }
 }
 
-struct CrashingLogs(Arc<ShardRegistry>, Arc<CrashPlan>);
+struct CrashingLogs(Arc<LocalLogs>, Arc<CrashPlan>);
 
 fn log_crashed() -> LogsError {
     LogsError::Failed("the process has crashed".into())
@@ -292,7 +296,7 @@ impl Catalog for CrashingCatalog {
 fn crashing_executor(process: &Process, crash_plan: &Arc<CrashPlan>) -> Executor {
     Executor {
         catalog: Arc::new(CrashingCatalog(process.catalog.clone(), crash_plan.clone())),
-        logs: Arc::new(CrashingLogs(process.shards.clone(), crash_plan.clone())),
+        logs: Arc::new(CrashingLogs(process.logs(), crash_plan.clone())),
         entropy: process.entropy.clone(),
     }
 }
@@ -305,7 +309,7 @@ async fn check_stable(process: &Process, open_shards: u32) {
     assert_eq!(stream.open_shard_count(), open_shards);
     for shard in stream.shards.values() {
         let facts = process
-            .shards
+            .logs()
             .facts(ShardTarget::of(&stream, shard))
             .await
             .expect("read")
@@ -548,7 +552,7 @@ async fn two_executors_can_run_on_the_same_stream() {
 
 /// Measures how many shards are closed concurrently.
 struct ConcurrencyProbe {
-    logs: Arc<ShardRegistry>,
+    logs: Arc<LocalLogs>,
     closing: AtomicUsize,
     closing_max: AtomicUsize,
     /// Its log cannot be created.
@@ -623,7 +627,7 @@ async fn independent_operations_of_a_reshard_run_concurrently() {
         })
         .await;
     let probe = Arc::new(ConcurrencyProbe {
-        logs: process.shards.clone(),
+        logs: process.logs(),
         closing: AtomicUsize::new(0),
         closing_max: AtomicUsize::new(0),
         broken: None,
@@ -661,7 +665,7 @@ async fn only_one_batch_of_parents_is_closed_while_the_catalog_fails() {
     assert_eq!(running.len(), 2 * RESHARD_BATCH_OPERATIONS_MAX);
     let mut closed = 0;
     for shard in stream.shards.values() {
-        let facts = process.shards.facts(ShardTarget::of(&stream, shard)).await;
+        let facts = process.logs().facts(ShardTarget::of(&stream, shard)).await;
         let phase = facts.expect("read").map(|it| it.phase);
         closed += usize::from(phase == Some(ShardPhase::Closed));
     }
@@ -681,7 +685,7 @@ async fn a_child_that_cannot_be_created_does_not_hold_other_splits() {
     };
     process.change(scale).await;
     let executor = process.executor_with(Arc::new(ConcurrencyProbe {
-        logs: process.shards.clone(),
+        logs: process.logs(),
         closing: AtomicUsize::new(0),
         closing_max: AtomicUsize::new(0),
         broken: Some(shard_id(2)),

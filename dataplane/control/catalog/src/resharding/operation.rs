@@ -201,16 +201,18 @@ impl Executor {
         let snapshot = self.catalog.snapshot();
         let current = snapshot.stream(stream.name.as_str());
         match current.and_then(|it| it.shards.get(&id)) {
-            Some(it) if it.opened_at.is_none() => Err(ReshardError::AlreadyOpened(id)),
+            Some(shard) if shard.opened_at.is_none() => Err(ReshardError::AlreadyOpened(id)),
             _ => Err(ReshardError::Logs(LogsError::StaleEpoch)),
         }
     }
 }
 
 fn has_closed_parent(stream: &Stream, operation: &RunningOperation, facts: &Facts) -> bool {
-    let parents = operation.parents.iter();
-    let mut parents = parents.filter_map(|id| facts.get(&stream.shards.get(id)?.uid));
-    parents.any(|it| it.phase == ShardPhase::Closed)
+    operation
+        .parents
+        .iter()
+        .filter_map(|id| facts.get(&stream.shards.get(id)?.uid))
+        .any(|parent| parent.phase == ShardPhase::Closed)
 }
 
 /// The shard of a step. Steps come from the same snapshot, so only a damaged catalog lacks the shard.

@@ -66,6 +66,8 @@ impl TaskError {
     }
 }
 
+/// Executes one task of a stream to its end.
+#[tracing::instrument(name = "stream_task", skip_all, fields(stream = %context.name))]
 pub(crate) async fn perform(
     executor: &Executor,
     context: &TaskContext,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_domain::retention::CLOCK_SKEW_MAX;
-use anabranch_domain::{ShardUid, StreamName, StreamUid, Timestamp};
+use anabranch_domain::{Backoff, ShardUid, StreamName, StreamUid, Timestamp};
 use anabranch_process::Clock;
 use tokio::sync::watch;
 use tokio::task::{JoinError, JoinSet};
@@ -22,7 +22,7 @@ use crate::{StreamChange, stream_changes};
 /// Tasks that run concurrently. Their changes share group commits, so a higher number brings no more throughput.
 const CONCURRENT_TASKS_MAX: usize = 64;
 /// The backoff after the first failure. It doubles with each further failure.
-const RETRY_WAIT_MIN: Duration = Duration::from_millis(50);
+const RETRY_WAIT_MIN: Duration = Duration::from_millis(100);
 const RETRY_WAIT_MAX: Duration = Duration::from_secs(5);
 /// A shorter limit for new streams and reshards, because clients wait for them. In a cluster, each batch of new shards
 /// fails until it is assigned to pods and has elected its leaders.
@@ -62,11 +62,12 @@ struct TaskResult {
 /// How long shard logs may be out of reach without a warning: a new stream waits for the start of its pods.
 const POD_START_TIME: Duration = Duration::from_mins(1);
 
+/// The consecutive failures of the tasks of one stream.
 #[derive(Debug)]
 struct Failures {
     since: Instant,
-    count: u32,
-    /// Those that a healthy installation does not have.
+    backoff: Backoff,
+    /// The number of failures that a healthy installation does not have.
     unexpected: u32,
 }
 
@@ -187,7 +188,7 @@ impl Reconciler {
     /// Starts the stream's task, or queues the stream for the time of its next one.
     fn check(&mut self, context: TaskContext, now: Timestamp, instant: Instant) {
         self.work_queue.remove(&context.uid);
-        let seen = self
+        let seen_before = self
             .closed_in_future
             .remove(&context.uid)
             .unwrap_or_default();
@@ -196,13 +197,17 @@ impl Reconciler {
             self.failures.remove(&context.uid);
             return;
         };
-        let seen = closed_in_future(&stream, &seen, now);
+        let seen = closed_in_future(&stream, &seen_before, now);
         let retention = Duration::from_hours(u64::from(stream.retention_hours));
         let horizon = self.clock.horizon(retention);
         let task = Task::of(&stream, horizon.plus(retention)).or_else(|| {
-            let shards = stream.shards.values();
-            let shards = shards.filter(|it| seen.get(&it.uid).is_some_and(|at| *at < horizon));
-            let shards: Vec<_> = shards.cloned().collect();
+            // A shard whose closing time is in the future expires by the time at which it was first seen closed.
+            let shards: Vec<_> = stream
+                .shards
+                .values()
+                .filter(|shard| seen.get(&shard.uid).is_some_and(|at| *at < horizon))
+                .cloned()
+                .collect();
             (!shards.is_empty()).then_some(Task::Expire { shards })
         });
         if !seen.is_empty() {
@@ -246,8 +251,10 @@ impl Reconciler {
             Err(failure) => std::panic::resume_unwind(failure.into_panic()),
         };
         self.busy.remove(&context.uid);
-        let failure = outcome.as_ref().err();
-        let failure = failure.filter(|it| !matches!(it, TaskError::HasRecords));
+        let failure = outcome
+            .as_ref()
+            .err()
+            .filter(|error| !matches!(error, TaskError::HasRecords));
         (self.on_attempt)(&context.name, failure);
         let mut at = Instant::now();
         match outcome {
@@ -272,22 +279,20 @@ impl Reconciler {
     fn backoff(&mut self, context: &TaskContext, failure: &TaskError) -> Duration {
         let failures = self.failures.entry(context.uid).or_insert(Failures {
             since: Instant::now(),
-            count: 0,
+            backoff: Backoff::new(RETRY_WAIT_MIN, RETRY_WAIT_MAX),
             unexpected: 0,
         });
-        failures.count += 1;
+        let delay = failures.backoff.next_delay();
         let is_expected = failure.may_wait_for_pods() && failures.since.elapsed() < POD_START_TIME;
         failures.unexpected += u32::from(!is_expected);
         let error = failure as &dyn std::error::Error;
         // Logs the failures 1, 2, 4, 8, …, so that a permanent failure does not flood the log.
         if !is_expected && failures.unexpected.is_power_of_two() {
-            warn!(stream = %context.name, failures = failures.count, error, "stream task failed, retrying");
+            warn!(stream = %context.name, failures = failures.backoff.failures(), error, "stream task failed, retrying");
         } else {
             debug!(stream = %context.name, error, "stream task failed, retrying");
         }
-        RETRY_WAIT_MIN
-            .saturating_mul(1 << failures.count.min(16))
-            .min(RETRY_WAIT_MAX)
+        delay
     }
 }
 
@@ -298,8 +303,10 @@ fn closed_in_future(
     now: Timestamp,
 ) -> HashMap<ShardUid, Timestamp> {
     let limit = now.plus(CLOCK_SKEW_MAX);
-    let shards = stream.shards.values();
-    let shards = shards.filter(|shard| shard.closed_at().is_some_and(|closed| closed > limit));
-    let first_seen = |uid: ShardUid| (uid, seen.get(&uid).copied().unwrap_or(now));
-    shards.map(|shard| first_seen(shard.uid)).collect()
+    stream
+        .shards
+        .values()
+        .filter(|shard| shard.closed_at().is_some_and(|closed| closed > limit))
+        .map(|shard| (shard.uid, seen.get(&shard.uid).copied().unwrap_or(now)))
+        .collect()
 }

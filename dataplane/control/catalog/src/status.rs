@@ -1,0 +1,116 @@
+//! The statuses that are reported about an installation: by its operator, its autoscaler and its backup.
+//!
+//! A status is observed state. It is no part of a snapshot, and no change of the [`Catalog`](crate::Catalog) depends on it.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use anabranch_domain::StreamUid;
+use anabranch_domain::catalog::{Snapshot, Stream};
+use anabranch_domain::quota::ShardLimits;
+use arc_swap::ArcSwapOption;
+use parking_lot::Mutex;
+
+use crate::BackupReport;
+use crate::autoscaler::ScalingReport;
+
+/// What `anabranch status` and the console show beyond the snapshot. Gateways also read it before they accept a put or
+/// complete a handover.
+pub trait StatusSource: Send + Sync + 'static {
+    /// Whether the operator's Lease has expired, as far as this process sees.
+    fn is_operator_down(&self) -> bool;
+
+    /// The limits of each shard of `stream`. `defaults` apply where its manifest sets none.
+    fn limits_of(&self, stream: &Stream, defaults: ShardLimits) -> ShardLimits;
+
+    /// Why the manifest of the stream is not applied, if the operator has rejected it.
+    fn rejection(&self, stream: &Stream) -> Option<String>;
+
+    /// What the operator reports about records on the volumes that the stream does not serve.
+    fn recovery_needed(&self, stream: &Stream) -> Option<RecoveryNeeded>;
+
+    /// What the autoscaler last reported. `None` if it does not scale the stream.
+    fn scaling(&self, stream: &Stream) -> Option<ScalingReport>;
+
+    /// The last report of the backup. `None` without a bucket.
+    fn backup(&self) -> Option<Arc<BackupReport>>;
+
+    /// Whether the backup was restored elsewhere, so that puts must fail. Every put calls this, so it must be cheap.
+    fn is_superseded(&self) -> bool;
+}
+
+/// The condition `RecoveryNeeded` of a stream, unless it is false.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RecoveryNeeded {
+    pub message: String,
+    /// Whether the stream serves no requests until it is recovered.
+    pub is_stopped: bool,
+}
+
+/// The statuses of a single server, in memory. Its autoscaler and its backup report to it, and it has no operator.
+#[derive(Debug, Default)]
+pub struct LocalStatus {
+    scaling: Mutex<HashMap<StreamUid, ScalingReport>>,
+    backup: ArcSwapOption<BackupReport>,
+}
+
+impl LocalStatus {
+    pub fn report_backup(&self, report: BackupReport) {
+        self.backup.store(Some(Arc::new(report)));
+    }
+
+    /// Stores the report about `stream`, and forgets those about streams that `snapshot` no longer has.
+    pub(crate) fn report_scaling(
+        &self,
+        snapshot: &Snapshot,
+        stream: &Stream,
+        report: ScalingReport,
+    ) {
+        let mut reports = self.scaling.lock();
+        reports.insert(stream.uid, report);
+
+        // Reports arrive every 5 s and streams are seldom deleted, so the search runs only if it must find something.
+        if reports.len() > snapshot.streams.len() {
+            reports.retain(|uid, _| snapshot.streams.values().any(|known| known.uid == *uid));
+        }
+    }
+
+    /// Forgets the report about a stream that is no longer autoscaled.
+    pub(crate) fn clear_scaling(&self, stream: &Stream) {
+        self.scaling.lock().remove(&stream.uid);
+    }
+}
+
+impl StatusSource for LocalStatus {
+    fn is_operator_down(&self) -> bool {
+        false
+    }
+
+    /// The shards of a single server know the limits of their manifests themselves.
+    fn limits_of(&self, _stream: &Stream, defaults: ShardLimits) -> ShardLimits {
+        defaults
+    }
+
+    /// A single server does not start with an invalid manifest.
+    fn rejection(&self, _stream: &Stream) -> Option<String> {
+        None
+    }
+
+    /// A single server stores its catalog with its records.
+    fn recovery_needed(&self, _stream: &Stream) -> Option<RecoveryNeeded> {
+        None
+    }
+
+    fn scaling(&self, stream: &Stream) -> Option<ScalingReport> {
+        self.scaling.lock().get(&stream.uid).cloned()
+    }
+
+    fn backup(&self) -> Option<Arc<BackupReport>> {
+        self.backup.load_full()
+    }
+
+    /// A single server exits when its backup is restored elsewhere.
+    fn is_superseded(&self) -> bool {
+        false
+    }
+}

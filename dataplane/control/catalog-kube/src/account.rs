@@ -28,6 +28,7 @@ pub(crate) fn of(objects: &Objects, account: &Account) -> Account {
     }
 }
 
+/// The part of the `ConfigMap` that stores the settings of `account`.
 pub(crate) fn data(account: &Account) -> Value {
     let text = serde_json::to_string(&account.billing_commitment);
     json!({ "data": { FIELD: text.unwrap_or_default() } })

@@ -1,4 +1,4 @@
-//! What an installation knows about its bucket, in a `ConfigMap`. The operator writes it, and pods and gateways watch it.
+//! Stores what an installation knows about its bucket in a `ConfigMap`. The operator writes it, and pods and gateways watch it.
 //!
 //! **Invariant:** a claim is valid only in the object that it was written to. A copy of the namespace has other UIDs, so it
 //! does not write to the bucket of the original.
@@ -18,14 +18,14 @@ use crate::{follow_all, with_causes};
 const BUCKET_STATE: &str = "anabranch-backup";
 /// Annotation of that `ConfigMap`: the claim whose successor the installation is to become.
 const TAKE_OVER: &str = "anabranch.dev/take-over";
-/// Annotation of that `ConfigMap`: `true` gives up the records that the backup has and the volumes have lost.
+/// Annotation of that `ConfigMap`: `true` discards the records that the backup has and the volumes have lost.
 const ACCEPT_LOSS: &str = "anabranch.dev/accept-loss";
 const FIELD: &str = "state";
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BucketState {
-    /// The chart reads it.
+    /// The URL of the bucket. The chart reads it.
     pub url: String,
     pub claim: Option<Claim>,
     /// Whether all shard pods have the bucket. Until then, none may upload or trim: the others could not read its records.
@@ -36,7 +36,7 @@ pub struct BucketState {
     pub restore: Option<RunningRestore>,
     /// The start and the end of the time in which the records of the last restore have not aged.
     pub last_restore_stop: Option<(Timestamp, Timestamp)>,
-    /// What the last start was asked to restore. `report` says if it has refused that.
+    /// What the last start was asked to restore. `report` says if it has rejected that.
     pub restore_request: Option<RestoreRequest>,
     pub report: BackupReport,
     /// The UID of the `ConfigMap`.
@@ -44,8 +44,8 @@ pub struct BucketState {
 }
 
 impl BucketState {
-    /// The stop for a process without a history of its clock. While the restore runs, it lasts until that process starts, whatever
-    /// the operator's clock has shown.
+    /// The period in which records do not age, for a process without a history of its clock. While the restore runs, the period
+    /// lasts until that process starts, whatever the operator's clock has shown.
     pub fn restore_stop(&self) -> Option<(Timestamp, Timestamp)> {
         let (from, to) = self.last_restore_stop?;
         Some((from, self.restore.map_or(to, |_| Timestamp::MAX)))
@@ -73,6 +73,7 @@ pub struct RunningRestore {
 #[derive(Clone)]
 pub struct BucketStates(kube::Api<ConfigMap>);
 
+/// The state with the annotations and the version of its `ConfigMap`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct StoredBucketState {
     pub state: BucketState,
@@ -104,7 +105,7 @@ impl BucketStates {
         Self(kube::Api::namespaced(client, namespace))
     }
 
-    /// The default if the object does not exist.
+    /// Returns the default if the object does not exist.
     pub async fn read(&self) -> Result<StoredBucketState, BucketStateError> {
         let object = self.0.get_opt(BUCKET_STATE).await?;
         object
@@ -156,12 +157,11 @@ impl BucketStates {
             "data": { FIELD: json!(state).to_string() },
         });
         let params = PatchParams::apply("anabranch").force();
-        parse(
-            &self
-                .0
-                .patch(BUCKET_STATE, &params, &Patch::Apply(object))
-                .await?,
-        )
+        let written = self
+            .0
+            .patch(BUCKET_STATE, &params, &Patch::Apply(object))
+            .await?;
+        parse(&written)
     }
 
     /// Calls `emit` after each change, until the future is dropped. A missing or invalid object gives the default.
@@ -187,6 +187,7 @@ fn parse(object: &ConfigMap) -> Result<StoredBucketState, BucketStateError> {
     let text = object.data.as_ref().and_then(|data| data.get(FIELD));
     let mut state: BucketState = serde_json::from_str(text.map_or("{}", String::as_str))
         .map_err(|invalid| BucketStateError::Failed(invalid.to_string()))?;
+    // A copy of the object keeps the facts about the bucket, but not the claim.
     if state.written_to != object.uid() {
         state = BucketState {
             url: state.url,
@@ -198,8 +199,14 @@ fn parse(object: &ConfigMap) -> Result<StoredBucketState, BucketStateError> {
     }
     Ok(StoredBucketState {
         state,
-        take_over: (object.annotations().get(TAKE_OVER)).and_then(|it| it.parse().ok()),
-        is_loss_accepted: (object.annotations().get(ACCEPT_LOSS)).is_some_and(|it| it == "true"),
+        take_over: object
+            .annotations()
+            .get(TAKE_OVER)
+            .and_then(|claim| claim.parse().ok()),
+        is_loss_accepted: object
+            .annotations()
+            .get(ACCEPT_LOSS)
+            .is_some_and(|it| it == "true"),
         version: object.resource_version(),
     })
 }

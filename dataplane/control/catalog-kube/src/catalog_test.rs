@@ -1,16 +1,19 @@
 //! Tests the catalog with an in-memory API server that has resource versions and conflicts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use anabranch_crds::condition::ConditionUpdate;
+use anabranch_catalog::{Catalog as _, CatalogError};
+use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason};
 use anabranch_crds::labels;
 use anabranch_domain::catalog::{
-    Account, Change, IncreaseRetention, MergeShards, ScaleStream, StartStreamEncryption,
+    Account, Change, IncreaseRetention, MergeShards, ScaleStream, StartStreamEncryption, Stream,
     StreamDeleted, UpdateShardCount,
 };
 use anabranch_domain::quota::Limits;
+use anabranch_domain::{PodName, ShardId, StreamName};
 use anabranch_process::{SystemClock, SystemEntropy};
 use http::{Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Full};
@@ -18,6 +21,7 @@ use kube::client::Body;
 use serde_json::{Value, json};
 
 use super::*;
+use crate::kind::Kind;
 use crate::merge_patch::apply_merge_patch;
 use crate::objects::{Change as ObjectChange, Event};
 
@@ -152,11 +156,12 @@ const STREAMS: &str = "/apis/anabranch.dev/v1alpha1/namespaces/streams/datastrea
 const QUEUES: &str = "/apis/anabranch.dev/v1alpha1/namespaces/streams/queues";
 const SHARDS: &str = "/apis/anabranch.dev/v1alpha1/namespaces/streams/shards";
 
-fn catalog(server: &Server, role: Role) -> KubernetesCatalog {
+/// Also for the role of a gateway, whose calls the wrapper only passes on.
+fn catalog(server: &Server, role: Role) -> OperatorCatalog {
     catalog_with(server, role, Limits::unlimited())
 }
 
-fn catalog_with(server: &Server, role: Role, limits: Limits) -> KubernetesCatalog {
+fn catalog_with(server: &Server, role: Role, limits: Limits) -> OperatorCatalog {
     let account = Account::new(
         "000000000000".parse().expect("a valid account ID"),
         "us-east-1".parse().expect("a valid region"),
@@ -167,11 +172,17 @@ fn catalog_with(server: &Server, role: Role, limits: Limits) -> KubernetesCatalo
         new_streams: NewStreamDefaults::default(),
     };
     let clock = Arc::new(SystemClock);
-    KubernetesCatalog::new(server.client(), config, clock, account, limits)
+    OperatorCatalog::new(KubernetesCatalog::new(
+        server.client(),
+        config,
+        clock,
+        account,
+        limits,
+    ))
 }
 
 /// Loads all objects of the server, like a watch that lists them again.
-fn list(catalog: &KubernetesCatalog, server: &Server) {
+fn list(catalog: &OperatorCatalog, server: &Server) {
     fn all<T: serde::de::DeserializeOwned>(server: &Server, path: &str) -> ObjectChange<T> {
         let state = server.0.lock().expect("not poisoned");
         let of_kind = state.objects.iter().filter(|(of, _)| of.starts_with(path));
@@ -182,12 +193,12 @@ fn list(catalog: &KubernetesCatalog, server: &Server) {
             unreadable: BTreeSet::new(),
         }
     }
-    let shared = &catalog.shared;
+    let shared = &catalog.reader().shared;
     shared.apply([Event::Stream(all(server, STREAMS))]);
     shared.apply([Event::Shard(all(server, SHARDS))]);
     shared.apply([Event::Queue(all(server, QUEUES))]);
-    for kind in watch_objects::kinds(shared.config.role) {
-        shared.mark_listed(kind);
+    for kind in Kind::watched_by(shared.config.role) {
+        shared.mark_listed(*kind);
     }
 }
 
@@ -204,11 +215,12 @@ fn create_data_stream(server: &Server, metadata: &Value) {
 }
 
 /// Initializes the stream `clicks`, which has two shards.
-async fn initialized(server: &Server) -> KubernetesCatalog {
+async fn initialized(server: &Server) -> OperatorCatalog {
     let catalog = catalog(server, Role::Operator);
     list(&catalog, server);
     let entropy = SystemEntropy::new();
     catalog
+        .streams()
         .initialize_stream("clicks", &entropy)
         .await
         .expect("initialized");
@@ -225,7 +237,11 @@ async fn finalizers_of_others_are_kept() {
         initialized["metadata"]["finalizers"],
         json!(["backup.example/wait", labels::FINALIZER])
     );
-    catalog.remove_finalizer("clicks").await.expect("removed");
+    catalog
+        .streams()
+        .remove_finalizer("clicks")
+        .await
+        .expect("removed");
     let released = server.object(&format!("{STREAMS}/clicks"));
     assert_eq!(
         released["metadata"]["finalizers"],
@@ -347,7 +363,7 @@ async fn replicas_are_not_reassigned_from_outdated_pods() {
             from: &[],
             to: &[pod],
         };
-        let result = catalog.assign_replicas(&[assignment]).await;
+        let result = catalog.replicas().assign_replicas(&[assignment]).await;
         result.expect("written or skipped");
     }
     let placed = server.object(&format!("{SHARDS}/clicks-0"));
@@ -361,18 +377,20 @@ async fn cached_objects_are_used_until_the_api_server_lists_all_kinds() {
     initialized(&server).await;
     let before = catalog(&server, Role::Gateway);
     list(&before, &server);
-    let cached = serde_json::to_vec(&before.objects()).expect("valid JSON");
+    let cached = serde_json::to_vec(&before.reader().objects()).expect("valid JSON");
 
     let after = catalog(&server, Role::Gateway);
-    assert!(!after.is_synced());
-    after.load_cached(serde_json::from_slice(&cached).expect("valid JSON"));
-    assert!(after.is_synced() && !after.is_listed());
-    let streams = |catalog: &KubernetesCatalog| format!("{:?}", catalog.snapshot().streams);
+    assert!(!after.reader().is_synced());
+    after
+        .reader()
+        .load_cached(serde_json::from_slice(&cached).expect("valid JSON"));
+    assert!(after.reader().is_synced() && !after.reader().is_listed());
+    let streams = |catalog: &OperatorCatalog| format!("{:?}", catalog.snapshot().streams);
     assert_eq!(streams(&after), streams(&before));
     // The list of the API server removes objects that were deleted in the meantime.
     server.0.lock().expect("not poisoned").objects.clear();
     list(&after, &server);
-    assert!(after.is_listed() && after.snapshot().streams.is_empty());
+    assert!(after.reader().is_listed() && after.snapshot().streams.is_empty());
 }
 
 #[tokio::test]
@@ -400,7 +418,7 @@ async fn a_stream_with_a_missing_shard_refuses_changes() {
 }
 
 /// Initializes `clicks` and then deletes one of its two `Shard` objects. Returns the deleted object.
-async fn with_deleted_shard(server: &Server) -> (KubernetesCatalog, Value) {
+async fn with_deleted_shard(server: &Server) -> (OperatorCatalog, Value) {
     let catalog = initialized(server).await;
     let activated = json!({ "status": { "phase": "Active" } });
     let path = format!("{SHARDS}/clicks-1");
@@ -421,7 +439,7 @@ async fn a_deleted_shard_object_is_restored_unchanged() {
     create_data_stream(&server, &json!({}));
     let (catalog, before) = with_deleted_shard(&server).await;
     let snapshot = catalog.snapshot();
-    let restored = catalog.restore_shards().await.expect("restored");
+    let restored = catalog.recovery().restore_shards().await.expect("restored");
     let expected = Restored {
         stream: "clicks".to_owned(),
         shards: vec!["clicks-1".to_owned()],
@@ -436,7 +454,11 @@ async fn a_deleted_shard_object_is_restored_unchanged() {
         catalog.snapshot().streams[&name].shards,
         snapshot.streams[&name].shards
     );
-    let again = catalog.restore_shards().await.expect("nothing to write");
+    let again = catalog
+        .recovery()
+        .restore_shards()
+        .await
+        .expect("nothing to write");
     assert_eq!(again, []);
 }
 
@@ -454,7 +476,11 @@ async fn shards_of_a_deleted_or_replaced_stream_are_not_restored() {
             state.patch(format!("{STREAMS}/clicks"), &change);
         }
         list(&catalog, &server);
-        let restored = catalog.restore_shards().await.expect("nothing to write");
+        let restored = catalog
+            .recovery()
+            .restore_shards()
+            .await
+            .expect("nothing to write");
         assert_eq!(restored, [], "{change}");
     }
 }
@@ -485,22 +511,36 @@ async fn the_health_of_a_shard_makes_no_snapshot_and_ends_with_its_stream() {
         voters: vec!["p-0".parse().expect("a pod")],
     };
     let reports: Vec<_> = stream.shards.keys().map(report).collect();
-    assert!(reports.iter().all(|it| catalog.has_new_voters(it)));
-    catalog.report_voters(&reports).await.expect("written");
-    assert!(!reports.iter().any(|it| catalog.has_new_voters(it)));
+    assert!(
+        reports
+            .iter()
+            .all(|it| catalog.replicas().has_new_voters(it))
+    );
+    catalog
+        .replicas()
+        .report_voters(&reports)
+        .await
+        .expect("written");
+    assert!(
+        !reports
+            .iter()
+            .any(|it| catalog.replicas().has_new_voters(it))
+    );
     assert!(versions.borrow_and_update().has_changed());
     let now = anabranch_crds::Time::from_millis(1_000).expect("a time");
-    let written = catalog.report_shard_health(|| stream.shards.keys().map(update).collect(), now);
+    let written = catalog
+        .health()
+        .report_shard_health(|| stream.shards.keys().map(update).collect(), now);
     written.await.expect("written");
     assert_eq!(catalog.snapshot().version, before.version);
 
     let status = || server.object(&format!("{SHARDS}/clicks-1"))["status"].clone();
-    let cleared = catalog.clear_health_of_retained_shards().await;
+    let cleared = catalog.health().clear_health_of_retained_shards().await;
     cleared.expect("no write");
     assert_eq!(status()["leader"], "p-0");
     server.handle(&Method::DELETE, &format!("{STREAMS}/clicks"), Value::Null);
     list(&catalog, &server);
-    let cleared = catalog.clear_health_of_retained_shards().await;
+    let cleared = catalog.health().clear_health_of_retained_shards().await;
     cleared.expect("written");
     assert!(status()["leader"].is_null() && status()["conditions"].is_null());
 }
@@ -531,6 +571,7 @@ async fn a_new_shard_takes_two_writes_and_all_assignments_make_one_snapshot() {
     patch(&format!("{SHARDS}/clicks-3"), json!({}));
     let assignments: Vec<_> = assignments.collect();
     catalog
+        .replicas()
         .assign_replicas(&assignments)
         .await
         .expect("written");
@@ -546,11 +587,15 @@ async fn a_new_shard_takes_two_writes_and_all_assignments_make_one_snapshot() {
 async fn a_lease_that_cannot_be_listed_shows_no_operator() {
     let server = Server::default();
     let catalog = catalog(&server, Role::Gateway);
-    let following = catalog.follow_operator(server.client());
+    let following = catalog.reader().follow_operator(server.client());
     let _ = tokio::time::timeout(Duration::from_millis(10), following).await;
     let now = std::time::Instant::now();
-    assert!(!catalog.has_operator_lease_expired(now));
-    assert!(catalog.has_operator_lease_expired(now + LEASE_DURATION * 2));
+    assert!(!catalog.reader().has_operator_lease_expired(now));
+    assert!(
+        catalog
+            .reader()
+            .has_operator_lease_expired(now + LEASE_DURATION * 2)
+    );
 }
 
 #[tokio::test]

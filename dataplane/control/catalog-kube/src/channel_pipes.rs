@@ -20,14 +20,17 @@ use crate::pipes::{catalog_error, text_entries};
 /// How long a write waits for the watch, so that the counts of this gateway include it.
 const WATCH_WAIT_MAX: Duration = Duration::from_millis(500);
 
+/// The stream of each pipe, by the name of the pipe. `None` if this release cannot read the pipe.
+type WatchedPipes = BTreeMap<String, Option<String>>;
+
 type Answer<'a, T> = BoxFuture<'a, Result<T, PipeCatalogError>>;
 
+/// Access to the pipes of the channels of one namespace.
 pub struct ChannelPipes {
     objects: kube::Api<Pipe>,
     guarded: kube::Api<DeserializeGuard<Pipe>>,
     secrets: kube::Api<Secret>,
-    /// The stream of each pipe, by its name.
-    watched: watch::Sender<BTreeMap<String, Option<String>>>,
+    watched: watch::Sender<WatchedPipes>,
 }
 
 impl ChannelPipes {
@@ -47,19 +50,26 @@ impl ChannelPipes {
             Config::default().labels(labels::CHANNEL),
             "the pipes of channels",
             kube::ResourceExt::name_any,
-            |pipe| pipe.0.as_ref().ok().map(|it| it.spec.stream.clone()),
+            |pipe| {
+                pipe.0
+                    .as_ref()
+                    .ok()
+                    .map(|readable| readable.spec.stream.clone())
+            },
             |all| drop(self.watched.send_replace(all.clone())),
         )
         .await;
     }
 
-    async fn wait_for_watch(&self, name: &str, exists: bool) {
+    /// Waits briefly until `shows_write` holds for the watched pipes.
+    async fn wait_for_watch(&self, shows_write: impl Fn(&WatchedPipes) -> bool) {
         let mut watched = self.watched.subscribe();
-        let seen = async { drop(watched.wait_for(|it| it.contains_key(name) == exists).await) };
+        let seen = async { drop(watched.wait_for(shows_write).await) };
         // A timeout is no error: the write has happened.
         let _ = timeout(WATCH_WAIT_MAX, seen).await;
     }
 
+    /// Creates the pipe if the API server would store all of its fields. Returns false if its name is taken.
     async fn create_whole(&self, pipe: &Pipe) -> Result<bool, PipeCatalogError> {
         // The API server drops the fields that its definition lacks, and the pipe would then write other files.
         let trial = PostParams {
@@ -86,7 +96,7 @@ fn unless_outdated<T>(
     statuses: &[u16],
 ) -> Result<Option<T>, PipeCatalogError> {
     match result {
-        Err(kube::Error::Api(it)) if statuses.contains(&it.code) => Ok(None),
+        Err(kube::Error::Api(status)) if statuses.contains(&status.code) => Ok(None),
         result => result.map(Some).map_err(catalog_error),
     }
 }
@@ -96,7 +106,10 @@ impl ChannelStore for ChannelPipes {
         Box::pin(async {
             let params = ListParams::default().labels(labels::CHANNEL);
             let listed = self.guarded.list(&params).await.map_err(catalog_error)?;
-            Ok(listed.into_iter().filter_map(|it| it.0.ok()).collect())
+            Ok(listed
+                .into_iter()
+                .filter_map(|guarded| guarded.0.ok())
+                .collect())
         })
     }
 
@@ -115,7 +128,8 @@ impl ChannelStore for ChannelPipes {
         Box::pin(async move {
             let is_created = self.create_whole(&pipe).await?;
             if is_created {
-                self.wait_for_watch(&pipe.name_any(), true).await;
+                let name = pipe.name_any();
+                self.wait_for_watch(|pipes| pipes.contains_key(&name)).await;
             }
             Ok(is_created)
         })
@@ -139,7 +153,8 @@ impl ChannelStore for ChannelPipes {
             });
             let name = pipe.name_any();
             unless_outdated(self.guarded.delete(&name, &params).await, &[404, 409])?;
-            self.wait_for_watch(&name, false).await;
+            self.wait_for_watch(|pipes| !pipes.contains_key(&name))
+                .await;
             Ok(())
         })
     }

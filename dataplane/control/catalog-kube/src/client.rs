@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 use std::fmt::Debug;
 
+use anabranch_catalog::CatalogError;
 use anabranch_crds::{DataStream, Queue, Reshard, Shard, StreamConsumer, labels};
 use anabranch_domain::names::INTERNAL_PREFIX;
 use k8s_openapi::api::core::v1::ConfigMap;
@@ -14,9 +15,10 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::error_text::with_causes;
+use crate::kind::Kind;
 use crate::objects::{Change, Event, Objects, compact};
-use crate::with_causes;
-use crate::writes::{Kind, Verb, Write};
+use crate::writes::{Verb, Write};
 
 const FIELD_MANAGER: &str = "anabranch";
 
@@ -24,12 +26,29 @@ const FIELD_MANAGER: &str = "anabranch";
 pub(crate) enum WriteError {
     /// The object has changed since the decision, or does not exist any more.
     Conflict,
-    /// The API server refuses the write, or does not respond.
+    /// The API server rejects the write, or does not respond.
     Failed(String),
 }
 
-/// Resource versions by kind and object name.
-pub(crate) type Versions = HashMap<(u8, String), String>;
+/// Identifies an object in the namespace.
+#[derive(Debug, PartialEq, Eq, Hash)]
+pub(crate) struct ObjectId {
+    kind: Kind,
+    name: String,
+}
+
+impl ObjectId {
+    /// The object that `write` changes.
+    pub(crate) fn of(write: &Write) -> Self {
+        Self {
+            kind: write.kind,
+            name: write.name.clone(),
+        }
+    }
+}
+
+/// The resource version of each object.
+pub(crate) type Versions = HashMap<ObjectId, String>;
 
 /// Writes, and the object versions that they are based on.
 #[derive(Debug)]
@@ -128,11 +147,12 @@ fn versions(objects: &Objects, writes: &[Write]) -> Versions {
             Kind::Queue => objects.queues.members.get(name)?.resource_version(),
             Kind::Account => objects.account.get(name)?.resource_version(),
         };
-        Some(((write.kind as u8, name.clone()), version?))
+        Some((ObjectId::of(write), version?))
     });
     known.collect()
 }
 
+/// Sends one write with the known version of its object, and notes the new version in `versions`.
 async fn write_one<T>(
     api: &kube::Api<T>,
     write: &Write,
@@ -147,7 +167,7 @@ where
         + DeserializeOwned,
 {
     let name = &write.name;
-    let key = (write.kind as u8, name.clone());
+    let key = ObjectId::of(write);
     let version = versions.get(&key).cloned();
     let params = PatchParams {
         field_manager: Some(FIELD_MANAGER.to_owned()),
@@ -184,8 +204,11 @@ where
                 .filter(|it| *it != labels::FINALIZER)
                 .collect();
             let body = json!({ "metadata": { "finalizers": others } });
-            let body = Patch::Merge(with_version(&body, object.resource_version().as_deref()));
-            let released = api.patch(name, &params, &body).await.map_err(write_error)?;
+            let patch = Patch::Merge(with_version(&body, object.resource_version().as_deref()));
+            let released = api
+                .patch(name, &params, &patch)
+                .await
+                .map_err(write_error)?;
             return Ok(Some(Change::Applied(Box::new(released))));
         }
         Verb::Delete => {
@@ -278,4 +301,12 @@ fn write_error(error: kube::Error) -> WriteError {
 
 fn failed(error: impl std::error::Error + 'static) -> WriteError {
     WriteError::Failed(with_causes(&error))
+}
+
+/// Treats a conflict as success, because the next reconciliation decides again on the new objects.
+pub(crate) fn ignore_conflict(written: Result<(), WriteError>) -> Result<(), CatalogError> {
+    match written {
+        Ok(()) | Err(WriteError::Conflict) => Ok(()),
+        Err(WriteError::Failed(failure)) => Err(CatalogError::Unavailable(failure)),
+    }
 }

@@ -6,9 +6,9 @@ use std::iter::successors;
 /// [`anabranch_domain::with_causes`] for errors of the Kubernetes client.
 pub fn with_causes(error: &(dyn Error + 'static)) -> String {
     // These repeat their source, and `Api` adds a debug dump of it.
-    let is_wrapper = |it: &(dyn Error + 'static)| {
+    let is_wrapper = |cause: &(dyn Error + 'static)| {
         matches!(
-            it.downcast_ref(),
+            cause.downcast_ref(),
             Some(kube::Error::Api(_) | kube::Error::Service(_))
         )
     };

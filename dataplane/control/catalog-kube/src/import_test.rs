@@ -2,7 +2,7 @@
 
 use anabranch_domain::backup::plan_restore;
 use anabranch_domain::catalog::{
-    CreateStream, Queue, QueueAttributes, QueueStart, Shard, StreamMode,
+    CreateStream, Queue, QueueAttributes, QueueStart, Shard, Snapshot, StreamMode,
 };
 use anabranch_domain::tiering::Archive;
 use anabranch_domain::{QueueId, QueueScope, QueueUid, ShardUid, StreamUid, Timestamp};
@@ -40,13 +40,13 @@ fn restored_stream(account: &Account) -> Stream {
     stream
 }
 
-async fn imported(server: &Server) -> (KubernetesCatalog, Stream) {
+async fn imported(server: &Server) -> (OperatorCatalog, Stream) {
     create_data_stream(server, &json!({}));
     let catalog = catalog(server, Role::Operator);
     list(&catalog, server);
     let stream = restored_stream(&catalog.snapshot().account);
     let defaults = NewStreamDefaults::default();
-    let imported = catalog.import_stream(&stream, &defaults).await;
+    let imported = catalog.import().import_stream(&stream, &defaults).await;
     imported.expect("imported");
     (catalog, stream)
 }
@@ -57,6 +57,7 @@ async fn a_closed_shard_takes_one_write_until_its_stream_is_active() {
     let (catalog, stream) = imported(&server).await;
     let patches = || server.0.lock().expect("not poisoned").patches as u128;
     catalog
+        .archives()
         .clear_replicas_of_archived_shards()
         .await
         .expect("no write");
@@ -80,6 +81,7 @@ async fn a_closed_shard_takes_one_write_until_its_stream_is_active() {
     let version = catalog.snapshot().version;
     for _ in 0..2 {
         catalog
+            .archives()
             .clear_replicas_of_archived_shards()
             .await
             .expect("written");
@@ -109,13 +111,13 @@ async fn a_restore_waits_for_crds_that_keep_a_shard_closed() {
     let defaults = NewStreamDefaults::default();
     server.0.lock().expect("not poisoned").has_old_crds = true;
     for _ in 0..2 {
-        let refused = catalog.import_stream(&stream, &defaults).await;
+        let refused = catalog.import().import_stream(&stream, &defaults).await;
         let error = refused.expect_err("refused").to_string();
         assert!(error.contains("apply the CRDs"), "{error}");
         assert!(catalog.snapshot().streams.is_empty());
     }
     server.0.lock().expect("not poisoned").has_old_crds = false;
-    let imported = catalog.import_stream(&stream, &defaults).await;
+    let imported = catalog.import().import_stream(&stream, &defaults).await;
     imported.expect("imported");
     let imported = &catalog.snapshot().streams["clicks"];
     for shard in stream.shards.values() {
@@ -171,7 +173,7 @@ async fn restored_queues_keep_the_time_of_their_creation() {
         stream.queues.insert(queue.name.clone(), queue);
     }
     let defaults = NewStreamDefaults::default();
-    let imported = catalog.import_stream(&stream, &defaults).await;
+    let imported = catalog.import().import_stream(&stream, &defaults).await;
     imported.expect("imported");
     let snapshot = catalog.snapshot();
     let times: Vec<_> = snapshot.queues().map(|it| it.1.created).collect();

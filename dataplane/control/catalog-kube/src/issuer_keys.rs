@@ -8,7 +8,8 @@ use kube::core::params::GetParams;
 
 /// The JSON Web Key Set of the cluster.
 pub async fn issuer_keys(client: &kube::Client) -> Result<String, kube::Error> {
-    let request = Request::new("/openid/v1").get("jwks", &GetParams::default());
-    let request = request.map_err(kube::Error::BuildRequest)?;
+    let request = Request::new("/openid/v1")
+        .get("jwks", &GetParams::default())
+        .map_err(kube::Error::BuildRequest)?;
     client.request_text(request).await
 }

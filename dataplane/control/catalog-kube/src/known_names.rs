@@ -5,8 +5,12 @@ use anabranch_domain::StreamName;
 use anabranch_domain::catalog::Queue;
 use kube::ResourceExt;
 
-use crate::writes::{self, Names};
-use crate::{CatalogConfig, View, accepted_number, account, object_name};
+use crate::account;
+use crate::config::CatalogConfig;
+use crate::fields::accepted_number;
+use crate::object_name::{consumer_object, object_name};
+use crate::view::View;
+use crate::writes::Names;
 
 /// Names of existing objects, from the view.
 pub(crate) struct KnownNames<'a> {
@@ -26,7 +30,7 @@ impl<'a> KnownNames<'a> {
 impl Names for KnownNames<'_> {
     fn stream(&self, name: &StreamName) -> String {
         let known = self.view.object_of_stream(name);
-        known.unwrap_or_else(|| object_name::object_name(name.as_str()))
+        known.unwrap_or_else(|| object_name(name.as_str()))
     }
 
     fn shards(&self, stream: &str) -> Vec<String> {
@@ -45,10 +49,7 @@ impl Names for KnownNames<'_> {
             let name = object.spec.consumer_name.clone();
             name.unwrap_or_else(|| object.name_any()) == consumer
         });
-        known.map_or_else(
-            || writes::consumer_object(stream, consumer),
-            ResourceExt::name_any,
-        )
+        known.map_or_else(|| consumer_object(stream, consumer), ResourceExt::name_any)
     }
 
     fn queue(&self, queue: &Queue) -> String {

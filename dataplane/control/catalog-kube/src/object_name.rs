@@ -1,6 +1,7 @@
 //! Kubernetes object names for Kinesis names, which allow more characters. Pure. The mapping must never change, because
 //! objects with these names exist.
 
+use anabranch_domain::ShardId;
 use md5::{Digest, Md5};
 
 /// Pod names of a `StatefulSet` and label values have at most 63 characters, and they add suffixes to this name.
@@ -34,6 +35,16 @@ fn is_label(name: &str) -> bool {
         && name
             .bytes()
             .all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-')
+}
+
+/// The name of a new `Shard` object.
+pub(crate) fn shard_object(stream: &str, shard: ShardId) -> String {
+    format!("{stream}-{}", shard.index())
+}
+
+/// The name of a new `StreamConsumer` object.
+pub(crate) fn consumer_object(stream: &str, consumer: &str) -> String {
+    object_name(&format!("{stream}-{consumer}"))
 }
 
 #[cfg(test)]

@@ -2,32 +2,37 @@
 //!
 //! Invariant: the newest version wins. A late watch event does not replace the response to a write, and a late response
 //! does not restore a deleted object. Only a complete list replaces newer versions, because a restore of etcd takes them
-//! back. This module does not interpret the objects.
+//! back. [`crate::projection`] interprets the objects.
+
+mod queues;
 
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use anabranch_crds::{DataStream, Queue, Reshard, Shard, StreamConsumer};
+use anabranch_domain::Timestamp;
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
 
-use crate::queue_objects::QueueObjects;
-use crate::shard_health::differs_only_in_health;
+pub(crate) use self::queues::Claim;
+use self::queues::QueueObjects;
+use crate::fields::time;
+use crate::object_name::shard_object;
 
 /// Objects of one kind, by name.
-pub(crate) type Kind<T> = BTreeMap<String, T>;
+pub(crate) type ByName<T> = BTreeMap<String, T>;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Objects {
-    pub streams: Kind<DataStream>,
+    pub streams: ByName<DataStream>,
     pub shards: Members<Shard>,
     pub reshards: Members<Reshard>,
     pub consumers: Members<StreamConsumer>,
     pub queues: QueueObjects,
     /// At most one object: [`crate::account::OBJECT`].
-    pub account: Kind<ConfigMap>,
+    pub account: ByName<ConfigMap>,
     deleted: DeletedUids,
 }
 
@@ -67,15 +72,15 @@ impl DeletedUids {
 /// Objects of one kind that belong to `DataStream` objects.
 #[derive(Debug, Clone)]
 pub(crate) struct Members<T> {
-    all: Kind<Arc<T>>,
-    /// The same by `DataStream` object, so that the cost of a change does not depend on the number of streams.
-    by_stream: BTreeMap<String, Kind<Arc<T>>>,
+    all: ByName<Arc<T>>,
+    /// The same objects by their `DataStream` object, so that the cost of a change does not depend on the number of streams.
+    by_stream: BTreeMap<String, ByName<Arc<T>>>,
 }
 
 impl<T> Default for Members<T> {
     fn default() -> Self {
         Self {
-            all: Kind::new(),
+            all: ByName::new(),
             by_stream: BTreeMap::new(),
         }
     }
@@ -125,8 +130,13 @@ impl Objects {
         match event {
             Event::Stream(change) => apply(&mut self.streams, change, ResourceExt::name_any),
             Event::Shard(change) => {
-                let is_only_health = matches!(&change, Change::Applied(after)
-                    if (self.shards.get(&after.name_any())).is_some_and(|it| differs_only_in_health(self, it, after)));
+                let is_only_health = match &change {
+                    Change::Applied(after) => self
+                        .shards
+                        .get(&after.name_any())
+                        .is_some_and(|before| differs_only_in_health(self, before, after)),
+                    _ => false,
+                };
                 let mut touched = self.shards.apply(change, |shard| &shard.spec.stream);
                 touched.retain(|_| !is_only_health);
                 touched
@@ -142,6 +152,7 @@ impl Objects {
         }
     }
 
+    /// Whether `event` changes the voters in the status of a known shard.
     pub(crate) fn changes_voters(&self, event: &Event) -> bool {
         fn voters(shard: &Shard) -> Option<&Vec<String>> {
             shard.status.as_ref().map(|status| &status.voters)
@@ -220,8 +231,9 @@ impl<T: kube::Resource<DynamicType = ()>> Members<T> {
     }
 }
 
+/// Applies a change to the objects of one kind. Returns the `DataStream` objects of all objects that have changed.
 fn apply<T: kube::Resource<DynamicType = ()>, V: Borrow<T> + From<T>>(
-    kind: &mut Kind<V>,
+    kind: &mut ByName<V>,
     change: Change<T>,
     stream_of: impl Fn(&T) -> String,
 ) -> BTreeSet<String> {
@@ -240,25 +252,29 @@ fn apply<T: kube::Resource<DynamicType = ()>, V: Borrow<T> + From<T>>(
             }
         }
         Change::Deleted(object) => {
-            touched.extend(remove(kind, object.meta()).map(|it| stream_of(it.borrow())));
+            touched.extend(remove(kind, object.meta()).map(|removed| stream_of(removed.borrow())));
         }
         Change::DeletedUnreadable(meta) => {
-            touched.extend(remove(kind, &meta).map(|it| stream_of(it.borrow())));
+            touched.extend(remove(kind, &meta).map(|removed| stream_of(removed.borrow())));
         }
         Change::Replaced {
             objects,
             unreadable,
         } => {
-            touched.extend(kind.values().map(|it| stream_of(it.borrow())));
+            touched.extend(kind.values().map(|known| stream_of(known.borrow())));
             touched.extend(objects.iter().map(&stream_of));
-            let mut all = Kind::new();
+            let mut all = ByName::new();
             for name in unreadable {
                 if let Some(known) = kind.remove(&name) {
                     all.insert(name, known);
                 }
             }
             // If an object was written after the list was made, the watch reports that next.
-            all.extend(objects.into_iter().map(|it| (it.name_any(), V::from(it))));
+            all.extend(
+                objects
+                    .into_iter()
+                    .map(|object| (object.name_any(), V::from(object))),
+            );
             *kind = all;
         }
     }
@@ -277,14 +293,13 @@ pub(crate) fn compact<T: kube::Resource<DynamicType = ()>>(mut object: T) -> T {
 
 /// Removes an object by name and UID. A newer object with the same name stays.
 fn remove<T: kube::Resource<DynamicType = ()>, V: Borrow<T>>(
-    kind: &mut Kind<V>,
+    kind: &mut ByName<V>,
     meta: &ObjectMeta,
 ) -> Option<V> {
     let name = meta.name.as_ref()?;
-    let known = kind
-        .get(name)
-        .filter(|known| V::borrow(known).uid() == meta.uid);
-    known?;
+    if V::borrow(kind.get(name)?).uid() != meta.uid {
+        return None;
+    }
     kind.remove(name)
 }
 
@@ -302,6 +317,43 @@ fn is_newer<T: kube::Resource<DynamicType = ()>>(object: &T, known: &T) -> bool 
 
 fn version<T: kube::Resource<DynamicType = ()>>(object: &T) -> Option<u64> {
     object.resource_version()?.parse().ok()
+}
+
+/// Whether the stream is the same with either version of its shard. A new snapshot costs every process time in proportion
+/// to the size of the stream, and one pod changes the health of all its shards at once.
+fn differs_only_in_health(objects: &Objects, before: &Shard, after: &Shard) -> bool {
+    if after.spec.archive.is_some_and(|it| it.closed_at.is_some()) {
+        // The projection does not need its status.
+        return before.spec == after.spec;
+    }
+    let has_derived_opening = parents_closed_at(objects, after).is_some();
+    let mut before = before.clone();
+    before
+        .metadata
+        .resource_version
+        .clone_from(&after.metadata.resource_version);
+    if let (Some(before), Some(after)) = (&mut before.status, &after.status) {
+        before.leader.clone_from(&after.leader);
+        before.voters.clone_from(&after.voters);
+        before.conditions.clone_from(&after.conditions);
+        before.phase = after.phase;
+        before.share.clone_from(&after.share);
+        if has_derived_opening {
+            before.opened_at = after.opened_at;
+        }
+    }
+    before == *after
+}
+
+/// When the last parent of a child was closed. `None` while one is open, and if one has no object.
+pub(crate) fn parents_closed_at(objects: &Objects, child: &Shard) -> Option<Timestamp> {
+    let mut last = None;
+    for parent in &child.spec.parents {
+        let name = shard_object(&child.spec.stream, parent.parse().ok()?);
+        let closed_at = objects.shards.get(&name)?.status.as_ref()?.closed_at?;
+        last = last.max(Some(time(closed_at)));
+    }
+    last
 }
 
 #[cfg(test)]

@@ -123,14 +123,18 @@ impl Pipes {
         name: &str,
         entries: BTreeMap<String, String>,
     ) -> Result<Applied, kube::Error> {
-        let data = entries.into_iter();
-        let data = data.map(|(key, text)| (key, ByteString(text.into_bytes())));
+        let data = entries
+            .into_iter()
+            .map(|(key, text)| (key, ByteString(text.into_bytes())));
         let mut secret = Secret::default();
         secret.metadata.name = Some(name.to_owned());
         secret.data = Some(data.collect());
         let before = self.secrets.get_opt(name).await?;
         let params = PatchParams::apply(FIELD_MANAGER).force();
-        let after = (self.secrets.patch(name, &params, &Patch::Apply(&secret))).await?;
+        let after = self
+            .secrets
+            .patch(name, &params, &Patch::Apply(&secret))
+            .await?;
         let outcome = ApplyOutcome::of(before.map(|it| it.data), &after.data);
         Ok(Applied::new("secret", name, outcome))
     }
@@ -190,8 +194,8 @@ impl Pipes {
             "conditions": status.conditions,
         } });
         let params = PatchParams::default();
-        let body = Patch::Merge(&body);
-        let written = self.objects.patch_status(&pipe.name, &params, &body);
+        let patch = Patch::Merge(&body);
+        let written = self.objects.patch_status(&pipe.name, &params, &patch);
         written.await.map_err(|error| error.to_string())?;
         Ok(status)
     }
@@ -203,7 +207,10 @@ impl PipeCatalog for Pipes {
             let scope = self.uid_scope().await?;
             let listed = self.guarded.list(&ListParams::default()).await;
             let pipes = listed.map_err(catalog_error)?.items;
-            Ok(pipes.iter().map(|it| read(it, scope.as_deref())).collect())
+            Ok(pipes
+                .iter()
+                .map(|pipe| read(pipe, scope.as_deref()))
+                .collect())
         })
     }
 
@@ -227,7 +234,7 @@ impl PipeCatalog for Pipes {
                 let mut result = self.apply_pipe(pipe).await;
                 // The worker writes the status at any time.
                 for _ in 0..CONFLICTS_MAX {
-                    if matches!(&result, Err(kube::Error::Api(it)) if it.code == 409) {
+                    if matches!(&result, Err(kube::Error::Api(status)) if status.code == 409) {
                         result = self.apply_pipe(pipe).await;
                     }
                 }
@@ -240,7 +247,7 @@ impl PipeCatalog for Pipes {
     fn delete(&self, name: String) -> BoxFuture<'_, Result<(), PipeCatalogError>> {
         Box::pin(async move {
             match self.guarded.delete(&name, &DeleteParams::default()).await {
-                Err(kube::Error::Api(it)) if it.code == 404 => {
+                Err(kube::Error::Api(status)) if status.code == 404 => {
                     Err(PipeCatalogError::NotFound(name))
                 }
                 deleted => deleted.map(drop).map_err(catalog_error),
@@ -258,7 +265,7 @@ pub(crate) fn catalog_error(error: kube::Error) -> PipeCatalogError {
     let text = with_causes(&error);
     match error {
         // Not 401: an expired token of this process says nothing about the request.
-        kube::Error::Api(it) if matches!(it.code, 400 | 403 | 404 | 422) => {
+        kube::Error::Api(status) if matches!(status.code, 400 | 403 | 404 | 422) => {
             PipeCatalogError::Rejected(text)
         }
         _ => PipeCatalogError::Unavailable(text),
@@ -274,7 +281,9 @@ fn read(guarded: &DeserializeGuard<Pipe>, scope: Option<&str>) -> PipeObject {
             });
             let mut object = PipeObject::new(pipe.clone(), uid);
             if let Ok(desired) = &mut object.desired {
-                desired.created_at = pipe.creation_timestamp().map(|it| it.0.as_millisecond());
+                desired.created_at = pipe
+                    .creation_timestamp()
+                    .map(|time| time.0.as_millisecond());
                 desired.applied_at = latest_applied_at(pipe);
             }
             object
@@ -286,7 +295,7 @@ fn read(guarded: &DeserializeGuard<Pipe>, scope: Option<&str>) -> PipeObject {
     }
 }
 
-/// Kubernetes notes who owns each field, and the second of that owner's last change.
+/// When `from` became `Latest`, in milliseconds since 1970. Kubernetes notes who owns each field, and the second of that owner's last change.
 fn latest_applied_at(pipe: &Pipe) -> Option<i64> {
     let times = pipe.managed_fields().iter().filter_map(|owner| {
         owner.fields_v1.as_ref()?.0.pointer("/f:spec/f:from")?;

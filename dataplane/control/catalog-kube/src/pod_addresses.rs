@@ -37,7 +37,9 @@ pub async fn follow_pod_addresses(
 fn addresses(slice: &EndpointSlice) -> Vec<(PodName, IpAddr)> {
     let is_terminating = |endpoint: &k8s_openapi::api::discovery::v1::Endpoint| {
         let conditions = endpoint.conditions.as_ref();
-        conditions.and_then(|it| it.terminating).unwrap_or(false)
+        conditions
+            .and_then(|conditions| conditions.terminating)
+            .unwrap_or(false)
     };
     let mut endpoints: Vec<_> = slice.endpoints.iter().flatten().collect();
     endpoints.sort_by_key(|endpoint| !is_terminating(endpoint));

@@ -28,8 +28,8 @@ use anabranch_domain::{
 use imbl::OrdMap;
 use kube::ResourceExt;
 
+use crate::fields::{accepted_number, created, is_restored, time};
 use crate::objects::Objects;
-use crate::recover::is_restored;
 
 /// A custom resource with an invalid field.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -40,15 +40,7 @@ pub(crate) struct InvalidObject {
     pub problem: String,
 }
 
-/// The stream name of a `DataStream` object. None if it is invalid.
-pub(crate) fn stream_name(object: &DataStream) -> Option<StreamName> {
-    let name = match &object.spec.stream_name {
-        Some(name) => name.clone(),
-        None => object.name_any(),
-    };
-    name.parse().ok()
-}
-
+/// Builds the stream of the `DataStream` object `name`, which must exist.
 pub(crate) fn stream(objects: &Objects, name: &str) -> Result<Stream, InvalidObject> {
     stream_of(objects, &objects.streams[name])
 }
@@ -182,8 +174,10 @@ fn lost_shards(lost: &anabranch_crds::data_stream::LostShards) -> Option<LostSha
     })
 }
 
+/// What follows from all `Shard` objects of one stream.
 #[derive(Default)]
 struct Shards {
+    /// The shards of the stream, without orphaned ones.
     visible: OrdMap<ShardId, Arc<Shard>>,
     /// Splits and merges with all of their children, some of which are not open yet.
     running: Vec<RunningOperation>,
@@ -195,8 +189,32 @@ struct Shards {
 /// A `Shard` object, parsed.
 struct ParsedShard {
     shard: Shard,
-    closed: Option<(SequenceNumber, Timestamp)>,
+    closed: Option<Closing>,
     opened_at: Option<Timestamp>,
+}
+
+/// The end of a closed shard.
+#[derive(Clone, Copy)]
+struct Closing {
+    ending: SequenceNumber,
+    closed_at: Timestamp,
+}
+
+impl Closing {
+    fn status(self) -> ShardStatus {
+        ShardStatus::Closed {
+            ending: self.ending,
+            closed_at: self.closed_at,
+        }
+    }
+}
+
+/// The splits and merges whose parents still exist.
+struct Operations {
+    /// Those that have all of their children.
+    complete: Vec<RunningOperation>,
+    /// The children whose siblings are missing, because the operator crashed while it created them.
+    orphaned: BTreeSet<ShardId>,
 }
 
 fn shards(objects: &Objects, stream: &str, phase: StreamPhase) -> Result<Shards, InvalidObject> {
@@ -207,10 +225,10 @@ fn shards(objects: &Objects, stream: &str, phase: StreamPhase) -> Result<Shards,
     }
     let all_ids: BTreeSet<_> = members.keys().copied().collect();
     let epoch = members.values().map(|member| member.shard.epoch).max();
-    let (complete, orphaned) = operations(&members);
+    let Operations { complete, orphaned } = operations(&members);
     members.retain(|id, _| !orphaned.contains(id));
-    let is_running = |it: &RunningOperation| {
-        let mut children = it.children.iter().filter_map(|id| members.get(id));
+    let is_running = |operation: &RunningOperation| {
+        let mut children = operation.children.iter().filter_map(|id| members.get(id));
         children.any(|child| awaits_parents(&members, &child.shard))
     };
     let running = complete.into_iter().filter(is_running).collect();
@@ -253,9 +271,8 @@ pub(crate) fn shard(object: &anabranch_crds::Shard) -> Result<Shard, InvalidObje
 /// Like [`shard`], with the times in its status.
 pub(crate) fn stored_shard(object: &anabranch_crds::Shard) -> Result<Shard, InvalidObject> {
     let member = parse_shard(object)?;
-    let closed = |(ending, closed_at)| ShardStatus::Closed { ending, closed_at };
     Ok(Shard {
-        status: member.closed.map_or(ShardStatus::Creating, closed),
+        status: member.closed.map_or(ShardStatus::Creating, Closing::status),
         opened_at: member.opened_at,
         ..member.shard
     })
@@ -271,23 +288,39 @@ fn parse_shard(object: &anabranch_crds::Shard) -> Result<ParsedShard, InvalidObj
     let key = |text: &str| text.parse::<HashKey>();
     let start = key(&spec.hash_key_range.start).map_err(|_| invalid("hashKeyRange"))?;
     let end = key(&spec.hash_key_range.end).map_err(|_| invalid("hashKeyRange"))?;
-    let parents: Result<Vec<ShardId>, _> = spec.parents.iter().map(|id| id.parse()).collect();
-    let parents = parents.map_err(|_| invalid("parents"))?;
-    let replicas = spec.replicas.iter().filter(|_| spec.archive.is_none());
-    let replicas: Result<Vec<PodName>, _> = replicas.map(|pod| pod.parse()).collect();
+    let parents = spec
+        .parents
+        .iter()
+        .map(|id| id.parse())
+        .collect::<Result<Vec<ShardId>, _>>()
+        .map_err(|_| invalid("parents"))?;
+    // An archived shard has no replicas, even if its object still names some.
+    let replicas: Result<Vec<PodName>, _> = spec
+        .replicas
+        .iter()
+        .filter(|_| spec.archive.is_none())
+        .map(|pod| pod.parse())
+        .collect();
     let id = spec.shard_id.parse().map_err(|_| invalid("shardId"))?;
     let status = object.status.as_ref();
-    let in_status = status.and_then(|it| it.closed_at.zip(it.ending_sequence_number.as_ref()));
+    let in_status =
+        status.and_then(|status| status.closed_at.zip(status.ending_sequence_number.as_ref()));
     let closed = match (
         spec.archive.and_then(|it| it.closed_at).map(time),
         in_status,
     ) {
-        (Some(at), _) => Some((SequenceNumber::ending(time(spec.created), id, at), at)),
+        (Some(closed_at), _) => Some(Closing {
+            ending: SequenceNumber::ending(time(spec.created), id, closed_at),
+            closed_at,
+        }),
         (None, Some((closed_at, ending))) => {
             let ending = ending
                 .parse()
                 .map_err(|_| invalid("status.endingSequenceNumber"))?;
-            Some((ending, time(closed_at)))
+            Some(Closing {
+                ending,
+                closed_at: time(closed_at),
+            })
         }
         (None, None) => None,
     };
@@ -329,12 +362,8 @@ fn awaits_parents(members: &BTreeMap<ShardId, ParsedShard>, shard: &Shard) -> bo
         .any(|parent| parent.closed.is_none())
 }
 
-/// Returns all splits and merges whose parents still exist, and the orphaned children. An orphaned child has missing
-/// siblings, because the operator crashed while it created them. The epoch of a shard identifies the operation that
-/// created it, and never changes.
-fn operations(
-    members: &BTreeMap<ShardId, ParsedShard>,
-) -> (Vec<RunningOperation>, BTreeSet<ShardId>) {
+/// Groups the children by their epoch, which identifies the operation that created them and never changes.
+fn operations(members: &BTreeMap<ShardId, ParsedShard>) -> Operations {
     let mut by_epoch: BTreeMap<u64, Vec<&Shard>> = BTreeMap::new();
     for member in members.values() {
         let shard = &member.shard;
@@ -358,7 +387,7 @@ fn operations(
             None => orphaned.extend(ids),
         }
     }
-    (complete, orphaned)
+    Operations { complete, orphaned }
 }
 
 /// Returns the parents, if parents and children cover the same hash keys.
@@ -382,7 +411,7 @@ pub(crate) fn orphaned(objects: &Objects, stream: &str) -> Vec<String> {
         .filter_map(|object| parse_shard(object).ok())
         .map(|member| (member.shard.id, member))
         .collect();
-    let (_, orphaned) = operations(&members);
+    let orphaned = operations(&members).orphaned;
     let objects = objects.shards_of(stream).filter(|object| {
         let id = object.spec.shard_id.parse();
         id.is_ok_and(|id: ShardId| orphaned.contains(&id))
@@ -408,6 +437,7 @@ fn joined(ranges: impl Iterator<Item = Option<HashKeyRange>>) -> Option<HashKeyR
     all
 }
 
+/// The status of a shard, which follows from whether it, its parents and the other parents of its children are closed.
 fn status(
     members: &BTreeMap<ShardId, ParsedShard>,
     member: &ParsedShard,
@@ -415,13 +445,13 @@ fn status(
     is_stream_open: bool,
 ) -> ShardStatus {
     let shard = &member.shard;
-    if let Some((ending, closed_at)) = member.closed {
+    if let Some(closing) = member.closed {
         // In a merge, the parent that closes first remains `Sealing`, and keeps its hash keys, until the other one
         // closes too.
         return if children.iter().any(|child| awaits_parents(members, child)) {
             ShardStatus::Sealing
         } else {
-            ShardStatus::Closed { ending, closed_at }
+            closing.status()
         };
     }
     if awaits_parents(members, shard) || (shard.parent.is_none() && !is_stream_open) {
@@ -433,9 +463,10 @@ fn status(
     }
 }
 
+/// A child opens when its last parent closes. The stored time applies once the parents have expired.
 fn opened_at(members: &BTreeMap<ShardId, ParsedShard>, member: &ParsedShard) -> Option<Timestamp> {
     let parents = member.shard.parents().filter_map(|id| members.get(&id));
-    let closings = parents.filter_map(|parent| parent.closed.map(|(_, closed_at)| closed_at));
+    let closings = parents.filter_map(|parent| Some(parent.closed?.closed_at));
     closings
         .max()
         .or(member.opened_at)
@@ -451,7 +482,7 @@ fn reshards(
     let mut running = Some(shards.running.clone());
     for object in objects.reshards_of(&stream.name_any()) {
         let status = object.status.clone().unwrap_or_default();
-        let Some(number) = super::accepted_number(object) else {
+        let Some(number) = accepted_number(object) else {
             continue;
         };
         if status.phase == ReshardPhase::Failed || is_restored(object, stream) {
@@ -526,21 +557,25 @@ fn consumers(
 ) -> Result<OrdMap<anabranch_domain::ConsumerName, Arc<Consumer>>, InvalidObject> {
     let mut consumers = OrdMap::new();
     for object in objects.consumers_of(stream) {
-        let name = match &object.spec.consumer_name {
+        let text = match &object.spec.consumer_name {
             Some(name) => name.clone(),
             None => object.name_any(),
         };
-        let name = name.parse().map_err(|_| InvalidObject {
+        let name = text.parse().map_err(|_| InvalidObject {
             kind: "StreamConsumer",
             name: object.name_any(),
             problem: "invalid name".to_owned(),
         })?;
         let phase = object.status.as_ref().map(|status| status.phase);
-        let registered_at = object.annotations().get(labels::REGISTERED_AT);
-        let registered_at = registered_at.and_then(|seconds| seconds.parse::<u32>().ok());
+        let registered_at = object
+            .annotations()
+            .get(labels::REGISTERED_AT)
+            .and_then(|seconds| seconds.parse::<u32>().ok());
         let consumer = Consumer {
-            created: registered_at
-                .map_or_else(|| created(object), |it| Timestamp::from_secs(it.into())),
+            created: registered_at.map_or_else(
+                || created(object),
+                |seconds| Timestamp::from_secs(seconds.into()),
+            ),
             status: if object.metadata.deletion_timestamp.is_some() {
                 ConsumerStatus::Deleting
             } else if phase == Some(StreamConsumerPhase::Active) {
@@ -559,16 +594,6 @@ fn consumers(
         consumers.insert(consumer.name.clone(), Arc::new(consumer));
     }
     Ok(consumers)
-}
-
-pub(crate) fn created(object: &impl kube::Resource) -> Timestamp {
-    let created = object.meta().creation_timestamp.as_ref();
-    let seconds = created.and_then(|time| u64::try_from(time.0.as_second()).ok());
-    Timestamp::from_secs(seconds.unwrap_or(0))
-}
-
-pub(crate) fn time(time: Time) -> Timestamp {
-    Timestamp::from_millis(time.as_millis())
 }
 
 fn uses(times: &[Time]) -> RecentUses {

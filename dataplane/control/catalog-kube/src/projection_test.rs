@@ -16,10 +16,12 @@ use anabranch_domain::{HashKey, ShardUid, StreamName, StreamUid, Timestamp};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
-use super::{NewStreamDefaults, Role, accepted_number, projection};
+use super::{NewStreamDefaults, Role, projection};
+use crate::fields::accepted_number;
+use crate::kind::Kind;
 use crate::merge_patch::apply_merge_patch;
 use crate::objects::{Change as ObjectChange, Event, Objects};
-use crate::writes::{Kind, Names, Verb, Write, writes};
+use crate::writes::{Names, Verb, Write, writes};
 
 /// An API server in memory, with merge patches and without validation.
 #[derive(Default)]
@@ -44,7 +46,7 @@ impl Names for PlainNames {
     }
 
     fn consumer(&self, stream: &str, consumer: &str) -> String {
-        crate::writes::consumer_object(stream, consumer)
+        crate::object_name::consumer_object(stream, consumer)
     }
 
     fn queue(&self, queue: &anabranch_domain::catalog::Queue) -> String {

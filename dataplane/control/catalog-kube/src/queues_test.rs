@@ -7,7 +7,7 @@ use anabranch_domain::{QueueId, QueueUid, Timestamp};
 
 use super::*;
 
-async fn gateway(server: &Server) -> KubernetesCatalog {
+async fn gateway(server: &Server) -> OperatorCatalog {
     create_data_stream(server, &json!({}));
     initialized(server).await;
     let active = json!({ "status": { "phase": "Active" } });
@@ -83,8 +83,10 @@ async fn the_snapshot_after_each_change_of_a_queue_has_that_change() {
     );
 
     let restarted = catalog(&server, Role::Gateway);
-    let cached = serde_json::to_value(gateway.objects()).expect("JSON");
-    restarted.load_cached(serde_json::from_value(cached).expect("objects"));
+    let cached = serde_json::to_value(gateway.reader().objects()).expect("JSON");
+    restarted
+        .reader()
+        .load_cached(serde_json::from_value(cached).expect("objects"));
     assert_eq!(
         restarted.snapshot().streams["clicks"].queues,
         updated.streams["clicks"].queues
@@ -120,18 +122,19 @@ async fn the_oldest_object_gets_the_name_and_an_invalid_one_affects_nothing() {
         &json!({ "stream": "clicks", "startingPosition": position }),
     );
     let gateway = gateway(&server).await;
-    let standings = || {
+    let acceptances = || {
         gateway
+            .queues()
             .queue_objects()
             .into_iter()
-            .map(|it| it.standing)
+            .map(|it| it.acceptance)
             .collect::<Vec<_>>()
     };
-    let duplicate = |older: &str| QueueStanding::Duplicate(older.to_owned());
-    assert_eq!(standings()[..2], [duplicate("work"), duplicate("work")]);
+    let duplicate = |older: &str| QueueAcceptance::Duplicate(older.to_owned());
+    assert_eq!(acceptances()[..2], [duplicate("work"), duplicate("work")]);
     assert!(matches!(
-        standings()[2..],
-        [QueueStanding::Invalid(_), QueueStanding::NoStream]
+        acceptances()[2..],
+        [QueueAcceptance::Invalid(_), QueueAcceptance::NoStream]
     ));
     assert!(gateway.snapshot().streams["clicks"].queues.is_empty());
     let refused = gateway.commit(create("work").into()).await.map(drop);
@@ -144,17 +147,17 @@ async fn the_oldest_object_gets_the_name_and_an_invalid_one_affects_nothing() {
     );
 
     // The event names only the other stream.
-    let oldest = gateway.queue_objects().remove(3).object;
+    let oldest = gateway.queues().queue_objects().remove(3).object;
     let deletion = Event::Queue(ObjectChange::Deleted(Box::new(oldest)));
-    gateway.shared.apply([deletion]);
-    assert_eq!(standings()[1], duplicate("a"));
+    gateway.reader().shared.apply([deletion]);
+    assert_eq!(acceptances()[1], duplicate("a"));
     let before = gateway.snapshot();
     assert!(before.queue(id).is_some());
 
-    let mut measured = gateway.queue_objects().remove(0).object;
+    let mut measured = gateway.queues().queue_objects().remove(0).object;
     measured.metadata.resource_version = Some("1000".to_owned());
     measured.status = Some(anabranch_crds::QueueStatus::default());
     let status = Event::Queue(ObjectChange::Applied(Box::new(measured)));
-    gateway.shared.apply([status]);
+    gateway.reader().shared.apply([status]);
     assert_eq!(gateway.snapshot().version, before.version);
 }

@@ -1,5 +1,5 @@
 //! Renders values of the catalog as JSON for the spec and the status of custom resources. The inverse of
-//! [`super::projection`]. Pure.
+//! [`crate::projection`]. Pure.
 
 use std::collections::BTreeSet;
 
@@ -15,8 +15,7 @@ use serde_json::{Value, json};
 
 /// The fields of `DataStream.spec` that the Kinesis API can change.
 pub(crate) fn spec(stream: &Stream) -> Value {
-    let policy = stream.resource_policy.as_deref();
-    let policy = policy.and_then(|text| serde_json::from_str::<Value>(text).ok());
+    let policy = policy_json(stream.resource_policy.as_deref());
     let metrics: BTreeSet<_> = stream
         .shard_level_metrics
         .iter()
@@ -74,9 +73,9 @@ pub(crate) fn stream_status(stream: &Stream, account: &Account) -> Value {
         "epoch": stream.epoch,
     });
     if !stream.lost_shards.is_empty() {
-        let lost = stream.lost_shards.iter().map(|it| {
-            let restore = format!("{:016x}", it.restore);
-            json!({ "restore": restore, "start": it.start.index(), "end": it.end.index() })
+        let lost = stream.lost_shards.iter().map(|lost| {
+            let restore = format!("{:016x}", lost.restore);
+            json!({ "restore": restore, "start": lost.start.index(), "end": lost.end.index() })
         });
         status["lostShards"] = lost.collect();
     }
@@ -185,7 +184,7 @@ pub(crate) fn reshard_status(reshard: &Reshard) -> Value {
     let running: Vec<_> = reshard
         .running
         .iter()
-        .map(|it| json!({ "epoch": it.epoch, "parents": ids(&it.parents), "children": ids(&it.children) }))
+        .map(|operation| json!({ "epoch": operation.epoch, "parents": ids(&operation.parents), "children": ids(&operation.children) }))
         .collect();
     let mut status = json!({
         "phase": match reshard.status {
@@ -241,8 +240,7 @@ pub(crate) fn reshard_spec(reshard: &Reshard, stream_object: &str) -> Value {
 
 /// The mutable part of `StreamConsumer.spec`.
 pub(crate) fn consumer_spec(consumer: &Consumer) -> Value {
-    let policy = consumer.resource_policy.as_deref();
-    let policy = policy.and_then(|text| serde_json::from_str::<Value>(text).ok());
+    let policy = policy_json(consumer.resource_policy.as_deref());
     let mut spec = json!({ "tags": consumer.tags });
     if let Some(policy) = policy {
         spec["resourcePolicy"] = policy;
@@ -261,8 +259,7 @@ pub(crate) fn queue_spec(queue: &Queue) -> Value {
     if let Some(count) = attributes.max_receive_count {
         spec["deadLetters"]["maxReceiveCount"] = Value::from(count);
     }
-    let policy = queue.resource_policy.as_deref();
-    if let Some(policy) = policy.and_then(|text| serde_json::from_str::<Value>(text).ok()) {
+    if let Some(policy) = policy_json(queue.resource_policy.as_deref()) {
         spec["resourcePolicy"] = policy;
     }
     spec
@@ -285,4 +282,9 @@ pub(crate) fn new_queue_spec(queue: &Queue, stream_object: &str) -> Value {
 /// Formats a timestamp. Empty after the year 9999, which does not occur in the catalog.
 pub(crate) fn time(time: Timestamp) -> String {
     Time::from_millis(time.as_millis()).map_or_else(|_| String::new(), |time| time.to_string())
+}
+
+/// A spec has a resource policy as an object, and the catalog has it as text.
+fn policy_json(policy: Option<&str>) -> Option<Value> {
+    serde_json::from_str(policy?).ok()
 }

@@ -15,7 +15,7 @@ use super::*;
 /// What the operator writes for the stream `clicks`.
 struct Operator {
     server: Server,
-    catalog: KubernetesCatalog,
+    catalog: OperatorCatalog,
 }
 
 fn pods() -> Vec<PodName> {
@@ -40,7 +40,11 @@ impl Operator {
             to: &pods,
         });
         let assignments: Vec<_> = assignments.collect();
-        let assigned = operator.catalog.assign_replicas(&assignments).await;
+        let assigned = operator
+            .catalog
+            .replicas()
+            .assign_replicas(&assignments)
+            .await;
         assigned.expect("written");
         let active = StreamBecameActive {
             name: stream.name.clone(),
@@ -89,7 +93,11 @@ impl Operator {
             voters: pods(),
         });
         let voters: Vec<_> = voters.collect();
-        self.catalog.report_voters(&voters).await.expect("written");
+        self.catalog
+            .replicas()
+            .report_voters(&voters)
+            .await
+            .expect("written");
         let ready = ConditionUpdate::holds(ConditionType::Ready, Reason::AsExpected, "");
         let health = voters.into_iter().map(|it| ShardHealthUpdate {
             stream: it.stream,
@@ -99,7 +107,10 @@ impl Operator {
             conditions: vec![ready.clone()],
         });
         let now = anabranch_crds::Time::from_millis(1_000).expect("a time");
-        let written = self.catalog.report_shard_health(|| health.collect(), now);
+        let written = self
+            .catalog
+            .health()
+            .report_shard_health(|| health.collect(), now);
         written.await.expect("written");
     }
 
@@ -184,7 +195,7 @@ async fn a_parent_shows_that_it_is_sealing_once_its_split_lasts() {
     let begun = begun.expect("a child");
     for (seconds, phase) in [(1, "Open"), (10, "Sealing")] {
         let now = begun.plus(Duration::from_secs(seconds));
-        let written = operator.catalog.report_sealing_shards(now).await;
+        let written = operator.catalog.health().report_sealing_shards(now).await;
         written.expect("written");
         assert_eq!(operator.status(parent)["phase"], phase);
     }
@@ -203,7 +214,7 @@ async fn a_refused_report_does_not_skip_the_others_of_its_batch() {
         voters: pods()[..1].to_vec(),
     });
     let reports: Vec<_> = reports.collect();
-    let written = operator.catalog.report_voters(&reports).await;
+    let written = operator.catalog.replicas().report_voters(&reports).await;
     written.expect_err("the first write is refused");
     for shard in stream.shards.keys().skip(1) {
         assert_eq!(operator.status(*shard)["voters"], json!(["p-0"]));

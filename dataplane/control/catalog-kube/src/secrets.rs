@@ -19,7 +19,7 @@ const GENERATED: &str = "anabranch.dev/generated";
 /// Only one gateway wins, and the others then find nothing to write.
 const CONFLICTS_MAX: usize = 3;
 
-/// The name of a Secret, and its fields as text. Binary fields are left out.
+/// The name of a Secret, and its fields as text. Binary fields are left out. The state cache stores this pair.
 pub type LabelledSecret = (String, Value);
 
 /// Watches the labelled Secrets until the future is dropped. Calls `emit` with all of them after each change.
@@ -73,8 +73,9 @@ pub async fn fill_secret(
                 .as_ref()
                 .is_some_and(|data| data.contains_key(key))
         };
-        let missing = entries.iter().filter(|(key, _)| !has(key));
-        let missing: BTreeMap<&str, ByteString> = missing
+        let missing: BTreeMap<&str, ByteString> = entries
+            .iter()
+            .filter(|(key, _)| !has(key))
             .map(|(key, value)| (*key, ByteString(value.clone().into_bytes())))
             .collect();
         if missing.is_empty() {

@@ -1,6 +1,6 @@
 //! Finds out who has a Kubernetes token, and what this user may do with the streams of the namespace.
 //!
-//! Asks the API server with the token itself, so it needs no right of its own. The rules of RBAC become permissions:
+//! Asks the API server with the token itself, so it needs no permission of its own. The rules of RBAC become permissions:
 //!
 //! | Resource | Verb | Allows |
 //! |---|---|---|
@@ -66,7 +66,7 @@ pub struct TokenReviews {
 }
 
 impl TokenReviews {
-    /// Returns the user of `token`. The error says why it is refused.
+    /// Returns the user of `token`. The error says why it is denied.
     pub fn review<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<Caller, String>> {
         Box::pin(self.ask(token))
     }
@@ -81,19 +81,25 @@ impl TokenReviews {
         };
         let reviews: Api<SelfSubjectReview> = Api::all(client.clone());
         let defaults = PostParams::default();
-        let review = SelfSubjectReview::default();
-        let review = reviews.create(&defaults, &review).await.map_err(refused)?;
-        let user = review.status.and_then(|status| status.user_info);
-        let user = user.and_then(|user| user.username).unwrap_or_default();
-        let rules = SelfSubjectRulesReview {
+        let request = SelfSubjectReview::default();
+        let review = reviews.create(&defaults, &request).await.map_err(refused)?;
+        let user = review
+            .status
+            .and_then(|status| status.user_info?.username)
+            .unwrap_or_default();
+
+        let rules_request = SelfSubjectRulesReview {
             spec: SelfSubjectRulesReviewSpec {
                 namespace: Some(self.namespace.clone()),
             },
             ..SelfSubjectRulesReview::default()
         };
         let reviews: Api<SelfSubjectRulesReview> = Api::all(client);
-        let rules = reviews.create(&defaults, &rules).await.map_err(refused)?;
-        let rules = rules.status.unwrap_or_default();
+        let rules_review = reviews
+            .create(&defaults, &rules_request)
+            .await
+            .map_err(refused)?;
+        let rules = rules_review.status.unwrap_or_default();
         let permissions = Permissions::from_rules(permissions(&rules.resource_rules));
         Caller::user(self.account, &user_name(&user), permissions)
             .map_err(|error| error.to_string())
@@ -111,19 +117,25 @@ async fn client_with(token: &str) -> Result<Client, String> {
 
 /// The characters of an IAM user name. `system:serviceaccount:prod:alice` becomes `system.serviceaccount.prod.alice`.
 fn user_name(user: &str) -> String {
-    let is_allowed = |it: char| it.is_ascii_alphanumeric() || "+=,.@_-".contains(it);
-    let name = user.chars().map(|it| if is_allowed(it) { it } else { '.' });
+    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "+=,.@_-".contains(letter);
+    let name = user
+        .chars()
+        .map(|letter| if is_allowed(letter) { letter } else { '.' });
     name.take(64).collect()
 }
 
 fn permissions(rules: &[ResourceRule]) -> Vec<Rule> {
     let has = |list: &Option<Vec<String>>, value: &str| {
         let mut list = list.iter().flatten();
-        list.any(|it| it == value || it == "*")
+        list.any(|entry| entry == value || entry == "*")
     };
     let mut permitted = Vec::new();
     for rule in rules.iter().filter(|rule| has(&rule.api_groups, GROUP)) {
-        let has_verb = |verb: &str| rule.verbs.iter().any(|it| it == verb || it == "*");
+        let has_verb = |verb: &str| {
+            rule.verbs
+                .iter()
+                .any(|allowed| allowed == verb || allowed == "*")
+        };
         let names = rule.resource_names.as_deref().unwrap_or_default();
         for (resource, verb, actions) in PERMISSIONS {
             if has(&rule.resources, resource) && has_verb(verb) {

@@ -18,28 +18,10 @@ use serde::de::DeserializeOwned;
 use tokio::time::timeout_at;
 use tracing::{debug, warn};
 
-use super::{Role, Shared, account};
+use crate::account;
+use crate::kind::Kind;
 use crate::objects::{Change, Event, compact};
-
-const QUEUE: &str = "Queue";
-const KINDS: [&str; 6] = [
-    "DataStream",
-    "Shard",
-    "Reshard",
-    "StreamConsumer",
-    QUEUE,
-    "ConfigMap",
-];
-
-/// The kinds that a process watches. Only gateways need the `ConfigMap` with the account settings. Shard pods need no
-/// queues.
-pub(crate) fn kinds(role: Role) -> &'static [&'static str] {
-    match role {
-        Role::Gateway => &KINDS,
-        Role::Operator => &KINDS[..5],
-        Role::ShardPod => &KINDS[..4],
-    }
-}
+use crate::shared::Shared;
 
 /// Backoff of a failed watch. The maximum is short, because the snapshot is outdated until the watch works again.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(250);
@@ -59,24 +41,24 @@ fn is_not_installed(failure: &watcher::Error) -> bool {
 }
 
 fn retry_backoff() -> impl Backoff {
-    ResetTimerBackoff::new(ExponentialBackoff(RETRY_DELAY_MIN), BACKOFF_RESET_AFTER)
+    let delays = anabranch_domain::Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
+    ResetTimerBackoff::new(WatchBackoff(delays), BACKOFF_RESET_AFTER)
 }
 
-/// Doubles the delay with each attempt.
-struct ExponentialBackoff(Duration);
+/// Adapts the backoff of the domain to the trait that `kube` requires.
+struct WatchBackoff(anabranch_domain::Backoff);
 
-impl Iterator for ExponentialBackoff {
+impl Iterator for WatchBackoff {
     type Item = Duration;
 
     fn next(&mut self) -> Option<Duration> {
-        let next = (self.0 * 2).min(RETRY_DELAY_MAX);
-        Some(std::mem::replace(&mut self.0, next))
+        Some(self.0.next_delay())
     }
 }
 
-impl Backoff for ExponentialBackoff {
+impl Backoff for WatchBackoff {
     fn reset(&mut self) {
-        self.0 = RETRY_DELAY_MIN;
+        self.0.reset();
     }
 }
 
@@ -140,13 +122,11 @@ pub async fn follow_all<T, V>(
     }
 }
 
-impl Shared {
-    /// Whether all watches work. A recovered watch sends no event, but a broken one fails again within
-    /// [`RETRY_DELAY_MAX`]. So the absence of recent failures is sufficient.
-    pub(crate) fn is_watching(&self) -> bool {
-        let failed_at = self.view().failed_at;
-        failed_at.is_none_or(|at| at.elapsed() > RETRY_DELAY_MAX + Duration::from_secs(1))
-    }
+/// Whether all watches work. A recovered watch sends no event, but a broken one fails again within [`RETRY_DELAY_MAX`]. So the
+/// absence of recent failures is sufficient.
+pub(crate) fn is_watching(shared: &Shared) -> bool {
+    let failed_at = shared.view().failed_at;
+    failed_at.is_none_or(|at| at.elapsed() > RETRY_DELAY_MAX + Duration::from_secs(1))
 }
 
 /// A new snapshot costs time in proportion to the size of the changed streams. After one, events are collected for this many
@@ -155,55 +135,58 @@ const PAUSE_FACTOR: u32 = 9;
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 const BATCH_EVENTS_MAX: usize = 1024;
 
-/// An event, with the name of its kind if it is the complete list.
-type Watched = (Event, Option<&'static str>);
+/// An event of one of the watches.
+struct Watched {
+    event: Event,
+    /// The kind, if the event is its complete list.
+    listed: Option<Kind>,
+}
 
 /// Watches all kinds until the future is dropped. Their events share one queue, so none overtakes an earlier one.
 pub(crate) async fn follow(shared: &Arc<Shared>) {
-    let [streams, shards, reshards, consumers, queues, account] = KINDS;
-    let all = Config::default();
-    let mut watches = vec![
-        watch_kind(shared, streams, all.clone(), Event::Stream),
-        watch_kind(shared, shards, all.clone(), Event::Shard),
-        watch_kind(shared, reshards, all.clone(), Event::Reshard),
-        watch_kind(shared, consumers, all.clone(), Event::Consumer),
-    ];
-    if shared.config.role != Role::ShardPod {
-        watches.push(watch_kind(shared, queues, all, Event::Queue));
-    }
-    if shared.config.role == Role::Gateway {
-        let one = Config::default().fields(&format!("metadata.name={}", account::OBJECT));
-        watches.push(watch_kind(shared, account, one, Event::Account));
-    }
+    let watches = Kind::watched_by(shared.config.role).iter().map(|&kind| {
+        let all = Config::default();
+        match kind {
+            Kind::Stream => watch_kind(shared, kind, all, Event::Stream),
+            Kind::Shard => watch_kind(shared, kind, all, Event::Shard),
+            Kind::Reshard => watch_kind(shared, kind, all, Event::Reshard),
+            Kind::Consumer => watch_kind(shared, kind, all, Event::Consumer),
+            Kind::Queue => watch_kind(shared, kind, all, Event::Queue),
+            Kind::Account => {
+                let one = all.fields(&format!("metadata.name={}", account::OBJECT));
+                watch_kind(shared, kind, one, Event::Account)
+            }
+        }
+    });
     let mut merged = select_all(watches);
     let mut due = Instant::now();
-    while let Some((event, mut listed)) = merged.next().await {
+    while let Some(Watched { event, mut listed }) = merged.next().await {
         let mut events = vec![event];
         // A list does not wait: it would replace the responses to later writes.
         while listed.is_none()
             && events.len() < BATCH_EVENTS_MAX
             && Instant::now() < due
-            && let Ok(Some((event, kind))) = timeout_at(due.into(), merged.next()).await
+            && let Ok(Some(next)) = timeout_at(due.into(), merged.next()).await
         {
-            events.push(event);
-            listed = kind;
+            events.push(next.event);
+            listed = next.listed;
         }
         let start = Instant::now();
         shared.apply(events);
         if let Some(kind) = listed {
             shared.mark_listed(kind);
-            shared.view().lacks_queues &= kind != QUEUE;
+            shared.view().lacks_queues &= kind != Kind::Queue;
         }
         due = Instant::now() + (start.elapsed() * PAUSE_FACTOR).min(PAUSE_MAX);
     }
 }
 
-fn watch_kind<'a, T>(
-    shared: &'a Shared,
-    name: &'static str,
+fn watch_kind<T>(
+    shared: &Shared,
+    kind: Kind,
     filter: Config,
     event: fn(Change<T>) -> Event,
-) -> BoxStream<'a, Watched>
+) -> BoxStream<'_, Watched>
 where
     T: Resource<DynamicType = (), Scope = NamespaceResourceScope>
         + Clone
@@ -213,19 +196,20 @@ where
         + 'static,
 {
     let api: kube::Api<DeserializeGuard<T>> = shared.api.guarded();
+    let name = kind.name();
     let mut changes = ChangeBuilder::default();
     let watched = watch_events(api, filter).filter_map(move |next| {
         ready(match next {
             Ok(next) => {
-                let listed = matches!(next, watcher::Event::InitDone).then_some(name);
+                let listed = matches!(next, watcher::Event::InitDone).then_some(kind);
                 changes
                     .push(name, next)
-                    .map(|change| (event(change), listed))
+                    .map(|change| Watched { event: event(change), listed })
             }
-            Err(failure) if name == QUEUE && is_not_installed(&failure) => {
+            Err(failure) if kind == Kind::Queue && is_not_installed(&failure) => {
                 warn!(%failure, "queues cannot be listed, retrying: apply the CRDs and the roles of this release");
                 shared.view().lacks_queues = true;
-                shared.mark_listed(QUEUE);
+                shared.mark_listed(kind);
                 None
             }
             Err(failure) => {
@@ -283,7 +267,7 @@ impl<T: Resource<DynamicType = ()>> ChangeBuilder<T> {
                 });
             }
             watcher::Event::Apply(guarded) => {
-                return parsed(kind, guarded).map(|it| Change::Applied(Box::new(it)));
+                return parsed(kind, guarded).map(|object| Change::Applied(Box::new(object)));
             }
             watcher::Event::Delete(guarded) => return Some(deleted(guarded)),
         }

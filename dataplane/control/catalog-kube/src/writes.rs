@@ -4,36 +4,21 @@
 //! **Invariant:** all writes to the specs of child shards come before the writes that close their parents, because closing
 //! a parent opens its children.
 
+use std::collections::HashMap;
+
 use anabranch_domain::catalog::{
     Consumer, ConsumerStatus, ObjectKey, Queue, Reshard, ReshardId, ReshardKind, ReshardStatus,
     Shard, ShardStatus, Snapshot, Stream, StreamStatus,
 };
-use anabranch_domain::{ConsumerArn, ConsumerName, ShardId, StreamName, StreamUid};
+use anabranch_domain::{ConsumerArn, ConsumerName, PodName, ShardUid, StreamName, StreamUid};
 use serde_json::{Value, json};
 
-use super::{NUMBER_ANNOTATION, NewStreamDefaults, account, rendering};
+use crate::config::{NewStreamDefaults, Role};
+use crate::fields::NUMBER_ANNOTATION;
+use crate::kind::Kind;
 use crate::merge_patch::merge_patch;
-use crate::object_name::object_name;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Role {
-    /// Writes the changes that clients request through the Kinesis API.
-    Gateway,
-    /// Writes shards and statuses.
-    Operator,
-    /// Writes nothing.
-    ShardPod,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
-    Stream,
-    Shard,
-    Reshard,
-    Consumer,
-    Queue,
-    Account,
-}
+use crate::object_name::{object_name, shard_object};
+use crate::{account, rendering};
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Verb {
@@ -51,6 +36,7 @@ pub(crate) enum Verb {
     RemoveFinalizer,
 }
 
+/// One request to the API server.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Write {
     pub kind: Kind,
@@ -73,15 +59,6 @@ pub(crate) trait Names {
     fn pool(&self, stream: &str) -> String;
     /// Whether the status of a `Shard` object has the phase `Open`.
     fn is_shown_as_open(&self, shard: &str) -> bool;
-}
-
-/// The name of a new `Shard` object.
-pub(crate) fn shard_object(stream: &str, shard: ShardId) -> String {
-    format!("{stream}-{}", shard.index())
-}
-
-pub(crate) fn consumer_object(stream: &str, consumer: &str) -> String {
-    object_name(&format!("{stream}-{consumer}"))
 }
 
 /// The writes for all objects in `touched`.
@@ -107,6 +84,13 @@ pub(crate) fn writes(
     planner.writes
 }
 
+/// A stream in the snapshots before and after a change. `None` where it does not exist.
+struct StreamVersions<'a> {
+    before: Option<&'a Stream>,
+    after: Option<&'a Stream>,
+}
+
+/// Collects the writes of one change.
 struct Planner<'a> {
     before: &'a Snapshot,
     after: &'a Snapshot,
@@ -139,20 +123,27 @@ impl<'a> Planner<'a> {
         }
     }
 
-    fn streams(&self, name: &StreamName) -> (Option<&'a Stream>, Option<&'a Stream>) {
+    fn streams(&self, name: &StreamName) -> StreamVersions<'a> {
         let of = |snapshot: &'a Snapshot| snapshot.streams.get(name).map(|stream| &**stream);
-        (of(self.before), of(self.after))
+        StreamVersions {
+            before: of(self.before),
+            after: of(self.after),
+        }
     }
 
+    /// Plans the writes of a gateway.
     fn write_specs(&mut self, touched: &[ObjectKey], new: &NewStreamDefaults) {
         for object in touched {
             match object {
                 ObjectKey::Stream(name) => self.write_stream_spec(name, new),
                 ObjectKey::Reshard(name, id) => {
-                    let (before, after) = self.streams(name);
+                    let StreamVersions { before, after } = self.streams(name);
                     let is_new = before.is_none_or(|it| !it.reshards.contains_key(id));
                     let reshard = after.and_then(|it| it.reshards.get(id));
-                    if let (true, Some(reshard), Some(after)) = (is_new, reshard, after) {
+                    if is_new
+                        && let Some(reshard) = reshard
+                        && let Some(after) = after
+                    {
                         self.create_reshard(name, reshard);
                         let shard_count = shard_count_after(after, reshard);
                         let stream = self.names.stream(name);
@@ -161,7 +152,7 @@ impl<'a> Planner<'a> {
                     }
                 }
                 ObjectKey::Consumer(name, id) => {
-                    let (before, after) = self.streams(name);
+                    let StreamVersions { before, after } = self.streams(name);
                     let of = |stream: Option<&'a Stream>| stream?.consumers.get(id);
                     let stream = self.names.stream(name);
                     let consumer = self.names.consumer(&stream, id.as_str());
@@ -189,6 +180,7 @@ impl<'a> Planner<'a> {
                 ObjectKey::Shard(..) => {}
             }
         }
+        // The first write makes the change take effect, so the later ones must not fail with a conflict.
         for write in self.writes.iter_mut().skip(1) {
             if let Verb::Patch(body) | Verb::PatchStatus(body) = &mut write.verb {
                 write.verb = Verb::Amend(body.take());
@@ -210,7 +202,7 @@ impl<'a> Planner<'a> {
     }
 
     fn write_stream_spec(&mut self, name: &StreamName, defaults: &NewStreamDefaults) {
-        let (before, after) = self.streams(name);
+        let StreamVersions { before, after } = self.streams(name);
         match (before, after) {
             (None, Some(new)) => {
                 let object = object_name(name.as_str());
@@ -281,14 +273,16 @@ impl<'a> Planner<'a> {
         self.push(Kind::Reshard, name, &stream, Verb::Create(object));
     }
 
+    /// Plans the writes of the operator: first the shards that are not closed, then the closed ones, and then all other objects.
     fn write_statuses(&mut self, touched: &[ObjectKey]) {
         let mut closed = Vec::new();
         let mut last = Vec::new();
         for object in touched {
             match object {
                 ObjectKey::Shard(name, id) => {
-                    let (before, after) = self.streams(name);
-                    let of = |stream: Option<&'a Stream>| stream?.shards.get(id).map(|it| &**it);
+                    let StreamVersions { before, after } = self.streams(name);
+                    let of =
+                        |stream: Option<&'a Stream>| stream?.shards.get(id).map(|shard| &**shard);
                     let old = of(before);
                     let new = of(after);
                     let is_closed = new.is_some_and(|new| new.status.is_closed());
@@ -322,7 +316,7 @@ impl<'a> Planner<'a> {
         match (old, new) {
             (None, Some(new)) => {
                 let object = shard_object(&stream, new.id);
-                let after = self.streams(name).1;
+                let after = self.streams(name).after;
                 let uid = after.map_or(StreamUid::from_bits(0), |it| it.uid);
                 let pool = self.names.pool(&stream);
                 let spec = rendering::new_shard_spec(new, &stream, name, uid, &pool);
@@ -352,16 +346,17 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// A running reshard writes only the closing of a shard. See [`crate::shard_phases`].
+    /// A running reshard writes only the closing of a shard. The operator's health reports write the other phases.
     fn is_phase_deferred(&self, name: &StreamName, shard: &Shard) -> bool {
-        let before = self.streams(name).0.filter(|it| it.is_serving());
-        shard.status.is_routable() && before.is_some_and(|it| it.running_reshard().is_some())
+        let before = self.streams(name).before.filter(|it| it.is_serving());
+        shard.status.is_routable()
+            && before.is_some_and(|stream| stream.running_reshard().is_some())
     }
 
     /// A client that sees that a reshard is done also finds the status of each new shard.
     fn write_deferred_phases(&mut self, name: &StreamName) {
         let stream = self.names.stream(name);
-        let Some(after) = self.streams(name).1 else {
+        let Some(after) = self.streams(name).after else {
             return;
         };
         let shards = after.shards.values();
@@ -376,7 +371,7 @@ impl<'a> Planner<'a> {
 
     fn write_stream_status(&mut self, name: &StreamName) {
         let stream = self.names.stream(name);
-        let (before, after) = self.streams(name);
+        let StreamVersions { before, after } = self.streams(name);
         match (before, after) {
             (_, Some(new)) => {
                 let old = before.map(|old| rendering::stream_status(old, &self.before.account));
@@ -397,8 +392,8 @@ impl<'a> Planner<'a> {
 
     fn write_reshard_status(&mut self, name: &StreamName, id: ReshardId) {
         let stream = self.names.stream(name);
-        let (before, after) = self.streams(name);
-        let of = |stream: Option<&'a Stream>| stream?.reshards.get(&id).map(|it| &**it);
+        let StreamVersions { before, after } = self.streams(name);
+        let of = |stream: Option<&'a Stream>| stream?.reshards.get(&id).map(|reshard| &**reshard);
         let object = self.names.reshard(&stream, id.number());
         match (of(before), of(after)) {
             (None, Some(new)) => {
@@ -424,7 +419,7 @@ impl<'a> Planner<'a> {
 
     fn write_consumer_status(&mut self, name: &StreamName, id: &ConsumerName) {
         let stream = self.names.stream(name);
-        let (_, after) = self.streams(name);
+        let after = self.streams(name).after;
         let Some(new) = after.and_then(|it| it.consumers.get(id)) else {
             return;
         };
@@ -457,6 +452,24 @@ fn shard_count_after(stream: &Stream, reshard: &Reshard) -> u32 {
             let count = |keys: &[_]| u32::try_from(keys.len()).unwrap_or(u32::MAX);
             let more = stream.open_shard_count().saturating_add(count(added));
             more.saturating_sub(count(removed))
+        }
+    }
+}
+
+/// The pods of shards that have no object yet.
+pub type Placements = HashMap<ShardUid, Vec<PodName>>;
+
+/// Adds the pods to the creations among `writes`.
+pub(crate) fn place_new_shards(writes: &mut [Write], placements: &Placements) {
+    for write in writes.iter_mut().filter(|it| it.kind == Kind::Shard) {
+        let Verb::Create(object) = &mut write.verb else {
+            continue;
+        };
+        let uid = object["spec"]["uid"]
+            .as_str()
+            .and_then(|text| text.parse::<ShardUid>().ok());
+        if let Some(pods) = uid.and_then(|uid| placements.get(&uid)) {
+            object["spec"]["replicas"] = json!(pods);
         }
     }
 }

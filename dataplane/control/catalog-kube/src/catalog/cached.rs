@@ -1,13 +1,17 @@
 //! Exports the catalog's objects for the state cache, so that a restarted pod can serve while the API server is
 //! unavailable.
 
+use std::collections::BTreeSet;
+
 use anabranch_crds::{DataStream, Queue, Reshard, Shard, StreamConsumer};
 use serde::{Deserialize, Serialize};
 use tracing::info;
 
-use super::{KubernetesCatalog, watch_objects};
+use crate::catalog::KubernetesCatalog;
+use crate::kind::Kind;
 use crate::objects::{Change, Event};
 
+/// All custom resources of the catalog, as the state cache stores them.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct CatalogObjects {
     streams: Vec<DataStream>,
@@ -19,6 +23,7 @@ pub struct CatalogObjects {
 }
 
 impl KubernetesCatalog {
+    /// Exports the objects for [`Self::load_cached`].
     pub fn objects(&self) -> CatalogObjects {
         let view = self.shared.view();
         let objects = &view.objects;
@@ -34,7 +39,7 @@ impl KubernetesCatalog {
     /// Loads the objects that an earlier process exported. Does nothing if the API server has already listed a kind.
     pub fn load_cached(&self, objects: CatalogObjects) {
         fn replace_all<T>(objects: Vec<T>) -> Change<T> {
-            let unreadable = std::collections::BTreeSet::new();
+            let unreadable = BTreeSet::new();
             Change::Replaced {
                 objects,
                 unreadable,
@@ -43,7 +48,7 @@ impl KubernetesCatalog {
         let mut view = self.shared.view();
         // Queues that cannot be listed count as listed, but have replaced nothing.
         let missing = view.unlisted.len() + usize::from(view.lacks_queues);
-        if missing < watch_objects::kinds(self.shared.config.role).len() {
+        if missing < Kind::watched_by(self.shared.config.role).len() {
             return;
         }
         let streams = objects.streams.len();
@@ -60,7 +65,7 @@ impl KubernetesCatalog {
             .apply(Event::Consumer(replace_all(objects.consumers)));
         view.objects
             .apply(Event::Queue(replace_all(objects.queues)));
-        let mut names = std::collections::BTreeSet::new();
+        let mut names = BTreeSet::new();
         for object in &touched {
             names.extend(view.index(object));
         }

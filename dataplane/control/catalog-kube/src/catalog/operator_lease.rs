@@ -1,13 +1,14 @@
-//! Whether an operator holds the Lease of the namespace. Compares no clocks: a Lease expires when it stays unchanged.
+//! Finds out whether an operator holds the Lease of the namespace. No clocks are compared: a Lease expires when it stays
+//! unchanged.
 
-use std::sync::PoisonError;
 use std::time::{Duration, Instant};
 
 use k8s_openapi::api::coordination::v1::Lease;
-use kube::ResourceExt;
+use kube::ResourceExt as _;
 use kube::runtime::watcher::Config;
 
-use crate::{KubernetesCatalog, follow_all};
+use crate::catalog::KubernetesCatalog;
+use crate::watch_objects::follow_all;
 
 /// Name of the operator's Lease in each managed namespace.
 pub const LEASE_NAME: &str = "anabranch-operator";
@@ -35,8 +36,7 @@ impl KubernetesCatalog {
     }
 
     fn note_lease(&self, version: Option<String>) {
-        let seen = self.shared.operator_lease.lock();
-        let mut seen = seen.unwrap_or_else(PoisonError::into_inner);
+        let mut seen = self.operator_lease.lock();
         if seen.as_ref().is_none_or(|it| it.version != version) {
             let since = Instant::now();
             *seen = Some(SeenLease { version, since });
@@ -45,8 +45,8 @@ impl KubernetesCatalog {
 
     /// False in a process that does not watch the Lease.
     pub(crate) fn has_operator_lease_expired(&self, now: Instant) -> bool {
-        let seen = self.shared.operator_lease.lock();
-        let seen = seen.unwrap_or_else(PoisonError::into_inner);
-        (seen.as_ref()).is_some_and(|it| now.saturating_duration_since(it.since) > LEASE_DURATION)
+        let seen = self.operator_lease.lock();
+        seen.as_ref()
+            .is_some_and(|lease| now.saturating_duration_since(lease.since) > LEASE_DURATION)
     }
 }

@@ -6,7 +6,7 @@ use anabranch_crds::condition::{ConditionStatus, ConditionType, find};
 use anabranch_crds::schedule::ScheduleState;
 use anabranch_domain::quota::{ON_DEMAND_SHARD_COUNT_DEFAULT, ON_DEMAND_SHARD_COUNT_MAX};
 
-use crate::projection::time;
+use crate::fields::time;
 
 /// `None` if autoscaling is off, or has not reported yet.
 pub(crate) fn report(object: &DataStream) -> Option<ScalingReport> {
@@ -14,12 +14,13 @@ pub(crate) fn report(object: &DataStream) -> Option<ScalingReport> {
     let observed = status.autoscaling.as_ref()?;
     let spec = object.spec.autoscaling.as_ref();
     let message = |kind: ConditionType, expected: ConditionStatus| {
-        let condition = find(&status.conditions, kind).filter(|it| it.status == expected)?;
+        let condition =
+            find(&status.conditions, kind).filter(|condition| condition.status == expected)?;
         Some(condition.message.clone())
     };
     let holding = |kind| message(kind, ConditionStatus::True);
-    let percent = observed.throttled.as_deref().unwrap_or_default();
-    let percent: f64 = percent.trim_end_matches('%').parse().unwrap_or(0.0);
+    let throttled = observed.throttled.as_deref().unwrap_or_default();
+    let percent: f64 = throttled.trim_end_matches('%').parse().unwrap_or(0.0);
     Some(ScalingReport {
         is_paused: object.is_autoscaling_paused(),
         is_dry_run: spec.is_some_and(|spec| spec.dry_run),

@@ -9,7 +9,8 @@ use anabranch_crds::quantity;
 use anabranch_domain::ShardUid;
 use anabranch_domain::quota::ShardLimits;
 
-use super::{KubernetesCatalog, projection};
+use crate::catalog::KubernetesCatalog;
+use crate::projection;
 
 impl KubernetesCatalog {
     /// The limits of all shards. `default` replaces limits that the spec does not change from AWS's value.
@@ -18,8 +19,10 @@ impl KubernetesCatalog {
         let mut limits = HashMap::new();
         for (name, stream) in &view.objects.streams {
             let own = effective_limits(stream.spec.shard_limits, default);
-            let shards = view.objects.shards_of(name);
-            let shards = shards.filter_map(|shard| projection::shard(shard).ok());
+            let shards = view
+                .objects
+                .shards_of(name)
+                .filter_map(|shard| projection::shard(shard).ok());
             limits.extend(shards.map(|shard| (shard.uid, own)));
         }
         limits
@@ -28,12 +31,14 @@ impl KubernetesCatalog {
     /// The shards of streams with `durability: Memory`. Their puts succeed before the records are on disk.
     pub fn shards_with_async_durability(&self) -> HashSet<ShardUid> {
         let view = self.shared.view();
-        let streams = view.objects.streams.iter();
-        let asynchronous =
-            streams.filter(|(_, stream)| stream.spec.durability == Durability::Memory);
-        let shards = asynchronous.flat_map(|(name, _)| view.objects.shards_of(name));
-        let shards = shards.filter_map(|shard| projection::shard(shard).ok());
-        shards.map(|shard| shard.uid).collect()
+        view.objects
+            .streams
+            .iter()
+            .filter(|(_, stream)| stream.spec.durability == Durability::Memory)
+            .flat_map(|(name, _)| view.objects.shards_of(name))
+            .filter_map(|object| projection::shard(object).ok())
+            .map(|shard| shard.uid)
+            .collect()
     }
 
     /// The shards of streams with `localRetention`.

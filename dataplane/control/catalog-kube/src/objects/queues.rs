@@ -12,16 +12,16 @@ use anabranch_domain::{QueueName, QueueScope, QueueUid, Timestamp};
 use kube::ResourceExt as _;
 use md5::{Digest as _, Md5};
 
+use crate::fields::{created, stream_name};
 use crate::object_name::object_name;
 use crate::objects::{Change, Members};
-use crate::projection::{created, stream_name};
 
 /// What a `Queue` object is, if its stream exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Claim {
-    /// Without its scope.
+    /// The object owns its queue name and ID. The scope of the queue is not set yet.
     Owner(Queue),
-    /// The name of the older object.
+    /// An older object, whose name this is, has the same queue name or ID.
     Duplicate(String),
     Invalid(String),
 }
@@ -36,8 +36,13 @@ pub(crate) struct QueueObjects {
 impl QueueObjects {
     /// Returns the `DataStream` objects whose queues may have changed. A new status changes none.
     pub(crate) fn apply(&mut self, change: Change<anabranch_crds::Queue>) -> BTreeSet<String> {
-        let is_only_status = matches!(&change, Change::Applied(after)
-            if (self.members.get(&after.name_any())).is_some_and(|it| has_same_claim(it, after)));
+        let is_only_status = match &change {
+            Change::Applied(after) => self
+                .members
+                .get(&after.name_any())
+                .is_some_and(|before| has_same_claim(before, after)),
+            _ => false,
+        };
         let mut touched = self.members.apply(change, |it| &it.spec.stream);
         if is_only_status || touched.is_empty() {
             return BTreeSet::new();
@@ -56,7 +61,7 @@ impl QueueObjects {
         self.claims.get(object)
     }
 
-    /// With the names of their objects. Includes those whose stream is missing.
+    /// All queues, with the names of their objects. Includes those whose stream is missing.
     pub(crate) fn owners(&self) -> impl Iterator<Item = (&String, &Queue)> {
         self.claims
             .iter()
@@ -90,7 +95,7 @@ impl QueueObjects {
     /// The object of a queue, or a free name for it. Gateways that create the same queue choose the same name, so one of them
     /// gets a conflict.
     pub(crate) fn object_name(&self, queue: &Queue) -> String {
-        if let Some((object, _)) = self.owners().find(|(_, it)| it.name == queue.name) {
+        if let Some((object, _)) = self.owners().find(|(_, known)| known.name == queue.name) {
             return object.clone();
         }
         let plain = object_name(queue.name.as_str());
@@ -113,8 +118,9 @@ fn has_same_claim(before: &anabranch_crds::Queue, after: &anabranch_crds::Queue)
 
 /// `objects` are ordered by name, which decides among those of the same second.
 fn claims<'a>(objects: impl Iterator<Item = &'a anabranch_crds::Queue>) -> BTreeMap<String, Claim> {
-    let live = objects.filter(|it| it.metadata.deletion_timestamp.is_none());
-    let mut live: Vec<_> = live.collect();
+    let mut live: Vec<_> = objects
+        .filter(|object| object.metadata.deletion_timestamp.is_none())
+        .collect();
     live.sort_by_key(|it| created(*it));
     let mut names = BTreeMap::new();
     let mut ids = BTreeMap::new();
@@ -151,10 +157,12 @@ fn parse(object: &anabranch_crds::Queue) -> Result<Queue, String> {
 
 /// The object of a restored queue is younger than the queue.
 fn queue_created(object: &anabranch_crds::Queue) -> Timestamp {
-    let millis = object.annotations().get(labels::CREATED_AT);
-    let millis = millis.and_then(|it| it.parse().ok());
-    let valid = millis.filter(|it| Time::from_millis(*it).is_ok());
-    valid.map_or_else(|| created(object), Timestamp::from_millis)
+    object
+        .annotations()
+        .get(labels::CREATED_AT)
+        .and_then(|text| text.parse().ok())
+        .filter(|millis| Time::from_millis(*millis).is_ok())
+        .map_or_else(|| created(object), Timestamp::from_millis)
 }
 
 /// API servers generate UUIDs, but Kubernetes allows any text.

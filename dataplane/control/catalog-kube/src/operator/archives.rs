@@ -1,7 +1,9 @@
 //! Writes the `Shard` objects of archived shards (ADR 31).
 //!
-//! `spec.archive` alone archives a shard: [`super::projection`] then ignores its replicas. They are removed afterwards, so an
+//! `spec.archive` alone archives a shard: [`crate::projection`] then ignores its replicas. They are removed afterwards, so an
 //! outdated definition, which drops the field, changes nothing.
+
+use std::sync::Arc;
 
 use anabranch_catalog::CatalogError;
 use anabranch_crds::Shard as ShardObject;
@@ -12,13 +14,16 @@ use anabranch_domain::tiering::Archive;
 use kube::ResourceExt as _;
 use serde_json::json;
 
-use crate::client::Planned;
-use crate::writes::{Kind, Verb, Write};
-use crate::{KubernetesCatalog, View, projection, rendering};
+use crate::client::{Planned, ignore_conflict};
+use crate::kind::Kind;
+use crate::shared::Shared;
+use crate::view::View;
+use crate::writes::{Verb, Write};
+use crate::{projection, rendering};
 
-/// Under one hold of the write lock, for which a reshard may wait.
+/// The number of shards that are written under one hold of the write lock, for which a reshard may wait.
 const WRITES_MAX: usize = 64;
-/// For each call, so that the shards of a restore do not occupy the API server.
+/// The shards that one call clears, so that the shards of a restore do not occupy the API server.
 const CLEARED_MAX: usize = 1_024;
 
 /// Records `archive` for a shard, if its object still says what `shard` does.
@@ -29,11 +34,22 @@ pub struct Archiving<'a> {
     pub archive: Archive,
 }
 
-impl KubernetesCatalog {
+/// Marks closed shards as archived.
+pub struct Archives {
+    pub(super) shared: Arc<Shared>,
+}
+
+impl Archives {
+    /// Writes `spec.archive` of each shard.
     pub async fn archive_shards(&self, all: &[Archiving<'_>]) -> Result<(), CatalogError> {
         for batch in all.chunks(WRITES_MAX) {
-            self.write_shards(|view| batch.iter().filter_map(|it| archiving(view, it)).collect())
-                .await?;
+            self.write_shards(|view| {
+                batch
+                    .iter()
+                    .filter_map(|request| archiving(view, request))
+                    .collect()
+            })
+            .await?;
         }
         Ok(())
     }
@@ -42,17 +58,20 @@ impl KubernetesCatalog {
     pub async fn clear_replicas_of_archived_shards(&self) -> Result<(), CatalogError> {
         let outdated: Vec<_> = {
             let view = self.shared.view();
-            let outdated = view.objects.shards.values();
-            let outdated = outdated.filter(|it| !clearing(&view, it).is_empty());
-            outdated
+            view.objects
+                .shards
+                .values()
+                .filter(|object| !clearing(&view, object).is_empty())
                 .take(CLEARED_MAX)
                 .map(ShardObject::name_any)
                 .collect()
         };
         for batch in outdated.chunks(WRITES_MAX) {
             self.write_shards(|view| {
-                let objects = batch.iter().filter_map(|it| view.objects.shards.get(it));
-                objects.flat_map(|it| clearing(view, it)).collect()
+                let objects = batch
+                    .iter()
+                    .filter_map(|name| view.objects.shards.get(name));
+                objects.flat_map(|object| clearing(view, object)).collect()
             })
             .await?;
         }
@@ -67,7 +86,7 @@ impl KubernetesCatalog {
             .shards
             .values()
             .filter_map(|it| it.spec.archive);
-        archives.any(|it| projection::archive(it).has_records())
+        archives.any(|archive| projection::archive(archive).has_records())
     }
 
     async fn write_shards(&self, plan: impl Fn(&View) -> Vec<Write>) -> Result<(), CatalogError> {
@@ -76,7 +95,7 @@ impl KubernetesCatalog {
             let view = self.shared.view();
             Planned::on(&view.objects, plan(&view))
         };
-        Self::ignore_conflict(self.shared.execute_in_stages(planned).await)
+        ignore_conflict(self.shared.execute_in_stages(planned).await)
     }
 }
 
@@ -89,16 +108,19 @@ fn write(object: &ShardObject, verb: Verb) -> Write {
     }
 }
 
-fn archiving(view: &View, it: &Archiving<'_>) -> Option<Write> {
-    let (_, object) = view.shard(it.stream, it.shard.id)?;
+/// The write that archives a shard. `None` if its object has changed since the request was made, or is not closed.
+fn archiving(view: &View, request: &Archiving<'_>) -> Option<Write> {
+    let expected = request.shard;
+    let object = view.shard(request.stream, expected.id)?;
     let known = projection::stored_shard(object).ok()?;
-    let asked = it.shard;
-    let is_same =
-        (known.uid, known.archive, &known.replicas) == (asked.uid, asked.archive, &asked.replicas);
-    let patch = json!({ "spec": { "archive": rendering::archive(it.archive) } });
+    let is_same = known.uid == expected.uid
+        && known.archive == expected.archive
+        && known.replicas == expected.replicas;
+    let patch = json!({ "spec": { "archive": rendering::archive(request.archive) } });
     (is_same && known.status.is_closed()).then(|| write(object, Verb::Patch(patch)))
 }
 
+/// The writes that remove from the object of an archived shard what only a shard on pods has.
 fn clearing(view: &View, object: &ShardObject) -> Vec<Write> {
     let mut writes = Vec::new();
     if object.spec.archive.is_none() {
@@ -109,7 +131,9 @@ fn clearing(view: &View, object: &ShardObject) -> Vec<Write> {
         writes.push(write(object, Verb::Patch(patch)));
     }
     let mut status = object.status.iter();
-    if status.any(|it| it.leader.is_some() || !it.voters.is_empty() || !it.conditions.is_empty()) {
+    if status.any(|status| {
+        status.leader.is_some() || !status.voters.is_empty() || !status.conditions.is_empty()
+    }) {
         let patch = json!({ "status": { "leader": null, "voters": null, "conditions": null } });
         writes.push(write(object, Verb::PatchStatus(patch)));
     }
@@ -118,7 +142,10 @@ fn clearing(view: &View, object: &ShardObject) -> Vec<Write> {
         let status = stream.and_then(|it| it.status.as_ref());
         status.is_some_and(|it| it.phase != StreamPhase::Creating)
     };
-    if (object.status.as_ref()).is_none_or(|it| it.closed_at.is_none())
+    if object
+        .status
+        .as_ref()
+        .is_none_or(|it| it.closed_at.is_none())
         && is_restore_complete()
         && let Ok(shard) = projection::stored_shard(object)
         && shard.status.is_closed()

@@ -1,32 +1,50 @@
 //! Writes the leader and the conditions of `Shard` objects. They are no part of the catalog.
 
+mod phases;
+
+use std::sync::Arc;
+
 use anabranch_catalog::CatalogError;
+use anabranch_crds::Time;
 use anabranch_crds::condition::{ConditionUpdate, record};
 use anabranch_crds::shard::ShardStatus;
-use anabranch_crds::{Shard, Time};
 use anabranch_domain::{PodName, ShardId, StreamName};
-use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use crate::client::{Planned, Versions};
-use crate::objects::Objects;
-use crate::shard_phases::{parents_closed_at, phase_patch};
-use crate::writes::{Kind, Verb, Write};
-use crate::{KubernetesCatalog, View};
+use crate::operator::common_writes::status_write;
+use crate::operator::health::phases::phase_patch;
+use crate::shared::Shared;
 
-/// Writes at the same time, and under one hold of the write lock.
+/// The number of writes that are made at the same time, under one hold of the write lock.
 pub const HEALTH_WRITES_MAX: usize = 16;
 
+/// What the operator has observed of one shard.
 pub struct ShardHealthUpdate {
     pub stream: StreamName,
     pub shard: ShardId,
     pub leader: Option<PodName>,
-    /// Written only to a status without voters. [`KubernetesCatalog::report_voters`] writes their changes.
+    /// Written only to a status without voters. [`Replicas::report_voters`](crate::Replicas::report_voters) writes their changes.
     pub voters: Vec<PodName>,
     pub conditions: Vec<ConditionUpdate>,
 }
 
-impl KubernetesCatalog {
+/// Publishes the health of shards in the status of their objects.
+pub struct Health {
+    pub(super) shared: Arc<Shared>,
+}
+
+impl Health {
+    /// Reads the status of a shard. `None` if it has none.
+    pub fn with_shard_status<T>(
+        &self,
+        stream: &StreamName,
+        shard: ShardId,
+        read: impl FnOnce(&anabranch_crds::shard::ShardStatus) -> T,
+    ) -> Option<T> {
+        let view = self.shared.view();
+        view.shard(stream, shard)?.status.as_ref().map(read)
+    }
+
     /// Makes those `updates` that change something. They are computed after the wait for other writes, which can be long.
     /// Each write also brings the phase up to date, so a child shard needs no other write for its status.
     pub async fn report_shard_health(
@@ -40,18 +58,20 @@ impl KubernetesCatalog {
             let view = self.shared.view();
             let snapshot = self.shared.newest.load();
             let planned = updates.iter().filter_map(|update| {
-                let (_, known) = view.shard(&update.stream, update.shard)?;
+                let known = view.shard(&update.stream, update.shard)?;
                 let mut patch = health_patch(known.status.as_ref()?, update, now)?;
                 let stream = snapshot.streams.get(&update.stream);
-                let shard = stream.and_then(|it| it.shards.get(&update.shard));
-                if let Some(Value::Object(fields)) = shard.and_then(|it| phase_patch(known, it)) {
+                let shard = stream.and_then(|stream| stream.shards.get(&update.shard));
+                if let Some(Value::Object(fields)) =
+                    shard.and_then(|shard| phase_patch(known, shard))
+                {
                     patch.as_object_mut()?.extend(fields);
                 }
                 Some(status_write(&view, known, &patch))
             });
             planned.collect()
         };
-        self.execute_all(planned).await
+        self.shared.execute_all(planned).await
     }
 
     /// Removes the leader and the conditions of some shards that outlive their stream. Nobody observes them.
@@ -59,10 +79,14 @@ impl KubernetesCatalog {
         let planned = || {
             let view = self.shared.view();
             let snapshot = self.shared.newest.load();
-            let outdated = view.objects.shards.values().filter(|it| {
-                let stream = view.name_of.get(&it.spec.stream);
-                stream.is_none_or(|name| !snapshot.streams.contains_key(name))
-                    && (it.status.as_ref()).is_some_and(|it| !it.conditions.is_empty())
+            let outdated = view.objects.shards.values().filter(|shard| {
+                let stream = view.name_of.get(&shard.spec.stream);
+                let is_retained = stream.is_none_or(|name| !snapshot.streams.contains_key(name));
+                is_retained
+                    && shard
+                        .status
+                        .as_ref()
+                        .is_some_and(|status| !status.conditions.is_empty())
             });
             let patch = json!({ "leader": null, "conditions": null });
             let planned = outdated.map(|it| status_write(&view, it, &patch));
@@ -73,34 +97,11 @@ impl KubernetesCatalog {
             return Ok(());
         }
         let _guard = self.shared.write_lock.lock().await;
-        self.execute_all(planned()).await
-    }
-
-    /// Makes writes to different shards at the same time. Their responses make one snapshot. Up to [`HEALTH_WRITES_MAX`]
-    /// writes all start before the first can fail, so a refused one skips no other.
-    pub(crate) async fn execute_all(&self, planned: Vec<Planned>) -> Result<(), CatalogError> {
-        let mut all = Planned {
-            writes: Vec::new(),
-            versions: Versions::new(),
-        };
-        for it in planned {
-            all.writes.extend(it.writes);
-            all.versions.extend(it.versions);
-        }
-        Self::ignore_conflict(self.shared.execute_in_any_order(all).await)
+        self.shared.execute_all(planned()).await
     }
 }
 
-pub(crate) fn status_write(view: &View, shard: &Shard, status: &Value) -> Planned {
-    let write = Write {
-        kind: Kind::Shard,
-        name: shard.name_any(),
-        stream: shard.spec.stream.clone(),
-        verb: Verb::PatchStatus(json!({ "status": status })),
-    };
-    Planned::on(&view.objects, vec![write])
-}
-
+/// The fields of `status` that `update` changes. `None` if its leader and conditions stay as they are.
 fn health_patch(status: &ShardStatus, update: &ShardHealthUpdate, now: Time) -> Option<Value> {
     let mut conditions = status.conditions.clone();
     for condition in &update.conditions {
@@ -114,27 +115,4 @@ fn health_patch(status: &ShardStatus, update: &ShardHealthUpdate, now: Time) -> 
         patch["voters"] = json!(update.voters);
     }
     Some(patch)
-}
-
-/// Whether the stream is the same with either version of its shard. A new snapshot costs every process time in proportion
-/// to the size of the stream, and one pod changes the health of all its shards at once.
-pub(crate) fn differs_only_in_health(objects: &Objects, before: &Shard, after: &Shard) -> bool {
-    if after.spec.archive.is_some_and(|it| it.closed_at.is_some()) {
-        // The projection does not need its status.
-        return before.spec == after.spec;
-    }
-    let has_derived_opening = parents_closed_at(objects, after).is_some();
-    let mut before = before.clone();
-    (before.metadata.resource_version).clone_from(&after.metadata.resource_version);
-    if let (Some(before), Some(after)) = (&mut before.status, &after.status) {
-        before.leader.clone_from(&after.leader);
-        before.voters.clone_from(&after.voters);
-        before.conditions.clone_from(&after.conditions);
-        before.phase = after.phase;
-        before.share.clone_from(&after.share);
-        if has_derived_opening {
-            before.opened_at = after.opened_at;
-        }
-    }
-    before == *after
 }

@@ -3,8 +3,9 @@
 //! The status of the `DataStream` is the last write. Until then the stream does not exist, and all writes can be repeated.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use anabranch_catalog::{Catalog as _, CatalogError};
+use anabranch_catalog::CatalogError;
 use anabranch_crds::{DataStream, labels};
 use anabranch_domain::catalog::{
     Consumer, ConsumerStatus, ObjectKey, Queue, Shard, Snapshot, Stream, StreamStatus,
@@ -13,14 +14,25 @@ use anabranch_domain::{SequenceNumber, ShardId, Timestamp};
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use super::{KnownNames, KubernetesCatalog, NewStreamDefaults, Role, View, rendering};
 use crate::client::{Planned, WriteError};
-use crate::create_stream::add_finalizer;
-use crate::writes::{Kind, Names, Verb, Write, shard_object, writes};
+use crate::config::{NewStreamDefaults, Role};
+use crate::kind::Kind;
+use crate::known_names::KnownNames;
+use crate::object_name::shard_object;
+use crate::operator::common_writes::add_finalizer;
+use crate::rendering;
+use crate::shared::Shared;
+use crate::view::View;
+use crate::writes::{Names, Verb, Write, writes};
 
 const BATCH_SHARDS: usize = 256;
 
-impl KubernetesCatalog {
+/// Imports the streams of a restore point.
+pub struct Import {
+    pub(super) shared: Arc<Shared>,
+}
+
+impl Import {
     /// Gives the `DataStream` with the name of `stream` its shards, consumers and queues. Without such an object, it creates one as
     /// a gateway does. The stream is then in the phase `Creating`, until its logs exist.
     ///
@@ -31,12 +43,13 @@ impl KubernetesCatalog {
         defaults: &NewStreamDefaults,
     ) -> Result<(), CatalogError> {
         let stream = with_creation_epochs(stream);
-        let snapshot = self.snapshot();
+        let snapshot = self.shared.newest.load_full();
         let empty = Snapshot::new((*snapshot.account).clone(), (*snapshot.limits).clone());
         let unavailable =
             |text: &str| CatalogError::Unavailable(format!("stream {}: {text}", stream.name));
-        let after = empty.with_stream(stream.clone());
-        let after = after.map_err(|gap| unavailable(&gap.to_string()))?;
+        let after = empty
+            .with_stream(stream.clone())
+            .map_err(|gap| unavailable(&gap.to_string()))?;
         let creation = {
             let view = self.shared.view();
             let names = KnownNames::of(&view, &self.shared.config);
@@ -59,13 +72,16 @@ impl KubernetesCatalog {
         self.shared.execute(creation).await.map_err(conflict)?;
         // In batches: the requests and responses of all shards would take five times the memory of their objects.
         let shards: Vec<_> = stream.shards.values().map(|it| &**it).collect();
-        let steps = [Step::Finalizer].into_iter();
-        let steps = steps.chain(shards.chunks(BATCH_SHARDS).map(Step::Shards));
-        for step in steps.chain([Step::Status]) {
+        let steps = [Step::Finalizer]
+            .into_iter()
+            .chain(shards.chunks(BATCH_SHARDS).map(Step::Shards))
+            .chain([Step::Status]);
+        for step in steps {
             let planned = {
                 let view = self.shared.view();
-                let object = view.object_of(&stream.name);
-                let object = object.ok_or_else(|| unavailable("its DataStream was deleted"))?;
+                let object = view
+                    .object_of(&stream.name)
+                    .ok_or_else(|| unavailable("its DataStream was deleted"))?;
                 if view.is_initialized(&object.name_any()) {
                     return Ok(());
                 }
@@ -94,7 +110,7 @@ impl KubernetesCatalog {
     }
 }
 
-/// Each is complete before the next begins.
+/// A step of an import. Each is complete before the next begins.
 #[derive(Clone, Copy)]
 enum Step<'a> {
     Finalizer,
@@ -125,9 +141,11 @@ fn is_closed_in_spec(object: &anabranch_crds::Shard) -> bool {
 
 /// `helm install` keeps older CRDs, and the API server then drops the field without an error. The shard would never be closed.
 fn has_dropped_archive(view: &View, stream: &Stream, shards: &[&Shard]) -> bool {
-    let closed = shards.iter().filter(|it| closing_in_spec(it).is_some());
+    let closed = shards
+        .iter()
+        .filter(|shard| closing_in_spec(shard).is_some());
     let mut objects = closed.filter_map(|it| view.shard(&stream.name, it.id));
-    objects.any(|(_, object)| !is_closed_in_spec(object))
+    objects.any(|object| !is_closed_in_spec(object))
 }
 
 fn shard_writes(
@@ -164,6 +182,7 @@ fn shard_writes(
     all
 }
 
+/// The writes of the consumers and the queues, and then the status with which the stream begins to exist.
 fn last_writes(
     view: &View,
     names: &dyn Names,
@@ -187,7 +206,7 @@ fn last_writes(
     for queue in stream.queues.values() {
         // The objects of manifests exist already. The operator has checked that they have these IDs.
         let mut owners = view.objects.queues.owners();
-        let known = owners.find(|(_, it)| it.id == queue.id);
+        let known = owners.find(|(_, owner)| owner.id == queue.id);
         let name = known.map_or_else(|| names.queue(queue), |(name, _)| name.clone());
         let verb = queue_write(queue, &owner, known.is_some());
         all.push(write(object, Kind::Queue, &name, verb));
@@ -201,8 +220,8 @@ fn last_writes(
     status["recentUses"] = rendering::recent_uses(stream)["recentUses"].take();
     // The restored shards stay, whatever number the manifest has.
     status["appliedShards"] = json!(object.spec.shards);
-    let status = Verb::PatchStatus(json!({ "status": status }));
-    all.push(write(object, Kind::Stream, &owner, status));
+    let verb = Verb::PatchStatus(json!({ "status": status }));
+    all.push(write(object, Kind::Stream, &owner, verb));
     all
 }
 

@@ -1,25 +1,37 @@
-//! Writes the `Shard` objects that the operator has rebuilt from the volumes, and tells restored `Reshard` objects from
-//! new ones (ADR 19).
+//! Brings `Shard` objects into line with the volumes (ADR 19).
+//!
+//! This file reads the objects, and writes those that the operator has rebuilt from the logs. [`adopt_orphans`] gives the shards
+//! of a deleted stream to a new one, and [`restore`] writes objects again that were deleted by mistake.
+
+pub(super) mod adopt_orphans;
+mod restore;
 
 use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
 
 use anabranch_catalog::CatalogError;
-use anabranch_crds::reshard::ReshardPhase;
-use anabranch_crds::{DataStream, Reshard, Shard as ShardObject, labels};
+use anabranch_crds::{DataStream, Shard as ShardObject, labels};
 use anabranch_domain::catalog::Shard;
 use anabranch_domain::{ShardUid, StreamName, StreamUid, Timestamp};
 use kube::ResourceExt as _;
 use serde_json::json;
 
-use super::{KnownNames, KubernetesCatalog, View, accepted_number, projection, rendering};
-use crate::adopt_orphans::is_created_for;
-use crate::client::Planned;
+use crate::client::{Planned, ignore_conflict};
+use crate::fields::is_created_for;
+use crate::kind::Kind;
+use crate::known_names::KnownNames;
 use crate::merge_patch::merge_patch;
-use crate::shard_phases::parents_closed_at;
-use crate::writes::{Kind, Names as _, Verb, Write, shard_object};
+use crate::object_name::shard_object;
+use crate::objects::parents_closed_at;
+use crate::operator::common_writes::deletion;
+use crate::operator::reshards::outdated_reshards;
+use crate::shared::Shared;
+use crate::view::View;
+use crate::writes::{Names as _, Verb, Write};
+use crate::{fields, projection, rendering};
 
-/// Velero puts this label on everything that it restores.
-const VELERO_LABEL: &str = "velero.io/restore-name";
+pub use adopt_orphans::RetainedShard;
+pub use restore::Restored;
 
 /// What the `Shard` objects of one `DataStream` object say, each by itself.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -39,7 +51,12 @@ pub struct ShardOrigin {
     pub created: Timestamp,
 }
 
-impl KubernetesCatalog {
+/// Reads and repairs `Shard` objects that disagree with the volumes.
+pub struct Recovery {
+    pub(super) shared: Arc<Shared>,
+}
+
+impl Recovery {
     /// `None` if an object is invalid, or if they belong to several streams.
     pub fn shard_objects(&self, object: &DataStream) -> Option<ShardObjects> {
         shard_objects(&self.shared.view(), object)
@@ -48,9 +65,12 @@ impl KubernetesCatalog {
     /// The shards that an existing `DataStream` uses or is creating. All other logs are orphaned.
     pub fn shards_in_use(&self) -> HashSet<ShardUid> {
         let view = self.shared.view();
-        let used = view.objects.shards.values();
-        let used = used.filter(|shard| is_in_use(&view, shard));
-        used.filter_map(|it| it.spec.uid.parse().ok()).collect()
+        view.objects
+            .shards
+            .values()
+            .filter(|shard| is_in_use(&view, shard))
+            .filter_map(|shard| shard.spec.uid.parse().ok())
+            .collect()
     }
 
     /// All `Shard` objects, by stream name.
@@ -62,7 +82,7 @@ impl KubernetesCatalog {
                 of_stream.push(ShardOrigin {
                     shard,
                     stream,
-                    created: projection::time(spec.created),
+                    created: fields::time(spec.created),
                 });
             }
         }
@@ -80,7 +100,8 @@ impl KubernetesCatalog {
         &self,
         object: &DataStream,
         before: &ShardObjects,
-        (stream, uid): (&StreamName, StreamUid),
+        stream: &StreamName,
+        uid: StreamUid,
         shards: &[Shard],
     ) -> Result<bool, CatalogError> {
         let _guard = self.shared.write_lock.lock().await;
@@ -98,7 +119,7 @@ impl KubernetesCatalog {
         };
         let written = self.shared.execute(planned).await;
         let is_complete = written.is_ok();
-        Self::ignore_conflict(written).map(|()| is_complete)
+        ignore_conflict(written).map(|()| is_complete)
     }
 
     /// Deletes the `Shard` objects of the stream `uid` that no `DataStream` uses.
@@ -107,18 +128,24 @@ impl KubernetesCatalog {
         let planned = {
             let view = self.shared.view();
             let uid = uid.to_string();
-            let shards = view.objects.shards.values();
-            let shards = shards.filter(|it| it.spec.stream_uid == uid && !is_in_use(&view, it));
-            let writes = shards.map(|it| deletion(Kind::Shard, it.name_any(), &it.spec.stream));
+            let shards = view
+                .objects
+                .shards
+                .values()
+                .filter(|shard| shard.spec.stream_uid == uid && !is_in_use(&view, shard));
+            let writes =
+                shards.map(|shard| deletion(Kind::Shard, shard.name_any(), &shard.spec.stream));
             Planned::on(&view.objects, writes.collect())
         };
-        Self::ignore_conflict(self.shared.execute(planned).await)
+        ignore_conflict(self.shared.execute(planned).await)
     }
 }
 
 fn is_in_use(view: &View, shard: &ShardObject) -> bool {
     let object = view.objects.streams.get(&shard.spec.stream);
-    object.is_some_and(|it| view.is_initialized(&shard.spec.stream) || is_created_for(shard, it))
+    object.is_some_and(|stream| {
+        view.is_initialized(&shard.spec.stream) || is_created_for(shard, stream)
+    })
 }
 
 fn shard_objects(view: &View, object: &DataStream) -> Option<ShardObjects> {
@@ -131,7 +158,9 @@ fn shard_objects(view: &View, object: &DataStream) -> Option<ShardObjects> {
         found.are_own |= is_created_for(shard, object);
         let mut stored = projection::stored_shard(shard).ok()?;
         // The status of a child follows the closing of its parents.
-        stored.opened_at = (stored.opened_at).or_else(|| parents_closed_at(&view.objects, shard));
+        stored.opened_at = stored
+            .opened_at
+            .or_else(|| parents_closed_at(&view.objects, shard));
         found.shards.push(stored);
     }
     found.shards.sort_by_key(|shard| shard.id);
@@ -167,7 +196,7 @@ fn shard_writes(
             let object = json!({ "metadata": metadata, "spec": new_spec(shard) });
             writes.push(write(shard, Verb::Create(object)));
         }
-        let times = |it: &Shard| (it.opened_at, it.closed_at());
+        let times = |version: &Shard| (version.opened_at, version.closed_at());
         if old.is_none_or(|old| times(old) != times(shard)) {
             let status = json!({ "status": rendering::shard_status(shard) });
             statuses.push(write(shard, Verb::PatchStatus(status)));
@@ -175,53 +204,4 @@ fn shard_writes(
     }
     writes.extend(statuses.into_iter().rev());
     writes
-}
-
-/// Whether a `Reshard` comes from a backup that has dropped its status. It may be complete, and must not be repeated.
-pub(crate) fn is_restored(reshard: &Reshard, stream: &DataStream) -> bool {
-    let stream_uid = stream.metadata.uid.as_ref();
-    let accepted_for = reshard.annotations().get(labels::MADE_FOR);
-    let mut owners = reshard.owner_references().iter();
-    // Gateways and the operator give their reshards the label together with the owner.
-    let has_lost_owner = accepted_number(reshard).is_some()
-        && reshard.labels().contains_key(labels::STREAM)
-        && !owners.any(|owner| Some(&owner.uid) == stream_uid);
-    reshard.status.is_none()
-        && (has_lost_owner
-            || accepted_for.is_some_and(|uid| Some(uid) != stream_uid)
-            || reshard.labels().contains_key(VELERO_LABEL))
-}
-
-/// Deletes the restored reshards that have a number. A new reshard needs their names.
-pub(crate) fn restored_reshards(view: &View, object: &DataStream) -> Vec<Write> {
-    reshard_deletions(view, object, |reshard| is_restored(reshard, object))
-}
-
-/// Deletes all accepted reshards that are not complete. They were planned for other shards, or for a deleted stream.
-pub(crate) fn outdated_reshards(view: &View, object: &DataStream) -> Vec<Write> {
-    reshard_deletions(view, object, |reshard| {
-        let phase = reshard.status.as_ref().map(|status| status.phase);
-        !matches!(phase, Some(ReshardPhase::Done | ReshardPhase::Failed))
-    })
-}
-
-fn reshard_deletions(
-    view: &View,
-    object: &DataStream,
-    is_chosen: impl Fn(&Reshard) -> bool,
-) -> Vec<Write> {
-    let stream = object.name_any();
-    let reshards = view.objects.reshards_of(&stream);
-    let chosen = reshards.filter(|it| accepted_number(it).is_some() && is_chosen(it));
-    let deletions = chosen.map(|it| deletion(Kind::Reshard, it.name_any(), &stream));
-    deletions.collect()
-}
-
-fn deletion(kind: Kind, name: String, stream: &str) -> Write {
-    Write {
-        kind,
-        name,
-        stream: stream.to_owned(),
-        verb: Verb::Delete,
-    }
 }

@@ -1,38 +1,39 @@
-//! Where the replicas of a shard are assigned, and which pods vote.
+//! Reads and writes to which pool and pods the replicas of a shard are assigned, and which pods vote.
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
 use anabranch_catalog::CatalogError;
-use anabranch_domain::{PodName, ShardId, ShardUid, StreamName};
+use anabranch_crds::shard_pool::set_name;
+use anabranch_domain::catalog::Shard;
+use anabranch_domain::{PodName, ShardId, StreamName};
 use kube::ResourceExt as _;
 use serde_json::json;
 
-use crate::client::Planned;
-use crate::shard_health::status_write;
+use crate::client::{Planned, ignore_conflict};
+use crate::kind::Kind;
+use crate::operator::common_writes::status_write;
+use crate::projection;
+use crate::shared::Shared;
+use crate::view::View;
 use crate::writes::{Verb, Write};
-use crate::{KubernetesCatalog, View, writes};
 
-/// For each call, so that a large stream does not delay the reconcile of the others.
+/// The shards that one call moves to another pool, so that a large stream does not delay the reconcile of the others.
 const POOL_CHANGES_MAX: usize = 100;
 
-/// The pods of shards that have no object yet.
-pub type Placements = HashMap<ShardUid, Vec<PodName>>;
-
-/// Adds the pods to the creations among `writes`.
-pub(crate) fn place_new_shards(writes: &mut [Write], placements: &Placements) {
-    for write in writes
-        .iter_mut()
-        .filter(|it| it.kind == writes::Kind::Shard)
-    {
-        let Verb::Create(object) = &mut write.verb else {
-            continue;
-        };
-        let uid = object["spec"]["uid"].as_str();
-        let uid = uid.and_then(|text| text.parse::<ShardUid>().ok());
-        if let Some(pods) = uid.and_then(|uid| placements.get(&uid)) {
-            object["spec"]["replicas"] = json!(pods);
-        }
-    }
+/// A shard in a pool, of an existing or a deleted stream.
+#[derive(Debug, Clone, PartialEq)]
+pub struct PoolShard {
+    pub stream: String,
+    /// Its replicas move to this pool if they are in another one.
+    pub pool: String,
+    /// Includes the assigned replicas.
+    pub shard: Shard,
+    /// Voters according to the shard status.
+    pub voters: Vec<PodName>,
+    /// Leader according to the shard status.
+    pub leader: Option<PodName>,
+    pub is_closed: bool,
 }
 
 /// A change of the pods of a shard.
@@ -49,14 +50,15 @@ pub struct Assignment<'a> {
 pub struct VoterReport {
     pub stream: StreamName,
     pub shard: ShardId,
-    /// Written only to a status that [`KubernetesCatalog::report_shard_health`] has not written yet.
+    /// Written only to a status that [`Health::report_shard_health`](crate::Health::report_shard_health) has not written yet.
     pub leader: Option<PodName>,
     pub voters: Vec<PodName>,
 }
 
 impl VoterReport {
+    /// The write of the report. `None` if the status already has the voters, or will get them with the health of the shard.
     fn write(&self, view: &View) -> Option<Planned> {
-        let (_, known) = view.shard(&self.stream, self.shard)?;
+        let known = view.shard(&self.stream, self.shard)?;
         let status = known.status.as_ref();
         if status.is_some_and(|status| are_names_of(&status.voters, &self.voters)) {
             return None;
@@ -64,7 +66,7 @@ impl VoterReport {
         let mut patch = json!({ "voters": self.voters });
         if status.is_none_or(|status| status.conditions.is_empty()) {
             let assigned = &known.spec.replicas;
-            let is_assigned = |pod: &PodName| assigned.iter().any(|it| it == pod.as_str());
+            let is_assigned = |pod: &PodName| assigned.iter().any(|name| name == pod.as_str());
             // The first report of its health writes them too.
             if status.is_none_or(|status| status.voters.is_empty())
                 && self.voters.len() == assigned.len()
@@ -78,7 +80,39 @@ impl VoterReport {
     }
 }
 
-impl KubernetesCatalog {
+/// Assigns shards to pools and pods, and records their voters.
+pub struct Replicas {
+    pub(super) shared: Arc<Shared>,
+}
+
+impl Replicas {
+    /// All shards of a pool, including those of deleted streams, and those that move away and still have a replica in it.
+    /// An archived shard is in no pool.
+    pub fn shards_in_pool(&self, pool: &str) -> Vec<PoolShard> {
+        let view = self.shared.view();
+        let set = set_name(pool);
+        let is_of_pool = |pod: &String| pod.rsplit_once('-').is_some_and(|(of, _)| of == set);
+        let members = view.objects.shards.values().filter(|object| {
+            let voters = object.status.iter().flat_map(|status| &status.voters);
+            object.spec.archive.is_none()
+                && (object.spec.pool == pool
+                    || object.spec.replicas.iter().chain(voters).any(is_of_pool))
+        });
+        let read = members.filter_map(|object| {
+            let status = object.status.as_ref();
+            let voters = status.map_or(&[][..], |status| &status.voters);
+            Some(PoolShard {
+                stream: object.spec.stream_name.clone(),
+                pool: object.spec.pool.clone(),
+                shard: projection::shard(object).ok()?,
+                voters: voters.iter().filter_map(|pod| pod.parse().ok()).collect(),
+                leader: status.and_then(|status| status.leader.as_ref()?.parse().ok()),
+                is_closed: status.is_some_and(|status| status.closed_at.is_some()),
+            })
+        });
+        read.collect()
+    }
+
     /// Whether [`Self::report_voters`] has something to write for `report`.
     pub fn has_new_voters(&self, report: &VoterReport) -> bool {
         report.write(&self.shared.view()).is_some()
@@ -91,18 +125,7 @@ impl KubernetesCatalog {
             let view = self.shared.view();
             reports.iter().filter_map(|it| it.write(&view)).collect()
         };
-        self.execute_all(planned).await
-    }
-
-    /// Reads the status of a shard. `None` if it has none.
-    pub fn with_shard_status<T>(
-        &self,
-        stream: &StreamName,
-        shard: ShardId,
-        read: impl FnOnce(&anabranch_crds::shard::ShardStatus) -> T,
-    ) -> Option<T> {
-        let view = self.shared.view();
-        view.shard(stream, shard)?.1.status.as_ref().map(read)
+        self.shared.execute_all(planned).await
     }
 
     /// The replication factor in the spec of each stream.
@@ -121,18 +144,18 @@ impl KubernetesCatalog {
         let Some(object) = view.object_of_stream(stream) else {
             return BTreeMap::new();
         };
-        let shards = view.objects.shards_of(&object);
-        let voters = shards
+        view.objects
+            .shards_of(&object)
             .filter(|it| it.spec.archive.is_none())
-            .filter_map(|it| {
-                let voters = &it.status.as_ref()?.voters;
-                let voters = voters.iter().filter_map(|pod| pod.parse().ok());
-                Some((it.spec.shard_id.parse().ok()?, voters.collect()))
-            });
-        voters.collect()
+            .filter_map(|shard| {
+                let names = &shard.status.as_ref()?.voters;
+                let voters = names.iter().filter_map(|pod| pod.parse().ok());
+                Some((shard.spec.shard_id.parse().ok()?, voters.collect()))
+            })
+            .collect()
     }
 
-    /// Makes those `assignments` whose shard is still assigned to their `from`.
+    /// Assigns shards to other pods. An assignment is skipped if its shard is no longer on the pods in `from`.
     pub async fn assign_replicas(
         &self,
         assignments: &[Assignment<'_>],
@@ -144,18 +167,19 @@ impl KubernetesCatalog {
         let _guard = self.shared.write_lock.lock().await;
         let planned = {
             let view = self.shared.view();
-            let writes = assignments.iter().filter_map(|it| {
-                let (object, known) = view.shard(it.stream, it.shard)?;
-                are_names_of(&known.spec.replicas, it.from).then(|| Write {
-                    kind: writes::Kind::Shard,
+            let writes = assignments.iter().filter_map(|assignment| {
+                let object = view.object_of_stream(assignment.stream)?;
+                let known = view.shard(assignment.stream, assignment.shard)?;
+                are_names_of(&known.spec.replicas, assignment.from).then(|| Write {
+                    kind: Kind::Shard,
                     name: known.name_any(),
                     stream: object,
-                    verb: Verb::Patch(json!({ "spec": { "replicas": it.to } })),
+                    verb: Verb::Patch(json!({ "spec": { "replicas": assignment.to } })),
                 })
             });
             Planned::on(&view.objects, writes.collect())
         };
-        Self::ignore_conflict(self.shared.execute_in_stages(planned).await)
+        ignore_conflict(self.shared.execute_in_stages(planned).await)
     }
 
     /// Gives the shards of a stream to `pool`, unless their current pool `is_paused`. That pool then moves the replicas.
@@ -170,10 +194,14 @@ impl KubernetesCatalog {
             let Some(object) = view.object_of_stream(stream) else {
                 return Ok(());
             };
-            let specs = view.objects.shards_of(&object).map(|it| &it.spec);
-            let specs =
-                specs.filter(|it| it.pool != pool && it.archive.is_none() && !is_paused(&it.pool));
-            specs.filter_map(|it| it.shard_id.parse().ok()).collect()
+            view.objects
+                .shards_of(&object)
+                .map(|shard| &shard.spec)
+                .filter(|spec| {
+                    spec.pool != pool && spec.archive.is_none() && !is_paused(&spec.pool)
+                })
+                .filter_map(|spec| spec.shard_id.parse().ok())
+                .collect()
         };
         for shard in elsewhere.into_iter().take(POOL_CHANGES_MAX) {
             let change = |_: &_| Some(Verb::Patch(json!({ "spec": { "pool": pool } })));
@@ -192,7 +220,7 @@ impl KubernetesCatalog {
         let needs_write = {
             let view = self.shared.view();
             let shard = view.shard(stream, shard);
-            shard.is_some_and(|(_, known)| change(known).is_some())
+            shard.is_some_and(|known| change(known).is_some())
         };
         // The usual case. It does not wait for the write lock.
         if !needs_write {
@@ -201,21 +229,24 @@ impl KubernetesCatalog {
         let _guard = self.shared.write_lock.lock().await;
         let planned = {
             let view = self.shared.view();
-            let Some((object, known)) = view.shard(stream, shard) else {
+            let Some(object) = view.object_of_stream(stream) else {
+                return Ok(());
+            };
+            let Some(known) = view.shard(stream, shard) else {
                 return Ok(());
             };
             let Some(verb) = change(known) else {
                 return Ok(());
             };
             let write = Write {
-                kind: writes::Kind::Shard,
+                kind: Kind::Shard,
                 name: known.name_any(),
                 stream: object,
                 verb,
             };
             Planned::on(&view.objects, vec![write])
         };
-        Self::ignore_conflict(self.shared.execute(planned).await)
+        ignore_conflict(self.shared.execute(planned).await)
     }
 }
 

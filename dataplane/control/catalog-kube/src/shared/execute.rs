@@ -3,26 +3,38 @@
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use anabranch_catalog::CatalogError;
 use futures_util::stream::{self, StreamExt as _};
 
-use crate::Shared;
-use crate::client::{Planned, Versions, WriteError};
+use crate::client::{ObjectId, Planned, Versions, WriteError, ignore_conflict};
+use crate::kind::Kind;
 use crate::objects::Event;
-use crate::writes::{Kind, Verb, Write};
+use crate::shared::Shared;
+use crate::writes::{Verb, Write};
 
 /// Writes of one stage that are in flight. etcd commits them with one fsync.
 const CONCURRENT_WRITES_MAX: usize = 16;
-/// The same, while nothing else runs in the namespace.
+/// The same limit while nothing else runs in the namespace.
 const CONCURRENT_IMPORTS_MAX: usize = 48;
 
 /// The writes to one object, in order.
 type Chain = Vec<Write>;
 
+/// What the writes of one chain have achieved.
+struct ChainResult {
+    /// The responses of the API server.
+    events: Vec<Event>,
+    /// The version of the object after the last write.
+    versions: Versions,
+    outcome: Result<(), WriteError>,
+}
+
+/// Groups consecutive writes to the same object.
 fn chains(writes: Vec<Write>) -> Vec<Chain> {
     let mut chains = Vec::<Chain>::new();
     for write in writes {
         match chains.last_mut() {
-            Some(last) if (last[0].kind, &last[0].name) == (write.kind, &write.name) => {
+            Some(last) if last[0].kind == write.kind && last[0].name == write.name => {
                 last.push(write);
             }
             _ => chains.push(vec![write]),
@@ -76,7 +88,8 @@ impl Shared {
         Ok(())
     }
 
-    /// For the shards of a stream that no process sees yet, and for reports.
+    /// Executes the writes to different objects concurrently. This suits reports, and the shards of a stream that no process
+    /// sees yet.
     pub(crate) async fn execute_in_any_order(
         &self,
         mut planned: Planned,
@@ -84,6 +97,20 @@ impl Shared {
         let chains = chains(planned.writes);
         self.execute_stage(chains, &mut planned.versions, CONCURRENT_IMPORTS_MAX)
             .await
+    }
+
+    /// Makes writes to different shards at the same time. Their responses make one snapshot. Up to
+    /// [`CONCURRENT_IMPORTS_MAX`] writes all start before the first can fail, so a rejected one skips no other.
+    pub(crate) async fn execute_all(&self, planned: Vec<Planned>) -> Result<(), CatalogError> {
+        let mut all = Planned {
+            writes: Vec::new(),
+            versions: Versions::new(),
+        };
+        for part in planned {
+            all.writes.extend(part.writes);
+            all.versions.extend(part.versions);
+        }
+        ignore_conflict(self.execute_in_any_order(all).await)
     }
 
     /// A conflict ends only its chain. After a failure no further chain starts, because each may wait for a deadline. The
@@ -95,20 +122,21 @@ impl Shared {
         concurrent_max: usize,
     ) -> Result<(), WriteError> {
         let has_failed = AtomicBool::new(false);
-        let mut running = Vec::new();
+        let mut pending = Vec::new();
         for chain in chains {
-            let key = (chain[0].kind as u8, chain[0].name.clone());
+            let key = ObjectId::of(&chain[0]);
             let own = versions.get(&key).map(|version| (key, version.clone()));
-            running.push(self.execute_chain(chain, HashMap::from_iter(own), &has_failed));
+            pending.push(self.execute_chain(chain, HashMap::from_iter(own), &has_failed));
         }
-        let mut running = stream::iter(running).buffer_unordered(concurrent_max);
+        let mut running = stream::iter(pending).buffer_unordered(concurrent_max);
         let mut events = Vec::new();
         let mut result = Ok(());
-        while let Some((responses, written, outcome)) = running.next().await {
-            events.extend(responses);
-            versions.extend(written);
-            if result.is_ok() || matches!(outcome, Err(WriteError::Failed(_))) {
-                result = outcome;
+        while let Some(ended) = running.next().await {
+            events.extend(ended.events);
+            versions.extend(ended.versions);
+            // A failure takes precedence over a conflict.
+            if result.is_ok() || matches!(ended.outcome, Err(WriteError::Failed(_))) {
+                result = ended.outcome;
             }
         }
         self.apply(events);
@@ -120,10 +148,14 @@ impl Shared {
         chain: Chain,
         mut versions: Versions,
         has_failed: &AtomicBool,
-    ) -> (Vec<Event>, Versions, Result<(), WriteError>) {
+    ) -> ChainResult {
         let mut events = Vec::new();
         if has_failed.load(Ordering::Relaxed) {
-            return (events, versions, Ok(()));
+            return ChainResult {
+                events,
+                versions,
+                outcome: Ok(()),
+            };
         }
         let owner = self.view().objects.streams.get(&chain[0].stream).cloned();
         for write in &chain {
@@ -132,11 +164,19 @@ impl Shared {
                 Err(error) => {
                     let is_failure = matches!(error, WriteError::Failed(_));
                     has_failed.fetch_or(is_failure, Ordering::Relaxed);
-                    return (events, versions, Err(error));
+                    return ChainResult {
+                        events,
+                        versions,
+                        outcome: Err(error),
+                    };
                 }
             }
         }
-        (events, versions, Ok(()))
+        ChainResult {
+            events,
+            versions,
+            outcome: Ok(()),
+        }
     }
 }
 

@@ -10,16 +10,16 @@ use anabranch_domain::{ShardId, Timestamp};
 use serde_json::Value;
 
 use crate::client::Planned;
-use crate::objects::Objects;
-use crate::shard_health::{HEALTH_WRITES_MAX, status_write};
-use crate::writes::shard_object;
-use crate::{KubernetesCatalog, View, projection, rendering};
+use crate::operator::common_writes::status_write;
+use crate::operator::health::{HEALTH_WRITES_MAX, Health};
+use crate::rendering;
+use crate::view::View;
 
 /// An ordinary split or merge is over by then.
 const SEALING_SHOWN_AFTER: Duration = Duration::from_secs(10);
 
-impl KubernetesCatalog {
-    /// Writes the phase `Sealing` for some parents whose split or merge lasts.
+impl Health {
+    /// Writes the phase `Sealing` for some parents whose split or merge takes unusually long.
     pub async fn report_sealing_shards(&self, now: Timestamp) -> Result<(), CatalogError> {
         let planned = || sealing_writes(&self.shared.view(), &self.shared.newest.load(), now);
         // The usual case. It does not wait for the write lock.
@@ -27,7 +27,7 @@ impl KubernetesCatalog {
             return Ok(());
         }
         let _guard = self.shared.write_lock.lock().await;
-        self.execute_all(planned()).await
+        self.shared.execute_all(planned()).await
     }
 }
 
@@ -36,13 +36,15 @@ fn sealing_writes(view: &View, snapshot: &Snapshot, now: Timestamp) -> Vec<Plann
     for stream in snapshot.streams.values() {
         let has_lasted = |child: &ShardId| {
             let child = stream.shards.get(child);
-            child.is_some_and(|it| it.created.plus(SEALING_SHOWN_AFTER) <= now)
+            child.is_some_and(|child| child.created.plus(SEALING_SHOWN_AFTER) <= now)
         };
-        let running = stream.running_reshard().into_iter();
-        let running = running.flat_map(|it| &it.running);
-        let lasting = running.filter(|it| it.children.iter().any(has_lasted));
+        let running = stream
+            .running_reshard()
+            .into_iter()
+            .flat_map(|reshard| &reshard.running);
+        let lasting = running.filter(|operation| operation.children.iter().any(has_lasted));
         planned.extend(lasting.flat_map(|it| &it.parents).filter_map(|id| {
-            let (_, object) = view.shard(&stream.name, *id)?;
+            let object = view.shard(&stream.name, *id)?;
             let status = phase_patch(object, stream.shards.get(id)?)?;
             Some(status_write(view, object, &status))
         }));
@@ -59,20 +61,7 @@ pub(crate) fn phase_patch(object: &anabranch_crds::Shard, shard: &Shard) -> Opti
         ShardStatus::Creating | ShardStatus::Closed { .. } => return None,
     };
     let stored = object.status.as_ref();
-    let is_outdated = stored.is_none_or(|it| it.phase != phase && it.closed_at.is_none());
+    let is_outdated =
+        stored.is_none_or(|status| status.phase != phase && status.closed_at.is_none());
     is_outdated.then(|| rendering::shard_status(shard))
-}
-
-/// When the last parent of a child was closed. `None` while one is open, and if one has no object.
-pub(crate) fn parents_closed_at(
-    objects: &Objects,
-    child: &anabranch_crds::Shard,
-) -> Option<Timestamp> {
-    let mut last = None;
-    for parent in &child.spec.parents {
-        let name = shard_object(&child.spec.stream, parent.parse().ok()?);
-        let closed_at = objects.shards.get(&name)?.status.as_ref()?.closed_at?;
-        last = last.max(Some(projection::time(closed_at)));
-    }
-    last
 }

@@ -8,23 +8,26 @@ use std::collections::BTreeSet;
 
 use anabranch_catalog::CatalogError;
 use anabranch_crds::data_stream::{DataStreamStatus, StreamPhase};
-use anabranch_crds::shard_pool::set_name;
-use anabranch_crds::{DataStream, Shard as ShardObject, Time, labels};
+use anabranch_crds::{DataStream, Shard as ShardObject, Time};
 use anabranch_domain::catalog::{
     Account, Reshard, ReshardKind, ReshardStatus, RunningOperation, Shard, Snapshot, Stream,
     StreamStatus,
 };
 use anabranch_domain::quota::Limits;
-use anabranch_domain::{PodName, ShardUid, StreamName, Timestamp};
+use anabranch_domain::{ShardUid, StreamName, Timestamp};
 use kube::ResourceExt as _;
 use serde_json::json;
 use tracing::info;
 
-use super::{KubernetesCatalog, NUMBER_ANNOTATION, View, projection, rendering};
-use crate::client::Planned;
-use crate::create_stream::add_finalizer;
-use crate::recover::outdated_reshards;
-use crate::writes::{Kind, Verb, Write};
+use crate::client::{Planned, ignore_conflict};
+use crate::fields::{NUMBER_ANNOTATION, is_created_for, stream_name};
+use crate::kind::Kind;
+use crate::operator::common_writes::add_finalizer;
+use crate::operator::recovery::Recovery;
+use crate::operator::reshards::outdated_reshards;
+use crate::view::View;
+use crate::writes::{Verb, Write};
+use crate::{projection, rendering};
 
 /// A shard of a deleted stream.
 #[derive(Debug, Clone, PartialEq)]
@@ -35,44 +38,24 @@ pub struct RetainedShard {
     pub shard: Shard,
 }
 
-/// A shard in a pool, of an existing or a deleted stream.
-#[derive(Debug, Clone, PartialEq)]
-pub struct PoolShard {
-    pub stream: String,
-    /// Its replicas move to this pool if they are in another one.
-    pub pool: String,
-    /// Includes the assigned replicas.
-    pub shard: Shard,
-    /// Voters according to the shard status.
-    pub voters: Vec<PodName>,
-    /// Leader according to the shard status.
-    pub leader: Option<PodName>,
-    pub is_closed: bool,
-}
-
-/// Whether the shard was created for this object, and not for a deleted one with the same name.
-pub(crate) fn is_created_for(shard: &ShardObject, object: &DataStream) -> bool {
-    shard.annotations().get(labels::MADE_FOR) == object.metadata.uid.as_ref()
-}
-
 /// The shards of a deleted stream that `object` can adopt. The deleted `DataStream` had the same object name, or
 /// another object name and the same stream name.
 pub(crate) fn retained_shards_of<'a>(view: &'a View, object: &DataStream) -> Vec<&'a ShardObject> {
     let name = object.name_any();
-    let stream = projection::stream_name(object);
+    let stream = stream_name(object);
     let is_retained = |shard: &&ShardObject| {
         if shard.spec.stream == name {
             return !is_created_for(shard, object);
         }
         stream
             .as_ref()
-            .is_some_and(|it| it.as_str() == shard.spec.stream_name)
+            .is_some_and(|stream| stream.as_str() == shard.spec.stream_name)
             && !view.objects.streams.contains_key(&shard.spec.stream)
     };
     view.objects.shards.values().filter(is_retained).collect()
 }
 
-impl KubernetesCatalog {
+impl Recovery {
     /// The shards of a deleted stream that the `DataStream` object can adopt.
     pub fn retained_shards(&self, object: &str) -> Result<Vec<RetainedShard>, CatalogError> {
         let view = self.shared.view();
@@ -86,7 +69,8 @@ impl KubernetesCatalog {
                 stream: shard.spec.stream_name.parse().map_err(|_| {
                     unreadable(format!("Shard {}: invalid streamName", shard.name_any()))
                 })?,
-                shard: projection::stored_shard(shard).map_err(|it| unreadable(it.to_string()))?,
+                shard: projection::stored_shard(shard)
+                    .map_err(|invalid| unreadable(invalid.to_string()))?,
             })
         });
         retained.collect()
@@ -108,43 +92,17 @@ impl KubernetesCatalog {
                 return Ok(());
             };
             let account = Account::clone(&self.shared.newest.load().account);
-            let writes = adoption(&view, object, seen, created, &account);
-            let writes = writes.map_err(CatalogError::Unavailable)?;
+            let writes = adoption(&view, object, seen, created, &account)
+                .map_err(CatalogError::Unavailable)?;
             Planned::on(&view.objects, writes)
         };
-        Self::ignore_conflict(self.shared.execute(planned).await)?;
+        ignore_conflict(self.shared.execute(planned).await)?;
         info!(
             object = name,
             shards = seen.len(),
             "adopted the records on the volumes"
         );
         Ok(())
-    }
-
-    /// All shards of a pool, including those of deleted streams, and those that move away and still have a replica in it.
-    /// An archived shard is in no pool.
-    pub fn shards_in_pool(&self, pool: &str) -> Vec<PoolShard> {
-        let view = self.shared.view();
-        let set = set_name(pool);
-        let is_of_pool = |pod: &String| pod.rsplit_once('-').is_some_and(|(of, _)| of == set);
-        let members = view.objects.shards.values().filter(|it| {
-            let voters = it.status.iter().flat_map(|status| &status.voters);
-            it.spec.archive.is_none()
-                && (it.spec.pool == pool || it.spec.replicas.iter().chain(voters).any(is_of_pool))
-        });
-        let read = members.filter_map(|it| {
-            let status = it.status.as_ref();
-            let voters = status.map_or(&[][..], |status| &status.voters);
-            Some(PoolShard {
-                stream: it.spec.stream_name.clone(),
-                pool: it.spec.pool.clone(),
-                shard: projection::shard(it).ok()?,
-                voters: voters.iter().filter_map(|pod| pod.parse().ok()).collect(),
-                leader: status.and_then(|status| status.leader.as_ref()?.parse().ok()),
-                is_closed: status.is_some_and(|status| status.closed_at.is_some()),
-            })
-        });
-        read.collect()
     }
 }
 
@@ -158,9 +116,11 @@ fn adoption(
 ) -> Result<Vec<Write>, String> {
     let name = object.name_any();
     let members: Vec<_> = view.objects.shards_of(&name).collect();
-    let read = members.iter().map(|it| projection::shard(it));
-    let read: Result<Vec<_>, _> = read.collect();
-    let read = read.map_err(|unreadable| unreadable.to_string())?;
+    let read = members
+        .iter()
+        .map(|object| projection::shard(object))
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(|unreadable| unreadable.to_string())?;
     if read.iter().map(|shard| shard.uid).collect::<BTreeSet<_>>() != *seen {
         return Err("the shards changed during the check".to_owned());
     }
@@ -168,8 +128,9 @@ fn adoption(
     let [uid] = Vec::from_iter(uids)[..] else {
         return Err("the shards belong to different streams".to_owned());
     };
-    let created = created.or(read.iter().map(|shard| shard.created).min());
-    let created = created.unwrap_or(Timestamp::EPOCH);
+    let created = created
+        .or(read.iter().map(|shard| shard.created).min())
+        .unwrap_or(Timestamp::EPOCH);
     let mut known = object.clone();
     known.status = Some(DataStreamStatus {
         stream_uid: Some(uid.clone()),
@@ -184,10 +145,11 @@ fn adoption(
     } else {
         StreamStatus::Updating
     };
-    let stream_name = stream.name.clone();
-    let checked = Snapshot::new(account.clone(), Limits::unlimited()).with_stream(stream);
-    let checked = checked.map_err(|gap| format!("the shards do not cover all hash keys: {gap}"))?;
-    let stream = &checked.streams[&stream_name];
+    let key = stream.name.clone();
+    let checked = Snapshot::new(account.clone(), Limits::unlimited())
+        .with_stream(stream)
+        .map_err(|gap| format!("the shards do not cover all hash keys: {gap}"))?;
+    let stream = &checked.streams[&key];
 
     let mut writes: Vec<_> = add_finalizer(object).into_iter().collect();
     writes.extend(outdated_reshards(view, object));

@@ -1,9 +1,9 @@
 //! Tests which shards a new stream adopts.
 
-use anabranch_crds::DataStream;
+use anabranch_crds::{DataStream, labels};
 use serde_json::json;
 
-use crate::adopt_orphans::*;
+use super::*;
 use crate::objects::{Change, Event};
 
 fn stream(uid: &str) -> DataStream {

@@ -5,14 +5,18 @@
 
 use std::sync::Arc;
 
-use anabranch_catalog::{Catalog as _, CatalogError};
+use anabranch_catalog::CatalogError;
 use anabranch_domain::StreamName;
 use anabranch_domain::catalog::{ObjectKey, Shard, Snapshot};
 use tracing::warn;
 
-use super::{KnownNames, KubernetesCatalog, Role, View};
-use crate::client::Planned;
-use crate::writes::{shard_object, writes};
+use crate::client::{Planned, ignore_conflict};
+use crate::config::Role;
+use crate::known_names::KnownNames;
+use crate::object_name::shard_object;
+use crate::operator::recovery::Recovery;
+use crate::view::View;
+use crate::writes::writes;
 
 /// The restored shards of one stream.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -23,7 +27,7 @@ pub struct Restored {
     pub shards: Vec<String>,
 }
 
-impl KubernetesCatalog {
+impl Recovery {
     /// Restores all missing `Shard` objects from the last snapshot.
     pub async fn restore_shards(&self) -> Result<Vec<Restored>, CatalogError> {
         // The usual case. It does not wait for the write lock.
@@ -31,45 +35,51 @@ impl KubernetesCatalog {
             return Ok(Vec::new());
         }
         let _guard = self.shared.write_lock.lock().await;
-        let (planned, restored) = {
+        let mut restored = Vec::new();
+        let planned = {
             let view = self.shared.view();
-            let snapshot = self.snapshot();
+            let snapshot = self.shared.newest.load_full();
             let names = KnownNames::of(&view, &self.shared.config);
             let new = &self.shared.config.new_streams;
             let mut all = Vec::new();
-            let mut restored = Vec::new();
             for name in &view.inconsistent {
-                let Some((stream, missing)) = missing_shards(&view, name, &snapshot) else {
+                let Some(MissingShards { stream, missing }) =
+                    missing_shards(&view, name, &snapshot)
+                else {
                     continue;
                 };
                 let before = snapshot.without_stream(name);
-                let touched = missing.iter().map(|shard| shard.id);
-                let touched: Vec<_> = touched
-                    .map(|id| ObjectKey::Shard(name.clone(), id))
+                let touched: Vec<_> = missing
+                    .iter()
+                    .map(|shard| ObjectKey::Shard(name.clone(), shard.id))
                     .collect();
                 let role = Role::Operator;
                 all.extend(writes(&before, &snapshot, &touched, role, &names, new));
-                let shards = missing.iter().map(|shard| shard_object(&stream, shard.id));
-                let shards = shards.collect();
+                let shards = missing
+                    .iter()
+                    .map(|shard| shard_object(&stream, shard.id))
+                    .collect();
                 restored.push(Restored { stream, shards });
             }
-            (Planned::on(&view.objects, all), restored)
+            Planned::on(&view.objects, all)
         };
-        for it in &restored {
-            warn!(stream = it.stream, shards = ?it.shards, "restoring deleted Shard objects");
+        for Restored { stream, shards } in &restored {
+            warn!(stream, ?shards, "restoring deleted Shard objects");
         }
-        Self::ignore_conflict(self.shared.execute(planned).await)?;
+        ignore_conflict(self.shared.execute(planned).await)?;
         Ok(restored)
     }
 }
 
-/// Returns the name of the `DataStream` object, and all shards of the snapshot without an object. None if no shard is
-/// missing, or if the stream is deleted or replaced.
-fn missing_shards(
-    view: &View,
-    name: &StreamName,
-    snapshot: &Snapshot,
-) -> Option<(String, Vec<Arc<Shard>>)> {
+/// The shards of the snapshot that have no object.
+struct MissingShards {
+    /// The name of the `DataStream` object.
+    stream: String,
+    missing: Vec<Arc<Shard>>,
+}
+
+/// `None` if no shard is missing, or if the stream is deleted or replaced.
+fn missing_shards(view: &View, name: &StreamName, snapshot: &Snapshot) -> Option<MissingShards> {
     let stream = snapshot.streams.get(name)?;
     let object = view.object_of_stream(name)?;
     let data_stream = view.objects.streams.get(&object)?;
@@ -80,5 +90,8 @@ fn missing_shards(
     }
     let is_missing = |shard: &&Arc<Shard>| view.shard(name, shard.id).is_none();
     let missing: Vec<_> = stream.shards.values().filter(is_missing).cloned().collect();
-    (!missing.is_empty()).then_some((object, missing))
+    (!missing.is_empty()).then_some(MissingShards {
+        stream: object,
+        missing,
+    })
 }

@@ -1,0 +1,154 @@
+//! The catalog as gateways and shard pods use it: they read it, and gateways request changes by writing specs.
+
+mod cached;
+mod operator_lease;
+mod scaling;
+mod shard_limits;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_catalog::autoscaler::ScalingReport;
+use anabranch_catalog::{
+    BackupReport, Catalog, CatalogError, RecoveryNeeded, StatusSource, effective_limits,
+};
+use anabranch_crds::condition::{ConditionStatus, ConditionType, Reason, find};
+use anabranch_domain::PodName;
+use anabranch_domain::catalog::{Account, Change, Snapshot, Stream};
+use anabranch_domain::quota::{Limits, ShardLimits};
+use anabranch_process::Clock;
+use arc_swap::ArcSwapOption;
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+
+use crate::config::CatalogConfig;
+use crate::shared::Shared;
+use crate::watch_objects;
+use crate::writes::Placements;
+
+pub use cached::CatalogObjects;
+pub use operator_lease::{LEASE_DURATION, LEASE_NAME};
+
+/// The catalog in a Kubernetes namespace, and the statuses that its objects report.
+pub struct KubernetesCatalog {
+    pub(crate) shared: Arc<Shared>,
+    /// `None` in a process that does not watch the operator's Lease.
+    operator_lease: Mutex<Option<operator_lease::SeenLease>>,
+    backup: ArcSwapOption<BackupReport>,
+}
+
+impl KubernetesCatalog {
+    /// Creates an empty catalog. [`Self::follow`] fills it.
+    pub fn new(
+        client: kube::Client,
+        config: CatalogConfig,
+        clock: Arc<dyn Clock>,
+        account: Account,
+        limits: Limits,
+    ) -> Self {
+        let snapshot = Snapshot::new(account, limits);
+        Self {
+            shared: Arc::new(Shared::new(client, config, clock, snapshot)),
+            operator_lease: Mutex::default(),
+            backup: ArcSwapOption::empty(),
+        }
+    }
+
+    /// Watches the namespace until the future is dropped. During a connection loss, the last snapshot remains valid.
+    pub async fn follow(&self) {
+        watch_objects::follow(&self.shared).await;
+    }
+
+    /// Waits until the catalog is synced. Returns whether it is, at the latest after `time_limit`.
+    pub async fn wait_until_synced(&self, time_limit: Duration) -> bool {
+        let mut synced = self.shared.synced.subscribe();
+        let waited = tokio::time::timeout(time_limit, synced.wait_for(|synced| *synced));
+        matches!(waited.await, Ok(Ok(_)))
+    }
+
+    /// Whether the API server has listed all kinds, so that nothing comes from the state cache any more.
+    pub fn is_listed(&self) -> bool {
+        self.shared.view().unlisted.is_empty()
+    }
+
+    /// Whether the snapshot is usable: all kinds were listed, or the state cache was loaded.
+    pub fn is_synced(&self) -> bool {
+        *self.shared.synced.borrow()
+    }
+
+    /// Stores the newest report of the backup, which comes from the state of the bucket.
+    pub fn report_backup(&self, report: BackupReport) {
+        self.backup.store(Some(Arc::new(report)));
+    }
+}
+
+impl Catalog for KubernetesCatalog {
+    fn snapshot(&self) -> Arc<Snapshot> {
+        self.shared.newest.load_full()
+    }
+
+    fn commit(&self, change: Change) -> BoxFuture<'_, Result<Arc<Snapshot>, CatalogError>> {
+        self.shared.commit(change, Placements::new())
+    }
+
+    fn subscribe(&self) -> watch::Receiver<u64> {
+        self.shared.version.subscribe()
+    }
+
+    fn is_current(&self) -> bool {
+        watch_objects::is_watching(&self.shared)
+    }
+
+    /// Without a pool for new streams, each gets new pods.
+    fn may_place_new_stream_on(&self, pod: &PodName) -> bool {
+        let pool = self.shared.config.new_streams.pool.as_deref();
+        pool.is_some_and(|pool| pod.stateful_set() == anabranch_crds::shard_pool::set_name(pool))
+    }
+}
+
+impl StatusSource for KubernetesCatalog {
+    fn is_operator_down(&self) -> bool {
+        self.has_operator_lease_expired(std::time::Instant::now())
+    }
+
+    fn limits_of(&self, stream: &Stream, defaults: ShardLimits) -> ShardLimits {
+        let view = self.shared.view();
+        let object = view.object_of(&stream.name);
+        object.map_or(defaults, |object| {
+            effective_limits(object.spec.shard_limits, defaults)
+        })
+    }
+
+    fn rejection(&self, stream: &Stream) -> Option<String> {
+        let view = self.shared.view();
+        let status = view.object_of(&stream.name)?.status.as_ref()?;
+        let valid = find(&status.conditions, ConditionType::Valid)?;
+        (valid.status == ConditionStatus::False).then(|| valid.message.clone())
+    }
+
+    fn recovery_needed(&self, stream: &Stream) -> Option<RecoveryNeeded> {
+        let view = self.shared.view();
+        let conditions = &view.object_of(&stream.name)?.status.as_ref()?.conditions;
+        let needed = find(conditions, ConditionType::RecoveryNeeded)?;
+        let ready = find(conditions, ConditionType::Ready);
+        (needed.status != ConditionStatus::False).then(|| RecoveryNeeded {
+            message: needed.message.clone(),
+            is_stopped: ready.is_some_and(|it| it.reason == Reason::Unsafe),
+        })
+    }
+
+    fn backup(&self) -> Option<Arc<BackupReport>> {
+        self.backup.load_full()
+    }
+
+    fn is_superseded(&self) -> bool {
+        let report = self.backup.load();
+        report.as_ref().is_some_and(|it| it.status.is_superseded)
+    }
+
+    fn scaling(&self, stream: &Stream) -> Option<ScalingReport> {
+        let view = self.shared.view();
+        view.object_of(&stream.name).and_then(scaling::report)
+    }
+}

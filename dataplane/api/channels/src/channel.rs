@@ -1,5 +1,7 @@
 //! A channel, and its form in the label and the annotations of its `Pipe`. `docs/internals/formats.md` lists it. Pure.
 
+use std::ops::RangeInclusive;
+
 use anabranch_crds::desired_pipe::channel_revision;
 use anabranch_crds::{Pipe, labels, quantity};
 use anabranch_domain::catalog::{Account, Stream, Tags};
@@ -14,9 +16,10 @@ use md5::{Digest as _, Md5};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::request::FRESHNESS_SECS;
 use crate::status::ChannelStatus;
 
+/// The range of `DataFreshnessInSeconds` on AWS. The default is its start.
+pub(crate) const FRESHNESS_SECS: RangeInclusive<i32> = 300..=900;
 /// With its prefix and its hash, the name of a pipe has at most 52 characters.
 const READABLE_CHARS_MAX: usize = 31;
 
@@ -25,10 +28,11 @@ const READABLE_CHARS_MAX: usize = 31;
 #[serde(rename_all = "camelCase")]
 pub struct Settings {
     pub name: String,
-    /// Milliseconds since 1970.
+    /// When the channel was created, in milliseconds since 1970.
     pub created_at: i64,
-    /// The same for the stream, for when it no longer exists.
+    /// When the stream was created, in milliseconds since 1970. It is shown after the stream is deleted.
     pub stream_created_at: i64,
+    /// The ARN of the service execution role.
     pub role: String,
     pub records: RecordConfiguration,
     pub destination: Destination,
@@ -38,6 +42,7 @@ pub struct Settings {
     pub tags: Tags,
 }
 
+/// Where a channel delivers its records.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Destination {
@@ -46,7 +51,7 @@ pub enum Destination {
 }
 
 impl Destination {
-    /// `ChannelDestinationType`.
+    /// The member `ChannelDestinationType` of the Kinesis API.
     pub const fn kind(&self) -> &'static str {
         match self {
             Self::Bucket(_) => "S3",
@@ -55,6 +60,7 @@ impl Destination {
     }
 }
 
+/// A channel, with the pipe that stores it and does its work.
 #[derive(Clone, Debug)]
 pub struct Channel {
     pub id: String,
@@ -62,10 +68,10 @@ pub struct Channel {
     pub(crate) pipe: Pipe,
 }
 
-/// One for each name of a channel, so that the store of pipes keeps those names unique.
+/// The name of a channel's pipe. It depends only on the name of the channel, so that the store of pipes keeps those names unique.
 pub(crate) fn pipe_name(channel: &str) -> String {
-    let readable = channel.to_ascii_lowercase().replace(['_', '.'], "-");
-    let readable: String = readable.chars().take(READABLE_CHARS_MAX).collect();
+    let lowercase = channel.to_ascii_lowercase().replace(['_', '.'], "-");
+    let readable: String = lowercase.chars().take(READABLE_CHARS_MAX).collect();
     let hash = hex::encode(&Md5::digest(channel.as_bytes())[..6]);
     format!("channel-{readable}-{hash}")
 }
@@ -108,13 +114,15 @@ impl Channel {
     /// Makes the channel `UPDATING` until a worker has started its pipe again.
     pub(crate) fn revise(&mut self) {
         let annotations = self.pipe.metadata.annotations.get_or_insert_default();
-        let revision = annotations.entry(labels::CHANNEL_REVISION.to_owned());
-        let revision = revision.or_default();
+        let revision = annotations
+            .entry(labels::CHANNEL_REVISION.to_owned())
+            .or_default();
         let next = revision.parse::<u64>().unwrap_or(0).saturating_add(1);
         *revision = next.to_string();
     }
 
-    pub(crate) fn revision(&self) -> String {
+    /// Identifies this version of the channel in the reports of workers.
+    pub fn revision(&self) -> String {
         channel_revision(&self.pipe).unwrap_or_default()
     }
 
@@ -133,21 +141,28 @@ impl Channel {
 
     pub fn stream_arn(&self, account: &Account) -> String {
         let name = self.stream().parse();
-        name.map_or_else(|_| String::new(), |it| account.stream_arn(&it).to_string())
+        name.map_or_else(
+            |_| String::new(),
+            |name| account.stream_arn(&name).to_string(),
+        )
     }
 
     /// `stream` is `None` if it no longer exists.
     pub fn stream_created_at(&self, stream: Option<&Stream>) -> Timestamp {
-        let current = stream.map(|it| it.created.as_millis().cast_signed());
+        let current = stream.map(|stream| stream.created.as_millis().cast_signed());
         Timestamp::from_millis(current.unwrap_or(self.settings.stream_created_at))
     }
 
-    /// In seconds.
+    /// The data freshness in seconds, which is the batch window of the pipe.
     pub(crate) fn freshness(&self) -> i32 {
-        let window = self.pipe.spec.batch.window.as_deref();
-        let seconds = window.and_then(quantity::duration).map(|it| it.as_secs());
-        let seconds = seconds.and_then(|it| it.try_into().ok());
-        seconds.unwrap_or(*FRESHNESS_SECS.start())
+        self.pipe
+            .spec
+            .batch
+            .window
+            .as_deref()
+            .and_then(quantity::duration)
+            .and_then(|window| window.as_secs().try_into().ok())
+            .unwrap_or(*FRESHNESS_SECS.start())
     }
 
     pub(crate) fn set_freshness(&mut self, seconds: i32) {
@@ -165,7 +180,7 @@ impl Channel {
             channel_name: settings.name,
             channel_arn: self.arn(account),
             channel_id: self.id.clone(),
-            channel_status: status.name.to_owned(),
+            channel_status: status.phase.as_str().to_owned(),
             channel_status_reason: status.reason,
             channel_creation_timestamp: Timestamp::from_millis(settings.created_at),
             service_execution_role_arn: settings.role,
@@ -211,7 +226,7 @@ impl Channel {
             channel_name: self.settings.name.clone(),
             channel_arn: self.arn(account),
             channel_id: self.id.clone(),
-            channel_status: status.name.to_owned(),
+            channel_status: status.phase.as_str().to_owned(),
             channel_status_reason: status.reason,
             channel_creation_timestamp: Timestamp::from_millis(self.settings.created_at),
             channel_destination_type: self.settings.destination.kind().to_owned(),

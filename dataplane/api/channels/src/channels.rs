@@ -13,20 +13,23 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 use tracing::warn;
 
+use crate::channel::FRESHNESS_SECS;
 use crate::manifest::Manifest;
-use crate::role::{Role, role_secret, schema_entry};
+use crate::request::ValidRequest;
+use crate::role::{Role, SchemaEntry, role_secret};
 use crate::{Channel, Destination, Settings, invalid_argument, request, validation};
 
-/// One to a bucket, and one to a table.
+/// A stream can have one channel to a bucket, and one to a table.
 pub const CHANNELS_PER_STREAM: u32 = 2;
-/// A worker writes the status of a `Pipe` at any time.
+/// The attempts of a change. It can conflict with a worker, which writes the status of a `Pipe` at any time.
 const CONFLICTS_MAX: usize = 5;
 /// How long a creation waits for the earlier ones.
-const TURN_WAIT_MAX: Duration = Duration::from_secs(10);
+const CREATION_WAIT_MAX: Duration = Duration::from_secs(10);
 
+/// The channels of an installation.
 pub struct Channels {
     store: Arc<dyn ChannelStore>,
-    /// The least `DataFreshnessInSeconds`.
+    /// The lowest allowed `DataFreshnessInSeconds`.
     freshness_min: i32,
     /// Held from the count of a stream's channels to the creation of the next.
     creation: Mutex<()>,
@@ -38,7 +41,7 @@ pub struct NewChannel<'a> {
     pub account: &'a Account,
     pub stream: &'a Stream,
     pub now: Timestamp,
-    /// Becomes the ID.
+    /// Random bits for the ID of the channel.
     pub random: u128,
 }
 
@@ -46,16 +49,16 @@ impl Channels {
     pub fn new(store: Arc<dyn ChannelStore>, freshness_min: Option<i32>) -> Arc<Self> {
         Arc::new(Self {
             store,
-            freshness_min: freshness_min.unwrap_or(*request::FRESHNESS_SECS.start()),
+            freshness_min: freshness_min.unwrap_or(*FRESHNESS_SECS.start()),
             creation: Mutex::new(()),
         })
     }
 
-    /// The channels of a stream, or of all. Asks nobody, so it can be a moment behind.
+    /// The number of channels of a stream, or of all streams. It comes from memory, so it can be a moment behind.
     pub fn count(&self, stream: Option<&str>) -> usize {
         let streams = self.store.streams().into_iter();
         streams
-            .filter(|it| stream.is_none_or(|name| it == name))
+            .filter(|other| stream.is_none_or(|name| other == name))
             .count()
     }
 
@@ -64,7 +67,7 @@ impl Channels {
         match self.store.list().await {
             Ok(pipes) => {
                 let mut channels = pipes.into_iter().filter_map(Channel::of);
-                Ok(channels.any(|it| it.stream() == stream))
+                Ok(channels.any(|channel| channel.stream() == stream))
             }
             // Streams must not depend on the permission to list pipes, or on their CRD.
             Err(PipeCatalogError::Rejected(_)) => Ok(self.count(Some(stream)) > 0),
@@ -80,11 +83,11 @@ impl Channels {
         Ok(channels)
     }
 
-    /// As for streams, the partition of the ARN is ignored.
+    /// Finds the channel with this ARN. As for streams, the partition of the ARN is ignored.
     pub async fn find(&self, account: &Account, arn: &str) -> Result<Option<Channel>, ApiError> {
         let wanted = arn.splitn(3, ':').nth(2);
         let mut channels = self.list().await?.into_iter();
-        Ok(channels.find(|it| it.arn(account).splitn(3, ':').nth(2) == wanted))
+        Ok(channels.find(|channel| channel.arn(account).splitn(3, ':').nth(2) == wanted))
     }
 
     pub async fn create(
@@ -95,7 +98,10 @@ impl Channels {
         let account = new.account;
         let stream = new.stream;
         let id = format!("{:016x}", new.random >> 64);
-        let (mut settings, freshness) = request::settings(input, &id, self.freshness_min)?;
+        let ValidRequest {
+            mut settings,
+            freshness_secs,
+        } = request::validate(input, &id, self.freshness_min)?;
         settings.created_at = new.now.as_millis().cast_signed();
         settings.stream_created_at = stream.created.as_millis().cast_signed();
         let entries = self.store.secret(role_secret(&settings.role)).await;
@@ -116,11 +122,12 @@ impl Channels {
         };
         let pipe = manifest.build()?;
         let mut channel = Channel::new(id, settings, pipe);
-        channel.set_freshness(freshness);
+        channel.set_freshness(freshness_secs);
         self.insert(account, &channel).await?;
         Ok(channel)
     }
 
+    /// Stores a new channel, unless its name is taken or its stream has a channel of the same kind.
     async fn insert(&self, account: &Account, channel: &Channel) -> Result<(), ApiError> {
         let name = &channel.settings.name;
         let account = account.id;
@@ -128,15 +135,18 @@ impl Channels {
             let message = format!("Channel {name} under account {account} already exists.");
             ApiError::new(ErrorKind::ResourceInUseException, message)
         };
-        let turn = timeout(TURN_WAIT_MAX, self.creation.lock()).await;
-        let _turn = turn.map_err(|_| unavailable())?;
+        let _guard = timeout(CREATION_WAIT_MAX, self.creation.lock())
+            .await
+            .map_err(|_| unavailable())?;
         let others = self.list().await?;
         if others.iter().any(|it| it.settings.name == *name) {
             return Err(exists());
         }
         let stream = channel.stream();
         let kind = channel.settings.destination.kind();
-        if (others.iter()).any(|it| it.stream() == stream && it.settings.destination.kind() == kind)
+        if others
+            .iter()
+            .any(|other| other.stream() == stream && other.settings.destination.kind() == kind)
         {
             let message = format!(
                 "Stream {stream} under account {account} already has a channel to {kind}. Limit: 1."
@@ -147,13 +157,14 @@ impl Channels {
         is_created.map_err(failed)?.then_some(()).ok_or_else(exists)
     }
 
+    /// The JSON Schema of a table, from the Secret of its registry. Empty for a bucket.
     async fn schema(&self, settings: &Settings) -> Result<String, ApiError> {
         let (Destination::Table(_), Some(arn)) =
             (&settings.destination, &settings.records.gsr_schema_arn)
         else {
             return Ok(String::new());
         };
-        let (secret, entry) = schema_entry(arn);
+        let SchemaEntry { secret, entry } = SchemaEntry::of(arn);
         let entries = self.store.secret(secret.clone()).await.map_err(failed)?;
         entries.and_then(|mut it| it.remove(entry)).ok_or_else(|| {
             let message =
@@ -198,6 +209,7 @@ impl Channels {
     }
 }
 
+/// Rejects a stream that cannot have a channel.
 fn check_stream(account: &Account, stream: &Stream) -> Result<(), ApiError> {
     let subject = format!("Stream {} under account {}", stream.name, account.id);
     if stream.mode != StreamMode::OnDemand {
@@ -205,7 +217,7 @@ fn check_stream(account: &Account, stream: &Stream) -> Result<(), ApiError> {
         return Err(validation(message));
     }
     let key = stream.encryption.as_ref();
-    if key.is_some_and(|it| it.as_str().ends_with("alias/aws/kinesis")) {
+    if key.is_some_and(|key| key.as_str().ends_with("alias/aws/kinesis")) {
         return Err(validation(format!(
             "{subject} is encrypted with aws/kinesis. Channels require a customer managed key, or no encryption."
         )));

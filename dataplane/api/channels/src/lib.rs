@@ -18,7 +18,7 @@ mod status;
 use anabranch_wire::{ApiError, ErrorKind};
 pub use channel::{Channel, Destination, Settings};
 pub use channels::{CHANNELS_PER_STREAM, Channels, NewChannel, not_found};
-pub use status::{ChannelStatus, Observed};
+pub use status::{ChannelPhase, ChannelStatus, Observed};
 
 fn validation(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorKind::ValidationException, message.into())

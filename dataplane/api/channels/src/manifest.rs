@@ -12,9 +12,11 @@ use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{S3StorageConfiguration, S3TablesConfiguration};
 
 use crate::channel::pipe_name;
+use crate::request::TemplateNames;
 use crate::role::Role;
 use crate::{Destination, Settings, invalid_argument, request, validation};
 
+/// Everything from which the pipe of a new channel is built.
 pub(crate) struct Manifest<'a> {
     pub id: &'a str,
     pub settings: &'a Settings,
@@ -32,10 +34,13 @@ impl Manifest<'_> {
             Destination::Bucket(storage) => to.s3 = Some(self.files(storage)?),
             Destination::Table(table) => to.iceberg = Some(self.table(table)?),
         }
-        let letters = &self.settings.dead_letters;
-        let letters = S3Location {
-            prefix: letters.error_output_prefix.clone().unwrap_or_default(),
-            ..self.bucket(&letters.bucket_arn, &letters.expected_bucket_owner)
+        let dead_letters = &self.settings.dead_letters;
+        let dead_letter_location = S3Location {
+            prefix: dead_letters.error_output_prefix.clone().unwrap_or_default(),
+            ..self.bucket(
+                &dead_letters.bucket_arn,
+                &dead_letters.expected_bucket_owner,
+            )
         };
         let has_header = self.settings.records.record_format_type == "GSR_JSON";
         let spec = PipeSpec {
@@ -52,7 +57,7 @@ impl Manifest<'_> {
             },
             on_failure: Some(FailureDestination {
                 stream: None,
-                s3: Some(letters),
+                s3: Some(dead_letter_location),
                 payload: Some(false),
             }),
             transform: None,
@@ -93,8 +98,12 @@ impl Manifest<'_> {
         };
         let template = request::key_template(
             storage.output_key_template.as_deref().unwrap_or_default(),
-            [&self.settings.name, self.id, self.stream],
-            compression != Compression::None,
+            &TemplateNames {
+                channel: &self.settings.name,
+                channel_id: self.id,
+                stream: self.stream,
+            },
+            compression,
         )?;
         Ok(S3Target {
             location: self.bucket(&storage.bucket_arn, &storage.expected_bucket_owner),
@@ -112,8 +121,10 @@ impl Manifest<'_> {
 
     fn table(&self, table: &S3TablesConfiguration) -> Result<IcebergTarget, ApiError> {
         let role = self.role;
-        let fields = table.partition_spec.iter();
-        let mut fields = fields.flat_map(|it| &it.partition_fields);
+        let mut fields = table
+            .partition_spec
+            .iter()
+            .flat_map(|it| &it.partition_fields);
         let partition = fields.next().map(|it| it.source_name.clone());
         table_schema::columns(&self.schema, partition.as_deref())
             .map_err(|error| validation(format!("GSRSchemaARN gives no table: {error}.")))?;
@@ -129,12 +140,13 @@ impl Manifest<'_> {
             ("s3.sse.type", self.kms_key().map(|_| "kms".to_owned())),
             ("s3.sse.key", self.kms_key()),
         ];
-        let properties = properties.into_iter();
-        let properties = properties.filter_map(|(name, value)| Some((name.to_owned(), value?)));
+        let set_properties = properties
+            .into_iter()
+            .filter_map(|(name, value)| Some((name.to_owned(), value?)));
         Ok(IcebergTarget {
             catalog: role.require("catalog")?.to_owned(),
             table: format!("{}.{}", table.namespace, table.table_name),
-            properties: properties.collect(),
+            properties: set_properties.collect(),
             credentials: Some(role.secret.clone()),
             aws_credentials: Some(role.secret.clone()),
             tls: role.tls(),

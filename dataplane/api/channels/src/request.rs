@@ -1,37 +1,59 @@
 //! The rules of `CreateChannel` and `UpdateChannel` that the service model does not have, and the defaults. Pure.
 //!
-//! AWS's messages were not recorded.
+//! The error messages are our own, because those of AWS were not recorded.
 
-use std::ops::RangeInclusive;
-
-use anabranch_crds::pipe::KeyTemplate;
+use anabranch_crds::pipe::{Compression, KeyTemplate};
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{
     CloudWatchLogs, CreateChannelInput, DeadLetterQueueS3Configuration, RecordConfiguration,
     S3DestinationConfiguration, S3TablesDestinationConfiguration, UpdateChannelInput,
 };
 
+use crate::channel::FRESHNESS_SECS;
 use crate::{Channel, Destination, Settings, invalid_argument, validation};
 
-/// `DataFreshnessInSeconds` on AWS. The default is the start.
-pub(crate) const FRESHNESS_SECS: RangeInclusive<i32> = 300..=900;
 const DEFAULT_KEY_TEMPLATE: &str = "kinesis-channel/!{channel-name}/!{channel-id}/!{yyyy}/!{MM}/!{dd}/!{HH}/\
                                     !{channel-name}-!{channel-id}-!{yyyy}-!{MM}-!{dd}-!{HH}-!{mm}!{extension}";
 const DEFAULT_ERROR_PREFIX: &str = "kinesis-channel-errors/";
 
-/// The settings, without their times, and the data freshness in seconds.
-pub(crate) fn settings(
+/// A valid `CreateChannel` request, with the defaults filled in.
+pub(crate) struct ValidRequest {
+    /// The creation times are not set yet.
+    pub settings: Settings,
+    pub freshness_secs: i32,
+}
+
+/// What the configurations of a bucket and of a table have in common.
+struct Delivery {
+    destination: Destination,
+    dead_letters: DeadLetterQueueS3Configuration,
+    freshness_secs: Option<i32>,
+}
+
+/// The values of the variables in `OutputKeyTemplate` that do not change between files.
+pub(crate) struct TemplateNames<'a> {
+    pub channel: &'a str,
+    pub channel_id: &'a str,
+    pub stream: &'a str,
+}
+
+/// Validates a `CreateChannel` request for the channel `id`.
+pub(crate) fn validate(
     input: CreateChannelInput,
     id: &str,
     freshness_min: i32,
-) -> Result<(Settings, i32), ApiError> {
+) -> Result<ValidRequest, ApiError> {
     let [stream] = input.stream_configuration_list.as_slice() else {
         let message = "StreamConfigurationList must contain exactly one stream.";
         return Err(validation(message));
     };
     let records = &stream.record_configuration;
     let role = input.service_execution_role_arn;
-    let (destination, mut dead_letters, seconds) = match (
+    let Delivery {
+        destination,
+        mut dead_letters,
+        freshness_secs,
+    } = match (
         input.s3_destination_configuration,
         input.s3_tables_destination_configuration,
     ) {
@@ -43,8 +65,9 @@ pub(crate) fn settings(
             ));
         }
     };
-    let prefix = &mut dead_letters.error_output_prefix;
-    let prefix = prefix.get_or_insert_with(|| DEFAULT_ERROR_PREFIX.to_owned());
+    let prefix = dead_letters
+        .error_output_prefix
+        .get_or_insert_with(|| DEFAULT_ERROR_PREFIX.to_owned());
     if KeyTemplate::parse(prefix).is_err() {
         return Err(validation(
             "ErrorOutputPrefix must not start with /, and must not have //, or . or .. as a folder.",
@@ -54,10 +77,16 @@ pub(crate) fn settings(
         check_key(&encryption.key_id)?;
     }
     let name = input.channel_name;
-    let logging = input.logging_configuration.map(|it| it.cloud_watch_logs);
-    let mut logging = logging.unwrap_or_default();
-    (logging.log_group_name).get_or_insert_with(|| format!("/aws/kinesis/{name}/{id}"));
-    (logging.log_stream_name).get_or_insert_with(|| "DestinationDelivery".to_owned());
+    let mut logging = input
+        .logging_configuration
+        .map(|it| it.cloud_watch_logs)
+        .unwrap_or_default();
+    logging
+        .log_group_name
+        .get_or_insert_with(|| format!("/aws/kinesis/{name}/{id}"));
+    logging
+        .log_stream_name
+        .get_or_insert_with(|| "DestinationDelivery".to_owned());
     let settings = Settings {
         name,
         created_at: 0,
@@ -70,40 +99,49 @@ pub(crate) fn settings(
         logging,
         tags: input.tags.unwrap_or_default(),
     };
-    let seconds = seconds.unwrap_or(*FRESHNESS_SECS.start());
-    Ok((settings, freshness(seconds, freshness_min)?))
+    let requested_secs = freshness_secs.unwrap_or(*FRESHNESS_SECS.start());
+    Ok(ValidRequest {
+        settings,
+        freshness_secs: freshness(requested_secs, freshness_min)?,
+    })
 }
-
-type Parts = (Destination, DeadLetterQueueS3Configuration, Option<i32>);
 
 fn bucket(
     given: S3DestinationConfiguration,
     records: &RecordConfiguration,
-) -> Result<Parts, ApiError> {
+) -> Result<Delivery, ApiError> {
     if records.record_format_type == "GSR_JSON" {
         return Err(validation(
             "RecordFormatType GSR_JSON requires S3TablesDestinationConfiguration.",
         ));
     }
     let mut storage = given.storage_configuration;
-    (storage.storage_class).get_or_insert_with(|| "STANDARD".to_owned());
-    (storage.output_key_template).get_or_insert_with(|| DEFAULT_KEY_TEMPLATE.to_owned());
+    storage
+        .storage_class
+        .get_or_insert_with(|| "STANDARD".to_owned());
+    storage
+        .output_key_template
+        .get_or_insert_with(|| DEFAULT_KEY_TEMPLATE.to_owned());
     let beside_records = || DeadLetterQueueS3Configuration {
         bucket_arn: storage.bucket_arn.clone(),
         expected_bucket_owner: storage.expected_bucket_owner.clone(),
         error_output_prefix: None,
     };
-    let dead_letters = given.dead_letter_queue_s3_configuration;
-    let dead_letters = dead_letters.unwrap_or_else(beside_records);
-    let seconds = given.data_freshness_in_seconds;
-    Ok((Destination::Bucket(storage), dead_letters, seconds))
+    let dead_letters = given
+        .dead_letter_queue_s3_configuration
+        .unwrap_or_else(beside_records);
+    Ok(Delivery {
+        destination: Destination::Bucket(storage),
+        dead_letters,
+        freshness_secs: given.data_freshness_in_seconds,
+    })
 }
 
 fn table(
     given: S3TablesDestinationConfiguration,
     records: &RecordConfiguration,
     role: &str,
-) -> Result<Parts, ApiError> {
+) -> Result<Delivery, ApiError> {
     let require = |holds: bool, message: &str| holds.then_some(()).ok_or(validation(message));
     require(
         matches!(records.record_format_type.as_str(), "JSON" | "GSR_JSON"),
@@ -117,18 +155,18 @@ fn table(
     };
     let partitions = table.partition_spec.as_ref();
     require(
-        partitions.is_some_and(|it| it.partition_fields.len() == 1),
+        partitions.is_some_and(|spec| spec.partition_fields.len() == 1),
         "A table requires a PartitionSpec with exactly one field.",
     )?;
     require(
         table.table_bucket_arn.split(':').nth(4) == role.split(':').nth(4),
         "The table bucket must be in the account of ServiceExecutionRoleARN.",
     )?;
-    Ok((
-        Destination::Table(table.clone()),
-        given.dead_letter_queue_s3_configuration,
-        given.data_freshness_in_seconds,
-    ))
+    Ok(Delivery {
+        destination: Destination::Table(table.clone()),
+        dead_letters: given.dead_letter_queue_s3_configuration,
+        freshness_secs: given.data_freshness_in_seconds,
+    })
 }
 
 fn check_key(key: &str) -> Result<(), ApiError> {
@@ -154,27 +192,27 @@ fn freshness(seconds: i32, min: i32) -> Result<i32, ApiError> {
 /// `OutputKeyTemplate` with the names filled in, which leaves the variables of a pipe.
 pub(crate) fn key_template(
     template: &str,
-    [name, id, stream]: [&str; 3],
-    is_compressed: bool,
+    names: &TemplateNames<'_>,
+    compression: Compression,
 ) -> Result<String, ApiError> {
     let invalid = |reason| validation(format!("OutputKeyTemplate is not valid: {reason}."));
     if template.contains("..") {
         return Err(invalid("it must not have two periods in a row"));
     }
     let filled = template
-        .replace("!{channel-name}", name)
-        .replace("!{channel-id}", id)
-        .replace("!{stream-name}", stream);
-    if !KeyTemplate::parse(&filled)
+        .replace("!{channel-name}", names.channel)
+        .replace("!{channel-id}", names.channel_id)
+        .replace("!{stream-name}", names.stream);
+    let has_extension = KeyTemplate::parse(&filled)
         .map_err(invalid)?
-        .has_extension()
-        && is_compressed
-    {
+        .has_extension();
+    if compression != Compression::None && !has_extension {
         return Err(invalid("with compression, it must end with !{extension}"));
     }
     Ok(filled)
 }
 
+/// Applies an `UpdateChannel` request to `channel`.
 pub(crate) fn update(
     channel: &mut Channel,
     input: &UpdateChannelInput,

@@ -12,7 +12,7 @@ use anabranch_wire::{ApiError, ErrorKind};
 use crate::invalid_argument;
 
 const CA: &str = "ca.crt";
-/// The limit of Kubernetes.
+/// The longest name of a Kubernetes Secret.
 const NAME_CHARS_MAX: usize = 253;
 
 pub(crate) type Entries = BTreeMap<String, String>;
@@ -28,20 +28,34 @@ pub(crate) fn role_secret(arn: &str) -> String {
     secret_name("channel-role-", arn.rsplit('/').next().unwrap_or_default())
 }
 
-/// The Secret and its entry for `arn:aws:glue:REGION:ACCOUNT:schema/REGISTRY/NAME`.
-pub(crate) fn schema_entry(arn: &str) -> (String, &str) {
-    let mut parts = arn.rsplit('/');
-    let name = parts.next();
-    let registry = parts.next().unwrap_or_default();
-    let secret = secret_name("channel-schemas-", registry);
-    (secret, name.unwrap_or_default())
+/// Where a schema of AWS Glue is stored.
+pub(crate) struct SchemaEntry<'a> {
+    pub secret: String,
+    pub entry: &'a str,
+}
+
+impl<'a> SchemaEntry<'a> {
+    /// The place of `arn:aws:glue:REGION:ACCOUNT:schema/REGISTRY/NAME`.
+    pub(crate) fn of(arn: &'a str) -> Self {
+        let mut parts = arn.rsplit('/');
+        let name = parts.next().unwrap_or_default();
+        let registry = parts.next().unwrap_or_default();
+        Self {
+            secret: secret_name("channel-schemas-", registry),
+            entry: name,
+        }
+    }
 }
 
 fn secret_name(prefix: &str, name: &str) -> String {
-    let name = name.to_ascii_lowercase();
-    let name = name.replace(|it: char| !it.is_ascii_alphanumeric(), "-");
-    let name = prefix.chars().chain(name.chars());
-    name.take(NAME_CHARS_MAX).collect()
+    let suffix = name
+        .to_ascii_lowercase()
+        .replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
+    prefix
+        .chars()
+        .chain(suffix.chars())
+        .take(NAME_CHARS_MAX)
+        .collect()
 }
 
 impl Role {
@@ -54,8 +68,10 @@ impl Role {
     ) -> Result<Self, ApiError> {
         let secret = role_secret(arn);
         let user = caller.user_arn().as_str();
-        let callers = entries.as_ref().and_then(|it| it.get("callers"));
-        let callers = callers.map_or("", String::as_str);
+        let callers = entries
+            .as_ref()
+            .and_then(|it| it.get("callers"))
+            .map_or("", String::as_str);
         let names_caller = |pattern: &str| {
             let mut arns = caller.arns().map(UserArn::as_str);
             match pattern.strip_suffix('*') {
@@ -90,7 +106,7 @@ impl Role {
         self.entry(key).ok_or_else(missing)
     }
 
-    /// `None` for AWS.
+    /// The URL of the object store. `None` for AWS.
     pub(crate) fn endpoint(&self) -> Option<&str> {
         self.entry("AWS_ENDPOINT_URL")
     }
@@ -112,8 +128,10 @@ impl Role {
 
     /// The root of the bucket `arn:aws:s3:::NAME`.
     pub(crate) fn bucket(&self, arn: &str, owner: &str, account: &Account) -> S3Location {
-        // Other stores have no AWS accounts, and some refuse every request with the header.
-        let is_aws = (self.endpoint()).is_none_or(|it| it.contains(".amazonaws.com"));
+        // Other stores have no AWS accounts, and some reject every request with the header.
+        let is_aws = self
+            .endpoint()
+            .is_none_or(|it| it.contains(".amazonaws.com"));
         S3Location {
             bucket: arn.rsplit(':').next().unwrap_or_default().to_owned(),
             prefix: String::new(),

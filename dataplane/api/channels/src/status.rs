@@ -2,15 +2,36 @@
 
 use anabranch_wire::pipe_state::PipeStarts;
 
-use crate::Channel;
-
 /// The limit of the service model.
 const REASON_CHARS_MAX: usize = 2_048;
 
+/// The member `ChannelStatus` of the Kinesis API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ChannelPhase {
+    /// No worker has started the pipe yet.
+    Creating,
+    /// A worker has started an earlier revision of the pipe, but not the current one.
+    Updating,
+    Active,
+    /// The stream is missing, or the current revision cannot start.
+    Failed,
+}
+
+impl ChannelPhase {
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Creating => "CREATING",
+            Self::Updating => "UPDATING",
+            Self::Active => "ACTIVE",
+            Self::Failed => "FAILED",
+        }
+    }
+}
+
+/// The phase of a channel, and the reason for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChannelStatus {
-    /// `ChannelStatus`.
-    pub name: &'static str,
+    pub phase: ChannelPhase,
     /// `ChannelStatusReason`. An `ACTIVE` channel without one delivers its records.
     pub reason: Option<String>,
 }
@@ -24,48 +45,48 @@ pub struct Observed {
 }
 
 impl ChannelStatus {
-    pub const CREATING: Self = Self::plain("CREATING");
-    pub const UPDATING: Self = Self::plain("UPDATING");
-    const ACTIVE: &str = "ACTIVE";
+    pub const CREATING: Self = Self::without_reason(ChannelPhase::Creating);
+    pub const UPDATING: Self = Self::without_reason(ChannelPhase::Updating);
 
-    const fn plain(name: &'static str) -> Self {
-        Self { name, reason: None }
-    }
-
-    fn new(name: &'static str, reason: Option<&str>) -> Self {
-        let reason = reason.filter(|it| !it.is_empty());
-        let reason = reason.map(|it| it.chars().take(REASON_CHARS_MAX).collect());
-        Self { name, reason }
-    }
-
-    /// `observed` is `None` if no worker has taken the pipe yet.
-    pub fn of(channel: &Channel, has_stream: bool, observed: Option<&Observed>) -> Self {
-        if has_stream {
-            return Self::of_revision(&channel.revision(), observed);
+    const fn without_reason(phase: ChannelPhase) -> Self {
+        Self {
+            phase,
+            reason: None,
         }
-        let reason = format!("the stream {} does not exist", channel.stream());
-        Self::new("FAILED", Some(&reason))
     }
 
-    fn of_revision(revision: &str, observed: Option<&Observed>) -> Self {
+    fn new(phase: ChannelPhase, reason: Option<&str>) -> Self {
+        let reason = reason
+            .filter(|text| !text.is_empty())
+            .map(|text| text.chars().take(REASON_CHARS_MAX).collect());
+        Self { phase, reason }
+    }
+
+    /// The status of a channel whose stream no longer exists.
+    pub fn without_stream(stream: &str) -> Self {
+        let reason = format!("the stream {stream} does not exist");
+        Self::new(ChannelPhase::Failed, Some(&reason))
+    }
+
+    /// The status of a channel whose pipe has this revision. `observed` is `None` if no worker has taken the pipe yet.
+    pub fn of_revision(revision: &str, observed: Option<&Observed>) -> Self {
         let Some(Observed { starts, problem }) = observed else {
-            return Self::new(Self::CREATING.name, Some("waiting for a worker"));
+            return Self::new(ChannelPhase::Creating, Some("waiting for a worker"));
         };
-        if let Some(failed) = starts.failed.as_ref().filter(|it| it.revision == revision) {
-            return Self::new("FAILED", Some(&failed.reason));
+        if let Some(failed) = &starts.failed
+            && failed.revision == revision
+        {
+            return Self::new(ChannelPhase::Failed, Some(&failed.reason));
         }
-        let name = if starts.started.as_deref() == Some(revision) {
-            Self::ACTIVE
-        } else if starts.has_started_channel_of(revision) {
-            Self::UPDATING.name
-        } else {
-            Self::CREATING.name
-        };
-        Self::new(name, problem.as_deref())
-    }
 
-    pub fn is_active(&self) -> bool {
-        self.name == Self::ACTIVE
+        let phase = if starts.started.as_deref() == Some(revision) {
+            ChannelPhase::Active
+        } else if starts.has_started_channel_of(revision) {
+            ChannelPhase::Updating
+        } else {
+            ChannelPhase::Creating
+        };
+        Self::new(phase, problem.as_deref())
     }
 }
 
@@ -94,7 +115,7 @@ mod tests {
             };
             let problem = None;
             let status = ChannelStatus::of_revision("id/2", Some(&Observed { starts, problem }));
-            assert_eq!(status.name, expected, "{started:?} {failed:?}");
+            assert_eq!(status.phase.as_str(), expected, "{started:?} {failed:?}");
             assert_eq!(status.reason.is_some(), expected == "FAILED");
         }
     }

@@ -1,4 +1,4 @@
-//! Everything about one stream.
+//! Collects everything that the console and `anabranch status STREAM` show about one stream.
 
 use std::sync::Arc;
 
@@ -8,8 +8,8 @@ use anabranch_domain::catalog::Stream;
 use anabranch_wire::Action;
 
 use crate::history::reshards;
-use crate::hot_keys::hottest_keys;
-use crate::overview::{StreamReaders, consumers, recent_histories, shards, status};
+use crate::hot_keys::{KeyNames, hottest_keys};
+use crate::overview::{Assessment, StreamReaders, consumers, recent_histories, shards, status};
 use crate::pipes::forget_stopped_workers;
 use crate::shapes::{Autoscaling, ScheduledWindow, StreamDetails};
 use crate::{Readers, Sources, queues, traffic};
@@ -36,12 +36,21 @@ pub async fn describe_stream(
         pipes: &pipes,
         queues: &queues,
     };
-    let (mut status, problems) =
-        status(sources, stream, &histories, &shards, of_stream, &servers).await;
+    let Assessment {
+        mut status,
+        problems,
+    } = status(sources, stream, &histories, &shards, of_stream, &servers).await;
     status.has_unknown_lag |= readers.unavailable.is_some();
-    let scaling = sources.catalog.scaling(stream);
-    let may_read = allowed.iter().any(|it| it == Action::GetRecords.name());
-    let hottest_keys = hottest_keys(sources, stream, &shards, may_read).await;
+    let scaling = sources.status.scaling(stream);
+    let may_read = allowed
+        .iter()
+        .any(|operation| operation == Action::GetRecords.name());
+    let key_names = if may_read {
+        KeyNames::Shown
+    } else {
+        KeyNames::Hidden
+    };
+    let hottest_keys = hottest_keys(sources, stream, &shards, key_names).await;
     StreamDetails {
         now: sources.now.as_millis(),
         stream: status,

@@ -10,7 +10,7 @@ use crate::shapes::{
     Consumer, ConsumerKind, Health, Level, Pipe, Problem, Rates, Screen, ShardStatus,
 };
 
-/// A smaller share of refused records is normal: producers send them again.
+/// A smaller share of throttled records is normal: producers send them again.
 const THROTTLED_SHARE_MIN: f64 = 0.01;
 /// The load at which a shard without autoscaling needs attention.
 const HIGH_LOAD: f64 = 0.9;
@@ -45,28 +45,35 @@ pub(crate) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
     problems.extend(facts.pipes.iter().filter_map(pipe));
     problems.extend(write_load(facts));
     let retention = Duration::from_secs(u64::from(facts.retention_hours) * 3_600);
-    problems.extend(facts.consumers.iter().filter_map(|consumer| {
-        let mut pipes = facts
-            .pipes
+    problems.extend(
+        facts
+            .consumers
             .iter()
-            .filter(|_| consumer.kind == ConsumerKind::Pipe);
-        match pipes.find(|pipe| pipe.pipe_name == consumer.consumer_name) {
-            // What holds up a pipe says more than its lag.
-            Some(pipe)
-                if pipe.is_paused || (pipe.level > Level::Ok && !pipe.has_only_rejections) =>
-            {
-                None
-            }
-            Some(pipe) => behind(
-                consumer,
-                LAG_MAX.saturating_add(pipe.batch_window),
-                retention,
-            ),
-            None => behind(consumer, LAG_MAX, retention),
-        }
-    }));
+            .filter_map(|consumer| lag_problem(consumer, facts.pipes, retention)),
+    );
     problems.sort_by_key(|problem| std::cmp::Reverse(problem.level));
     problems
+}
+
+/// The problem of a consumer that is too far behind. The consumer may be one of `pipes`.
+fn lag_problem(consumer: &Consumer, pipes: &[Pipe], retention: Duration) -> Option<Problem> {
+    let is_own = |pipe: &&Pipe| {
+        consumer.kind == ConsumerKind::Pipe && pipe.pipe_name == consumer.consumer_name
+    };
+    let Some(pipe) = pipes.iter().find(is_own) else {
+        return behind(consumer, LAG_MAX, retention);
+    };
+
+    // The reason why a pipe is stopped says more than its lag.
+    let is_stopped = pipe.is_paused || (pipe.level > Level::Ok && !pipe.has_only_rejections);
+    if is_stopped {
+        return None;
+    }
+    behind(
+        consumer,
+        LAG_MAX.saturating_add(pipe.batch_window),
+        retention,
+    )
 }
 
 /// The worst problem, or that there is none.
@@ -78,8 +85,11 @@ pub(crate) fn health(facts: &Facts<'_>, problems: &[Problem]) -> Health {
             is_shared: false,
         };
     }
-    let slowest = facts.consumers.iter().filter_map(|it| it.lag);
-    let slowest = slowest.max_by_key(|lag| (lag.seconds, lag.records));
+    let slowest = facts
+        .consumers
+        .iter()
+        .filter_map(|it| it.lag)
+        .max_by_key(|lag| (lag.seconds, lag.records));
     let text = match (unknown_lag(facts), slowest) {
         (Some(name), _) => format!("The lag of {name} is unknown."),
         (None, Some(lag)) if lag.records == 0 => "Healthy. No consumer is behind.".to_owned(),
@@ -131,7 +141,7 @@ fn hottest_shard(rates: Rates, shards: &[ShardStatus]) -> Option<&ShardStatus> {
 
 /// The shard that the advice about the write load is for, if it is at or near its limit.
 pub(crate) fn overloaded_shard(rates: Rates, shards: &[ShardStatus]) -> Option<&ShardStatus> {
-    hottest_shard(rates, shards).filter(|it| is_throttled(rates) || it.load >= HIGH_LOAD)
+    hottest_shard(rates, shards).filter(|shard| is_throttled(rates) || shard.load >= HIGH_LOAD)
 }
 
 fn rejected(status: StreamStatus, reason: &str) -> Problem {
@@ -216,6 +226,7 @@ fn pipe(pipe: &Pipe) -> Option<Problem> {
     })
 }
 
+/// The problem of a stream at or near its write limit. The advice depends on hot keys and on the autoscaler.
 fn write_load(facts: &Facts<'_>) -> Option<Problem> {
     let hottest = hottest_shard(facts.rates, facts.shards)?;
     let offered = facts.rates.incoming_records + facts.rates.throttled_records;
@@ -236,8 +247,9 @@ fn write_load(facts: &Facts<'_>) -> Option<Problem> {
         })
     };
     // Bursts are throttled at an average load below the limit, so a key can fill a shard whose load is lower.
-    let is_filled_by_key =
-        (facts.hot_key_share).is_some_and(|share| share * hottest.load.max(1.0) >= HIGH_LOAD);
+    let is_filled_by_key = facts
+        .hot_key_share
+        .is_some_and(|share| share * hottest.load.max(1.0) >= HIGH_LOAD);
     if is_filled_by_key || facts.scaling.is_some_and(|it| !it.hot_keys.is_empty()) {
         let text = if is_throttled {
             format!("One partition key fills {shard}: {throttled}")
@@ -285,8 +297,10 @@ fn write_load(facts: &Facts<'_>) -> Option<Problem> {
     if !is_throttled {
         return None;
     }
-    let waiting = scaling.waiting.as_ref();
-    let waiting = waiting.map(|reason| format!("The autoscaler waits: {reason}."));
+    let waiting = scaling
+        .waiting
+        .as_ref()
+        .map(|reason| format!("The autoscaler waits: {reason}."));
     let (level, advice) = if scaling.is_paused {
         let advice =
             "The autoscaler is paused. Remove the annotation anabranch.dev/autoscaling-paused.";
@@ -322,6 +336,7 @@ fn split_advice(hot_key_share: Option<f64>) -> &'static str {
     }
 }
 
+/// The problem of a consumer whose lag is at least `lag_max`.
 fn behind(consumer: &Consumer, lag_max: Duration, retention: Duration) -> Option<Problem> {
     let lag = Duration::from_secs(consumer.lower_bound().seconds);
     if lag < lag_max {
@@ -375,6 +390,7 @@ pub(crate) fn duration(duration: Duration) -> String {
     }
 }
 
+/// A rate as text, with a decimal only if it is small.
 fn whole(rate: f64) -> String {
     if rate < 10.0 {
         format!("{rate:.1}")
@@ -387,7 +403,9 @@ fn whole(rate: f64) -> String {
 pub(crate) fn sentence(text: &str) -> String {
     let text = text.trim_end_matches('.');
     let (first, rest) = text.split_at(text.chars().next().map_or(0, char::len_utf8));
-    let is_setting = (text.split([' ', '.', ':']).next())
+    let is_setting = text
+        .split([' ', '.', ':'])
+        .next()
         .is_some_and(|word| word.chars().skip(1).any(char::is_uppercase));
     if is_setting {
         format!("{text}.")

@@ -36,9 +36,11 @@ struct Steps {
 impl Steps {
     fn new(range: HistoryRange, now: Timestamp) -> Self {
         let end = range.end.map_or(now, Timestamp::from_millis).min(now);
-        let start = range.start.map(Timestamp::from_millis);
-        let start = start.unwrap_or_else(|| end.minus(DEFAULT_RANGE)).min(end);
-        let start = start.max(now.minus(Resolution::Hour.kept()));
+        let requested_start = range
+            .start
+            .map_or_else(|| end.minus(DEFAULT_RANGE), Timestamp::from_millis);
+        let oldest_kept = now.minus(Resolution::Hour.kept());
+        let start = requested_start.min(end).max(oldest_kept);
         let resolution = Resolution::reaching(start, now);
         let periods = end.saturating_since(start).as_millis() / resolution.period().as_millis();
         let periods_per_step = u32::try_from(periods.div_ceil(STEPS_MAX).max(1));
@@ -68,11 +70,11 @@ pub async fn describe_history(
         let opened = shard.opened_at.unwrap_or(shard.created);
         opened <= steps.end && shard.closed_at().is_none_or(|closed| closed >= steps.start)
     };
-    let shards = stream.shards.values().filter(is_visible);
-    let shards: Vec<Arc<Shard>> = shards.cloned().collect();
-    let histories = sources.shards;
-    let histories = histories.load_history(&shards, steps.resolution, steps.start);
-    let histories = histories.await;
+    let shards: Vec<Arc<Shard>> = stream.shards.values().filter(is_visible).cloned().collect();
+    let histories = sources
+        .shards
+        .load_history(&shards, steps.resolution, steps.start)
+        .await;
     let limits = sources.limits(stream);
     let shards = shards.iter().map(|shard| {
         let periods = histories.get(&shard.uid).map_or(&[][..], Vec::as_slice);
@@ -137,7 +139,7 @@ fn shard_history(
 }
 
 /// The place of a key in the hash key space, from 0 to 1.
-#[allow(clippy::cast_precision_loss, reason = "a place on a picture")]
+#[allow(clippy::cast_precision_loss, reason = "a place in a diagram")]
 pub(crate) fn place(key: HashKey) -> f64 {
     key.value() as f64 / u128::MAX as f64
 }
@@ -161,8 +163,10 @@ pub(crate) fn reshards(stream: &Stream) -> Vec<Reshard> {
 
 fn reshard(reshard: &catalog::Reshard) -> Reshard {
     let trigger = reshard.trigger().unwrap_or_default();
-    let reason = reshard.reason.strip_prefix(trigger);
-    let reason = reason.unwrap_or(&reshard.reason);
+    let reason = reshard
+        .reason
+        .strip_prefix(trigger)
+        .unwrap_or(&reshard.reason);
     let before = reshard.shard_count_before;
     let count = |keys: &[HashKey]| u32::try_from(keys.len()).unwrap_or(u32::MAX);
     Reshard {

@@ -26,7 +26,7 @@ mod traffic;
 
 use std::sync::Arc;
 
-use anabranch_catalog::Catalog;
+use anabranch_catalog::StatusSource;
 use anabranch_consumers::ConsumerLag;
 use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
@@ -35,10 +35,11 @@ use anabranch_shard_api::ShardClient;
 pub use backup::describe_backup;
 pub use details::describe_stream;
 pub use history::{HistoryRange, describe_history};
+pub use hot_keys::KeyNames;
 pub use overview::{consider_possible_consumers, consumers, list_streams};
 pub use pipe_objects::with_pipe_objects;
 pub use pipes::pipes;
-pub use pods::list_pods;
+pub use pods::{PodSelection, list_pods};
 pub use queues::VisibleQueue;
 pub use search::{SearchError, SearchInput, search};
 pub use shard::describe_shard;
@@ -49,7 +50,7 @@ use crate::servers::Servers;
 #[derive(Clone, Copy)]
 pub struct Sources<'a> {
     pub snapshot: &'a Snapshot,
-    pub catalog: &'a dyn Catalog,
+    pub status: &'a dyn StatusSource,
     pub shards: &'a dyn ShardClient,
     pub queues: &'a anabranch_queues::Queues,
     pub keys: &'a anabranch_shard_api::KeyFile,
@@ -79,18 +80,19 @@ pub struct Readers<'a> {
 impl Sources<'_> {
     /// What is wrong with pods, shards, the internal streams and the operator.
     async fn server_problems(&self, readers: &Readers<'_>) -> Servers {
-        let health = self.shards.health(self.snapshot, self.now);
-        let (health, of_pods) = tokio::join!(health, self.shards.server_problems(self.snapshot));
-        let mut problems = of_pods;
+        let (health, mut problems) = tokio::join!(
+            self.shards.health(self.snapshot, self.now),
+            self.shards.server_problems(self.snapshot)
+        );
         problems.extend(pods::shard_problems(self.snapshot, &health));
         problems.extend(servers::unknown_keys(self.snapshot, self.keys));
-        let is_operator_down = self.catalog.is_operator_down();
+        let is_operator_down = self.status.is_operator_down();
         if is_operator_down {
             problems.extend(servers::abandoned_handovers(self.snapshot, &health.closed));
         }
         let mut shared = servers::of_tables(self.snapshot, &problems, readers.unavailable);
         shared.extend(is_operator_down.then(servers::operator_down));
-        if let Some(report) = self.catalog.backup() {
+        if let Some(report) = self.status.backup() {
             shared.extend(backup::problems(&report, self.audience, self.now));
         }
         let of_queues = servers::of_queues(self.snapshot, &problems);
@@ -105,7 +107,7 @@ impl Sources<'_> {
     fn limits(&self, stream: &Stream) -> ShardLimits {
         let any = stream.shards.values().next_back();
         let enforced_here = any.and_then(|shard| self.shards.limits(shard));
-        enforced_here.unwrap_or_else(|| self.catalog.limits_of(stream))
+        enforced_here.unwrap_or_else(|| self.status.limits_of(stream, self.snapshot.limits.shard))
     }
 }
 

@@ -1,6 +1,6 @@
-//! Recognises the aggregates that the Kinesis Producer Library (KPL) has packed for a shard that was split meanwhile. Pure.
+//! Recognises the aggregates that the Kinesis Producer Library (KPL) has built for a shard that was split meanwhile. Pure.
 //!
-//! Such an aggregate lands in one child with members of the others. The KCL discards it (`AggregatorUtil.java`), and the KPL sends
+//! Such an aggregate is stored in one child with members of the others. The KCL discards it (`AggregatorUtil.java`), and the KPL sends
 //! its members again (`retrier.cc`). Other producers resend nothing, so only an aggregate with every sign of the KPL counts.
 //!
 //! The gateway decides at the put, and stores a mark in the explicit hash key, which the Kinesis API never returns. Readers go by
@@ -12,7 +12,7 @@ use anabranch_domain::HashKey;
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_wire::{Aggregate, Blob};
 
-/// The KPL gives it to all aggregates (`kinesis_record.cc`).
+/// The KPL gives this partition key to all aggregates (`kinesis_record.cc`).
 const PARTITION_KEY: &str = "a";
 /// An aggregate with more records and keys is not taken apart.
 pub(crate) const AGGREGATE_ENTRIES_MAX: usize = 200_000;
@@ -48,7 +48,7 @@ impl PutEntry<'_> {
     /// Whether readers skip this stored record.
     pub fn is_marked(&self) -> bool {
         self.partition_key == Some(PARTITION_KEY)
-            && (self.explicit_hash_key).is_some_and(|key| key == marked(key))
+            && self.explicit_hash_key.is_some_and(|key| key == marked(key))
             && Aggregate::has_magic(self.data.as_ref())
     }
 }
@@ -58,7 +58,7 @@ pub fn marked(key: HashKey) -> HashKey {
     HashKey::new((key.value() & !u128::from(u64::MAX)) | u128::from(MARK))
 }
 
-/// Whether `entry`, which goes to `shard`, is an aggregate that the KPL has packed for an ancestor, and does not fit `shard`.
+/// Whether `entry`, which goes to `shard`, is an aggregate that the KPL has built for an ancestor, and does not fit `shard`.
 pub fn is_misrouted(
     stream: &Stream,
     shard: &Shard,

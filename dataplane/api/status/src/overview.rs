@@ -19,7 +19,7 @@ use crate::shapes::{
 };
 use crate::{Readers, Sources, open_shards, traffic};
 
-/// The length of the curves, and of their steps.
+/// The length of one step of a curve, and the number of steps.
 const CURVE_STEP: Duration = Duration::from_secs(15);
 const CURVE_STEPS: usize = 40;
 /// Streams whose overloaded shards are asked at the same time.
@@ -36,6 +36,12 @@ pub(crate) struct StreamReaders<'a> {
     pub(crate) queues: &'a [&'a MeasuredQueue],
 }
 
+/// The status of a stream, and all its problems with the worst first.
+pub(crate) struct Assessment {
+    pub(crate) status: StreamStatus,
+    pub(crate) problems: Vec<Problem>,
+}
+
 /// The status of `streams`.
 pub async fn list_streams(
     sources: Sources<'_>,
@@ -46,33 +52,37 @@ pub async fn list_streams(
     let queues = queues::measure(sources, readers.queues);
     let (histories, servers, queues) =
         tokio::join!(histories, sources.server_problems(&readers), queues);
-    let queues = by_stream(queues.iter(), |it| Some(it.stream.name.as_str()));
-    let lags = by_stream(readers.lags.iter(), |it| Some(it.stream.as_ref()?.as_str()));
+    let queues = by_stream(queues.iter(), |queue| Some(queue.stream.name.as_str()));
+    let lags = by_stream(readers.lags.iter(), |lag| {
+        Some(lag.stream.as_ref()?.as_str())
+    });
     let pipes = by_stream(readers.pipes.iter(), |it| Some(&it.stream_name));
     let servers = &servers;
     let histories = &histories;
     let lags = &lags;
     let pipes = &pipes;
     let queues = &queues;
-    let statuses = streams.iter().map(|stream| {
-        let status = async move {
-            let name = stream.name.as_str();
-            let pipes: Vec<Pipe> = pipes.get(name).map_or_else(Vec::new, cloned);
-            let consumers = consumers(lags.get(name).map_or(&[][..], Vec::as_slice), &pipes);
-            let shards = shards(sources, stream, histories);
-            let of_stream = StreamReaders {
-                consumers: &consumers,
-                pipes: &pipes,
-                queues: queues.get(name).map_or(&[][..], Vec::as_slice),
+    let statuses: Vec<_> = streams
+        .iter()
+        .map(|stream| {
+            let status = async move {
+                let name = stream.name.as_str();
+                let pipes: Vec<Pipe> = pipes.get(name).map_or_else(Vec::new, cloned);
+                let consumers = consumers(lags.get(name).map_or(&[][..], Vec::as_slice), &pipes);
+                let shards = shards(sources, stream, histories);
+                let of_stream = StreamReaders {
+                    consumers: &consumers,
+                    pipes: &pipes,
+                    queues: queues.get(name).map_or(&[][..], Vec::as_slice),
+                };
+                let Assessment { mut status, .. } =
+                    status(sources, stream, histories, &shards, of_stream, servers).await;
+                status.has_unknown_lag |= readers.unavailable.is_some();
+                status
             };
-            let (mut status, _) =
-                status(sources, stream, histories, &shards, of_stream, servers).await;
-            status.has_unknown_lag |= readers.unavailable.is_some();
-            status
-        };
-        status.boxed()
-    });
-    let statuses: Vec<_> = statuses.collect();
+            status.boxed()
+        })
+        .collect();
     stream::iter(statuses).buffered(CONCURRENCY).collect().await
 }
 
@@ -95,8 +105,11 @@ fn by_stream<'a, T>(
 
 /// The traffic of the last minutes.
 pub(crate) async fn recent_histories(sources: Sources<'_>, streams: &[Arc<Stream>]) -> Histories {
-    let shards = streams.iter().flat_map(|stream| stream.shards.values());
-    let shards: Vec<Arc<Shard>> = shards.cloned().collect();
+    let shards: Vec<Arc<Shard>> = streams
+        .iter()
+        .flat_map(|stream| stream.shards.values())
+        .cloned()
+        .collect();
     let steps = u32::try_from(CURVE_STEPS).unwrap_or(u32::MAX);
     let since = sources.now.minus(CURVE_STEP * (steps + 1));
     let resolution = Resolution::FiveSeconds;
@@ -149,7 +162,7 @@ fn with_lasting_load(
     lasting.collect()
 }
 
-/// The status of a stream, and all its problems. `shards` is the result of [`shards`].
+/// Assesses one stream. `shards` is the result of [`shards`].
 pub(crate) async fn status(
     sources: Sources<'_>,
     stream: &Stream,
@@ -157,26 +170,30 @@ pub(crate) async fn status(
     shards: &[ShardStatus],
     readers: StreamReaders<'_>,
     servers: &Servers,
-) -> (StreamStatus, Vec<Problem>) {
+) -> Assessment {
     let StreamReaders {
         consumers,
         pipes,
         queues,
     } = readers;
-    let periods = stream.shards.values();
-    let periods = periods.filter_map(|shard| histories.get(&shard.uid));
-    let periods: Vec<LoadPeriod> = periods.flatten().copied().collect();
+    let periods: Vec<LoadPeriod> = stream
+        .shards
+        .values()
+        .filter_map(|shard| histories.get(&shard.uid))
+        .flatten()
+        .copied()
+        .collect();
     let counts = traffic::sum(&periods, traffic::last_minute(sources.now));
     let rates = traffic::rates(counts, traffic::counted_time(stream.created, sources.now));
-    let scaling = sources.catalog.scaling(stream);
+    let scaling = sources.status.scaling(stream);
     let lasting_rates = traffic::lasting_rates(rates, &periods, sources.now);
     let shards = &with_lasting_load(sources, stream, histories, shards);
     let hot_key_share = match overloaded_shard(lasting_rates, shards) {
         Some(shard) => heaviest_share(sources, stream, shard).await,
         None => None,
     };
-    let rejection = sources.catalog.rejection(stream);
-    let recovery = sources.catalog.recovery_needed(stream);
+    let rejection = sources.status.rejection(stream);
+    let recovery = sources.status.recovery_needed(stream);
     let facts = Facts {
         recovery: recovery.as_ref(),
         rejection: rejection.as_deref(),
@@ -189,21 +206,25 @@ pub(crate) async fn status(
         consumers,
         pipes,
     };
-    let mut problems = problems(&facts);
-    problems.extend(queues::all_problems(queues, &servers.of_queues));
-    let problems = with_problems(stream, servers, problems);
+    let mut own_problems = problems(&facts);
+    own_problems.extend(queues::all_problems(queues, &servers.of_queues));
+    let problems = with_problems(stream, servers, own_problems);
     let queues: Vec<_> = queues.iter().map(|it| it.status.clone()).collect();
     let mut health = health(&facts, &problems);
-    health.is_shared = (problems.first()).is_some_and(|it| servers.shared.contains(it));
+    health.is_shared = problems
+        .first()
+        .is_some_and(|it| servers.shared.contains(it));
     if problems.is_empty()
         && let Some(summary) = queues::summary(&queues)
     {
         health.text = format!("{} {summary}", health.text);
     }
-    let worst = consumers.iter().filter_map(|it| Some((it, it.lag?)));
-    let worst = worst.max_by_key(|(_, lag)| (lag.seconds, lag.records));
     let has_unknown_lag = unknown_lag(&facts).is_some();
-    let worst = worst.filter(|(_, lag)| lag.records > 0 || !has_unknown_lag);
+    let worst = consumers
+        .iter()
+        .filter_map(|consumer| Some((consumer, consumer.lag?)))
+        .max_by_key(|(_, lag)| (lag.seconds, lag.records))
+        .filter(|(_, lag)| lag.records > 0 || !has_unknown_lag);
     let steps = u32::try_from(CURVE_STEPS).unwrap_or(u32::MAX);
     let start = Resolution::FiveSeconds.start_of(sources.now.minus(CURVE_STEP * steps));
     let status = StreamStatus {
@@ -222,14 +243,17 @@ pub(crate) async fn status(
         health,
         queues,
     };
-    (status, problems)
+    Assessment { status, problems }
 }
 
 /// Withdraws the claim that no consumer is behind if one of `lags` has no known stream, and may read this one.
 pub fn consider_possible_consumers(status: &mut StreamStatus, lags: &[ConsumerLag]) {
     let mut possible = lags.iter().flat_map(|it| &it.possible_streams);
-    let claims_no_lag = (status.worst_consumer.as_ref()).is_some_and(|it| it.lag.records == 0);
-    if !claims_no_lag || !possible.any(|it| it.as_str() == status.stream_name) {
+    let claims_no_lag = status
+        .worst_consumer
+        .as_ref()
+        .is_some_and(|it| it.lag.records == 0);
+    if !claims_no_lag || !possible.any(|stream| stream.as_str() == status.stream_name) {
         return;
     }
     status.worst_consumer = None;
@@ -242,27 +266,31 @@ pub fn consider_possible_consumers(status: &mut StreamStatus, lags: &[ConsumerLa
 
 /// The consumers with these lags, the slowest first.
 pub fn consumers(lags: &[&ConsumerLag], pipes: &[Pipe]) -> Vec<Consumer> {
-    let windows = pipes.iter().map(|it| (&it.pipe_name, it.batch_window));
-    let windows: HashMap<_, _> = windows.collect();
-    let consumers = lags.iter().map(|lag| Consumer {
-        consumer_name: lag.consumer.clone(),
-        kind: match lag.kind {
-            Kind::LeaseTable => ConsumerKind::Application,
-            Kind::FanOut => ConsumerKind::FanOut,
-            Kind::Pipe => ConsumerKind::Pipe,
-        },
-        stream_name: lag.stream.as_ref().map(|name| name.as_str().to_owned()),
-        lag: lag.total().map(shape),
-        shards: lag.shards.iter().map(shard).collect(),
-        batch_window_seconds: match windows.get(&lag.consumer) {
-            Some(window) if lag.kind == Kind::Pipe => window.as_secs(),
-            _ => 0,
-        },
-    });
-    let mut consumers: Vec<_> = consumers.collect();
-    consumers.sort_by_cached_key(|it| {
-        let known = it.lower_bound();
-        std::cmp::Reverse((known.seconds, known.records, it.lag.is_none()))
+    let windows: HashMap<_, _> = pipes
+        .iter()
+        .map(|it| (&it.pipe_name, it.batch_window))
+        .collect();
+    let mut consumers: Vec<_> = lags
+        .iter()
+        .map(|lag| Consumer {
+            consumer_name: lag.consumer.clone(),
+            kind: match lag.kind {
+                Kind::LeaseTable => ConsumerKind::Application,
+                Kind::FanOut => ConsumerKind::FanOut,
+                Kind::Pipe => ConsumerKind::Pipe,
+            },
+            stream_name: lag.stream.as_ref().map(|name| name.as_str().to_owned()),
+            lag: lag.total().map(shape),
+            shards: lag.shards.iter().map(shard).collect(),
+            batch_window_seconds: match windows.get(&lag.consumer) {
+                Some(window) if lag.kind == Kind::Pipe => window.as_secs(),
+                _ => 0,
+            },
+        })
+        .collect();
+    consumers.sort_by_cached_key(|consumer| {
+        let known = consumer.lower_bound();
+        std::cmp::Reverse((known.seconds, known.records, consumer.lag.is_none()))
     });
     consumers
 }

@@ -32,7 +32,7 @@ pub fn with_pipe_objects(reported: Vec<Pipe>, objects: &[PipeObject]) -> Vec<Pip
         });
         if let Some(problem) = desired.err().or(object.status.state.as_ref()) {
             pipe.level = Level::Error;
-            pipe.state = problem.clone();
+            pipe.state.clone_from(problem);
             pipe.has_only_rejections = false;
         }
     }

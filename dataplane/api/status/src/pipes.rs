@@ -13,12 +13,18 @@ use anabranch_wire::versioned_json::{Unreadable, decode};
 use crate::overview::shape;
 use crate::shapes::{Consumer, ConsumerKind, Level, Pipe};
 
-/// A worker that has not shown for this time that it runs has crashed. Workers do so every 3 s, by their own clocks.
+/// A worker without a heartbeat for this time has crashed. Workers write one every 3 s, by their own clocks.
 const LOST_AFTER: Duration = Duration::from_secs(20);
 /// After this time, a worker has missed a report.
 const LATE_AFTER: Duration = Duration::from_secs(5);
 /// The state of a pipe whose lease no running worker has.
 const NO_WORKER: &str = "no worker runs this pipe, so its records wait";
+
+/// The state of a pipe as users see it, and how bad it is.
+struct Verdict {
+    level: Level,
+    state: String,
+}
 
 /// What has happened to the rejected records, if there are any.
 fn rejections(health: &StoredPipeHealth) -> Option<String> {
@@ -63,22 +69,31 @@ pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec
         // A manifest with `paused` leaves no other trace.
         let is_paused = entries.contains_key(&format!("{PAUSED}{name}"))
             || (silence.is_some() && health.state == PAUSED_STATE);
-        let lag = lags.iter().find(|it| {
-            let stream = it.stream.as_ref();
-            it.kind == Kind::Pipe
-                && it.consumer == name
+        let lag = lags.iter().find(|lag| {
+            let stream = lag.stream.as_ref();
+            lag.kind == Kind::Pipe
+                && lag.consumer == name
                 && stream.is_some_and(|stream| stream.as_str() == health.stream)
         });
-        let (level, state) = match (&lease, silence) {
-            (Err(error), _) => (Level::Error, error.to_string()),
+        let Verdict {
+            mut level,
+            mut state,
+        } = match (&lease, silence) {
+            (Err(error), _) => Verdict {
+                level: Level::Error,
+                state: error.to_string(),
+            },
             (Ok(_), Some(silence)) => reported(&health, *silence),
-            (Ok(_), None) => (Level::Warning, NO_WORKER.to_owned()),
+            (Ok(_), None) => Verdict {
+                level: Level::Warning,
+                state: NO_WORKER.to_owned(),
+            },
         };
         let rejections = rejections(&health).filter(|_| level == Level::Ok);
-        let (level, state) = match &rejections {
-            Some(rejections) => (Level::Warning, format!("{state}, but {rejections}")),
-            None => (level, state),
-        };
+        if let Some(rejections) = &rejections {
+            level = Level::Warning;
+            state = format!("{state}, but {rejections}");
+        }
         Pipe {
             pipe_name: name.to_owned(),
             stream_name: health.stream,
@@ -100,7 +115,7 @@ pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec
 }
 
 /// The level and the state of a pipe whose worker has been silent for this time.
-fn reported(health: &StoredPipeHealth, silence: Duration) -> (Level, String) {
+fn reported(health: &StoredPipeHealth, silence: Duration) -> Verdict {
     let level = if health.is_ready {
         Level::Ok
     } else if health.is_starting {
@@ -109,12 +124,16 @@ fn reported(health: &StoredPipeHealth, silence: Duration) -> (Level, String) {
         Level::Error
     };
     if silence < LATE_AFTER {
-        return (level, health.state.clone());
+        return Verdict {
+            level,
+            state: health.state.clone(),
+        };
     }
     let seconds = silence.as_secs();
-    let state = &health.state;
-    let state = format!("its worker last reported {seconds} s ago: {state}");
-    (level.max(Level::Warning), state)
+    Verdict {
+        level: level.max(Level::Warning),
+        state: format!("its worker last reported {seconds} s ago: {}", health.state),
+    }
 }
 
 /// A position names the worker that stored it, also after that worker has stopped.
@@ -122,7 +141,7 @@ pub(crate) fn forget_stopped_workers(consumers: &mut [Consumer], pipes: &[Pipe])
     let is_stopped = |name: &str| {
         pipes
             .iter()
-            .any(|it| it.pipe_name == name && it.has_lost_worker)
+            .any(|pipe| pipe.pipe_name == name && pipe.has_lost_worker)
     };
     for consumer in consumers {
         if consumer.kind == ConsumerKind::Pipe && is_stopped(&consumer.consumer_name) {

@@ -12,18 +12,26 @@ use anabranch_shard_api::{ClusterHealth, ServerProblem};
 
 use crate::shapes::{Level, PodList, PodStatus, Replica, ShardFault};
 
-/// The worst are listed. More are counted.
+/// This many of the worst faults are listed. The others are only counted.
 const FAULTS_MAX: usize = 100;
 
-/// The pods with replicas of `streams`. `with_other_pods` adds the rest.
+/// Which pods a list has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PodSelection {
+    All,
+    /// Only the pods with replicas of the given streams.
+    OfStreams,
+}
+
+/// Lists the pods, with their replicas of `streams` and the faults of these shards.
 pub fn list_pods(
     cluster: &ClusterHealth,
     streams: &[Arc<Stream>],
-    with_other_pods: bool,
+    selection: PodSelection,
     now: Timestamp,
 ) -> PodList {
     let mut pods = BTreeMap::new();
-    if with_other_pods {
+    if selection == PodSelection::All {
         let all = cluster.pods.keys().chain(cluster.unreachable.keys());
         pods.extend(all.map(|pod| (pod, pod_status(cluster, pod))));
     }
@@ -75,14 +83,18 @@ pub fn list_pods(
     }
 }
 
-/// Without its replicas.
+/// The status of a pod, before its replicas are counted.
 fn pod_status(cluster: &ClusterHealth, pod: &PodName) -> PodStatus {
     let report = cluster.pods.get(pod);
     let (level, state) = match (report, cluster.unreachable.get(pod)) {
         (None, Some(why)) => (Level::Error, format!("Unreachable: {why}")),
         (None, None) => (Level::Error, "Unreachable".to_owned()),
-        (Some(it), _) if it.is_unwritable => (Level::Error, "Writes to its disk fail".to_owned()),
-        (Some(it), _) if it.is_storage_low => (Level::Error, "Its disk is almost full".to_owned()),
+        (Some(report), _) if report.is_unwritable => {
+            (Level::Error, "Writes to its disk fail".to_owned())
+        }
+        (Some(report), _) if report.is_storage_low => {
+            (Level::Error, "Its disk is almost full".to_owned())
+        }
         (Some(_), _) => (Level::Ok, "Healthy".to_owned()),
     };
     PodStatus {
@@ -104,7 +116,7 @@ pub(crate) fn replicas(cluster: &ClusterHealth, shard: &Shard) -> Vec<Replica> {
     let leaving = voters.filter(|pod| !shard.replicas.contains(pod));
     let replicas = shard.replicas.iter().chain(leaving).map(|pod| Replica {
         pod_name: pod.as_str().to_owned(),
-        is_leader: health.is_some_and(|it| it.leader.as_ref() == Some(pod)),
+        is_leader: health.is_some_and(|health| health.leader.as_ref() == Some(pod)),
         fault: health.and_then(|health| match health.voter(pod) {
             Some(voter) if voter.state == VoterState::CaughtUp => None,
             Some(voter) => Some(voter.state.to_string()),
@@ -124,7 +136,7 @@ pub(crate) fn shard_problems(catalog: &Snapshot, cluster: &ClusterHealth) -> Vec
     problems
 }
 
-/// A full disk is reported as a problem of its pod.
+/// The problem of a shard's replicas, if they have one. A full disk is reported as a problem of its pod.
 fn problem(stream: &Stream, health: &ShardHealth) -> Option<ServerProblem> {
     let effect = match stream.name.as_str() {
         TABLES_STREAM => "leases and checkpoints fail",

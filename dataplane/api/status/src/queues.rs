@@ -15,7 +15,7 @@ use crate::shapes::{self, Level, Problem, QueueStatus, Screen};
 
 /// The status waits no longer for all queues together. It asks pods and shards meanwhile.
 const TIME_MAX: Duration = Duration::from_secs(1);
-/// Many, so that unavailable queues rarely keep others from being asked.
+/// The queues that are measured at the same time. They are many, so that unavailable queues rarely keep others from being asked.
 const CONCURRENCY: usize = 256;
 /// A gateway opens a new queue within seconds.
 const CREATING_MAX: Duration = Duration::from_secs(30);
@@ -37,6 +37,7 @@ pub(crate) struct MeasuredQueue {
     pub(crate) problems: Vec<Problem>,
 }
 
+/// The result of the attempt to measure a queue.
 enum Observed {
     Open(Backlog),
     /// Not open, with the time until its starting position.
@@ -47,19 +48,21 @@ enum Observed {
     TimedOut,
 }
 
-/// Leaves out queues that are deleted meanwhile.
+/// Measures `queues`, and orders them by name. Leaves out queues that are deleted meanwhile.
 pub(crate) async fn measure(
     sources: Sources<'_>,
     queues: &[VisibleQueue<'_>],
 ) -> Vec<MeasuredQueue> {
     let deadline = Instant::now() + TIME_MAX;
-    let measurements = queues
+    let measurements: Vec<_> = queues
         .iter()
-        .map(|it| measure_one(sources, it, deadline).boxed());
-    let measurements: Vec<_> = measurements.collect();
-    let measured = stream::iter(measurements).buffer_unordered(CONCURRENCY);
-    let measured: Vec<_> = measured.collect().await;
-    let mut measured: Vec<_> = measured.into_iter().flatten().collect();
+        .map(|queue| measure_one(sources, queue, deadline).boxed())
+        .collect();
+    let results: Vec<_> = stream::iter(measurements)
+        .buffer_unordered(CONCURRENCY)
+        .collect()
+        .await;
+    let mut measured: Vec<_> = results.into_iter().flatten().collect();
     measured.sort_by(|one, other| one.status.queue_name.cmp(&other.status.queue_name));
     measured
 }
@@ -225,7 +228,9 @@ pub(crate) fn all_problems(queues: &[&MeasuredQueue], of_state: &[Problem]) -> V
         },
         ..problem.clone()
     });
-    let own = queues.iter().flat_map(|it| it.problems.iter().cloned());
+    let own = queues
+        .iter()
+        .flat_map(|queue| queue.problems.iter().cloned());
     of_state.chain(own).collect()
 }
 
@@ -234,8 +239,10 @@ pub(crate) fn summary(queues: &[QueueStatus]) -> Option<String> {
     if let Some(unknown) = queues.iter().find(|it| it.backlog.is_none()) {
         return Some(format!("Queue {} is being created.", unknown.queue_name));
     }
-    let waiting = queues.iter().filter_map(|it| Some((it, it.backlog?)));
-    let waiting = waiting.filter(|(_, backlog)| backlog.unacknowledged() > 0);
+    let waiting = queues
+        .iter()
+        .filter_map(|it| Some((it, it.backlog?)))
+        .filter(|(_, backlog)| backlog.unacknowledged() > 0);
     let (queue, backlog) = waiting.max_by_key(|(_, backlog)| backlog.oldest_seconds)?;
     let records = count(backlog.unacknowledged(), "unacknowledged record");
     Some(format!("Queue {} has {records}.", queue.queue_name))

@@ -15,7 +15,8 @@ use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::sequence_number::ClientSequenceNumber;
 use anabranch_domain::{HashKey, SequenceNumber, ShardId, Timestamp};
 use anabranch_shard_api::{
-    Freshness, ReadBatch, ReadError, ReadFrom, ReadLimits, Reader, ReplicaSelector, ShardClient,
+    Freshness, ReadBatch, ReadError, ReadFrom, ReadLimits, ReadMode, Reader, ReplicaSelector,
+    ShardClient,
 };
 use anabranch_wire::Blob;
 use bytes::Bytes;
@@ -80,8 +81,7 @@ struct Source<'a> {
     from: ReadFrom,
     /// The ordinal of the next record, as soon as it is known.
     next_ordinal: Option<u64>,
-    /// The ordinal of an aggregated record at which a call ended, and how many of its user records are searched.
-    begun: Option<(u64, usize)>,
+    begun: Option<BegunRecord>,
     queue: VecDeque<QueuedRecord>,
     /// Whether everything up to the end of the shard is in the queue.
     is_at_end: bool,
@@ -89,6 +89,15 @@ struct Source<'a> {
     unread: u64,
 }
 
+/// An aggregated record in the middle of which a call has ended.
+#[derive(Clone, Copy)]
+struct BegunRecord {
+    ordinal: u64,
+    /// How many of its user records are searched.
+    searched_parts: usize,
+}
+
+/// A record that is read from its shard, but not searched yet.
 struct QueuedRecord {
     ordinal: u64,
     arrival: Timestamp,
@@ -169,18 +178,20 @@ async fn open<'a>(
         Some(id) => Some(id.parse::<ShardId>().map_err(|_| unknown_shard(id))?),
         None => None,
     };
-    let selected = stream.shards.values();
-    let selected = selected.filter(|shard| only.is_none_or(|only| shard.id == only));
-    let selected: Vec<_> = selected.collect();
+    let selected: Vec<_> = stream
+        .shards
+        .values()
+        .filter(|shard| only.is_none_or(|only| shard.id == only))
+        .collect();
     if selected.is_empty() {
         return Err(unknown_shard(input.shard_id.as_deref().unwrap_or_default()));
     }
     if let Some(cursor) = &input.cursor {
-        let places = cursor::decode(cursor);
-        let places = places.ok_or_else(|| invalid("Cursor is not from an earlier response."))?;
+        let places = cursor::decode(cursor)
+            .ok_or_else(|| invalid("Cursor is not from an earlier response."))?;
         return Ok(continued(&selected, &places));
     }
-    let from = start(&input.from, only.is_some())?;
+    let from = start(&input.from, only)?;
     let located = selected.iter().map(|shard| async move {
         let from = match from {
             // Only this position must be the same moment in all shards.
@@ -207,7 +218,10 @@ fn continued<'a>(
         },
         Some(Place::Next(ordinal)) => Source::new(shard, ReadFrom::Ordinal(*ordinal)),
         Some(Place::Within(ordinal, parts)) => Source {
-            begun: Some((*ordinal, *parts)),
+            begun: Some(BegunRecord {
+                ordinal: *ordinal,
+                searched_parts: *parts,
+            }),
             ..Source::new(shard, ReadFrom::Ordinal(*ordinal))
         },
         None => Source::new(shard, ReadFrom::TrimHorizon),
@@ -215,7 +229,8 @@ fn continued<'a>(
     sources.collect()
 }
 
-fn start(from: &Value, has_shard: bool) -> Result<ReadFrom, SearchError> {
+/// Parses the member `From`. `shard` is the only shard to search, if the request names one.
+fn start(from: &Value, shard: Option<ShardId>) -> Result<ReadFrom, SearchError> {
     if let Some(time) = from.as_u64() {
         return Ok(ReadFrom::Timestamp(Timestamp::from_millis(time)));
     }
@@ -225,10 +240,12 @@ fn start(from: &Value, has_shard: bool) -> Result<ReadFrom, SearchError> {
         Some("TrimHorizon") | None => Ok(ReadFrom::TrimHorizon),
         Some("Latest") => Ok(ReadFrom::Latest),
         Some(text) => {
-            let number = text.parse::<ClientSequenceNumber>().ok();
-            let number = number.and_then(|number| number.number());
-            let number = number.ok_or_else(|| invalid(explanation))?;
-            if has_shard {
+            let number = text
+                .parse::<ClientSequenceNumber>()
+                .ok()
+                .and_then(|given| given.number())
+                .ok_or_else(|| invalid(explanation))?;
+            if shard.is_some() {
                 Ok(ReadFrom::Ordinal(number.ordinal()))
             } else {
                 Err(invalid(
@@ -254,8 +271,9 @@ async fn fill(
     sources: &mut [Source<'_>],
     limits: ReadLimits,
 ) -> Result<(), SearchError> {
-    let empty = sources.iter_mut();
-    let empty = empty.filter(|source| source.queue.is_empty() && !source.is_at_end);
+    let empty = sources
+        .iter_mut()
+        .filter(|source| source.queue.is_empty() && !source.is_at_end);
     let reads = empty.map(|source| async move {
         let shard = source.shard;
         let mut selector = ReplicaSelector::from_replicas(&shard.replicas, 1, 0, Instant::now());
@@ -265,7 +283,10 @@ async fn fill(
             shard,
             source.from,
             limits,
-            (Reader::Search, Freshness::Applied),
+            ReadMode {
+                reader: Reader::Search,
+                freshness: Freshness::Applied,
+            },
         );
         let batch = read.await.map_err(SearchError::Read)?;
         source.add(&batch);
@@ -276,12 +297,14 @@ async fn fill(
 
 /// Examines the queued records by arrival, until a shard needs more of them or the page is full.
 fn merge(sources: &mut [Source<'_>], page: &mut Page) {
-    let fronts = sources.iter().enumerate();
-    let fronts = fronts.filter_map(|(index, source)| {
-        let front = source.queue.front()?;
-        Some(Reverse((front.arrival, index)))
-    });
-    let mut fronts: BinaryHeap<_> = fronts.collect();
+    let mut fronts: BinaryHeap<_> = sources
+        .iter()
+        .enumerate()
+        .filter_map(|(index, source)| {
+            let front = source.queue.front()?;
+            Some(Reverse((front.arrival, index)))
+        })
+        .collect();
     while !page.is_full()
         && let Some(Reverse((_, index))) = fronts.pop()
     {
@@ -289,16 +312,18 @@ fn merge(sources: &mut [Source<'_>], page: &mut Page) {
         let Some(record) = source.queue.pop_front() else {
             continue;
         };
-        let begun = source
+        let skipped = source
             .begun
             .take()
-            .filter(|(ordinal, _)| *ordinal == record.ordinal);
+            .filter(|begun| begun.ordinal == record.ordinal)
+            .map_or(0, |begun| begun.searched_parts);
         if record.entry().is_marked() {
             page.output.misrouted_records += 1;
-        } else if let Some(parts) =
-            page.examine(source.shard, &record, begun.map_or(0, |(_, parts)| parts))
-        {
-            source.begun = Some((record.ordinal, parts));
+        } else if let Some(searched_parts) = page.examine(source.shard, &record, skipped) {
+            source.begun = Some(BegunRecord {
+                ordinal: record.ordinal,
+                searched_parts,
+            });
             source.queue.push_front(record);
             break;
         }
@@ -331,9 +356,15 @@ impl Page {
                 return Some(index);
             }
             self.has_begun = true;
-            let key = part.partition_key.map(str::as_bytes);
-            let key = key.or(record.partition_key.as_deref());
-            if (self.partition_key.as_ref()).is_some_and(|wanted| Some(wanted.as_bytes()) != key) {
+            let key = part
+                .partition_key
+                .map(str::as_bytes)
+                .or(record.partition_key.as_deref());
+            if self
+                .partition_key
+                .as_ref()
+                .is_some_and(|wanted| Some(wanted.as_bytes()) != key)
+            {
                 continue;
             }
             let decoded = decode(&part.data, &self.contains, UNPACKED_BYTES_MAX);
@@ -352,8 +383,10 @@ impl Page {
 
 fn shape(shard: &Shard, record: &QueuedRecord, part: &Part<'_>, decoded: &Decoded) -> FoundRecord {
     let number = SequenceNumber::record(shard.created, shard.id, record.ordinal, record.arrival);
-    let own = record.partition_key.as_deref();
-    let own = own.map(|key| String::from_utf8_lossy(key).into_owned());
+    let own = record
+        .partition_key
+        .as_deref()
+        .map(|key| String::from_utf8_lossy(key).into_owned());
     let encodings = [part.sub_sequence_number.map(|_| "KPL"), decoded.compression];
     FoundRecord {
         shard_id: shard.id.to_string(),
@@ -398,7 +431,7 @@ impl<'a> Source<'a> {
         self.queue.extend(records.map(|record| QueuedRecord {
             ordinal: record.ordinal,
             arrival: record.arrival,
-            partition_key: record.partition_key.map(|it| record.share(it.as_bytes())),
+            partition_key: record.partition_key.map(|key| record.share(key.as_bytes())),
             explicit_hash_key: record.explicit_hash_key,
             data: record.share(record.data),
         }));
@@ -420,7 +453,7 @@ impl<'a> Source<'a> {
         let queued = self.queue.front().map(|record| record.ordinal);
         let next = queued.or(self.next_ordinal).unwrap_or(0);
         match self.begun {
-            Some((ordinal, parts)) if ordinal == next => Place::Within(ordinal, parts),
+            Some(begun) if begun.ordinal == next => Place::Within(next, begun.searched_parts),
             _ => Place::Next(next),
         }
     }

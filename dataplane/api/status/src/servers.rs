@@ -20,11 +20,11 @@ const QUEUES_ADVICE: &str = "Queues store there which records are in flight, ack
 
 /// What is wrong outside the streams.
 pub(crate) struct Servers {
-    /// Of pods and shards.
+    /// The problems of pods and shards.
     pub(crate) problems: Vec<ServerProblem>,
-    /// Of the tables and the operator. Every stream has them: only the tables know which streams have consumers.
+    /// The problems of the tables, the backup and the operator. Every stream has them: only the tables know which streams have consumers.
     pub(crate) shared: Vec<Problem>,
-    /// Of the internal stream of the queues. Only streams with queues have them.
+    /// The problems of the internal stream of the queues. Only streams with queues have them.
     pub(crate) of_queues: Vec<Problem>,
 }
 
@@ -56,8 +56,10 @@ pub(crate) fn abandoned_handovers(
         "The gateways open them when most of their pods answer. A reshard of release 0.3 needs the operator. Check the shard pods and the operator.",
     );
     let shards = catalog.streams.values().flat_map(|it| it.shards.values());
-    let parents = shards.filter(|it| it.status.is_routable() && closed.contains(&it.uid));
-    parents.map(|it| problem.clone().in_shard(it.uid)).collect()
+    let parents = shards.filter(|shard| shard.status.is_routable() && closed.contains(&shard.uid));
+    parents
+        .map(|shard| problem.clone().in_shard(shard.uid))
+        .collect()
 }
 
 /// The problems of the tables among `servers`. `unavailable` says why they cannot be read.
@@ -69,21 +71,29 @@ pub(crate) fn of_tables(
     let tables = catalog.streams.get(TABLES_STREAM).into_iter();
     let causes = tables.flat_map(|stream| by_cause(stream, servers));
     let faults = causes.flat_map(BTreeMap::into_values);
-    let faults = faults.map(|it| (level(it), format!("Lease tables and pipes: {}", text(it))));
-    let unavailable = unavailable.map(|why| {
-        (
-            Level::Error,
-            format!("Consumers and pipes are unknown. {why}"),
-        )
-    });
-    let problems = faults.chain(unavailable).map(|(level, text)| Problem {
+    let problem = |level, text| Problem {
         level,
         text,
         advice: TABLES_ADVICE.to_owned(),
         screen: Screen::Stream,
         name: None,
-    });
-    problems.collect()
+    };
+
+    let mut problems: Vec<_> = faults
+        .map(|fault| {
+            problem(
+                level(fault),
+                format!("Lease tables and pipes: {}", text(fault)),
+            )
+        })
+        .collect();
+    if let Some(why) = unavailable {
+        problems.push(problem(
+            Level::Error,
+            format!("Consumers and pipes are unknown. {why}"),
+        ));
+    }
+    problems
 }
 
 /// The problems of the state of queues among `servers`, one for each cause.
@@ -128,13 +138,20 @@ pub(crate) fn with_problems(
     servers: &Servers,
     others: Vec<Problem>,
 ) -> Vec<Problem> {
-    let worst = others.iter().map(|it| it.level);
-    let worst = worst.fold(Level::Warning, Ord::max);
-    let has_replica = |pod| stream.shards.values().any(|it| it.replicas.contains(pod));
+    let worst = others
+        .iter()
+        .map(|it| it.level)
+        .fold(Level::Warning, Ord::max);
+    let has_replica = |pod| {
+        stream
+            .shards
+            .values()
+            .any(|shard| shard.replicas.contains(pod))
+    };
     let of_processes = servers
         .problems
         .iter()
-        .filter(|it| it.shard.is_none() && it.pod.as_ref().is_none_or(has_replica));
+        .filter(|problem| problem.shard.is_none() && problem.pod.as_ref().is_none_or(has_replica));
     let mut found: Vec<_> = of_processes.map(|it| (it, text(it))).collect();
     for shards in by_cause(stream, &servers.problems) {
         if let Some((id, first)) = shards.first_key_value() {
@@ -193,7 +210,10 @@ fn by_cause<'a>(
         let Some(&id) = server.shard.and_then(|uid| ids.get(&uid)) else {
             continue;
         };
-        match causes.iter_mut().find(|(it, _)| *it == server.advice) {
+        match causes
+            .iter_mut()
+            .find(|(advice, _)| *advice == server.advice)
+        {
             Some((_, shards)) => {
                 shards.entry(id).or_insert(server);
             }

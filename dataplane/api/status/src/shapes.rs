@@ -218,7 +218,7 @@ pub struct ShardStatus {
     pub ending_hash_key: String,
     #[serde(flatten)]
     pub rates: Rates,
-    /// The share of the write limit that producers use, also with refused records. 1 is full.
+    /// The share of the write limit that producers use, also with throttled records. 1 is full.
     pub load: f64,
     pub opened_at: Option<u64>,
 }
@@ -294,7 +294,7 @@ pub struct Pipe {
     /// Such as `1200/s`.
     pub rate: Option<String>,
     pub last_error: Option<String>,
-    /// The record that the target refuses.
+    /// The record that the target rejects.
     pub blocked: Option<RecordId>,
     /// A sentence about the fields that had no column.
     #[serde(default)]

@@ -8,7 +8,7 @@ use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::{HashKey, Resolution, Timestamp};
 
 use crate::history::place;
-use crate::hot_keys::hot_keys;
+use crate::hot_keys::{KeyNames, hot_keys};
 use crate::pods::replicas;
 use crate::shapes::{Merge, ShardDetails, ShardStatus, Split};
 use crate::{Sources, open_shards, traffic};
@@ -16,33 +16,32 @@ use crate::{Sources, open_shards, traffic};
 const CURVE_STEP: Duration = Duration::from_secs(5);
 const CURVE_STEPS: usize = 180;
 
-/// Describes a shard. `may_read` says whether the caller may see partition keys.
+/// Describes a shard.
 pub async fn describe_shard(
     sources: Sources<'_>,
     stream: &Stream,
     shard: &Arc<Shard>,
-    may_read: bool,
+    key_names: KeyNames,
 ) -> ShardDetails {
     let now = sources.now;
     let neighbours = neighbours(stream, shard);
     let mut shards = vec![Arc::clone(shard)];
     shards.extend(neighbours.iter().flatten().map(|it| Arc::clone(it)));
     let start = Resolution::FiveSeconds.start_of(now.minus(CURVE_STEP * 180));
-    let histories = sources.shards;
-    let histories = histories
+    let histories = sources
+        .shards
         .load_history(&shards, Resolution::FiveSeconds, start)
         .await;
     let limits = sources.limits(stream);
     let counts = |shard: &Shard| {
-        let periods = histories.get(&shard.uid);
-        let periods = periods.map_or(&[][..], Vec::as_slice);
+        let periods = histories.get(&shard.uid).map_or(&[][..], Vec::as_slice);
         traffic::sum(periods, traffic::last_minute(now))
     };
     let time = |shard: &Shard| traffic::counted_time(shard.opened_at.unwrap_or(shard.created), now);
     let load = |shard: &Shard| traffic::load(counts(shard), time(shard), &limits);
     let sketch = sources.shards.load_sketch(shard, now).await;
     let hot_keys = match &sketch {
-        Some(sketch) => hot_keys(sources, stream, shard, sketch, may_read).await,
+        Some(sketch) => hot_keys(sources, stream, shard, sketch, key_names).await,
         None => Vec::new(),
     };
     let health = sources.shards.health(sources.snapshot, now).await;
@@ -52,8 +51,10 @@ pub async fn describe_shard(
         adjacent_shard_to_merge: right.id.to_string(),
         load: load(left) + load(right),
     };
-    let merges = before.map(|it| merge(it, shard)).into_iter();
-    let merges = merges.chain(after.map(|it| merge(shard, it)));
+    let merges = before
+        .map(|it| merge(it, shard))
+        .into_iter()
+        .chain(after.map(|it| merge(shard, it)));
     let periods = histories.get(&shard.uid).into_iter().flatten();
     ShardDetails {
         now: now.as_millis(),
@@ -91,8 +92,8 @@ fn neighbours<'a>(stream: &'a Stream, shard: &Shard) -> [Option<&'a Arc<Shard>>;
     let start = shard.range.start();
     let end = shard.range.end();
     [
-        find(&|it| it.range.end().successor() == Some(start)),
-        find(&|it| end.successor() == Some(it.range.start())),
+        find(&|other| other.range.end().successor() == Some(start)),
+        find(&|other| end.successor() == Some(other.range.start())),
     ]
 }
 

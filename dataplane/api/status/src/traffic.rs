@@ -24,7 +24,7 @@ pub(crate) fn sum(periods: &[LoadPeriod], since: Timestamp) -> LoadCounts {
 
 /// How much of the last minute is counted for something that exists since `since`.
 pub(crate) fn counted_time(since: Timestamp, now: Timestamp) -> Duration {
-    // The time of a clock that was ahead.
+    // A start in the future comes from a clock that was ahead.
     if since > now.plus(RATE_WINDOW) {
         return RATE_WINDOW;
     }
@@ -49,7 +49,7 @@ pub(crate) fn rates(counts: LoadCounts, time: Duration) -> Rates {
     }
 }
 
-/// The share of the write limit that producers use, also with refused records. 0 without limits.
+/// The share of the write limit that producers use, also with throttled records. 0 without limits.
 #[allow(clippy::cast_precision_loss, reason = "a share")]
 pub(crate) fn load(counts: LoadCounts, time: Duration, limits: &ShardLimits) -> f64 {
     let share = |accepted: u64, refused: u64, limit: Option<u64>| {
@@ -88,7 +88,7 @@ pub(crate) fn lasting_rates(of_minute: Rates, periods: &[LoadPeriod], now: Times
 pub(crate) fn recent_load(periods: &[LoadPeriod], limits: &ShardLimits, now: Timestamp) -> f64 {
     let since = recent_start(now);
     let recent = periods.iter().filter(|it| it.start >= since);
-    let loads = recent.map(|it| load(it.counts, Resolution::FiveSeconds.period(), limits));
+    let loads = recent.map(|period| load(period.counts, Resolution::FiveSeconds.period(), limits));
     loads.fold(0.0, f64::max)
 }
 
@@ -108,7 +108,7 @@ pub(crate) fn curve<'a>(
         }
     }
     let secs = step.as_secs().max(1);
-    let series = |of: fn(&LoadCounts) -> u64| sums.iter().map(|it| of(it) / secs).collect();
+    let series = |of: fn(&LoadCounts) -> u64| sums.iter().map(|counts| of(counts) / secs).collect();
     has_traffic.then(|| Curve {
         start: start.as_millis(),
         step: step.as_secs() * 1_000,

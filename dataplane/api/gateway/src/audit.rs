@@ -3,10 +3,11 @@
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash, RandomState};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_wire::{ApiError, ErrorKind};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::info;
 
@@ -115,7 +116,7 @@ impl RoutineChanges {
     /// Whether `change` needs a line now. If so, the line counts as written.
     fn is_due(&self, change: impl Hash) -> bool {
         let key = self.hasher.hash_one(change);
-        let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.logged.lock();
         let last = logged.get(&key);
         if last.is_some_and(|at| at.elapsed() < ROUTINE_INTERVAL) {
             return false;
@@ -140,6 +141,6 @@ mod tests {
         tokio::time::advance(ROUTINE_INTERVAL).await;
         assert_eq!(["a", "a"].map(is_due), [true, false]);
         assert!((0..2 * ROUTINE_CHANGES_MAX).all(|user| is_due(&user.to_string())));
-        assert!(changes.logged.lock().expect("not poisoned").len() <= ROUTINE_CHANGES_MAX);
+        assert!(changes.logged.lock().len() <= ROUTINE_CHANGES_MAX);
     }
 }

@@ -8,6 +8,7 @@
 //! changes streams through `Catalog`.
 
 mod access;
+pub mod admin_key_file;
 mod audit;
 mod aws_services;
 mod credentials;
@@ -17,6 +18,7 @@ mod metrics;
 mod operations;
 mod own_operations;
 mod pipe_content;
+mod replicated_state;
 mod request;
 mod response_budget;
 mod routing;
@@ -25,15 +27,16 @@ mod sign_outs;
 mod token_keys;
 
 pub use audit::{AuditedCall, RoutineChanges};
-pub use aws_services::send_to_tables;
 pub use credentials::{
-    CredentialsFile, IssuerKeys, IssuerKeysFile, KeySource, SharedKeys, WebIdentity,
+    AccessKey, CredentialsFile, IssuerKeys, IssuerKeysFile, KeySource, SharedKeys, WebIdentity,
 };
 pub use fanout::{EventStream, Subscriptions, store_positions};
-pub use http::{AdminKey, Authenticator, BodyBudget, Gateway, PutAdmission, is_read_only};
+pub use http::{AdminKey, Authenticator, BodyBudget, Gateway, PutAdmission};
 pub use metrics::Metrics;
 pub use operations::{Client, OperationOutput, dispatch};
+pub use own_operations::is_read_only;
 pub use pipe_content::reseal_pipe_state;
+pub use replicated_state::send_to_tables;
 pub use request::CallRates;
 pub use response_budget::ResponseBudget;
 pub use routing::{Invocation, InvocationIds};

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_catalog::Catalog;
 use anabranch_catalog::pipes::PipeCatalog;
+use anabranch_catalog::{Catalog, StatusSource};
 use anabranch_channels::Channels;
 use anabranch_consumers::{ConsumerLag, LagCache, measure};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::{StreamArn, StreamName, Timestamp};
 use anabranch_process::{Clock, Entropy};
 use anabranch_queues::Queues;
-use anabranch_shard_api::{KeyFile, ShardClient, StateClient, StateError};
+use anabranch_shard_api::{KeyFile, ShardClient, StateClient};
 use anabranch_wire::{ApiError, ErrorKind};
 use tokio::time::{Instant, sleep};
 
@@ -19,6 +19,7 @@ use crate::audit::RoutineChanges;
 use crate::fanout::Subscriptions;
 use crate::metrics::Metrics;
 use crate::request::call_limits::CallRates;
+use crate::request::errors::tables_unavailable;
 use crate::response_budget::ResponseBudget;
 use crate::routing::InvocationIds;
 use crate::token_keys::TokenKeys;
@@ -31,6 +32,8 @@ const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(200);
 pub struct Services {
     /// Streams, shards and consumers. Its snapshots also contain the configured limits.
     pub catalog: Arc<dyn Catalog>,
+    /// What the operator, the autoscaler and the backup report.
+    pub status: Arc<dyn StatusSource>,
     /// The pipes of a single server. `None` in a cluster, where the admission policy has to see the author of a pipe.
     pub pipes: Option<Arc<dyn PipeCatalog>>,
     /// `None` if the installation has turned channels off.
@@ -56,8 +59,11 @@ pub struct Services {
     pub offers_tables: bool,
     /// Rate limits of control-plane calls.
     pub calls: CallRates,
+    /// Keeps changes that workers repeat from flooding the audit log.
     pub routine_changes: RoutineChanges,
+    /// Recognizes the retries of an SDK call.
     pub invocation_ids: InvocationIds,
+    /// Limits the memory of responses that clients have not received yet.
     pub responses: ResponseBudget,
     /// How long a put waits for a reshard before it fails. Shorter than the timeout of every SDK.
     pub put_time_limit: Duration,
@@ -78,10 +84,7 @@ impl Services {
         let measured =
             async { measure(&self.snapshot(), &*self.shards, &*self.states, &*self.clock).await };
         let lags = self.lags.get(measured).await;
-        lags.map_err(|error: StateError| {
-            let message = format!("The lease tables are unavailable: {error}");
-            ApiError::new(ErrorKind::ServiceUnavailable, message)
-        })
+        lags.map_err(|error| tables_unavailable(&error))
     }
 
     /// Whether the shard of the lease tables has no majority.

@@ -15,7 +15,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::own_operations::send_to_state;
+use crate::replicated_state::send_to_state;
 use crate::services::Services;
 
 /// What the names of the entries begin with. The user follows.
@@ -58,6 +58,13 @@ impl SignOuts {
     }
 }
 
+/// The entry of one user in the replicated state.
+struct Entry {
+    /// The value as it is stored, for the condition of a write. Null if the user has no entry.
+    stored: Value,
+    sign_outs: SignOuts,
+}
+
 impl Services {
     /// Whether `user` has ended this session. An error means that it is unknown.
     pub async fn is_signed_out(&self, user: &str, session: SessionId) -> Result<bool, ApiError> {
@@ -65,7 +72,7 @@ impl Services {
         if !self.snapshot().streams.contains_key(TABLES_STREAM) {
             return Ok(false);
         }
-        let (_, sign_outs) = read(self, &format!("{SIGN_OUTS}{user}")).await?;
+        let Entry { sign_outs, .. } = read(self, &format!("{SIGN_OUTS}{user}")).await?;
         Ok(sign_outs.contains(session))
     }
 
@@ -73,7 +80,10 @@ impl Services {
     pub async fn sign_out(&self, user: &str, session: SessionId) -> Result<(), ApiError> {
         let name = format!("{SIGN_OUTS}{user}");
         for _ in 0..ATTEMPTS_MAX {
-            let (stored, mut sign_outs) = read(self, &name).await?;
+            let Entry {
+                stored,
+                mut sign_outs,
+            } = read(self, &name).await?;
             sign_outs.add(session);
             let input = WritePipeStateInput {
                 conditions: PipeEntries::from([(name.clone(), stored)]),
@@ -89,17 +99,19 @@ impl Services {
     }
 }
 
-/// The entry as it is stored, and decoded.
-async fn read(services: &Services, name: &str) -> Result<(Value, SignOuts), ApiError> {
+async fn read(services: &Services, name: &str) -> Result<Entry, ApiError> {
     let input = ListPipeStateInput {
         prefixes: vec![name.to_owned()],
     };
     let mut listed: ListPipeStateOutput = call(services, LIST_PIPE_STATE, json!(input)).await?;
     let Some(stored) = listed.entries.remove(name) else {
-        return Ok((Value::Null, SignOuts::default()));
+        return Ok(Entry {
+            stored: Value::Null,
+            sign_outs: SignOuts::default(),
+        });
     };
     let sign_outs = decode(name, &stored).map_err(|error| internal(&error))?;
-    Ok((stored, sign_outs))
+    Ok(Entry { stored, sign_outs })
 }
 
 async fn call<T: DeserializeOwned>(

@@ -59,6 +59,7 @@ pub struct TokenKeyRotation {
     known: Vec<Known>,
 }
 
+/// A key that is configured, or was so recently.
 struct Known {
     secret: TokenSecret,
     since: Instant,
@@ -95,7 +96,7 @@ impl TokenKeyRotation {
                 }),
             }
         }
-        let is_due = |it: &Known| it.secret == secrets.current && now - it.since >= self.delay;
+        let is_due = |key: &Known| key.secret == secrets.current && now - key.since >= self.delay;
         if let Some(place) = self.known.iter().position(is_due) {
             self.known.swap(0, place);
         }
@@ -106,7 +107,7 @@ impl TokenKeyRotation {
             .saturating_add(AssumeRoleInput::DURATION_MAX);
         let sealing = self.known[0].secret;
         self.known
-            .retain(|it| it.secret == sealing || now - it.last_configured <= kept_for);
+            .retain(|key| key.secret == sealing || now - key.last_configured <= kept_for);
         self.known[1..].sort_by_key(|it| std::cmp::Reverse(it.last_configured));
         self.known.truncate(KEYS_MAX);
         let after = self.secrets();

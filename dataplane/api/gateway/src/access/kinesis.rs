@@ -5,8 +5,8 @@
 use anabranch_wire::{Action, ApiError, Codec, Request, encode};
 
 use super::{Access, Audit, Declaration, Target};
-use crate::http::is_read_only;
 use crate::operations::stream_of_page_token;
+use crate::own_operations::is_read_only;
 use crate::request::addressing::{ConsumerAddress, StreamAddress};
 use crate::request::shard_iterators;
 
@@ -22,7 +22,7 @@ pub(crate) fn declare<'a>(
 ) -> Result<Declaration<'a>, ApiError> {
     let action = request.action().permission();
     let target = target(access, request)?;
-    let tagging = tagging(request).map(|it| (it.permission(), target.clone()));
+    let tagging = tagging(request).map(|tagging| (tagging.permission(), target.clone()));
     let mut declaration = Declaration::new(action, audit(request), action, target);
     if let Some((action, target)) = tagging {
         declaration = declaration.and(action, target);

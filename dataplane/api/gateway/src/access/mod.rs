@@ -130,8 +130,8 @@ impl<'a> Access<'a> {
             Some(Need::AdminKey) if denial.is_none() => ADMIN_KEY_USER,
             _ => self.caller.user_arn().as_str(),
         };
-        let audited = AuditedCall::begin(user, declaration.operation, request);
-        let audited = audited.on(&declaration.resources());
+        let audited =
+            AuditedCall::begin(user, declaration.operation, request).on(&declaration.resources());
         Some(match declaration.audit {
             Audit::Routine(_) => audited.among(&self.services.routine_changes),
             Audit::Always(_) | Audit::Never => audited,

@@ -147,7 +147,7 @@ impl Access<'_> {
     /// A missing queue has no stream. A key that is limited to streams must still see that its queue is deleted.
     pub(super) fn queue_with_arn(&self, arn: &str) -> Target<'_> {
         match addressing::queue(&self.snapshot, arn) {
-            Ok((stream, queue)) => self.queue(stream, queue),
+            Ok(found) => self.queue(found.stream, found.queue),
             Err(_) => Target::new(Resource::Queue(self.part(arn, Owner::Unknown)), None),
         }
     }

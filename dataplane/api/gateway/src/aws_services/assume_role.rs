@@ -10,7 +10,7 @@ use tracing::debug;
 use super::ASSUME_ROLE;
 use crate::audit::AuditedCall;
 use crate::credentials::Session;
-use crate::http::Authenticator;
+use crate::http::{Authenticator, VerifiedToken};
 use crate::services::Services;
 
 pub(crate) fn execute(
@@ -21,7 +21,7 @@ pub(crate) fn execute(
 ) -> Result<Response, ApiError> {
     let input = AssumeRoleInput::parse(form)?;
     let now = services.now();
-    let (subject, audience) = authenticator
+    let VerifiedToken { subject, audience } = authenticator
         .verify_web_identity(&input.token, now)
         .inspect_err(|error| debug!(%error, "web identity token rejected"))?;
     let session = Session::new(&input, subject, now, &*services.entropy);
@@ -42,9 +42,10 @@ pub(crate) fn execute(
     });
     audited.end(caller.as_ref().err());
     let caller = caller?;
-    let expires = i64::try_from(session.expires.as_secs()).ok();
-    let expires = expires.and_then(|secs| jiff::Timestamp::from_second(secs).ok());
-    let expires = expires.ok_or_else(|| ApiError::bare(ErrorKind::InternalFailure))?;
+    let expires = i64::try_from(session.expires.as_secs())
+        .ok()
+        .and_then(|secs| jiff::Timestamp::from_second(secs).ok())
+        .ok_or_else(|| ApiError::bare(ErrorKind::InternalFailure))?;
     let role = session.role_arn.rsplit('/').next().unwrap_or_default();
     let output = AssumeRoleOutput {
         access_key_id: &session.access_key_id,

@@ -16,7 +16,6 @@ use bytes::Bytes;
 
 pub(crate) use assume_role::execute as assume_role;
 pub(crate) use compression::decompress;
-pub use tables::send as send_to_tables;
 
 use crate::access::{Access, Audit, Authorized, Declaration};
 use crate::own_operations::{self, CatalogOperation, OwnOperation};
@@ -36,7 +35,8 @@ pub(crate) fn operation_name(call: &ServiceCall) -> Option<&'static str> {
         (Service::CloudWatch, "PutMetricData") => Some(PUT_METRIC_DATA),
         (Service::Sts, "GetCallerIdentity") => Some(GET_CALLER_IDENTITY),
         (Service::Sts, "AssumeRoleWithWebIdentity") => Some(ASSUME_ROLE),
-        (Service::Kinesis, name) => (OwnOperation::from_name(name).map(OwnOperation::permission))
+        (Service::Kinesis, name) => OwnOperation::from_name(name)
+            .map(OwnOperation::permission)
             .or_else(|| CatalogOperation::from_name(name).map(CatalogOperation::label)),
         _ => None,
     }

@@ -1,13 +1,8 @@
 //! Sends DynamoDB requests to the tables, which an internal stream with one shard replicates.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use anabranch_access::Caller;
-use anabranch_catalog::InternalStream;
-use anabranch_domain::catalog::Stream;
-use anabranch_domain::feature_level::FeatureLevel;
-use anabranch_domain::names::TABLES_STREAM;
 use anabranch_shard_api::{StateError, StateRequest, StateResponse};
 use anabranch_wire::dynamodb::{TableOperation, limits};
 use anabranch_wire::protocol::Response;
@@ -15,17 +10,13 @@ use anabranch_wire::service::ServiceCall;
 use anabranch_wire::{ApiError, ErrorKind, shorten_message};
 use bytes::Bytes;
 use serde_json::Value;
-use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use crate::access::{Access, Audit, Authorized, Declaration};
+use crate::replicated_state::send_to_tables;
 use crate::services::Services;
 
-/// How long a request waits while the stream is created or has no leader. Shorter than the timeouts of the SDKs.
-const TIME_LIMIT: Duration = Duration::from_secs(8);
-/// The pause before a request is sent again. It doubles up to 16 times this value.
-const BACKOFF: Duration = Duration::from_millis(20);
-
+/// Checks the limits and the permissions of a DynamoDB request, and then executes it.
 pub(super) async fn execute(
     services: &Services,
     caller: &Caller,
@@ -119,7 +110,7 @@ async fn run(
         operation: operation.name().to_owned(),
         body,
     };
-    send(services, request).await.map_err(|error| {
+    send_to_tables(services, request).await.map_err(|error| {
         warn!(operation = operation.name(), %error, "table request failed");
         let kind = match error {
             StateError::Failed(_) => ErrorKind::InternalFailure,
@@ -134,118 +125,4 @@ fn off() -> ApiError {
         ErrorKind::UnknownOperationException,
         "The DynamoDB API of Anabranch is off (--tables off). Set AWS_ENDPOINT_URL_DYNAMODB to another endpoint.",
     )
-}
-
-/// Sends a request to the state that contains the tables, until it is executed or until the time limit.
-pub async fn send(services: &Services, request: StateRequest) -> Result<StateResponse, StateError> {
-    let deadline = Instant::now() + TIME_LIMIT;
-    let mut pause = BACKOFF;
-    loop {
-        let stream = stream(services, deadline).await?;
-        let shard = stream.shards.values().next();
-        let shard = shard.ok_or_else(|| unavailable("their stream has no shard"))?;
-        match services
-            .states
-            .execute(&stream, shard, request.clone())
-            .await
-        {
-            Err(StateError::NotLeader { .. } | StateError::Unavailable(_))
-                if Instant::now() + pause < deadline =>
-            {
-                sleep(pause).await;
-                pause = (pause * 2).min(BACKOFF * 16);
-            }
-            result => return result,
-        }
-    }
-}
-
-/// The stream that replicates the tables. Creates it if it does not exist, once the pods of its pool understand it.
-async fn stream(
-    services: &Services,
-    deadline: Instant,
-) -> Result<std::sync::Arc<Stream>, StateError> {
-    let tables = InternalStream {
-        name: TABLES_STREAM,
-        shard_count: 1,
-        level: FeatureLevel::REPLICATED_STATE,
-    };
-    let catalog = &*services.catalog;
-    let shards = &*services.shards;
-    let stream = tables.wait_or_create(catalog, shards, &*services.entropy, deadline);
-    stream.await
-}
-
-fn unavailable(text: &str) -> StateError {
-    StateError::Unavailable(text.to_owned())
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::Arc;
-
-    use anabranch_catalog::LocalCatalog;
-    use anabranch_domain::catalog::Account;
-    use anabranch_domain::quota::Limits;
-    use anabranch_process::{SystemClock, SystemEntropy};
-    use anabranch_shard_api::{KeyFile, PodAddresses, RemoteShards};
-    use anabranch_store::MemoryStore;
-    use anabranch_wire::opaque_token::TokenKey;
-
-    use super::*;
-    use crate::{CallRates, Metrics, Subscriptions};
-
-    #[tokio::test(start_paused = true)]
-    async fn the_stream_is_not_created_while_the_level_of_a_pod_is_unknown() {
-        let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("bound");
-        let address = silent.local_addr().expect("bound").to_string();
-        let pods = PodAddresses::Listed(vec![("pool-0".parse().expect("a name"), address)]);
-        let shards = Arc::new(RemoteShards::new(pods, KeyFile::none().ring()));
-        let account = Account::new(
-            "000000000000".parse().expect("an account"),
-            "us-east-1".parse().expect("a region"),
-        );
-        let store = Arc::new(MemoryStore::new());
-        let clock = Arc::new(SystemClock);
-        let catalog = LocalCatalog::open(store, clock.clone(), account, Limits::unlimited());
-        let catalog = Arc::new(catalog.expect("opened"));
-        let entropy = Arc::new(SystemEntropy::new());
-        let services = Services {
-            queues: anabranch_queues::Queues::new(
-                catalog.clone(),
-                shards.clone(),
-                shards.clone(),
-                clock.clone(),
-                entropy.clone(),
-            ),
-            catalog,
-            pipes: None,
-            channels: None,
-            subscriptions: Subscriptions::new(1),
-            token_key: Arc::new(TokenKey::new(&[7; TokenKey::LEN]).into()),
-            keys: Arc::new(KeyFile::none()),
-            clock,
-            entropy,
-            metrics: Metrics::register(&prometheus::Registry::new()).expect("registered"),
-            states: shards.clone(),
-            shards,
-            lags: anabranch_consumers::LagCache::default(),
-            invocation_ids: crate::InvocationIds::default(),
-            responses: crate::ResponseBudget::new(1 << 20),
-            offers_tables: true,
-            routine_changes: crate::RoutineChanges::default(),
-            calls: CallRates::unlimited(),
-            put_time_limit: TIME_LIMIT,
-        };
-        let error = stream(&services, Instant::now() + TIME_LIMIT)
-            .await
-            .expect_err("not created");
-        assert!(
-            error
-                .to_string()
-                .contains("pod pool-0 did not report its feature level"),
-            "{error}"
-        );
-        assert!(services.snapshot().streams.is_empty());
-    }
 }

@@ -45,8 +45,7 @@ impl Source for IssuerKeysFile {
 
     fn load(&self) -> Result<KeySet, IssuerKeysError> {
         let path = || self.0.clone();
-        let text = read_text(&self.0, FILE_BYTES_MAX);
-        let text = text.map_err(|reason| IssuerKeysError::Io {
+        let text = read_text(&self.0, FILE_BYTES_MAX).map_err(|reason| IssuerKeysError::Io {
             path: path(),
             reason,
         })?;

@@ -27,8 +27,8 @@ use arc_swap::ArcSwap;
 pub use issuer_keys::{IssuerKeys, IssuerKeysFile};
 use serde_json::Value;
 use tracing::{info, warn};
-pub(crate) use web_identity::Session;
 pub use web_identity::WebIdentity;
+pub(crate) use web_identity::{Session, TemporaryKey};
 
 use crate::credentials::document::{Entry, KeyDocument, RoleDocument};
 use crate::credentials::role::Role;
@@ -90,6 +90,7 @@ pub enum InvalidRole {
     Duplicate(String),
 }
 
+/// The secret of an access key, and the user that it identifies.
 pub struct AccessKey {
     pub secret: SecretKey,
     pub caller: Caller,
@@ -298,13 +299,14 @@ impl CredentialsFile {
 
     fn parse(&self, text: &str) -> Result<AccessKeys, CredentialsError> {
         let path = || self.path.clone();
-        let documents: Option<Vec<Entry>> =
+        let parsed: Option<Vec<Entry>> =
             Yaml::parse(text).map_err(|error| CredentialsError::Form {
                 path: path(),
                 text: error.redacted().to_string(),
             })?;
-        let documents = documents.filter(|documents| !documents.is_empty());
-        let documents = documents.ok_or_else(|| CredentialsError::Empty { path: path() })?;
+        let documents = parsed
+            .filter(|documents| !documents.is_empty())
+            .ok_or_else(|| CredentialsError::Empty { path: path() })?;
 
         let mut numbers: HashMap<String, usize> = HashMap::new();
         let mut all = AccessKeys::default();

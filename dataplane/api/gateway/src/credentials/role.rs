@@ -15,7 +15,7 @@ impl TryFrom<String> for ServiceAccounts {
     type Error = &'static str;
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
-        let is_allowed = |it: u8| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
+        let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.');
         let is_name = |name: &str| !name.is_empty() && name.bytes().all(is_allowed);
         match text.split_once('/') {
             Some((namespace, name)) if is_name(namespace) && (name == "*" || is_name(name)) => {
@@ -42,6 +42,8 @@ impl Role {
             return false;
         };
         let mut trusted = self.service_accounts.iter();
-        trusted.any(|it| it.namespace == namespace && it.name.as_ref().is_none_or(|it| it == name))
+        trusted.any(|accounts| {
+            accounts.namespace == namespace && accounts.name.as_ref().is_none_or(|own| own == name)
+        })
     }
 }

@@ -37,6 +37,12 @@ pub(crate) struct Session {
     pub(crate) expires: Timestamp,
 }
 
+/// The access key of a session.
+pub(crate) struct TemporaryKey {
+    pub(crate) key: AccessKey,
+    pub(crate) expires: Timestamp,
+}
+
 impl Session {
     pub(crate) fn new(
         input: &AssumeRoleInput,
@@ -98,20 +104,24 @@ impl WebIdentity {
         })
     }
 
-    /// The temporary access key `id`, and when it expires.
+    /// The access key `id` of the session in `token`, even if it has expired.
     pub(crate) fn access_key(
         &self,
         id: &str,
         token: &str,
         keys: &AccessKeys,
-    ) -> Option<(AccessKey, Timestamp)> {
+    ) -> Option<TemporaryKey> {
         let content = self.token_keys.open(TokenKind::RoleSession, token).ok()?;
-        let session = serde_json::from_slice::<Session>(&content).ok();
-        let session = session.filter(|it| it.access_key_id == id)?;
+        let session = serde_json::from_slice::<Session>(&content)
+            .ok()
+            .filter(|it| it.access_key_id == id)?;
         let key = AccessKey {
             secret: SecretKey::new(&session.secret),
             caller: session.caller(keys)?,
         };
-        Some((key, session.expires))
+        Some(TemporaryKey {
+            key,
+            expires: session.expires,
+        })
     }
 }

@@ -1,11 +1,11 @@
 //! Limits the events per second of all subscriptions together.
 //!
 //! An event costs much more than a record in it. Hundreds of busy shards would each get an event for every put, and take the
-//! CPU time of the puts. Above the limit, subscriptions take turns, and each event has more records.
+//! CPU time of the puts. Above the limit, subscriptions wait, and each event has more records.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// Up to this many open subscriptions never wait.
@@ -17,7 +17,7 @@ const BURST: Duration = Duration::from_secs(1);
 /// The most that a record waits. With more busy subscriptions, the limit is exceeded.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// The time of the last turn.
+/// Gives each event a slot in time. The value is the end of the last slot.
 #[derive(Debug, Default)]
 pub(crate) struct EventPace(Mutex<Option<Instant>>);
 
@@ -28,10 +28,10 @@ impl EventPace {
             return Duration::ZERO;
         }
         let cost = EVENT_TIME / u32::try_from(workers).unwrap_or(u32::MAX).max(1);
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let turn = last.map_or(now, |last| last.max(now)) + cost;
-        let turn = *last.insert(turn.min(now + BURST + WAIT_MAX));
-        turn.saturating_duration_since(now + BURST)
+        let mut last = self.0.lock();
+        let slot_end = last.map_or(now, |last| last.max(now)) + cost;
+        let bounded_end = *last.insert(slot_end.min(now + BURST + WAIT_MAX));
+        bounded_end.saturating_duration_since(now + BURST)
     }
 }
 
@@ -55,7 +55,7 @@ mod tests {
         {
             let wait = pace.count(subscriptions, 2, now);
             longest = longest.max(wait);
-            events = events + 1;
+            events += 1;
             ready.push(Reverse(now + wait.max(interval)));
         }
         (longest, events)

@@ -2,6 +2,7 @@
 //!
 //! Tracks the open subscriptions and limits the rate of each. Reads shards through the same client as `GetRecords`.
 
+mod changed_positions;
 mod event_pace;
 mod positions;
 mod push;

@@ -14,7 +14,7 @@ use anabranch_consumers::Lease;
 use anabranch_domain::SequenceNumber;
 use anabranch_domain::catalog::{Consumer, Shard, Stream as KinesisStream};
 use anabranch_shard_api::{
-    Freshness, ReadBatch, ReadFrom, ReadLimits, Reader, ReplicaSelector, Resume,
+    Freshness, ReadBatch, ReadFrom, ReadLimits, ReadMode, Reader, ReplicaSelector, Resume,
 };
 use anabranch_wire::event_stream::{
     append_exception, append_initial_response, append_subscribe_to_shard_event,
@@ -220,7 +220,10 @@ impl PushState {
         let selector = &mut push.selector;
         let stream = &push.stream;
         let shard = &push.shard;
-        let mode = (Reader::FanOut, freshness);
+        let mode = ReadMode {
+            reader: Reader::FanOut,
+            freshness,
+        };
         let read = shards.follow(selector, stream, shard, from, limits, mode);
         read.await.map_err(|failed| {
             error!(shard = %push.shard.id, %failed, "cannot read records for a subscription");

@@ -8,17 +8,18 @@
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::ids::ShardUid;
 use anabranch_domain::time::Timestamp;
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::changed_positions::ChangedPositions;
 use super::event_pace::EventPace;
-use super::positions::ChangedPositions;
 
 /// The minimum age at which a later call can replace a subscription.
 pub(crate) const REPLACEABLE_AGE: Duration = Duration::from_secs(5);
@@ -82,7 +83,7 @@ impl Subscriptions {
     /// Counts an event that has reached the end of its shard. Returns how long its subscription waits before the next one.
     pub(super) fn count_event(&self) -> Duration {
         let workers = Handle::current().metrics().num_workers();
-        let open = self.lock().by_key.len();
+        let open = self.open.lock().by_key.len();
         self.pace.count(open, workers, Instant::now())
     }
 
@@ -93,7 +94,7 @@ impl Subscriptions {
         key: SubscriptionKey,
         now: Timestamp,
     ) -> Result<Slot, TooManySubscriptions> {
-        let mut open = self.lock();
+        let mut open = self.open.lock();
         let full = open.by_key.len() >= self.open_max;
         let generation = open.next_generation;
         let replaced = CancellationToken::new();
@@ -127,15 +128,11 @@ impl Subscriptions {
     }
 
     pub fn len(&self) -> usize {
-        self.lock().by_key.len()
+        self.open.lock().by_key.len()
     }
 
     pub fn is_empty(&self) -> bool {
         self.len() == 0
-    }
-
-    fn lock(&self) -> MutexGuard<'_, OpenSubscriptions> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -153,7 +150,7 @@ impl Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        let mut open = self.subscriptions.lock();
+        let mut open = self.subscriptions.open.lock();
         // A later subscription has the same key but another generation, and must stay.
         if open
             .by_key

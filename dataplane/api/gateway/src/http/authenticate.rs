@@ -16,7 +16,7 @@ use anabranch_wire::{ApiError, ErrorKind};
 use http::request::Parts;
 use tracing::{debug, warn};
 
-use crate::credentials::{AccessKey, KeySource, Session, WebIdentity};
+use crate::credentials::{AccessKey, KeySource, Session, TemporaryKey, WebIdentity};
 
 /// Finds the caller of a request.
 pub struct Authenticator(Mode);
@@ -34,10 +34,21 @@ enum Mode {
         /// For each service, in the order of [`Service::ALL`].
         verifiers: Vec<Verifier>,
         keys: KeySource,
-        /// A key that only this process knows, for its own requests.
-        own_key: Option<(String, AccessKey)>,
+        own_key: Option<OwnKey>,
         web_identity: Option<WebIdentity>,
     },
+}
+
+/// A key that only this process knows, for its own requests.
+struct OwnKey {
+    id: String,
+    key: AccessKey,
+}
+
+/// What a valid token of a service account says.
+pub(crate) struct VerifiedToken<'a> {
+    pub subject: String,
+    pub audience: &'a str,
 }
 
 impl Authenticator {
@@ -74,7 +85,10 @@ impl Authenticator {
                 secret: SecretKey::new(secret),
                 caller: Caller::root(account),
             };
-            *own_key = Some((id.to_owned(), key));
+            *own_key = Some(OwnKey {
+                id: id.to_owned(),
+                key,
+            });
         }
         self
     }
@@ -88,18 +102,25 @@ impl Authenticator {
         self
     }
 
-    /// The subject and the audience of a valid token. Without authentication, every token is valid.
+    /// Verifies the token of a service account. Without authentication, every token is valid.
     pub(crate) fn verify_web_identity(
         &self,
         token: &str,
         now: Timestamp,
-    ) -> Result<(String, &str), ApiError> {
+    ) -> Result<VerifiedToken<'_>, ApiError> {
         let Mode::Keys { web_identity, .. } = &self.0 else {
-            return Ok(("anonymous".to_owned(), "anabranch"));
+            return Ok(VerifiedToken {
+                subject: "anonymous".to_owned(),
+                audience: "anabranch",
+            });
         };
-        let identity = web_identity.as_ref();
-        let identity = identity.ok_or(ApiError::bare(ErrorKind::InvalidIdentityToken))?;
-        Ok((identity.verify(token, now)?, &identity.audience))
+        let identity = web_identity
+            .as_ref()
+            .ok_or(ApiError::bare(ErrorKind::InvalidIdentityToken))?;
+        Ok(VerifiedToken {
+            subject: identity.verify(token, now)?,
+            audience: &identity.audience,
+        })
     }
 
     /// `None` if the subject of the session may not assume its role.
@@ -119,13 +140,15 @@ impl Authenticator {
     }
 
     /// The user and the secret of an access key. `None` if the key does not exist.
-    pub fn access_key(&self, id: &str) -> Option<(Caller, SecretKey)> {
+    pub fn access_key(&self, id: &str) -> Option<AccessKey> {
         let Mode::Keys { keys, .. } = &self.0 else {
             return None;
         };
         let keys = keys.current();
-        keys.get(id)
-            .map(|key| (key.caller.clone(), key.secret.clone()))
+        keys.get(id).map(|key| AccessKey {
+            secret: key.secret.clone(),
+            caller: key.caller.clone(),
+        })
     }
 
     /// Returns the caller of a request. Hashes the body, which is most of the cost for large requests.
@@ -178,15 +201,17 @@ impl Authenticator {
             AmzDate::from_epoch_secs(now.as_secs()),
         )?;
         let id = claim.access_key_id();
-        let own_key = own_key.as_ref().filter(|(own_id, _)| own_id == id);
-        let key = own_key.map(|(_, key)| key).or_else(|| keys.get(id));
+        let own_key = own_key.as_ref().filter(|own| own.id == id);
+        let key = own_key.map(|own| &own.key).or_else(|| keys.get(id));
         if let Some(key) = key {
             verifier.verify(&claim, head, body, &key.secret)?;
             return Ok(key.caller.clone());
         }
-        let session = web_identity.as_ref().zip(head.session_token());
-        let session = session.and_then(|(identity, token)| identity.access_key(id, &token, &keys));
-        let (key, expires) = session.ok_or(SignatureError::UnknownAccessKey)?;
+        let session = web_identity
+            .as_ref()
+            .zip(head.session_token())
+            .and_then(|(identity, token)| identity.access_key(id, &token, &keys));
+        let TemporaryKey { key, expires } = session.ok_or(SignatureError::UnknownAccessKey)?;
         verifier.verify(&claim, head, body, &key.secret)?;
         if now >= expires {
             return Err(SignatureError::ExpiredSession);

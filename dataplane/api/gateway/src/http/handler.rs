@@ -68,6 +68,19 @@ impl HyperService<Request<Incoming>> for GatewayService {
 /// The output of a Kinesis operation, or a complete response: an error, or the response of another service.
 type HandlerResult = Result<(Codec, operations::OperationOutput), protocol::Response>;
 
+/// The operation and the codec of a `PutRecord` or `PutRecords` request.
+#[derive(Clone, Copy)]
+struct PutHead {
+    action: Action,
+    codec: Codec,
+}
+
+/// A request with a valid signature and valid members.
+struct Decoded {
+    caller: Caller,
+    request: anabranch_wire::Request,
+}
+
 /// What the log line and the metrics of a request need.
 #[derive(Default)]
 struct RequestSummary {
@@ -127,7 +140,7 @@ impl Gateway {
         }
         let mut client = Client::of(&parts.headers);
         let put = put_of(head);
-        let mut throttle = |(action, codec), cause: Overload| {
+        let mut throttle = |PutHead { action, codec }, cause: Overload| {
             let error = self.throttled(cause.name());
             summary.action = Some(action);
             summary.error = Some(error.kind);
@@ -173,8 +186,8 @@ impl Gateway {
             summary.error = Some(error.kind);
             protocol::Response::error(codec, &error)
         };
-        let decoded = self.decode(parts, (action, codec), &admitted.bytes);
-        let (caller, request) = decoded.map_err(&mut refuse)?;
+        let decoded = self.decode(parts, action, codec, &admitted.bytes);
+        let Decoded { caller, request } = decoded.map_err(&mut refuse)?;
         if action.is_long_poll() {
             // Waiting callers would use up the budget. Their requests do not borrow from the body.
             drop((plain, admitted));
@@ -231,18 +244,17 @@ impl Gateway {
     fn decode(
         &self,
         parts: &Parts,
-        (action, codec): (Action, Codec),
+        action: Action,
+        codec: Codec,
         body: &Bytes,
-    ) -> Result<(Caller, anabranch_wire::Request), ApiError> {
+    ) -> Result<Decoded, ApiError> {
         let document = document(parts, body)?;
         let caller = self
             .authenticator
             .authenticate(Service::Kinesis, parts, body, self.services.now())
             .map_err(|refusal| protocol::signature_refusal(codec, &document, refusal))?;
-        Ok((
-            caller,
-            decode_within(action, codec, &document, self.bounds)?,
-        ))
+        let request = decode_within(action, codec, &document, self.bounds)?;
+        Ok(Decoded { caller, request })
     }
 
     async fn act(
@@ -255,8 +267,11 @@ impl Gateway {
         let action = request.action();
         match operations::dispatch(&self.services, caller, codec, request, client).await? {
             operations::OperationOutput::Body(bytes) if action == Action::GetRecords => {
-                let counted = self.services.responses.admit(bytes);
-                let counted = counted.ok_or_else(|| self.throttled("responses"))?;
+                let counted = self
+                    .services
+                    .responses
+                    .admit(bytes)
+                    .ok_or_else(|| self.throttled("responses"))?;
                 Ok(operations::OperationOutput::Body(counted))
             }
             output => Ok(output),
@@ -274,21 +289,12 @@ impl Gateway {
     }
 }
 
-/// The operation and codec of a `PutRecord` or `PutRecords` request, from its head alone.
-fn put_of(head: &Head<'_>) -> Option<(Action, Codec)> {
+/// Recognizes a put by its head alone, so that it can be throttled before its body is read.
+fn put_of(head: &Head<'_>) -> Option<PutHead> {
     let is_put = |target: &str| target.ends_with(".PutRecord") || target.ends_with(".PutRecords");
     head.target.filter(|target| is_put(target))?;
-    protocol::classify(head, b"{}").ok()
-}
-
-/// Whether an operation changes nothing.
-pub fn is_read_only(operation: &str) -> bool {
-    match OwnOperation::from_name(operation) {
-        Some(operation) => operation.is_read_only(),
-        None => ["Describe", "Get", "List"]
-            .iter()
-            .any(|verb| operation.starts_with(verb)),
-    }
+    let (action, codec) = protocol::classify(head, b"{}").ok()?;
+    Some(PutHead { action, codec })
 }
 
 async fn handle(gateway: Arc<Gateway>, request: Request<Body>) -> Response<Body> {

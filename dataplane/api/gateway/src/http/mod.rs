@@ -15,6 +15,7 @@ mod respond;
 pub use admin_key::AdminKey;
 pub use admission::BodyBudget;
 pub use authenticate::Authenticator;
-pub use handler::{Gateway, is_read_only};
+pub(crate) use authenticate::VerifiedToken;
+pub use handler::Gateway;
 pub use overload::PutAdmission;
 pub(crate) use request_id::RequestId;

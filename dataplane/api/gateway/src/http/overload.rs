@@ -4,10 +4,10 @@
 //! this gateway has not all throttled goes on, and gets the sequence numbers of what they stored.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use anabranch_process::{Admission, Overload};
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 use twox_hash::XxHash3_128;
@@ -66,7 +66,9 @@ impl PutAdmission {
         invocation: &mut Option<Invocation<'_>>,
     ) -> Result<AdmittedPut<'_>, Overload> {
         let bytes = body_bytes + Admission::OVERHEAD_BYTES;
-        let is_new = invocation.is_none_or(|it| it.attempt == 1 || self.throttled.take_before(it));
+        let is_new = invocation.is_none_or(|invocation| {
+            invocation.attempt == 1 || self.throttled.take_before(invocation)
+        });
         if is_new && let Err(cause) = self.puts.check(bytes) {
             (self.on_throttled)();
             if let Some(invocation) = invocation {
@@ -93,8 +95,7 @@ impl Drop for AdmittedPut<'_> {
         let mut delay = now - self.admitted_at;
         // With CPU time to spare, a put waits for a reshard, an election or one slow pod. Other puts can still succeed.
         if delay > DELAY_TARGET {
-            let workers = self.of.workers.lock();
-            let mut workers = workers.unwrap_or_else(PoisonError::into_inner);
+            let mut workers = self.of.workers.lock();
             if !workers.are_busy(now) {
                 delay = Duration::ZERO;
             }
@@ -135,6 +136,7 @@ impl Workers {
 struct ThrottledCalls(Box<[AtomicU64]>);
 
 impl ThrottledCalls {
+    /// The slot of the invocation `id`, and the value that stands for `attempt` in it.
     fn slot(&self, id: &[u8], attempt: u32) -> (&AtomicU64, u64) {
         let [a, b, _, _, _, _, _, _, hash @ ..] = XxHash3_128::oneshot(id).to_be_bytes();
         let slot = &self.0[usize::from(u16::from_be_bytes([a, b]))];

@@ -5,11 +5,12 @@
 //! and series without new samples are removed.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::Timestamp;
 use anabranch_wire::cloudwatch::{MetricDatum, PutMetricData};
+use parking_lot::Mutex;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::{Gauge, LabelPair, Metric, MetricFamily, MetricType, Summary};
 use prometheus::{IntCounter, Registry};
@@ -46,9 +47,9 @@ struct Series {
 
 impl Series {
     fn add(&mut self, datum: &MetricDatum, now: Timestamp) {
-        let (count, sum) = datum.count_and_sum();
-        self.count += count;
-        self.sum += sum;
+        let totals = datum.totals();
+        self.count += totals.count;
+        self.sum += totals.sum;
         let minutes = (now.as_secs() / 60).saturating_sub(self.last_sample.as_secs() / 60);
         let [before, current] = match minutes {
             0 => self.maximums,
@@ -84,7 +85,7 @@ impl ClientMetrics {
 
     /// Adds the samples of a request.
     pub fn record(&self, request: &PutMetricData, now: Timestamp) {
-        let mut all = self.series.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.series.lock();
         for datum in request.data() {
             let labels = labels(&request.namespace, datum);
             if all.len() >= SERIES_MAX && !all.contains_key(&labels) {
@@ -146,8 +147,8 @@ impl Collector for ClientMetrics {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let all = self.series.lock().unwrap_or_else(PoisonError::into_inner);
-        let summaries = all.iter().map(|(labels, it)| summary(labels, *it));
+        let all = self.series.lock();
+        let summaries = all.iter().map(|(labels, series)| summary(labels, *series));
         let maximums = all.iter().filter_map(|(labels, series)| {
             let mut metric = metric(labels);
             let mut gauge = Gauge::default();

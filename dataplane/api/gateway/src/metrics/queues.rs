@@ -1,10 +1,11 @@
 //! The sums that CloudWatch has for a queue. `QueueMonitor` measures its gauges.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anabranch_domain::{QueueName, StreamName};
 use anabranch_queues::{Delivery, Path, Settlement};
+use parking_lot::Mutex;
 use prometheus::{IntCounter, IntCounterVec, Opts, Registry};
 
 /// Values of the label `path`.
@@ -83,7 +84,7 @@ impl DeliveryMetrics {
     }
 
     pub(crate) fn of(&self, stream: &StreamName, queue: &QueueName) -> Arc<QueueCounters> {
-        let mut by_queue = self.by_queue.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut by_queue = self.by_queue.lock();
         let counters = by_queue
             .entry((stream.clone(), queue.clone()))
             .or_insert_with(|| Arc::new(self.counters(stream.as_str(), queue.as_str())));
@@ -93,7 +94,7 @@ impl DeliveryMetrics {
     /// Removes the series of all queues for which `exists` returns false. Calls `exists` while no series can be created. If
     /// `exists` reads the current catalog, the series of a newly created queue are safe.
     pub fn retain(&self, exists: impl Fn(&StreamName, &QueueName) -> bool) {
-        let mut by_queue = self.by_queue.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut by_queue = self.by_queue.lock();
         by_queue.retain(|(stream, queue), _| {
             let is_kept = exists(stream, queue);
             if !is_kept {

@@ -1,9 +1,10 @@
 //! The basic, stream-level metrics of CloudWatch.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use anabranch_domain::names::StreamName;
+use parking_lot::Mutex;
 use prometheus::{
     Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts, Registry,
 };
@@ -41,9 +42,9 @@ pub struct StreamCounters {
     pub outgoing_bytes: IntCounter,
     /// `GetRecords.Records`.
     pub outgoing_records: IntCounter,
-    /// `WriteProvisionedThroughputExceeded`: records refused by a shard's write limit.
+    /// `WriteProvisionedThroughputExceeded`: records throttled by a shard's write limit.
     pub write_throttled: IntCounter,
-    /// `ReadProvisionedThroughputExceeded`: `GetRecords` calls refused by a shard's read limit.
+    /// `ReadProvisionedThroughputExceeded`: `GetRecords` calls throttled by a shard's read limit.
     pub read_throttled: IntCounter,
     /// `PutRecords.FailedRecords`: records that failed because of a server error.
     pub put_failed: IntCounter,
@@ -71,10 +72,7 @@ impl StreamMetrics {
     }
 
     pub fn of(&self, stream: &StreamName) -> Arc<StreamCounters> {
-        let mut by_stream = self
-            .by_stream
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut by_stream = self.by_stream.lock();
         if let Some(counters) = by_stream.get(stream) {
             return Arc::clone(counters);
         }
@@ -86,10 +84,7 @@ impl StreamMetrics {
     /// Removes the series of all streams for which `exists` returns false. Calls `exists` while holding the lock of
     /// [`StreamMetrics::of`]. If `exists` reads the current catalog, the series of a newly created stream are safe.
     pub fn retain(&self, exists: impl Fn(&StreamName) -> bool) {
-        let mut by_stream = self
-            .by_stream
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut by_stream = self.by_stream.lock();
         by_stream.retain(|stream, _| {
             let is_kept = exists(stream);
             if !is_kept {

@@ -35,8 +35,9 @@ fn validate(input: &CreateQueueInput, now: Timestamp) -> Result<Requested<'_>, A
     let given = input
         .queue_attributes
         .as_ref()
-        .map(queues::parse_attributes);
-    let given = given.transpose()?.unwrap_or_default();
+        .map(queues::parse_attributes)
+        .transpose()?
+        .unwrap_or_default();
     let defaults = QueueAttributes::default();
     Ok(Requested {
         name: name

@@ -9,6 +9,7 @@ use anabranch_wire::shapes::DeleteQueueInput;
 use tokio::time::timeout;
 use tracing::warn;
 
+use crate::request::addressing::FoundQueue;
 use crate::request::{addressing, change, queues};
 use crate::services::Services;
 
@@ -18,7 +19,7 @@ pub(crate) async fn execute(
     input: DeleteQueueInput,
 ) -> Result<(), ApiError> {
     let snapshot = services.snapshot();
-    let (stream, queue) = addressing::queue(&snapshot, &input.queue_arn)?;
+    let FoundQueue { stream, queue } = addressing::queue(&snapshot, &input.queue_arn)?;
     let change = DeleteQueue { id: queue.id };
     change::commit(services, change.into(), &input.queue_arn).await?;
     let all = Arc::clone(&services.queues);

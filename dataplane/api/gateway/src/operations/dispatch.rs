@@ -19,6 +19,7 @@ use super::{
 use crate::access::{self, Access, Admitted, Authorized};
 use crate::fanout::EventStream;
 use crate::request::call_rates;
+use crate::request::errors::not_implemented;
 use crate::routing::{Invocation, Sender};
 use crate::services::Services;
 
@@ -32,7 +33,9 @@ pub struct Client<'a> {
 
 impl<'a> Client<'a> {
     pub(crate) fn of(headers: &'a HeaderMap) -> Self {
-        let agent = headers.get(USER_AGENT).and_then(|it| it.to_str().ok());
+        let agent = headers
+            .get(USER_AGENT)
+            .and_then(|value| value.to_str().ok());
         Self {
             invocation: Invocation::of(headers),
             is_kpl: agent.is_some_and(|it| it.contains("KinesisProducerLibrary/")),
@@ -175,9 +178,4 @@ async fn execute_for_queue(
         }
         request => Err(not_implemented(&request)),
     }
-}
-
-pub(super) fn not_implemented(request: &Request) -> ApiError {
-    tracing::error!(action = %request.action(), "operation not implemented");
-    ApiError::bare(ErrorKind::InternalFailure)
 }

@@ -13,6 +13,7 @@ use anabranch_wire::{Action, ApiError, Codec, ErrorKind, encode_sized};
 use bytes::Bytes;
 use tracing::error;
 
+use crate::request::position::FoundShard;
 use crate::request::records::Rendered;
 use crate::request::{addressing, checkpoint, position, put, records, shard_iterators};
 use crate::services::Services;
@@ -33,15 +34,17 @@ pub(crate) async fn execute(
     if let Some(stream) = services.snapshot().streams.get(&iterator.stream) {
         position::wait_for_shard(services, Arc::clone(stream), iterator.shard).await?;
     }
-    let (stream, shard) = find(services, &iterator)?;
+    let FoundShard { stream, shard } = find(services, &iterator)?;
     let now = services.now();
     put::refuse_dry_run(Action::GetRecords, input.dry_run)?;
     let request_limits = services.snapshot().limits.request;
     let limits = ReadLimits {
         records_max: records_max(input.limit, request_limits.get_records_count),
-        bytes_max: (services.responses).read_limit(bytes_max(request_limits.get_records_bytes)),
+        bytes_max: services
+            .responses
+            .read_limit(bytes_max(request_limits.get_records_bytes)),
     };
-    let from = checkpoint::start_of(services, (&stream, &shard), &iterator).await?;
+    let from = checkpoint::start_of(services, &stream, &shard, &iterator).await?;
     let read = services
         .shards
         .read(&stream, &shard, from, limits, Reader::Polling);
@@ -53,7 +56,7 @@ pub(crate) async fn execute(
     }
     // Read the catalog again: a reshard may have set the creation time of a child shard, or closed the shard and added
     // its children. The catalog contains these changes before the log contains records that depend on them.
-    let (stream, shard) = find(services, &iterator)?;
+    let FoundShard { stream, shard } = find(services, &iterator)?;
     let rendered = records::render(&shard, &batch).map_err(|damaged| {
         error!(stream = %stream.name, shard = %shard.id, %damaged, "stored records are corrupt");
         ApiError::bare(ErrorKind::InternalFailure)
@@ -64,10 +67,7 @@ pub(crate) async fn execute(
 }
 
 /// Finds the stream and shard of an iterator. A new stream with the same name does not match.
-fn find(
-    services: &Services,
-    iterator: &ShardIterator,
-) -> Result<(Arc<Stream>, Arc<Shard>), ApiError> {
+fn find(services: &Services, iterator: &ShardIterator) -> Result<FoundShard, ApiError> {
     let snapshot = services.snapshot();
     let account = snapshot.account.id;
     let stream = addressing::find_stream(&snapshot, iterator.stream.as_str());
@@ -79,13 +79,17 @@ fn find(
         ));
     };
     position::check_not_lost(services, stream, iterator.shard, account.as_str())?;
-    let shard = stream.shards.get(&iterator.shard);
-    let shard =
-        shard.ok_or_else(|| position::missing_shard(stream, iterator.shard, account.as_str()))?;
+    let shard = stream
+        .shards
+        .get(&iterator.shard)
+        .ok_or_else(|| position::missing_shard(stream, iterator.shard, account.as_str()))?;
     if iterator.issuer.is_some_and(|it| it.shard != shard.uid) {
         return Err(position::lost_shard(stream, shard.id, account.as_str()));
     }
-    Ok((Arc::clone(stream), Arc::clone(shard)))
+    Ok(FoundShard {
+        stream: Arc::clone(stream),
+        shard: Arc::clone(shard),
+    })
 }
 
 fn refuse(services: &Services, stream: &Stream, shard: &Shard, refused: &ReadError) -> ApiError {
@@ -95,7 +99,7 @@ fn refuse(services: &Services, stream: &Stream, shard: &Shard, refused: &ReadErr
             of_stream.read_throttled.inc();
             throttled(services.snapshot().account.id, stream, shard.id)
         }
-        failed => position::read_error(services, (stream, shard), failed, "cannot read records"),
+        failed => position::read_error(services, stream, shard, failed, "cannot read records"),
     }
 }
 
@@ -111,8 +115,9 @@ fn throttled(account: AccountId, stream: &Stream, shard: ShardId) -> ApiError {
 }
 
 fn records_max(limit: Option<i32>, configured: Option<u32>) -> usize {
-    let most = configured.map_or(RESPONSE_RECORDS_MAX, |most| most as usize);
-    let most = most.min(RESPONSE_RECORDS_MAX);
+    let most = configured
+        .map_or(RESPONSE_RECORDS_MAX, |most| most as usize)
+        .min(RESPONSE_RECORDS_MAX);
     limit
         .and_then(|limit| usize::try_from(limit).ok())
         .unwrap_or(most)

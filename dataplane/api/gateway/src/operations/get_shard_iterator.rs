@@ -8,7 +8,7 @@ use anabranch_wire::shapes::{GetShardIteratorInput, GetShardIteratorOutput};
 use anabranch_wire::{Action, ApiError, ErrorKind};
 
 use crate::request::addressing::StreamAddress;
-use crate::request::position::{PositionContext, RequestedPosition, Start};
+use crate::request::position::{FoundShard, PositionContext, RequestedPosition, Start};
 use crate::request::{addressing, checkpoint, errors, position, put, shard_iterators};
 use crate::services::Services;
 
@@ -30,13 +30,14 @@ pub(crate) async fn execute(
         }
         _ => error,
     })?;
-    let wanted = (&*input.shard_id, input.starting_sequence_number.as_deref());
-    let (stream, shard) =
-        position::find_created_shard(services, stream, wanted, account.as_str()).await?;
+    let number = input.starting_sequence_number.as_deref();
+    let FoundShard { stream, shard } =
+        position::find_created_shard(services, stream, &input.shard_id, number, account.as_str())
+            .await?;
     let now = services.now();
     let requested = RequestedPosition {
         kind: &input.shard_iterator_type,
-        number: input.starting_sequence_number.as_deref(),
+        number,
         timestamp: input.timestamp,
     };
     let context = PositionContext {
@@ -48,8 +49,13 @@ pub(crate) async fn execute(
     };
     let start = position::parse(requested, context)?;
     let read_error = |failed: ReadError| {
-        let shard = (&*stream, &*shard);
-        position::read_error(services, shard, &failed, "cannot read the tip of the shard")
+        position::read_error(
+            services,
+            &stream,
+            &shard,
+            &failed,
+            "cannot read the tip of the shard",
+        )
     };
     let admitted = services.shards.admit_iterator(&stream, &shard).await;
     admitted.map_err(|refused| match refused {
@@ -58,12 +64,15 @@ pub(crate) async fn execute(
     })?;
     let position = match start {
         Start::At(position) => position,
-        Start::Number { number, is_after } => {
-            Position::Ordinal(checkpoint::ordinal_of(services, context, number, is_after).await?)
+        Start::Number { number, side } => {
+            Position::Ordinal(checkpoint::ordinal_of(services, context, number, side).await?)
         }
         Start::Latest => {
-            let high_watermark = services.shards.high_watermark(&stream, &shard).await;
-            let high_watermark = high_watermark.map_err(read_error)?;
+            let high_watermark = services
+                .shards
+                .high_watermark(&stream, &shard)
+                .await
+                .map_err(read_error)?;
             Position::Resume {
                 log_index: high_watermark.end_index,
                 ordinal: high_watermark.next_ordinal,

@@ -36,7 +36,11 @@ pub(crate) async fn execute(
         .map(|filter| streams_of(&snapshot, &filter));
     let mut page: Vec<_> = snapshot
         .queues()
-        .filter(|(stream, _)| streams.as_ref().is_none_or(|it| it.contains(&stream.name)))
+        .filter(|(stream, _)| {
+            streams
+                .as_ref()
+                .is_none_or(|names| names.contains(&stream.name))
+        })
         .filter(|(_, queue)| queue.name.as_str() > after.as_str())
         .collect();
     page.sort_unstable_by_key(|&(_, queue)| &queue.name);

@@ -25,6 +25,14 @@ struct Requested {
     after: Option<ShardId>,
 }
 
+/// The shards that a page is taken from.
+struct Selection {
+    stream: Arc<Stream>,
+    filter: ShardFilter,
+    /// The page starts after this shard.
+    after: Option<ShardId>,
+}
+
 /// The content of a page token. The `uid` tells the stream from a later one with the same name.
 #[derive(Debug, serde::Serialize, serde::Deserialize)]
 struct PageEnd {
@@ -139,17 +147,20 @@ pub(crate) fn execute(
 ) -> Result<ListShardsOutput, ApiError> {
     let requested = validate(input)?;
     let snapshot = services.snapshot();
-    let (stream, filter, after) = if let Some(token) = &input.next_token {
+    let Selection {
+        stream,
+        filter,
+        after,
+    } = if let Some(token) = &input.next_token {
         let end: PageEnd = next_token::open(services, TokenKind::ListShards, token)?;
         check_agreement(&snapshot, input, &requested, &end)?;
         resume(&snapshot, &end)?
     } else {
-        let stream = find_stream(&snapshot, input)?;
-        (
-            stream,
-            requested.filter.unwrap_or_default(),
-            requested.after,
-        )
+        Selection {
+            stream: find_stream(&snapshot, input)?,
+            filter: requested.filter.unwrap_or_default(),
+            after: requested.after,
+        }
     };
     let mut rest = filter
         .shards(&stream)
@@ -220,10 +231,7 @@ fn check_agreement(
 }
 
 /// Continues after the previous page.
-fn resume(
-    snapshot: &Snapshot,
-    end: &PageEnd,
-) -> Result<(Arc<Stream>, ShardFilter, Option<ShardId>), ApiError> {
+fn resume(snapshot: &Snapshot, end: &PageEnd) -> Result<Selection, ApiError> {
     let stream = addressing::stream(
         snapshot,
         StreamAddress {
@@ -237,7 +245,11 @@ fn resume(
             snapshot.account.id.as_str(),
         ));
     }
-    Ok((stream, end.filter, Some(end.after)))
+    Ok(Selection {
+        stream,
+        filter: end.filter,
+        after: Some(end.after),
+    })
 }
 
 #[cfg(test)]

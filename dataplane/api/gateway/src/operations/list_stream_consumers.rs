@@ -6,7 +6,7 @@ use anabranch_access::Caller;
 use anabranch_domain::catalog::{Account, Stream};
 use anabranch_wire::ApiError;
 use anabranch_wire::opaque_token::TokenKind;
-use anabranch_wire::shapes::{ListStreamConsumersInput, ListStreamConsumersOutput};
+use anabranch_wire::shapes::{Consumer, ListStreamConsumersInput, ListStreamConsumersOutput};
 
 use crate::request::addressing::StreamAddress;
 use crate::request::{addressing, errors, next_token, parse, render};
@@ -54,27 +54,33 @@ pub(crate) fn execute(
             Some(end.after)
         }
     };
-    let (mut page, has_more) = page(&snapshot.account, &stream, after.as_deref(), limit);
-    if let Some(last) = page.consumers.iter().flatten().last().filter(|_| has_more) {
-        let end = PageEnd {
-            stream_arn: input.stream_arn.clone(),
-            after: last.consumer_name.clone(),
-        };
-        page.next_token = Some(next_token::seal(
-            services,
-            TokenKind::ListStreamConsumers,
-            end,
-        )?);
-    }
-    Ok(page)
+    let page = page(&snapshot.account, &stream, after.as_deref(), limit);
+    let next_token = match page.consumers.last() {
+        Some(last) if page.has_more => {
+            let end = PageEnd {
+                stream_arn: input.stream_arn.clone(),
+                after: last.consumer_name.clone(),
+            };
+            Some(next_token::seal(
+                services,
+                TokenKind::ListStreamConsumers,
+                end,
+            )?)
+        }
+        _ => None,
+    };
+    Ok(ListStreamConsumersOutput {
+        consumers: Some(page.consumers),
+        next_token,
+    })
 }
 
-fn page(
-    account: &Account,
-    stream: &Stream,
-    after: Option<&str>,
-    limit: usize,
-) -> (ListStreamConsumersOutput, bool) {
+struct Page {
+    consumers: Vec<Consumer>,
+    has_more: bool,
+}
+
+fn page(account: &Account, stream: &Stream, after: Option<&str>, limit: usize) -> Page {
     let start = after.map_or(Bound::Unbounded, Bound::Excluded);
     let mut rest = stream
         .consumers
@@ -85,11 +91,8 @@ fn page(
         .take(limit)
         .map(|consumer| render::consumer(account, stream, consumer))
         .collect();
-    (
-        ListStreamConsumersOutput {
-            consumers: Some(shown),
-            next_token: None,
-        },
-        rest.next().is_some(),
-    )
+    Page {
+        consumers: shown,
+        has_more: rest.next().is_some(),
+    }
 }

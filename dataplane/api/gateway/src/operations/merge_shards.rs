@@ -1,7 +1,6 @@
 //! `MergeShards`: merges two adjacent shards.
 
 use anabranch_access::Caller;
-use anabranch_domain::ShardId;
 use anabranch_domain::catalog::MergeShards;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::MergeShardsInput;
@@ -10,27 +9,16 @@ use crate::request::addressing::StreamAddress;
 use crate::request::{addressing, change, parse};
 use crate::services::Services;
 
-fn validate(
-    input: &MergeShardsInput,
-    stream: &str,
-    account: &str,
-) -> Result<(ShardId, ShardId), ApiError> {
-    let shard = parse::shard_id(&input.shard_to_merge, stream, account)?;
-    let adjacent = parse::shard_id(&input.adjacent_shard_to_merge, stream, account)?;
-    Ok((shard, adjacent))
-}
-
 pub(crate) async fn execute(
     services: &Services,
     caller: &Caller,
     input: MergeShardsInput,
 ) -> Result<(), ApiError> {
     let address = StreamAddress::new(input.stream_name.as_ref(), input.stream_arn.as_ref());
-    let (shard, adjacent) = validate(
-        &input,
-        address.name(),
-        services.snapshot().account.id.as_str(),
-    )?;
+    let account = services.snapshot().account.id;
+    let shard_id = |text: &str| parse::shard_id(text, address.name(), account.as_str());
+    let shard = shard_id(&input.shard_to_merge)?;
+    let adjacent = shard_id(&input.adjacent_shard_to_merge)?;
     let stream = addressing::stream(&services.snapshot(), address)?;
     let reason = change::reason(caller, "MergeShards");
     let change = MergeShards {

@@ -14,6 +14,7 @@ use anabranch_wire::shapes::{
 use anabranch_wire::{ApiError, Blob, Codec, ErrorKind, encode_sized};
 use bytes::Bytes;
 
+use crate::request::addressing::FoundQueue;
 use crate::request::{addressing, parse, queues, render};
 use crate::services::Services;
 
@@ -53,7 +54,7 @@ async fn receive(
     input: ReceiveQueueRecordsInput,
 ) -> Result<Bytes, ApiError> {
     let snapshot = services.snapshot();
-    let (stream, queue) = addressing::queue(&snapshot, &input.queue_arn)?;
+    let FoundQueue { stream, queue } = addressing::queue(&snapshot, &input.queue_arn)?;
     let number = |given: Option<i32>, default| given.map_or(Ok(default), parse::count);
     let seconds = |count: u32| Duration::from_secs(count.into());
     let visibility = input.visibility_timeout_seconds.map(parse::count);
@@ -66,9 +67,11 @@ async fn receive(
     };
     // Before the wait: afterwards it would create the series of a deleted queue again.
     let counters = services.metrics.queues.of(&stream.name, &queue.name);
-    let deliveries = services.queues.receive(stream, queue, receive).await;
-    let deliveries =
-        deliveries.map_err(|failure| queues::failed(&snapshot.account, queue, &failure))?;
+    let deliveries = services
+        .queues
+        .receive(stream, queue, receive)
+        .await
+        .map_err(|failure| queues::failed(&snapshot.account, queue, &failure))?;
     let response = respond(services, codec, &deliveries);
     if response.is_ok() {
         counters.count_receive(path, &deliveries);

@@ -6,15 +6,29 @@
 use std::collections::HashSet;
 use std::time::Duration;
 
-use anabranch_queues::{Path, Receipt, Settlement};
+use anabranch_queues::{Path, Receipt, SettleEntry, Settlement};
 use anabranch_wire::opaque_token::TokenKind;
 use anabranch_wire::{ApiError, Codec, ErrorKind, encode, shapes};
 use bytes::Bytes;
 
+use crate::request::addressing::FoundQueue;
 use crate::request::{addressing, parse, queues};
 use crate::services::Services;
 
 const INVALID_HANDLE: &str = "The receipt handle is not valid.";
+
+/// What a request asks for one receipt handle.
+struct Requested {
+    receipt_handle: String,
+    settlement: Settlement,
+}
+
+/// What has become of one receipt handle.
+struct Settled {
+    receipt_handle: String,
+    /// The error is the message of a rejection.
+    result: Result<(), String>,
+}
 
 /// Defines the function of one operation. It returns the encoded output.
 macro_rules! operation {
@@ -31,11 +45,16 @@ macro_rules! operation {
             for entry in input.entries {
                 let $entry = &entry;
                 let settlement: Result<Settlement, ApiError> = $settlement;
-                entries.push((entry.receipt_handle, settlement?));
+                entries.push(Requested {
+                    receipt_handle: entry.receipt_handle,
+                    settlement: settlement?,
+                });
             }
             let mut output = shapes::$output::default();
-            for (receipt_handle, result) in
-                settle(services, &input.queue_arn, $path, entries).await?
+            for Settled {
+                receipt_handle,
+                result,
+            } in settle(services, &input.queue_arn, $path, entries).await?
             {
                 match result {
                     Ok(()) => output
@@ -94,46 +113,62 @@ operation! {
 }
 
 fn visibility(seconds: i32) -> Result<Settlement, ApiError> {
-    parse::count(seconds).map(|it| Settlement::Visibility(Duration::from_secs(it.into())))
+    parse::count(seconds).map(|count| Settlement::Visibility(Duration::from_secs(count.into())))
 }
 
-/// Returns each handle, with the message if it is rejected.
+/// Settles the records of the valid handles. Returns a result for each entry, first those of the invalid handles.
 async fn settle(
     services: &Services,
     queue_arn: &str,
     path: Path,
-    entries: Vec<(String, Settlement)>,
-) -> Result<Vec<(String, Result<(), String>)>, ApiError> {
+    entries: Vec<Requested>,
+) -> Result<Vec<Settled>, ApiError> {
     let snapshot = services.snapshot();
-    let (stream, queue) = addressing::queue(&snapshot, queue_arn)?;
+    let FoundQueue { stream, queue } = addressing::queue(&snapshot, queue_arn)?;
     let counters = services.metrics.queues.of(&stream.name, &queue.name);
     let mut valid = Vec::new();
     let mut handles = Vec::new();
     let mut results = Vec::new();
-    for (handle, settlement) in entries {
-        match open(services, &handle) {
+    for Requested {
+        receipt_handle,
+        settlement,
+    } in entries
+    {
+        match open(services, &receipt_handle) {
             Some(receipt) => {
-                valid.push((receipt, settlement));
-                handles.push(handle);
+                valid.push(SettleEntry {
+                    receipt,
+                    settlement,
+                });
+                handles.push(receipt_handle);
             }
-            None => results.push((handle, Err(INVALID_HANDLE.to_owned()))),
+            None => results.push(Settled {
+                receipt_handle,
+                result: Err(INVALID_HANDLE.to_owned()),
+            }),
         }
     }
     if valid.is_empty() {
         return Ok(results);
     }
-    let settled = services.queues.settle(stream, queue, path, &valid).await;
-    let settled = settled.map_err(|failure| queues::failed(&snapshot.account, queue, &failure))?;
+    let settled = services
+        .queues
+        .settle(stream, queue, path, &valid)
+        .await
+        .map_err(|failure| queues::failed(&snapshot.account, queue, &failure))?;
+    // A handle that a request repeats counts once.
     let mut counted = HashSet::new();
-    for ((handle, (_, settlement)), result) in handles.iter().zip(&valid).zip(&settled) {
+    for ((handle, entry), result) in handles.iter().zip(&valid).zip(&settled) {
         if result.is_ok() && counted.insert(handle) {
-            counters.count_settlement(path, *settlement);
+            counters.count_settlement(path, entry.settlement);
         }
     }
-    let settled = settled
-        .into_iter()
-        .map(|result| result.map_err(|it| it.to_string()));
-    results.extend(handles.into_iter().zip(settled));
+    for (receipt_handle, result) in handles.into_iter().zip(settled) {
+        results.push(Settled {
+            receipt_handle,
+            result: result.map_err(|rejection| rejection.to_string()),
+        });
+    }
     Ok(results)
 }
 

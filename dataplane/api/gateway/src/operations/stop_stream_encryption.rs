@@ -24,7 +24,9 @@ fn short_name(key: &str) -> &str {
     let resource = key
         .strip_prefix("arn:")
         .and_then(|arn| arn.splitn(5, ':').nth(4));
-    resource.map_or(key, |it| it.strip_prefix("key/").unwrap_or(it))
+    resource.map_or(key, |resource| {
+        resource.strip_prefix("key/").unwrap_or(resource)
+    })
 }
 
 fn check_key(stream: &Stream, key: &str) -> Result<(), ApiError> {

@@ -11,7 +11,7 @@ use anabranch_wire::{Action, ApiError, Codec, ErrorKind};
 use tokio::time::Instant;
 
 use crate::fanout::{EventStream, Push, SubscriptionKey, TooManySubscriptions};
-use crate::request::position::{PositionContext, RequestedPosition, Start};
+use crate::request::position::{FoundShard, PositionContext, RequestedPosition, Start};
 use crate::request::{addressing, checkpoint, position, put};
 use crate::services::Services;
 
@@ -35,16 +35,19 @@ pub(crate) async fn execute(
         ));
     }
     let of_consumer = Arc::clone(&found.stream);
-    let wanted = (
-        &*input.shard_id,
-        input.starting_position.sequence_number.as_deref(),
-    );
-    let (stream, shard) =
-        position::find_created_shard(services, of_consumer, wanted, account.as_str()).await?;
+    let number = input.starting_position.sequence_number.as_deref();
+    let FoundShard { stream, shard } = position::find_created_shard(
+        services,
+        of_consumer,
+        &input.shard_id,
+        number,
+        account.as_str(),
+    )
+    .await?;
     let now = services.now();
     let requested = RequestedPosition {
         kind: &input.starting_position.kind,
-        number: input.starting_position.sequence_number.as_deref(),
+        number,
         timestamp: input.starting_position.timestamp,
     };
     let context = PositionContext {
@@ -57,22 +60,21 @@ pub(crate) async fn execute(
     let start = position::parse(requested, context)?;
     let from = match start {
         Start::At(position) => position::read_from(position),
-        Start::Number { number, is_after } => {
-            ReadFrom::Ordinal(checkpoint::ordinal_of(services, context, number, is_after).await?)
+        Start::Number { number, side } => {
+            ReadFrom::Ordinal(checkpoint::ordinal_of(services, context, number, side).await?)
         }
         Start::Latest => ReadFrom::Latest,
     };
     put::refuse_dry_run(Action::SubscribeToShard, input.dry_run)?;
     let read_error = |failed: ReadError| {
-        let shard = (&*stream, &*shard);
         let what = "cannot find the starting position of a subscription";
-        position::read_error(services, shard, &failed, what)
+        position::read_error(services, &stream, &shard, &failed, what)
     };
     let located = services.shards.locate(&stream, &shard, from).await;
     let resume = located.map_err(read_error)?;
     let started_at = match start {
         Start::Number { number, .. } if number.ordinal_after() == resume.ordinal => number,
-        _ => checkpoint::number_before(services, (&stream, &shard), resume.ordinal).await?,
+        _ => checkpoint::number_before(services, &stream, &shard, resume.ordinal).await?,
     };
     let key = SubscriptionKey {
         consumer_arn: input.consumer_arn,

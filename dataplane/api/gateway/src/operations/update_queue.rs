@@ -5,6 +5,7 @@ use anabranch_domain::catalog::UpdateQueue;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{QueueDescription, UpdateQueueInput, UpdateQueueOutput};
 
+use crate::request::addressing::FoundQueue;
 use crate::request::{addressing, change, errors, queues};
 use crate::services::Services;
 
@@ -16,9 +17,12 @@ pub(crate) async fn execute(
     let given = queues::parse_attributes(&input.queue_attributes)?;
     let snapshot = services.snapshot();
     let arn = &input.queue_arn;
-    let (stream, queue) = addressing::queue(&snapshot, arn)?;
-    let began = services.queues.began(stream, queue).await;
-    let began = began.map_err(|failure| queues::failed(&snapshot.account, queue, &failure))?;
+    let FoundQueue { stream, queue } = addressing::queue(&snapshot, arn)?;
+    let began = services
+        .queues
+        .began(stream, queue)
+        .await
+        .map_err(|failure| queues::failed(&snapshot.account, queue, &failure))?;
     if began.is_none() {
         return Err(errors::in_use(format!(
             "Queue {arn} not ACTIVE, instead in state CREATING"
@@ -30,7 +34,7 @@ pub(crate) async fn execute(
         dead_letters: given.dead_letters,
     };
     let after = change::commit(services, change.into(), arn).await?;
-    let (stream, queue) = addressing::queue(&after, arn)?;
+    let FoundQueue { stream, queue } = addressing::queue(&after, arn)?;
     Ok(UpdateQueueOutput {
         queue_description: QueueDescription {
             // As on AWS, although the change is complete.

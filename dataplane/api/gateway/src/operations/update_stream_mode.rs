@@ -9,23 +9,16 @@ use crate::request::addressing::StreamAddress;
 use crate::request::{addressing, change, parse};
 use crate::services::Services;
 
-fn validate(input: &UpdateStreamModeInput) -> Result<(StreamMode, Option<u32>), ApiError> {
-    let mode = parse::stream_mode(&input.stream_mode_details.stream_mode)?;
-    Ok((
-        mode,
-        input.warm_throughput_mibps.map(parse::count).transpose()?,
-    ))
-}
-
 pub(crate) async fn execute(
     services: &Services,
     _: &Caller,
     input: UpdateStreamModeInput,
 ) -> Result<(), ApiError> {
-    let (mode, warm_throughput_mibps) = validate(&input)?;
+    let mode = parse::stream_mode(&input.stream_mode_details.stream_mode)?;
+    let warm_throughput_mibps = input.warm_throughput_mibps.map(parse::count).transpose()?;
     let address = StreamAddress::of_arn(&input.stream_arn);
     let stream = addressing::stream(&services.snapshot(), address)?;
-    if (stream.mode, mode) == (StreamMode::OnDemand, StreamMode::Provisioned) {
+    if stream.mode == StreamMode::OnDemand && mode == StreamMode::Provisioned {
         super::channels::check_none(services, &stream).await?;
     }
     let change = UpdateStreamMode {

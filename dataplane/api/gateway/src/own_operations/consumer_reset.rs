@@ -19,12 +19,11 @@ use anabranch_wire::{Action, ApiError, ErrorKind};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::consumers::unavailable;
 use super::parse;
 use crate::access::Access;
-use crate::aws_services::send_to_tables;
+use crate::replicated_state::send_to_tables;
 use crate::request::checkpoint::number_before;
-use crate::request::errors::invalid_argument;
+use crate::request::errors::{invalid_argument, tables_unavailable};
 use crate::request::position::read_error;
 use crate::services::Services;
 
@@ -57,17 +56,20 @@ pub(super) async fn reset(
 ) -> Result<Value, ApiError> {
     let name = &input.consumer_name;
     let snapshot = services.snapshot();
-    let leases = leases(&snapshot, &*services.states).await;
-    let leases = leases.map_err(|error| unavailable(&error))?;
+    let leases = leases(&snapshot, &*services.states)
+        .await
+        .map_err(|error| tables_unavailable(&error))?;
     let mut candidates = applications(&snapshot, &leases);
-    candidates.retain(|it| it.name == name && it.kind == Kind::LeaseTable);
+    candidates.retain(|candidate| candidate.name == name && candidate.kind == Kind::LeaseTable);
     if candidates.is_empty() {
         let message = format!("Consumer {name} has no leases.");
         return Err(ApiError::new(ErrorKind::ResourceNotFoundException, message));
     }
     if let Some(stream) = &input.stream_name {
         for application in &mut candidates {
-            application.streams.retain(|it| it.name.as_str() == stream);
+            application
+                .streams
+                .retain(|candidate| candidate.name.as_str() == stream);
         }
         candidates.retain(|it| !it.streams.is_empty());
     }
@@ -79,8 +81,9 @@ pub(super) async fn reset(
     let [application] = &candidates[..] else {
         return Err(ambiguous());
     };
-    let stream = select_stream(application, &*services.shards).await;
-    let stream = stream.ok_or_else(ambiguous)?;
+    let stream = select_stream(application, &*services.shards)
+        .await
+        .ok_or_else(ambiguous)?;
     let stream_name = stream.name.as_str();
     let table = access
         .table(name)
@@ -88,14 +91,21 @@ pub(super) async fn reset(
     access.require(TableOperation::BatchWriteItem.permission(), &table)?;
     let starts = starts(services, stream, input.position).await?;
     let count = starts.len();
-    let table = json!({ "TableName": name });
-    let table = call(services, application, TableOperation::DescribeTable, &table).await?;
-    if table["Table"]["KeySchema"][0]["AttributeName"] == GO_KEY {
+    let request = json!({ "TableName": name });
+    let description = call(
+        services,
+        application,
+        TableOperation::DescribeTable,
+        &request,
+    )
+    .await?;
+    if description["Table"]["KeySchema"][0]["AttributeName"] == GO_KEY {
         check_expired(application, services.now())?;
         let items = items_for_go(services, stream, &starts).await?;
         write(services, application, GO_KEY, items).await?;
     } else {
-        let item = |(shard, number): &Start<'_>| item(application, shard, number, services.now());
+        let item =
+            |start: &Start<'_>| item(application, start.shard, &start.checkpoint, services.now());
         let items = starts.iter().map(item).collect();
         write(services, application, "leaseKey", items).await?;
     }
@@ -108,7 +118,10 @@ pub(super) async fn reset(
 }
 
 /// A shard, and its new checkpoint.
-type Start<'a> = (&'a Shard, SequenceNumber);
+struct Start<'a> {
+    shard: &'a Shard,
+    checkpoint: SequenceNumber,
+}
 
 /// The shards that were open at `position`.
 async fn starts<'a>(
@@ -128,7 +141,10 @@ async fn starts<'a>(
             Position::Latest => ReadFrom::Latest,
             Position::Timestamp(time) => ReadFrom::Timestamp(Timestamp::from_millis(time)),
         };
-        starts.push((&**shard, checkpoint(services, stream, shard, from).await?));
+        starts.push(Start {
+            shard,
+            checkpoint: checkpoint(services, stream, shard, from).await?,
+        });
     }
     Ok(starts)
 }
@@ -142,15 +158,15 @@ async fn checkpoint(
     let located = services.shards.locate(stream, shard, from).await;
     let position = located.map_err(|failed| {
         let what = "cannot find the new position of a consumer";
-        read_error(services, (stream, shard), &failed, what)
+        read_error(services, stream, shard, &failed, what)
     })?;
-    number_before(services, (stream, shard), position.ordinal).await
+    number_before(services, stream, shard, position.ordinal).await
 }
 
 /// A worker of the port to Go writes its checkpoints without a condition, so it would undo the reset.
 fn check_expired(application: &Application<'_>, now: Timestamp) -> Result<(), ApiError> {
     let owned = application.leases.values().filter(|it| it.owner.is_some());
-    let ends = owned.filter_map(|it| it.renewal.parse::<jiff::Timestamp>().ok());
+    let ends = owned.filter_map(|lease| lease.renewal.parse::<jiff::Timestamp>().ok());
     let is_future = |end: &jiff::Timestamp| {
         u64::try_from(end.as_millisecond()).is_ok_and(|end| end > now.as_millis())
     };
@@ -173,8 +189,8 @@ async fn items_for_go(
     let mut unread = BTreeSet::new();
     // Parents come first.
     for shard in ShardFilter::FromTrimHorizon.shards(stream) {
-        let number = match starts.iter().find(|(it, _)| it.id == shard.id) {
-            Some((_, number)) => Some(*number),
+        let number = match starts.iter().find(|start| start.shard.id == shard.id) {
+            Some(start) => Some(start.checkpoint),
             None if shard.parents().any(|it| unread.contains(&it)) => {
                 Some(checkpoint(services, stream, shard, ReadFrom::TrimHorizon).await?)
             }
@@ -222,8 +238,10 @@ async fn write(
     items: Vec<Value>,
 ) -> Result<(), ApiError> {
     let is_kept = |key: &str| items.iter().any(|item| item[key_name]["S"] == key);
-    let outdated = application.leases.values();
-    let outdated = outdated.filter(|lease| !is_kept(&lease.key));
+    let outdated = application
+        .leases
+        .values()
+        .filter(|lease| !is_kept(&lease.key));
     let deletes: Vec<_> = outdated
         .map(|lease| json!({ "DeleteRequest": { "Key": { key_name: { "S": lease.key } } } }))
         .collect();
@@ -248,8 +266,9 @@ async fn call(
         operation: operation.name().to_owned(),
         body: body.to_string().into(),
     };
-    let response = send_to_tables(services, request).await;
-    let response = response.map_err(|error| unavailable(&error))?;
+    let response = send_to_tables(services, request)
+        .await
+        .map_err(|error| tables_unavailable(&error))?;
     if !response.is_ok {
         return Err(invalid_argument(format!(
             "Consumer {} does not use the Kinesis Client Library, or its table is full: {}",

@@ -1,13 +1,13 @@
 //! `ListConsumers`: how far each consumer is behind. An operation of Anabranch.
 
 use anabranch_consumers::{ConsumerLag, Kind, measure};
-use anabranch_shard_api::StateError;
 use anabranch_status::shapes::ConsumerList;
-use anabranch_wire::{Action, ApiError, ErrorKind};
+use anabranch_wire::{Action, ApiError};
 use serde::Deserialize;
 
 use super::{find_stream, pipes};
 use crate::access::Access;
+use crate::request::errors::tables_unavailable;
 use crate::services::Services;
 
 #[derive(Deserialize)]
@@ -31,11 +31,15 @@ pub(super) async fn list(
         &*services.shards,
         &*services.states,
         &*services.clock,
-    );
-    let lags = lags.await.map_err(|error| unavailable(&error))?;
+    )
+    .await
+    .map_err(|error| tables_unavailable(&error))?;
     let is_visible = |lag: &&ConsumerLag| match &lag.stream {
         Some(name) => {
-            let is_selected = (input.stream_name.as_deref()).is_none_or(|it| it == name.as_str());
+            let is_selected = input
+                .stream_name
+                .as_deref()
+                .is_none_or(|selected| selected == name.as_str());
             is_selected && access.may_on_stream(Action::ListStreamConsumers, name.as_str())
         }
         None => input.stream_name.is_none() && access.is_unlimited(),
@@ -51,9 +55,4 @@ pub(super) async fn list(
     Ok(ConsumerList {
         consumers: anabranch_status::consumers(&visible, &pipes),
     })
-}
-
-pub(super) fn unavailable(error: &StateError) -> ApiError {
-    let message = format!("The lease tables are unavailable: {error}");
-    ApiError::new(ErrorKind::ServiceUnavailable, message)
 }

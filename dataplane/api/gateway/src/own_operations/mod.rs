@@ -22,7 +22,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use pipe_catalog::CatalogOperation;
-pub(crate) use pipes::{reports as pipe_reports, send as send_to_state};
+pub(crate) use pipes::reports as pipe_reports;
 
 use self::pipe_write::PipeWrite;
 use crate::access::{Access, Admitted, Audit, Authorized, Declaration};
@@ -76,6 +76,16 @@ impl OwnOperation {
             self,
             Self::ResetConsumer | Self::UpdatePipe | Self::WritePipeState
         )
+    }
+}
+
+/// Whether an operation of Kinesis, or one of Anabranch's own, changes nothing.
+pub fn is_read_only(operation: &str) -> bool {
+    match OwnOperation::from_name(operation) {
+        Some(operation) => operation.is_read_only(),
+        None => ["Describe", "Get", "List"]
+            .iter()
+            .any(|verb| operation.starts_with(verb)),
     }
 }
 

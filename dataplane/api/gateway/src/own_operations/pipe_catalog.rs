@@ -56,8 +56,11 @@ impl CatalogOperation {
         match self {
             Self::Apply => {
                 // The manifests of another caller are not read, and the line has no value of a Secret.
-                let input = caller.has_admin_key().then(|| parse_apply(body));
-                let input = input.transpose()?.unwrap_or_default();
+                let input = caller
+                    .has_admin_key()
+                    .then(|| parse_apply(body))
+                    .transpose()?
+                    .unwrap_or_default();
                 let admitted = admit(Audit::Always(input.names().to_string().into()))?;
                 admitted.finish(apply(catalog, input).await)
             }
@@ -103,8 +106,13 @@ async fn check_in_catalog(
 }
 
 async fn get(catalog: &dyn PipeCatalog) -> Result<Bytes, ApiError> {
-    let pipes = catalog.list().await.map_err(api_error)?;
-    let pipes = pipes.iter().map(Into::into).collect();
+    let pipes = catalog
+        .list()
+        .await
+        .map_err(api_error)?
+        .iter()
+        .map(Into::into)
+        .collect();
     output(&GetPipesOutput { pipes })
 }
 

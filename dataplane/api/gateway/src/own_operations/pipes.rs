@@ -3,24 +3,22 @@
 
 use anabranch_consumers::ConsumerLag;
 use anabranch_domain::names::TABLES_STREAM;
-use anabranch_shard_api::StateRequest;
 use anabranch_status::shapes::{Pipe, PipeList};
 use anabranch_wire::pipe_state::{
     HEALTH, LEASES, ListPipeStateInput, ListPipeStateOutput, PAUSED, PipeEntries, UPDATE_PIPE,
     UpdatePipeInput, WINDOWS, WORKERS,
 };
-use anabranch_wire::{Action, ApiError, ErrorKind};
+use anabranch_wire::{Action, ApiError};
 use bytes::Bytes;
-use serde::Deserialize;
 
-use super::consumers::unavailable;
 use super::pipe_catalog::api_error;
-use super::{OwnOperation, PipeWrite, parse};
+use super::{OwnOperation, PipeWrite};
 use crate::access::{Access, denied};
-use crate::aws_services::send_to_tables;
 use crate::pipe_content;
+use crate::replicated_state::send_to_state;
 use crate::services::Services;
 
+/// Executes `WritePipeState`.
 pub(super) async fn write_state(
     services: &Services,
     access: &Access<'_>,
@@ -33,6 +31,7 @@ pub(super) async fn write_state(
     pipe_content::write(services, body.clone()).await
 }
 
+/// Executes `ListPipeState`, without the record content that the caller may not read.
 pub(super) async fn list_state(
     services: &Services,
     access: &Access<'_>,
@@ -81,7 +80,7 @@ pub(super) async fn update(
     let stream = found.map(|pipe| pipe.stream_name.as_str());
     let target = access.pipe(&input.pipe_name, stream);
     access.require(OwnOperation::UpdatePipe.permission(), &target)?;
-    send(services, UPDATE_PIPE, body.clone()).await
+    send_to_state(services, UPDATE_PIPE, body.clone()).await
 }
 
 /// What workers have stored about themselves and their pipes.
@@ -115,30 +114,4 @@ pub(super) async fn all(
     };
     let objects = catalog.list().await.map_err(api_error)?;
     Ok(anabranch_status::with_pipe_objects(reported, &objects))
-}
-
-#[derive(Deserialize)]
-struct Refusal {
-    message: String,
-}
-
-pub(crate) async fn send(
-    services: &Services,
-    operation: &str,
-    body: Bytes,
-) -> Result<Bytes, ApiError> {
-    let request = StateRequest {
-        operation: operation.to_owned(),
-        body,
-    };
-    let response = send_to_tables(services, request).await;
-    let response = response.map_err(|error| unavailable(&error))?;
-    if response.is_ok {
-        return Ok(response.body);
-    }
-    let refusal: Refusal = parse(&response.body)?;
-    Err(ApiError::new(
-        ErrorKind::ValidationException,
-        refusal.message,
-    ))
 }

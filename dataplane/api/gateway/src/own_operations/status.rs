@@ -14,8 +14,9 @@ use anabranch_status::shapes::{
     Pipe, PodList, ShardDetails, StreamDetails, StreamHistory, StreamList,
 };
 use anabranch_status::{
-    Audience, HistoryRange, Readers, Sources, VisibleQueue, consider_possible_consumers,
-    describe_history, describe_shard, describe_stream, list_pods, list_streams,
+    Audience, HistoryRange, KeyNames, PodSelection, Readers, Sources, VisibleQueue,
+    consider_possible_consumers, describe_history, describe_shard, describe_stream, list_pods,
+    list_streams,
 };
 use anabranch_wire::dynamodb::TableOperation;
 use anabranch_wire::{Action, ApiError, ErrorKind};
@@ -71,7 +72,7 @@ pub(super) fn sources<'a>(
 ) -> Sources<'a> {
     Sources {
         snapshot,
-        catalog: &*services.catalog,
+        status: &*services.status,
         shards: &*services.shards,
         queues: &services.queues,
         keys: &services.keys,
@@ -134,11 +135,15 @@ pub(super) async fn list(services: &Services, access: &Access<'_>) -> Result<Str
     let may_see_readers = |name: Option<&str>| {
         name.is_some_and(|name| access.may_on_stream(Action::ListStreamConsumers, name))
     };
-    let lags: Vec<ConsumerLag> = (all.lags.iter())
+    let lags: Vec<ConsumerLag> = all
+        .lags
+        .iter()
         .filter(|lag| may_see_readers(lag.stream.as_ref().map(StreamName::as_str)))
         .cloned()
         .collect();
-    let pipes: Vec<Pipe> = (all.pipes.into_iter())
+    let pipes: Vec<Pipe> = all
+        .pipes
+        .into_iter()
         .filter(|pipe| may_see_readers(Some(&pipe.stream_name)))
         .collect();
     let queues = visible_queues(access, &visible);
@@ -154,11 +159,12 @@ pub(super) async fn list(services: &Services, access: &Access<'_>) -> Result<Str
         consider_possible_consumers(status, &all.lags);
     }
     let has_streams = sources.audience == Audience::AllStreams || !streams.is_empty();
-    let backup = services.catalog.backup().filter(|_| has_streams);
+    let backup = services.status.backup().filter(|_| has_streams);
     Ok(StreamList {
         now: now.as_millis(),
         streams,
-        backup: backup.map(|it| anabranch_status::describe_backup(&it, sources.audience, now)),
+        backup: backup
+            .map(|report| anabranch_status::describe_backup(&report, sources.audience, now)),
     })
 }
 
@@ -168,17 +174,26 @@ pub(super) async fn pods(services: &Services, access: &Access<'_>) -> PodList {
     let snapshot = services.snapshot();
     let now = services.now();
     let mut visible = visible_streams(access, &snapshot);
-    let internal = snapshot.streams.values().filter(|it| it.name.is_internal());
-    let mut internal: Vec<_> = internal.cloned().collect();
+    let mut internal: Vec<_> = snapshot
+        .streams
+        .values()
+        .filter(|it| it.name.is_internal())
+        .cloned()
+        .collect();
     let is_unlimited = access.is_unlimited();
     if !is_unlimited && visible_queues(access, &visible).is_empty() {
-        internal.retain(|it| it.name.as_str() != QUEUES_STREAM);
+        internal.retain(|stream| stream.name.as_str() != QUEUES_STREAM);
     }
     if is_unlimited || !visible.is_empty() {
         visible.extend(internal);
     }
     let health = services.shards.health(&snapshot, now).await;
-    list_pods(&health, &visible, is_unlimited, now)
+    let selection = if is_unlimited {
+        PodSelection::All
+    } else {
+        PodSelection::OfStreams
+    };
+    list_pods(&health, &visible, selection, now)
 }
 
 pub(super) async fn describe(
@@ -199,11 +214,12 @@ pub(super) async fn describe(
     let mut pipes = all.pipes;
     pipes.retain(|pipe| pipe.stream_name == name);
     let allowed = allowed(access, name, &pipes);
-    let lags = all
+    let lags: Vec<_> = all
         .lags
         .iter()
-        .filter(|lag| lag.stream.as_ref() == Some(&stream.name));
-    let lags: Vec<_> = lags.cloned().collect();
+        .filter(|lag| lag.stream.as_ref() == Some(&stream.name))
+        .cloned()
+        .collect();
     let queues = visible_queues(access, std::slice::from_ref(stream));
     let readers = Readers {
         lags: &lags,
@@ -241,14 +257,17 @@ pub(super) async fn shard(
     let now = services.now();
     let stream = find_stream(&snapshot, &input.stream_name)?;
     let id = input.shard_id.parse::<ShardId>().ok();
-    let shard = id.and_then(|id| stream.shards.get(&id));
-    let shard = shard.ok_or_else(|| {
+    let shard = id.and_then(|id| stream.shards.get(&id)).ok_or_else(|| {
         let message = format!("Stream {} has no shard {}.", stream.name, input.shard_id);
         ApiError::new(ErrorKind::ResourceNotFoundException, message)
     })?;
-    let may_read = access.may_on_stream(Action::GetRecords, stream.name.as_str());
+    let key_names = if access.may_on_stream(Action::GetRecords, stream.name.as_str()) {
+        KeyNames::Shown
+    } else {
+        KeyNames::Hidden
+    };
     let sources = sources(services, access, &snapshot, now);
-    Ok(describe_shard(sources, stream, shard, may_read).await)
+    Ok(describe_shard(sources, stream, shard, key_names).await)
 }
 
 /// The queues of `streams` that the caller may describe.
@@ -263,7 +282,7 @@ fn visible_queues<'a>(access: &Access<'_>, streams: &'a [Arc<Stream>]) -> Vec<Vi
                 visible.push(VisibleQueue {
                     stream,
                     queue,
-                    allowed: allowed.map(|it| it.name().to_owned()).collect(),
+                    allowed: allowed.map(|action| action.name().to_owned()).collect(),
                 });
             }
         }
@@ -274,8 +293,10 @@ fn visible_queues<'a>(access: &Access<'_>, streams: &'a [Arc<Stream>]) -> Vec<Vi
 /// The operations that the caller may use on the stream, which has `pipes`.
 fn allowed(access: &Access<'_>, stream: &str, pipes: &[Pipe]) -> Vec<String> {
     let offered = OFFERED.into_iter();
-    let allowed = offered.filter(|it| access.may_on_stream(*it, stream));
-    let mut allowed: Vec<String> = allowed.map(|it| it.name().to_owned()).collect();
+    let mut allowed: Vec<String> = offered
+        .filter(|it| access.may_on_stream(*it, stream))
+        .map(|action| action.name().to_owned())
+        .collect();
     let may_update = |pipe: &str| {
         let target = access.pipe(pipe, Some(stream));
         access.may(OwnOperation::UpdatePipe.permission(), &target)

@@ -72,7 +72,9 @@ impl<'a> ContentEntry<'a> {
         'a: 'b,
     {
         let stream = match self.health_name() {
-            Some(name) => health.get(&name).and_then(|it| it["stream"].as_str()),
+            Some(name) => health
+                .get(&name)
+                .and_then(|report| report["stream"].as_str()),
             // Its name ends with `ACCOUNT:STREAM:CREATED:SHARD#GENERATION`.
             None if self.kind == Kind::Window => self.name.rsplit(':').nth(2),
             None => value["stream"].as_str(),
@@ -147,8 +149,9 @@ impl<'a> ContentEntry<'a> {
         let Some(sealed) = sealed_bytes(stored) else {
             return Ok(None);
         };
-        let content = ring.unseal(self.name, &sealed);
-        let content = content.map_err(|error| error.to_string())?;
+        let content = ring
+            .unseal(self.name, &sealed)
+            .map_err(|error| error.to_string())?;
         let value = serde_json::from_slice(&content);
         value.map(Some).map_err(|error| error.to_string())
     }

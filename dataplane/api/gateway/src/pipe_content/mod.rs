@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 
 use self::entry::{ContentEntry, is_stored_with};
 pub use self::reseal::reseal_pipe_state;
-use crate::own_operations::send_to_state;
+use crate::replicated_state::send_to_state;
 use crate::services::Services;
 
 /// Executes `ListPipeState`. The entries are decrypted, so the caller still has to [`withhold`] them.
@@ -69,8 +69,9 @@ pub(crate) fn withhold_from_reports(entries: &mut PipeEntries, may_read: impl Fn
 
 /// Executes `WritePipeState`.
 pub(crate) async fn write(services: &Services, body: Bytes) -> Result<Bytes, ApiError> {
-    let input = pipe_limits::check(&body).ok();
-    let input = input.and_then(|()| serde_json::from_slice::<WritePipeStateInput>(&body).ok());
+    let input = pipe_limits::check(&body)
+        .ok()
+        .and_then(|()| serde_json::from_slice::<WritePipeStateInput>(&body).ok());
     let has_any_content = |input: &WritePipeStateInput| {
         let mut all = input.entries.iter().chain(&input.conditions);
         all.any(|(name, value)| with_content(name, value).is_some())
@@ -126,8 +127,10 @@ fn content_key(services: &Services, stream: &Stream) -> Option<Arc<RecordKey>> {
         return None;
     }
     // A stream forgets its key id when its encryption stops.
-    let own = stream.encryption.as_ref();
-    let own = own.and_then(|id| services.keys.encryption_key(id));
+    let own = stream
+        .encryption
+        .as_ref()
+        .and_then(|id| services.keys.encryption_key(id));
     own.or_else(|| services.keys.any_key())
 }
 
@@ -136,9 +139,11 @@ async fn expect_stored_values(
     services: &Services,
     conditions: &mut PipeEntries,
 ) -> Result<(), ApiError> {
-    let names = conditions.iter();
-    let names = names.filter(|(name, value)| with_content(name, value).is_some());
-    let names = names.map(|(name, _)| name.clone()).collect();
+    let names = conditions
+        .iter()
+        .filter(|(name, value)| with_content(name, value).is_some())
+        .map(|(name, _)| name.clone())
+        .collect();
     let ring = services.keys.ring();
     for (name, stored) in read_stored(services, names).await? {
         if let Some(entry) = ContentEntry::of(&name)
@@ -156,8 +161,9 @@ async fn health_of_pipes(
     services: &Services,
     entries: &PipeEntries,
 ) -> Result<PipeEntries, ApiError> {
-    let found = entries.iter();
-    let found = found.filter_map(|(name, value)| with_content(name, value));
+    let found = entries
+        .iter()
+        .filter_map(|(name, value)| with_content(name, value));
     let names = found.filter_map(ContentEntry::health_name);
     let mut missing = BTreeSet::new();
     let mut health = PipeEntries::new();

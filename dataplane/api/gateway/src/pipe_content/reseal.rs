@@ -61,7 +61,7 @@ fn stream_keys(services: &Services) -> StreamKeys {
     });
     let keys = streams.map(|stream| {
         let key = content_key(services, stream);
-        (stream.name.to_string(), key.map(|it| it.fingerprint()))
+        (stream.name.to_string(), key.map(|key| key.fingerprint()))
     });
     keys.collect()
 }

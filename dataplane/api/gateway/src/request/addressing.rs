@@ -25,6 +25,13 @@ pub(crate) struct FoundConsumer {
     pub consumer: Arc<Consumer>,
 }
 
+/// A queue and the stream that it reads.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct FoundQueue<'a> {
+    pub stream: &'a Arc<Stream>,
+    pub queue: &'a Queue,
+}
+
 /// The resource of a `ResourceARN`.
 #[derive(Debug, Clone)]
 pub(crate) enum Resource {
@@ -264,21 +271,19 @@ fn resource_part(arn: &str) -> &str {
 }
 
 /// Finds the queue with this ARN, and its stream.
-pub(crate) fn queue<'a>(
-    snapshot: &'a Snapshot,
-    text: &str,
-) -> Result<(&'a Arc<Stream>, &'a Queue), ApiError> {
+pub(crate) fn queue<'a>(snapshot: &'a Snapshot, text: &str) -> Result<FoundQueue<'a>, ApiError> {
     let account = &snapshot.account;
     let arn = text.parse::<QueueArn>().ok();
     arn.filter(|arn| arn.account == account.id && arn.region == account.region)
         .and_then(|arn| snapshot.queue(arn.id))
+        .map(|(stream, queue)| FoundQueue { stream, queue })
         .ok_or_else(|| errors::queue_not_found(text))
 }
 
 /// Finds the stream, consumer or queue with this ARN.
 pub(crate) fn resource(snapshot: &Snapshot, arn: &str) -> Result<Resource, ApiError> {
     if is_queue_arn(arn) {
-        return queue(snapshot, arn).map(|(_, queue)| Resource::Queue(Box::new(queue.clone())));
+        return queue(snapshot, arn).map(|found| Resource::Queue(Box::new(found.queue.clone())));
     }
     if is_consumer_arn(arn) {
         // The operations on resources leave the creation time out of their message.

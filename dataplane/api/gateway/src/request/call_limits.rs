@@ -2,11 +2,10 @@
 //!
 //! Off by default, because test suites often create and describe streams faster than AWS allows.
 
-use std::sync::{Mutex, PoisonError};
-
 use anabranch_domain::throttle::{CallThrottle, RetryAfter};
 use anabranch_domain::{StreamName, Timestamp};
 use anabranch_wire::Action;
+use parking_lot::Mutex;
 
 /// The token buckets of all calls, or `None` if calls are not limited.
 #[derive(Debug)]
@@ -38,7 +37,7 @@ impl CallRates {
         let Some(limiters) = &self.0 else {
             return Ok(());
         };
-        let mut limiters = limiters.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut limiters = limiters.lock();
         limiters.admit(action.name(), stream, now)
     }
 }

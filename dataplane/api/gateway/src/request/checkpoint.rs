@@ -13,7 +13,7 @@ use anabranch_shard_api::{ReadError, ReadFrom, ReadLimits, Reader, Resume};
 use anabranch_wire::{ApiError, ErrorKind};
 use tokio::time::sleep;
 
-use super::position::{self, PositionContext};
+use super::position::{self, PositionContext, Side};
 use crate::services::Services;
 
 /// A follower can serve a record a moment before the leader does.
@@ -81,8 +81,13 @@ impl Lookup<'_> {
     }
 
     fn error(self, failed: &ReadError) -> ApiError {
-        let shard = (self.stream, self.shard);
-        position::read_error(self.services, shard, failed, "cannot verify a position")
+        position::read_error(
+            self.services,
+            self.stream,
+            self.shard,
+            failed,
+            "cannot verify a position",
+        )
     }
 
     fn number(self, ordinal: u64, arrival: Timestamp) -> SequenceNumber {
@@ -99,11 +104,7 @@ impl Lookup<'_> {
     }
 
     /// The ordinal at which a reader starts. `None` if the shard has not issued `number`.
-    async fn resolve(
-        self,
-        number: SequenceNumber,
-        is_after: bool,
-    ) -> Result<Option<u64>, ApiError> {
+    async fn resolve(self, number: SequenceNumber, side: Side) -> Result<Option<u64>, ApiError> {
         if number == self.shard.starting_sequence_number() {
             return Ok(Some(0));
         }
@@ -111,7 +112,9 @@ impl Lookup<'_> {
         let next = number.ordinal() + 1;
         let arrival = match self.find(ordinal).await? {
             Found::Record { arrival } => arrival,
-            Found::Lost if is_after || number.is_continuation() => return Ok(Some(next)),
+            Found::Lost if side == Side::After || number.is_continuation() => {
+                return Ok(Some(next));
+            }
             Found::Lost => return Ok(Some(ordinal)),
             Found::End(end) => {
                 let is_ending = match self.shard.ending_sequence_number() {
@@ -125,7 +128,7 @@ impl Lookup<'_> {
             }
         };
         Ok(match number.relation_to(&self.number(ordinal, arrival)) {
-            Relation::Same if !is_after => Some(ordinal),
+            Relation::Same if side == Side::At => Some(ordinal),
             Relation::Same | Relation::Continues => Some(next),
             Relation::Later => {
                 let is_strict = self.may_replace_lost_record(arrival);
@@ -149,7 +152,7 @@ pub(crate) async fn ordinal_of(
     services: &Services,
     context: PositionContext<'_>,
     number: SequenceNumber,
-    is_after: bool,
+    side: Side,
 ) -> Result<u64, ApiError> {
     let stream = context.stream;
     let shard = context.shard;
@@ -158,10 +161,10 @@ pub(crate) async fn ordinal_of(
         stream,
         shard,
     };
-    let mut ordinal = lookup.resolve(number, is_after).await?;
+    let mut ordinal = lookup.resolve(number, side).await?;
     if ordinal.is_none() && shard.replicas.len() > 1 {
         sleep(APPLY_DELAY_MAX).await;
-        ordinal = lookup.resolve(number, is_after).await?;
+        ordinal = lookup.resolve(number, side).await?;
     }
     ordinal.ok_or_else(|| {
         let because = " because the shard has no such record. If the stream was restored from a backup, start \
@@ -182,8 +185,8 @@ pub(crate) async fn outlast_earlier_numbers(services: &Services, stream: &Stream
         return;
     }
     let open = stream.shards.values().filter(|it| it.status.is_routable());
-    let found = open.filter(|it| it.opened_at.is_some_and(|at| at <= started));
-    let numbers = found.map(|it| SequenceNumber::record(it.created, it.id, 0, started));
+    let found = open.filter(|shard| shard.opened_at.is_some_and(|at| at <= started));
+    let numbers = found.map(|shard| SequenceNumber::record(shard.created, shard.id, 0, started));
     let used = numbers.map(|it| it.time_secs()).max().unwrap_or(0);
     let unused = Timestamp::from_secs(used + 1).min(latest);
     if now < unused {
@@ -194,7 +197,8 @@ pub(crate) async fn outlast_earlier_numbers(services: &Services, stream: &Stream
 /// The number of the record before `ordinal`, or the start of the shard.
 pub(crate) async fn number_before(
     services: &Services,
-    (stream, shard): (&Stream, &Shard),
+    stream: &Stream,
+    shard: &Shard,
     ordinal: u64,
 ) -> Result<SequenceNumber, ApiError> {
     let Some(last) = ordinal.checked_sub(1) else {
@@ -220,7 +224,8 @@ pub(crate) async fn number_before(
 /// Where a read with `iterator` starts. Rejects an iterator from before a restore if its last record is lost.
 pub(crate) async fn start_of(
     services: &Services,
-    (stream, shard): (&Stream, &Shard),
+    stream: &Stream,
+    shard: &Shard,
     iterator: &ShardIterator,
 ) -> Result<ReadFrom, ApiError> {
     let from = position::read_from(iterator.position);

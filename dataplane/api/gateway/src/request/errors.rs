@@ -5,7 +5,8 @@
 
 use anabranch_catalog::CatalogError;
 use anabranch_domain::catalog::{Account, ChangeError, IllegalTag};
-use anabranch_wire::{ApiError, ErrorKind};
+use anabranch_shard_api::StateError;
+use anabranch_wire::{ApiError, ErrorKind, Request};
 use tracing::error;
 
 /// The subject of a request, for error messages.
@@ -326,6 +327,18 @@ pub(crate) fn stream_mismatch(name: &str, name_in_arn: &str) -> ApiError {
 /// `InvalidArgumentException`: two members identify different consumers. Unrecorded.
 pub(crate) fn consumer_mismatch(name: &str, arn: &str) -> ApiError {
     invalid_argument(format!("{name} does not match {arn}."))
+}
+
+/// `ServiceUnavailable`: the replicated state with the lease tables cannot be reached.
+pub(crate) fn tables_unavailable(error: &StateError) -> ApiError {
+    let message = format!("The lease tables are unavailable: {error}");
+    ApiError::new(ErrorKind::ServiceUnavailable, message)
+}
+
+/// `InternalFailure`: a dispatcher has no operation for `request`, which is a bug in the server.
+pub(crate) fn not_implemented(request: &Request) -> ApiError {
+    error!(action = %request.action(), "operation not implemented");
+    ApiError::bare(ErrorKind::InternalFailure)
 }
 
 pub(crate) fn invalid_argument(message: impl Into<String>) -> ApiError {

@@ -47,10 +47,23 @@ pub(crate) enum Start {
     /// At or after a sequence number, which the caller must verify with the shard.
     Number {
         number: SequenceNumber,
-        is_after: bool,
+        side: Side,
     },
     /// After the newest record, which the caller must look up in the shard.
     Latest,
+}
+
+/// Whether a reader starts with the record of a sequence number, or with the next one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Side {
+    At,
+    After,
+}
+
+/// A shard to read, and the version of its stream in which it was found.
+pub(crate) struct FoundShard {
+    pub stream: Arc<Stream>,
+    pub shard: Arc<Shard>,
 }
 
 /// Checks a requested position, in the order of AWS's checks.
@@ -95,8 +108,12 @@ fn parse_number(kind: &str, text: &str, context: PositionContext<'_>) -> Result<
     let number = given
         .number()
         .ok_or_else(|| invalid_number(text, context, ""))?;
-    let is_after = kind != "AT_SEQUENCE_NUMBER";
-    Ok(Start::Number { number, is_after })
+    let side = if kind == "AT_SEQUENCE_NUMBER" {
+        Side::At
+    } else {
+        Side::After
+    };
+    Ok(Start::Number { number, side })
 }
 
 fn parse_timestamp(
@@ -234,25 +251,29 @@ const SHARD_CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) async fn find_created_shard(
     services: &Services,
     stream: Arc<Stream>,
-    (text, number): (&str, Option<&str>),
+    shard_id: &str,
+    number: Option<&str>,
     account: &str,
-) -> Result<(Arc<Stream>, Arc<Shard>), ApiError> {
-    let number = number.and_then(|it| it.parse::<SequenceNumber>().ok());
-    if let Some(number) = number.filter(|it| text.parse().is_ok_and(|id: ShardId| id == it.shard()))
-        && number.shard_created_secs() >= stream.created.as_secs()
+) -> Result<FoundShard, ApiError> {
+    let number = number.and_then(|number| number.parse::<SequenceNumber>().ok());
+    if let Some(number) = number.filter(|number| {
+        shard_id
+            .parse()
+            .is_ok_and(|id: ShardId| id == number.shard())
+    }) && number.shard_created_secs() >= stream.created.as_secs()
     {
         check_not_lost(services, &stream, number.shard(), account)?;
     }
     let mut changes = services.catalog.subscribe();
-    let mut stream = match text.parse() {
+    let mut stream = match shard_id.parse() {
         Ok(shard) => wait_for_shard(services, stream, shard).await?,
         Err(_) => stream,
     };
     let deadline = Instant::now() + SHARD_CREATION_TIMEOUT;
     loop {
-        let shard = Arc::clone(find_shard(&stream, text, account)?);
+        let shard = Arc::clone(find_shard(&stream, shard_id, account)?);
         if shard.status != ShardStatus::Creating {
-            return Ok((stream, shard));
+            return Ok(FoundShard { stream, shard });
         }
         let newest = services.snapshot().streams.get(&stream.name).cloned();
         match newest.filter(|newest| newest.uid == stream.uid) {
@@ -322,7 +343,8 @@ pub(crate) fn lost_shard(stream: &Stream, shard: ShardId, account: &str) -> ApiE
 /// Translates a read error. If the shard was deleted in the meantime, it does not exist. Otherwise logs `what`.
 pub(crate) fn read_error(
     services: &Services,
-    (stream, shard): (&Stream, &Shard),
+    stream: &Stream,
+    shard: &Shard,
     failed: &ReadError,
     what: &str,
 ) -> ApiError {

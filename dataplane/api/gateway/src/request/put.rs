@@ -155,7 +155,7 @@ pub(crate) async fn store(
     encryption_key: Option<Arc<RecordKey>>,
     records: Vec<KeyedRecord>,
 ) -> Result<Vec<Outcome>, ApiError> {
-    if services.catalog.is_superseded() {
+    if services.status.is_superseded() {
         let text =
             "The backup of this installation was restored elsewhere. Send the records there.";
         return Err(ApiError::new(ErrorKind::InternalFailure, text));

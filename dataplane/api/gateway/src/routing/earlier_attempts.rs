@@ -16,6 +16,13 @@ use tracing::warn;
 use super::{Call, FAILURE_LOG_INTERVAL, Outcome, PutTracker};
 use crate::services::Services;
 
+/// A shard that may have stored pending records.
+struct AskedShard<'a> {
+    shard: &'a Arc<Shard>,
+    /// The open shards that these records now go to.
+    open: BTreeSet<ShardId>,
+}
+
 /// Sets the outcome of the pending records that are stored. Returns the open shards whose records must wait, because it is not
 /// known yet which of them are stored.
 pub(super) async fn look_up(
@@ -25,7 +32,7 @@ pub(super) async fn look_up(
     tracker: &mut PutTracker,
 ) -> BTreeSet<ShardId> {
     let asked = shards_to_ask(stream, tracker, services.now());
-    let shards: Vec<&Shard> = asked.values().map(|(shard, _)| &***shard).collect();
+    let shards: Vec<&Shard> = asked.values().map(|asked| &**asked.shard).collect();
     let results = services
         .shards
         .find_call(stream, &shards, call.attempt)
@@ -35,7 +42,7 @@ pub(super) async fn look_up(
     let mut stored = Vec::new();
     let mut waiting = BTreeSet::new();
     let mut failed = BTreeSet::new();
-    for ((shard, open), result) in asked.values().zip(results) {
+    for (AskedShard { shard, open }, result) in asked.values().zip(results) {
         match result {
             Ok(runs) => stored.extend(outcomes_of(stream, shard, &runs, tracker)),
             Err(_) if shard.status.is_closed() && !waits_for_closed => {}
@@ -71,7 +78,7 @@ fn shards_to_ask<'a>(
     stream: &'a Stream,
     tracker: &PutTracker,
     now: Timestamp,
-) -> BTreeMap<ShardId, (&'a Arc<Shard>, BTreeSet<ShardId>)> {
+) -> BTreeMap<ShardId, AskedShard<'a>> {
     let oldest = now.minus(RecentCalls::AGE_MAX);
     let mut asked = BTreeMap::new();
     for &place in tracker.pending() {
@@ -81,14 +88,19 @@ fn shards_to_ask<'a>(
         };
         let mut next = stream.shards.get(&open);
         while let Some(shard) = next {
-            let (_, of_shard) = asked
-                .entry(shard.id)
-                .or_insert_with(|| (shard, BTreeSet::new()));
-            of_shard.insert(open);
-            let parents = shard.parents().filter(|id| *id < shard.id);
-            let mut parents = parents.filter_map(|id| stream.shards.get(&id));
-            next = parents.find(|it| {
-                it.range.contains(hash_key) && it.reaches(oldest) && it.archive.is_none()
+            let entry = asked.entry(shard.id).or_insert_with(|| AskedShard {
+                shard,
+                open: BTreeSet::new(),
+            });
+            entry.open.insert(open);
+            let mut parents = shard
+                .parents()
+                .filter(|id| *id < shard.id)
+                .filter_map(|id| stream.shards.get(&id));
+            next = parents.find(|parent| {
+                parent.range.contains(hash_key)
+                    && parent.reaches(oldest)
+                    && parent.archive.is_none()
             });
         }
     }

@@ -31,8 +31,10 @@ impl<'a> Invocation<'a> {
     fn of_most_sdks(headers: &'a HeaderMap) -> Option<Self> {
         let id = headers.get("amz-sdk-invocation-id")?.as_bytes();
         let mut pairs = headers.get("amz-sdk-request")?.to_str().ok()?.split(';');
-        let attempt = pairs.find_map(|pair| pair.trim().strip_prefix("attempt="))?;
-        let attempt = attempt.parse().ok()?;
+        let attempt = pairs
+            .find_map(|pair| pair.trim().strip_prefix("attempt="))?
+            .parse()
+            .ok()?;
         Some(Self { id, attempt })
     }
 

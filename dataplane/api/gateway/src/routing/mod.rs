@@ -19,10 +19,12 @@ use std::time::Duration;
 
 use anabranch_domain::catalog::Stream;
 use anabranch_domain::shard_state::AppendToken;
-use anabranch_domain::{SequenceNumber, ShardId, Timestamp};
+use anabranch_domain::{Backoff, SequenceNumber, ShardId, Timestamp};
 use anabranch_net::LogLimit;
 pub(crate) use anabranch_shard_api::KeyedRecord;
-use anabranch_shard_api::{AppendError, Appended, Attempt, CallAttempt, Put, PutPart, Retry};
+use anabranch_shard_api::{
+    AppendError, Appended, Attempt, CallAttempt, Put, PutPart, ReceivedAttempt, Retry,
+};
 use anabranch_status::misrouted::Producer;
 use anabranch_store::entry::RecordKey;
 pub(crate) use invocation::Sender;
@@ -37,7 +39,7 @@ use crate::services::Services;
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(20);
 /// The longest pause, and so the longest delay until a put reaches a restarted pod.
 const RETRY_PAUSE_MAX: Duration = Duration::from_millis(320);
-/// Between warnings about failed puts. A full disk fails every shard of every call.
+/// The time between warnings about failed puts. A full disk fails every shard of every call.
 const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The stream was deleted during the put, together with its records.
@@ -65,7 +67,11 @@ pub(crate) async fn put(
     let began = Instant::now();
     let deadline = began + services.put_time_limit;
     let call = sender
-        .and_then(|it| services.invocation_ids.identify(it, stream, &mut records))
+        .and_then(|sender| {
+            services
+                .invocation_ids
+                .identify(sender, stream, &mut records)
+        })
         .map(|attempt| Call {
             attempt,
             began,
@@ -75,7 +81,7 @@ pub(crate) async fn put(
     let mut tracker = PutTracker::new(records, producer, predecessors, encryption_key);
     let mut unclear = Vec::new();
     let mut stream = Arc::clone(stream);
-    let mut pause = RETRY_PAUSE_MIN;
+    let mut backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
     loop {
         // Subscribe before the attempt, so that a catalog change during the attempt ends the pause.
         let mut changes = services.catalog.subscribe();
@@ -89,10 +95,9 @@ pub(crate) async fn put(
             // The predecessors of waiting records may have their outcomes now.
             continue;
         }
-        let again_at = (Instant::now() + pause).min(deadline);
+        let again_at = (Instant::now() + backoff.next_delay()).min(deadline);
         // After a catalog change or the pause, the next attempt uses the newest catalog.
         let _ = timeout_at(again_at, changes.changed()).await;
-        pause = (pause * 2).min(RETRY_PAUSE_MAX);
         let snapshot = services.snapshot();
         stream = Arc::clone(snapshot.still_serving(&stream).ok_or(DeletedDuringPut)?);
     }
@@ -115,11 +120,14 @@ async fn attempt(
     // A shard compares only its own tokens, so the new parts of an attempt can share one.
     let token = AppendToken::from_bits(services.entropy.random_u128());
     tracker.mark_misrouted(stream);
-    divide(stream, (call, token), &held, tracker, &mut parts);
+    divide(stream, call, token, &held, tracker, &mut parts);
     let put = Put {
         stream,
         records: tracker.records(),
-        call: call.map(|call| (call.attempt, call.received)),
+        call: call.map(|call| ReceivedAttempt {
+            attempt: call.attempt,
+            received: call.received,
+        }),
         encryption_key: tracker.encryption_key(),
     };
     let results = services.shards.append_many(put, &parts).await;
@@ -153,7 +161,8 @@ async fn attempt(
 /// Adds one part for each shard with pending records. Those of the `held` shards stay pending.
 fn divide(
     stream: &Stream,
-    (call, token): (Option<Call>, AppendToken),
+    call: Option<Call>,
+    token: AppendToken,
     held: &BTreeSet<ShardId>,
     tracker: &mut PutTracker,
     parts: &mut Vec<PutPart>,
@@ -165,14 +174,18 @@ fn divide(
     // Also those that are not pending, because the indexes count them.
     let records = tracker.records().iter().enumerate();
     let mut by_shard: Vec<_> = records
-        .map(|(place, it)| (stream.open_shards.shard_of(it.hash_key), place))
+        .map(|(place, record)| (stream.open_shards.shard_of(record.hash_key), place))
         .collect();
     by_shard.sort_unstable();
     let mut later = Vec::new();
-    for of_shard in by_shard.chunk_by(|one, next| one.0 == next.0) {
-        let pending = of_shard.iter().map(|(_, place)| *place).enumerate();
-        let pending = pending.filter(|(_, place)| is_pending(place, by_shard.len()));
-        let id = of_shard[0].0.filter(|id| !held.contains(id));
+    for of_shard in by_shard.chunk_by(|(one, _), (next, _)| one == next) {
+        let pending = of_shard
+            .iter()
+            .map(|(_, place)| *place)
+            .enumerate()
+            .filter(|(_, place)| is_pending(place, by_shard.len()));
+        let (shard_id, _) = of_shard[0];
+        let id = shard_id.filter(|id| !held.contains(id));
         let Some(shard) = id.and_then(|id| stream.shards.get(&id)) else {
             later.extend(pending.map(|(_, place)| place));
             continue;
@@ -180,7 +193,7 @@ fn divide(
         let mut places = Vec::with_capacity(of_shard.len());
         let mut indexes = Vec::with_capacity(call.map_or(0, |_| of_shard.len()));
         for (index, place) in pending {
-            if tracker.take_turn(place, &places) {
+            if tracker.take_if_in_order(place, &places) {
                 places.push(place);
                 indexes.extend(call.map(|_| u16::try_from(index).expect("at most `INDEX_MAX`")));
             }

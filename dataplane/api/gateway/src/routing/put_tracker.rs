@@ -22,7 +22,7 @@ pub(crate) enum Outcome {
         /// Readers skip the record, so its producer must be made to send it again.
         is_marked: bool,
     },
-    /// Refused by the write limit of the shard.
+    /// Throttled by the write limit of the shard.
     Throttled { shard: ShardId },
     /// Not stored, because free disk space is below the reserve.
     StorageLow,
@@ -73,8 +73,10 @@ impl PutTracker {
                 continue;
             }
             let key = self.records[place].hash_key;
-            let shard = stream.open_shards.shard_of(key);
-            let shard = shard.and_then(|id| stream.shards.get(&id));
+            let shard = stream
+                .open_shards
+                .shard_of(key)
+                .and_then(|id| stream.shards.get(&id));
             let needs_mark = shard.is_some_and(|shard| self.needs_mark(stream, shard, place));
             let stored_key = if needs_mark { marked(key) } else { key };
             self.records[place].record.explicit_hash_key = Some(stored_key);
@@ -119,7 +121,7 @@ impl PutTracker {
 
     /// Whether a taken record may follow the records `earlier` in one append. If not, it fails like its predecessor, or
     /// is pending again until that has an outcome.
-    pub(crate) fn take_turn(&mut self, place: usize, earlier: &[usize]) -> bool {
+    pub(crate) fn take_if_in_order(&mut self, place: usize, earlier: &[usize]) -> bool {
         let Some(&Some(predecessor)) = self.predecessors.get(place) else {
             return true;
         };
@@ -135,7 +137,7 @@ impl PutTracker {
         false
     }
 
-    /// Ascending.
+    /// The pending records, as ascending indices into the request.
     pub(crate) fn pending(&self) -> &[usize] {
         &self.pending
     }
@@ -244,13 +246,13 @@ mod tests {
         let predecessors = vec![None, Some(0), Some(1), Some(2)];
         let mut tracker = PutTracker::new(records(4), Producer::Unknown, predecessors, None);
         tracker.take_pending();
-        assert!(tracker.take_turn(0, &[]) && tracker.take_turn(1, &[0]));
-        assert!(!tracker.take_turn(2, &[]) && !tracker.take_turn(3, &[0, 1]));
+        assert!(tracker.take_if_in_order(0, &[]) && tracker.take_if_in_order(1, &[0]));
+        assert!(!tracker.take_if_in_order(2, &[]) && !tracker.take_if_in_order(3, &[0, 1]));
         assert!(tracker.has_waiting());
         tracker.set_outcome(0, throttled());
         tracker.set_outcome(1, Outcome::Failed);
         assert_eq!(tracker.take_pending(), [2, 3]);
-        assert!(!tracker.take_turn(2, &[]) && !tracker.take_turn(3, &[]));
+        assert!(!tracker.take_if_in_order(2, &[]) && !tracker.take_if_in_order(3, &[]));
         assert!(tracker.is_done());
         assert_eq!(tracker.finish()[2..], [Outcome::Failed, Outcome::Failed]);
     }

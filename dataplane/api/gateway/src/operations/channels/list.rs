@@ -29,7 +29,11 @@ pub(super) async fn execute(
     let mut page = channels.list().await?;
     page.retain(|channel| channel.settings.name > after);
     if let Some(filter) = &input.stream_filter {
-        page.retain(|channel| filter.iter().any(|it| selects(&snapshot, it, channel)));
+        page.retain(|channel| {
+            filter
+                .iter()
+                .any(|wanted| selects(&snapshot, wanted, channel))
+        });
     }
     let has_more = page.len() > limit;
     page.truncate(limit);
@@ -52,6 +56,6 @@ pub(super) async fn execute(
 fn selects(snapshot: &Snapshot, filter: &StreamFilter, channel: &Channel) -> bool {
     let created = channel.stream_created_at(stream_of(snapshot, channel));
     let wanted = filter.stream_creation_timestamp;
-    wanted.is_none_or(|it| it.as_millis() / 1000 == created.as_millis() / 1000)
+    wanted.is_none_or(|time| time.as_millis() / 1000 == created.as_millis() / 1000)
         && addressing::is_arn_of(snapshot, &filter.stream_arn, channel.stream())
 }

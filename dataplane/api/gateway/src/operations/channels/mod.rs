@@ -8,7 +8,7 @@ mod status;
 mod tags;
 
 use anabranch_access::Caller;
-use anabranch_channels::{Channel, ChannelStatus, Channels, NewChannel, not_found};
+use anabranch_channels::{Channel, ChannelPhase, ChannelStatus, Channels, NewChannel, not_found};
 use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_wire::shapes::{
     ChannelDescription, CreateChannelInput, CreateChannelOutput, DescribeChannelOutput,
@@ -45,12 +45,15 @@ pub(crate) async fn execute(
         let message = format!("{action} is not enabled for this account in this region.");
         return Err(errors::invalid_argument(message));
     };
-    if let Some(arn) = (request.text("ChannelARN")).or_else(|| request.text("ResourceARN")) {
+    if let Some(arn) = request
+        .text("ChannelARN")
+        .or_else(|| request.text("ResourceARN"))
+    {
         let found = channels.find(&services.snapshot().account, arn).await?;
         let channel = found.ok_or_else(|| not_found(arn))?;
         let access = Access::new(services, caller);
         access.require(action.permission(), &access.channel(&channel))?;
-        let running = on_channel(services, caller, codec, (channels, channel), request);
+        let running = on_channel(services, caller, codec, channels, channel, request);
         return Box::pin(running).await;
     }
     match request {
@@ -65,7 +68,7 @@ pub(crate) async fn execute(
             let output = list::execute(services, caller, channels, input).await?;
             Ok(encode(codec, &output))
         }
-        request => Err(super::dispatch::not_implemented(&request)),
+        request => Err(errors::not_implemented(&request)),
     }
 }
 
@@ -94,11 +97,13 @@ async fn create(
     Ok(channel.describe(account, Some(&stream), ChannelStatus::CREATING))
 }
 
+/// Runs an operation on an existing channel. The caller's permission for it has been checked.
 async fn on_channel(
     services: &Services,
     caller: &Caller,
     codec: Codec,
-    (channels, channel): (&Channels, Channel),
+    channels: &Channels,
+    channel: Channel,
     request: Request,
 ) -> Result<Bytes, ApiError> {
     let snapshot = services.snapshot();
@@ -118,10 +123,12 @@ async fn on_channel(
             let status = Statuses::read(services, caller)
                 .await?
                 .of(&snapshot, &channel);
-            if !status.is_active() {
+            if status.phase != ChannelPhase::Active {
                 return Err(errors::in_use(format!(
                     "Channel {} under account {} not ACTIVE, instead in state {}",
-                    channel.settings.name, account.id, status.name
+                    channel.settings.name,
+                    account.id,
+                    status.phase.as_str()
                 )));
             }
             let channel = channels.update(account, channel, &input).await?;
@@ -134,7 +141,7 @@ async fn on_channel(
             channels.delete(channel).await?;
             Ok(encode(codec, &()))
         }
-        request => tags::execute(account, codec, (channels, channel), &request).await,
+        request => tags::execute(account, codec, channels, channel, &request).await,
     }
 }
 

@@ -14,7 +14,7 @@ use crate::access::Access;
 use crate::own_operations::pipe_reports;
 use crate::services::Services;
 
-/// By the name of the pipe.
+/// What is known about each pipe, by its name.
 pub(super) struct Statuses(HashMap<String, Observed>);
 
 impl Statuses {
@@ -33,7 +33,9 @@ impl Statuses {
     }
 
     pub(super) fn of(&self, snapshot: &Snapshot, channel: &Channel) -> ChannelStatus {
-        let has_stream = snapshot.streams.contains_key(channel.stream());
-        ChannelStatus::of(channel, has_stream, self.0.get(channel.pipe_name()))
+        if !snapshot.streams.contains_key(channel.stream()) {
+            return ChannelStatus::without_stream(channel.stream());
+        }
+        ChannelStatus::of_revision(&channel.revision(), self.0.get(channel.pipe_name()))
     }
 }

@@ -7,14 +7,14 @@ use anabranch_wire::shapes::ListTagsForResourceOutput;
 use anabranch_wire::{ApiError, Codec, Request, encode};
 use bytes::Bytes;
 
-use crate::operations::dispatch::not_implemented;
-use crate::request::errors::{self, ErrorContext};
+use crate::request::errors::{self, ErrorContext, not_implemented};
 use crate::request::render;
 
 pub(super) async fn execute(
     account: &Account,
     codec: Codec,
-    (channels, channel): (&Channels, Channel),
+    channels: &Channels,
+    channel: Channel,
     request: &Request,
 ) -> Result<Bytes, ApiError> {
     if let Request::ListTagsForResource(_) = request {
@@ -27,7 +27,10 @@ pub(super) async fn execute(
         match request {
             Request::TagResource(input) => tags.extend(input.tags.clone()),
             Request::UntagResource(input) => {
-                let keys = input.tag_keys.iter().map(|it| (it.clone(), String::new()));
+                let keys = input
+                    .tag_keys
+                    .iter()
+                    .map(|key| (key.clone(), String::new()));
                 check(account, name, &keys.collect())?;
                 tags.retain(|key, _| !input.tag_keys.contains(key));
             }
@@ -41,7 +44,10 @@ pub(super) async fn execute(
 
 pub(super) fn check(account: &Account, resource: &str, tags: &Tags) -> Result<(), ApiError> {
     let limit = TAGS_PER_RESOURCE_MAX;
-    let refusal = match tags.iter().try_for_each(|(key, it)| check_tag(key, it)) {
+    let refusal = match tags
+        .iter()
+        .try_for_each(|(key, value)| check_tag(key, value))
+    {
         Err(illegal) => ChangeError::IllegalTag(illegal),
         Ok(()) if tags.len() > limit => ChangeError::TooManyTags { limit },
         Ok(()) => return Ok(()),

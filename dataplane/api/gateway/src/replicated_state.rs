@@ -1,0 +1,171 @@
+//! Sends requests to the replicated state that has the lease tables, the state of pipes and the sign-outs of the console. An
+//! internal stream with one shard replicates it, and the first request creates that stream.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anabranch_catalog::InternalStream;
+use anabranch_domain::Backoff;
+use anabranch_domain::catalog::Stream;
+use anabranch_domain::feature_level::FeatureLevel;
+use anabranch_domain::names::TABLES_STREAM;
+use anabranch_shard_api::{StateError, StateRequest, StateResponse};
+use anabranch_wire::{ApiError, ErrorKind};
+use bytes::Bytes;
+use serde::Deserialize;
+use tokio::time::{Instant, sleep};
+
+use crate::request::errors::tables_unavailable;
+use crate::services::Services;
+
+/// How long a request waits while the stream is created or has no leader. Shorter than the timeouts of the SDKs.
+const TIME_LIMIT: Duration = Duration::from_secs(8);
+/// The pause before a request is sent again. It doubles up to the maximum.
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(20);
+const RETRY_PAUSE_MAX: Duration = Duration::from_millis(320);
+
+/// The body of a response with which the state rejects a request.
+#[derive(Deserialize)]
+struct Refusal {
+    message: String,
+}
+
+/// Sends a request to the state that contains the tables, until it is executed or until the time limit.
+pub async fn send_to_tables(
+    services: &Services,
+    request: StateRequest,
+) -> Result<StateResponse, StateError> {
+    let deadline = Instant::now() + TIME_LIMIT;
+    let mut backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
+    loop {
+        let stream = stream(services, deadline).await?;
+        let Some(shard) = stream.shards.values().next() else {
+            return Err(StateError::Unavailable(
+                "their stream has no shard".to_owned(),
+            ));
+        };
+
+        let result = services
+            .states
+            .execute(&stream, shard, request.clone())
+            .await;
+        let pause = backoff.next_delay();
+        match result {
+            Err(StateError::NotLeader { .. } | StateError::Unavailable(_))
+                if Instant::now() + pause < deadline =>
+            {
+                sleep(pause).await;
+            }
+            result => return result,
+        }
+    }
+}
+
+/// Executes an operation on the state of pipes or on the sign-outs, and returns its output. Failures become errors of the API.
+pub(crate) async fn send_to_state(
+    services: &Services,
+    operation: &str,
+    body: Bytes,
+) -> Result<Bytes, ApiError> {
+    let request = StateRequest {
+        operation: operation.to_owned(),
+        body,
+    };
+    let response = send_to_tables(services, request)
+        .await
+        .map_err(|error| tables_unavailable(&error))?;
+    if response.is_ok {
+        return Ok(response.body);
+    }
+
+    let refusal: Refusal = serde_json::from_slice(&response.body)
+        .map_err(|error| ApiError::new(ErrorKind::SerializationException, error.to_string()))?;
+    Err(ApiError::new(
+        ErrorKind::ValidationException,
+        refusal.message,
+    ))
+}
+
+/// The stream that replicates the tables. Creates it if it does not exist, once the pods of its pool understand it.
+async fn stream(services: &Services, deadline: Instant) -> Result<Arc<Stream>, StateError> {
+    let tables = InternalStream {
+        name: TABLES_STREAM,
+        shard_count: 1,
+        level: FeatureLevel::REPLICATED_STATE,
+    };
+    let catalog = &*services.catalog;
+    let shards = &*services.shards;
+    let stream = tables.wait_or_create(catalog, shards, &*services.entropy, deadline);
+    stream.await
+}
+
+#[cfg(test)]
+mod tests {
+    use anabranch_catalog::{LocalCatalog, LocalStatus};
+    use anabranch_domain::catalog::Account;
+    use anabranch_domain::quota::Limits;
+    use anabranch_process::{SystemClock, SystemEntropy};
+    use anabranch_shard_api::{KeyFile, PodAddresses, RemoteShards, RemoteState, ShardPods};
+    use anabranch_store::MemoryStore;
+    use anabranch_wire::opaque_token::TokenKey;
+
+    use super::*;
+    use crate::{CallRates, Metrics, Subscriptions};
+
+    #[tokio::test(start_paused = true)]
+    async fn the_stream_is_not_created_while_the_level_of_a_pod_is_unknown() {
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("bound");
+        let address = silent.local_addr().expect("bound").to_string();
+        let pods = PodAddresses::Listed(vec![("pool-0".parse().expect("a name"), address)]);
+        let pods = ShardPods::new(pods);
+        let states = Arc::new(RemoteState::new(Arc::clone(&pods)));
+        let shards = Arc::new(RemoteShards::new(pods, KeyFile::none().ring()));
+        let account = Account::new(
+            "000000000000".parse().expect("an account"),
+            "us-east-1".parse().expect("a region"),
+        );
+        let store = Arc::new(MemoryStore::new());
+        let clock = Arc::new(SystemClock);
+        let catalog = LocalCatalog::open(store, clock.clone(), account, Limits::unlimited());
+        let catalog = Arc::new(catalog.expect("opened"));
+        let entropy = Arc::new(SystemEntropy::new());
+        let services = Services {
+            queues: anabranch_queues::Queues::new(
+                catalog.clone(),
+                shards.clone(),
+                states.clone(),
+                clock.clone(),
+                entropy.clone(),
+            ),
+            catalog,
+            status: Arc::new(LocalStatus::default()),
+            pipes: None,
+            channels: None,
+            subscriptions: Subscriptions::new(1),
+            token_key: Arc::new(TokenKey::new(&[7; TokenKey::LEN]).into()),
+            keys: Arc::new(KeyFile::none()),
+            clock,
+            entropy,
+            metrics: Metrics::register(&prometheus::Registry::new()).expect("registered"),
+            states,
+            shards,
+            lags: anabranch_consumers::LagCache::default(),
+            invocation_ids: crate::InvocationIds::default(),
+            responses: crate::ResponseBudget::new(1 << 20),
+            offers_tables: true,
+            routine_changes: crate::RoutineChanges::default(),
+            calls: CallRates::unlimited(),
+            put_time_limit: TIME_LIMIT,
+        };
+        let error = stream(&services, Instant::now() + TIME_LIMIT)
+            .await
+            .expect_err("not created");
+        assert!(
+            error
+                .to_string()
+                .contains("pod pool-0 did not report its feature level"),
+            "{error}"
+        );
+        assert!(services.snapshot().streams.is_empty());
+    }
+}

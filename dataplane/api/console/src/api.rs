@@ -19,6 +19,7 @@ const ZIPPED_BYTES_MIN: usize = 16 << 10;
 /// Browsers send this header only from pages of this server, so that other sites cannot call the API for a user.
 const OWN_HEADER: &str = "x-console";
 
+/// Executes one operation for the user of the session.
 pub(crate) async fn call(
     State(state): State<Arc<crate::State>>,
     Path(operation): Path<String>,

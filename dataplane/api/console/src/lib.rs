@@ -29,7 +29,7 @@ use session::Reviews;
 /// What the console needs.
 pub struct Console {
     pub gateway: Arc<Gateway>,
-    /// Whether the console refuses all changes.
+    /// Whether the console denies all changes.
     pub is_read_only: bool,
     pub hosts: Hosts,
     /// The port of the Kinesis API, for the commands that users copy.
@@ -40,10 +40,11 @@ pub struct Console {
 
 /// Finds out who has a token, and what this user may do.
 pub trait TokenReviewer: Send + Sync {
-    /// The error says why the token is refused.
+    /// The error says why the token is denied.
     fn review<'a>(&'a self, token: &'a str) -> BoxFuture<'a, Result<Caller, String>>;
 }
 
+/// What all routes share.
 struct State {
     console: Console,
     reviews: Reviews,

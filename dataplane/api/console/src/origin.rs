@@ -22,10 +22,9 @@ impl FromStr for Hosts {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let names = text.split(',').map(str::trim).filter(|it| !it.is_empty());
-        let names = names.map(|name| {
+        let names = text.split(',').map(str::trim).filter(|it| !it.is_empty()).map(|name| {
             let rest = name.strip_prefix("*.").unwrap_or(name);
-            let is_name = rest.chars().all(|it| it.is_ascii_alphanumeric() || "-_.".contains(it));
+            let is_name = rest.chars().all(|letter| letter.is_ascii_alphanumeric() || "-_.".contains(letter));
             if is_name || name == "*" || name.parse::<IpAddr>().is_ok() {
                 Ok(normal(name))
             } else {
@@ -47,7 +46,7 @@ impl Hosts {
         let text = |name: &str| Some(String::from_utf8_lossy(headers.get(name)?.as_bytes()));
         let host = uri
             .authority()
-            .map(|it| it.as_str().into())
+            .map(|authority| authority.as_str().into())
             .or_else(|| text(header::HOST.as_str()));
         let is_trusted =
             |authority: &Authority| !is_anonymous || is_private(authority) || self.has(authority);
@@ -63,8 +62,8 @@ impl Hosts {
         };
         let page = origin
             .split_once("://")
-            .and_then(|(_, it)| it.parse::<Authority>().ok());
-        let page = page.ok_or_else(|| denied("Origin", &origin))?;
+            .and_then(|(_, rest)| rest.parse::<Authority>().ok())
+            .ok_or_else(|| denied("Origin", &origin))?;
         // A proxy may replace `Host`. Then the browser or the proxy says that the page is the console's own.
         let hosts = [host, text("x-forwarded-host")];
         let is_own = hosts.iter().flatten().any(|host| is_same(host, &page))

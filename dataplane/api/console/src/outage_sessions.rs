@@ -4,9 +4,9 @@
 //! another gateway can bring the session back.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use anabranch_gateway::SessionId;
+use parking_lot::Mutex;
 
 /// A further session ends the one that expires first.
 const SESSIONS_MAX: usize = 1024;
@@ -16,7 +16,7 @@ pub(crate) struct OutageSessions(Mutex<BTreeSet<SessionId>>);
 
 impl OutageSessions {
     pub(crate) fn begin(&self, session: SessionId) {
-        let mut sessions = self.sessions();
+        let mut sessions = self.0.lock();
         if sessions.len() >= SESSIONS_MAX {
             sessions.pop_first();
         }
@@ -24,15 +24,11 @@ impl OutageSessions {
     }
 
     pub(crate) fn contains(&self, session: SessionId) -> bool {
-        self.sessions().contains(&session)
+        self.0.lock().contains(&session)
     }
 
     /// Returns whether the session was listed.
     pub(crate) fn end(&self, session: SessionId) -> bool {
-        self.sessions().remove(&session)
-    }
-
-    fn sessions(&self) -> MutexGuard<'_, BTreeSet<SessionId>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().remove(&session)
     }
 }

@@ -89,8 +89,9 @@ fn respond(path: &str, request: &HeaderMap) -> Response {
 }
 
 pub(crate) fn accepts_gzip(request: &HeaderMap) -> bool {
-    let accepted = request.get(header::ACCEPT_ENCODING);
-    let accepted = accepted.and_then(|value| value.to_str().ok());
+    let accepted = request
+        .get(header::ACCEPT_ENCODING)
+        .and_then(|value| value.to_str().ok());
     accepted.is_some_and(|value| value.contains("gzip"))
 }
 

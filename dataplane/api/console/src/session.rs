@@ -47,6 +47,7 @@ enum Identity {
     Token(String),
 }
 
+/// The content of the cookie.
 #[derive(Serialize, Deserialize)]
 struct Session {
     identity: Identity,
@@ -57,10 +58,26 @@ struct Session {
     began_in_outage: bool,
 }
 
+/// Shows that the holder of a session knew the secret, without storing the secret in the cookie.
 fn proof(secret: &SecretKey, session: SessionId) -> String {
     secret.proof(&format!("console session {}", session.nonce))
 }
 
+/// A session whose credentials are not checked yet.
+struct NewSession {
+    identity: Identity,
+    id: SessionId,
+    began_in_outage: bool,
+}
+
+/// A session whose credentials are valid.
+struct Admitted {
+    caller: Caller,
+    /// The value of its cookie.
+    sealed: String,
+}
+
+/// The body of a sign-in.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum SignIn {
@@ -75,7 +92,12 @@ enum SignIn {
 
 /// The users of tokens that were reviewed lately.
 #[derive(Default)]
-pub(crate) struct Reviews(Mutex<HashMap<String, (Instant, Caller)>>);
+pub(crate) struct Reviews(Mutex<HashMap<String, Review>>);
+
+struct Review {
+    at: Instant,
+    caller: Caller,
+}
 
 impl crate::State {
     /// The user of a request. `None` without a valid session. An error means that this cannot be decided at the moment.
@@ -85,7 +107,8 @@ impl crate::State {
             return Ok(Some(caller.clone()));
         }
         let session = self.session(headers);
-        let Some(session) = session.filter(|it| gateway.services.now() <= it.id.expires) else {
+        let Some(session) = session.filter(|session| gateway.services.now() <= session.id.expires)
+        else {
             return Ok(None);
         };
         let Ok(caller) = self.user_of(&session.identity, session.id).await else {
@@ -125,9 +148,11 @@ impl crate::State {
 
     /// The content of the cookie.
     fn session(&self, headers: &HeaderMap) -> Option<Session> {
-        let cookies = headers.get_all(header::COOKIE).iter();
-        let cookies = cookies.filter_map(|value| value.to_str().ok());
-        let mut cookies = cookies.flat_map(|text| text.split("; "));
+        let mut cookies = headers
+            .get_all(header::COOKIE)
+            .iter()
+            .filter_map(|value| value.to_str().ok())
+            .flat_map(|text| text.split("; "));
         let sealed = cookies.find_map(|cookie| cookie.strip_prefix(COOKIE)?.strip_prefix('='))?;
         let key = &self.console.gateway.services.token_key;
         serde_json::from_slice(&key.open(TokenKind::ConsoleSession, sealed).ok()?).ok()
@@ -139,22 +164,22 @@ impl crate::State {
             Identity::AccessKey { id, proof: given } => {
                 let key = self.console.gateway.authenticator.access_key(id);
                 // `is` compares in constant time.
-                let key =
-                    key.filter(|(_, secret)| SecretKey::new(given).is(&proof(secret, session)));
-                let (caller, _) = key.ok_or("The access key or its secret is wrong.")?;
-                Ok(caller)
+                key.filter(|key| SecretKey::new(given).is(&proof(&key.secret, session)))
+                    .map(|key| key.caller)
+                    .ok_or_else(|| "The access key or its secret is wrong.".to_owned())
             }
             Identity::Token(token) => self.review(token).await,
         }
     }
 
-    /// A session for these credentials, which are not checked yet.
-    fn new_session(&self, request: SignIn, time: Duration) -> (Identity, SessionId) {
+    /// Begins a session for the credentials of `request`.
+    async fn new_session(&self, request: SignIn) -> NewSession {
         let services = &self.console.gateway.services;
+        let began_in_outage = services.are_tables_down().await;
         let mut nonce = [0; 8];
         services.entropy.fill(&mut nonce);
         let id = SessionId {
-            expires: services.now().plus(time),
+            expires: services.now().plus(session_time(began_in_outage)),
             nonce: u64::from_be_bytes(nonce),
         };
         let identity = match request {
@@ -167,25 +192,24 @@ impl crate::State {
             },
             SignIn::Token { token } => Identity::Token(token),
         };
-        (identity, id)
+        NewSession {
+            identity,
+            id,
+            began_in_outage,
+        }
     }
 
-    /// The user of a new session, and the value of its cookie.
-    async fn admit(
-        &self,
-        identity: &Identity,
-        id: SessionId,
-        began_in_outage: bool,
-    ) -> Result<(Caller, String), ApiError> {
+    /// Checks the credentials of a new session, and seals its cookie.
+    async fn admit(&self, new: &NewSession) -> Result<Admitted, ApiError> {
         let caller = self
-            .user_of(identity, id)
+            .user_of(&new.identity, new.id)
             .await
             .map_err(|reason| denied(&reason))?;
         let session = Session {
-            identity: identity.clone(),
-            id,
+            identity: new.identity.clone(),
+            id: new.id,
             user: caller.user_arn().to_string(),
-            began_in_outage,
+            began_in_outage: new.began_in_outage,
         };
         let services = &self.console.gateway.services;
         let content = serde_json::to_vec(&session).unwrap_or_default();
@@ -194,22 +218,31 @@ impl crate::State {
             &content,
             services.entropy.nonce(),
         );
-        Ok((
+        Ok(Admitted {
             caller,
-            sealed.map_err(|_| denied("The token is too long for a cookie."))?,
-        ))
+            sealed: sealed.map_err(|_| denied("The token is too long for a cookie."))?,
+        })
     }
 
     async fn review(&self, token: &str) -> Result<Caller, String> {
         let mut reviews = self.reviews.0.lock().await;
-        reviews.retain(|_, (at, _)| at.elapsed() < REVIEW_TIME);
-        if let Some((_, caller)) = reviews.get(token) {
-            return Ok(caller.clone());
+        reviews.retain(|_, review| review.at.elapsed() < REVIEW_TIME);
+        if let Some(review) = reviews.get(token) {
+            return Ok(review.caller.clone());
         }
-        let reviewer = self.console.tokens.as_ref();
-        let reviewer = reviewer.ok_or("This server accepts no Kubernetes tokens.")?;
+        let reviewer = self
+            .console
+            .tokens
+            .as_ref()
+            .ok_or("This server accepts no Kubernetes tokens.")?;
         let caller = reviewer.review(token).await?;
-        reviews.insert(token.to_owned(), (Instant::now(), caller.clone()));
+        reviews.insert(
+            token.to_owned(),
+            Review {
+                at: Instant::now(),
+                caller: caller.clone(),
+            },
+        );
         Ok(caller)
     }
 
@@ -254,24 +287,22 @@ pub(crate) async fn sign_in(
         AuditedCall::begin(UNKNOWN_USER, SIGN_IN, b"").end(Some(&denial));
         return refused(&denial);
     };
-    let is_outage = state.console.gateway.services.are_tables_down().await;
-    let time = if is_outage {
-        OUTAGE_SESSION_TIME
-    } else {
-        SESSION_TIME
-    };
-    let (identity, id) = state.new_session(request, time);
-    let admitted = state.admit(&identity, id, is_outage).await;
-    let (user, credentials) = match &identity {
+    let new = state.new_session(request).await;
+    let admitted = state.admit(&new).await;
+
+    let (user, credentials) = match &new.identity {
         Identity::AccessKey { id, .. } => {
             match state.console.gateway.authenticator.access_key(id) {
-                Some((user, _)) => (Some(user), format!("access key {id}")),
+                Some(key) => (Some(key.caller), format!("access key {id}")),
                 // It may be a secret in the wrong field.
                 None => (None, "unknown access key".to_owned()),
             }
         }
         Identity::Token(_) => (
-            admitted.as_ref().ok().map(|(user, _)| user.clone()),
+            admitted
+                .as_ref()
+                .ok()
+                .map(|admitted| admitted.caller.clone()),
             "Kubernetes token".to_owned(),
         ),
     };
@@ -280,10 +311,11 @@ pub(crate) async fn sign_in(
         .map_or(UNKNOWN_USER, |user| user.user_arn().as_str());
     AuditedCall::begin(user, SIGN_IN, credentials.as_bytes()).end(admitted.as_ref().err());
     match admitted {
-        Ok((caller, sealed)) => {
-            if is_outage {
-                state.outage_sessions.begin(id);
+        Ok(Admitted { caller, sealed }) => {
+            if new.began_in_outage {
+                state.outage_sessions.begin(new.id);
             }
+            let time = session_time(new.began_in_outage);
             let cookie = [(header::SET_COOKIE, cookie(&headers, &sealed, time))];
             (cookie, state.describe(Some(&caller))).into_response()
         }
@@ -306,6 +338,14 @@ pub(crate) async fn sign_out(
     }
     let cookie = cookie(&headers, "", Duration::ZERO);
     ([(header::SET_COOKIE, cookie)], StatusCode::NO_CONTENT).into_response()
+}
+
+const fn session_time(began_in_outage: bool) -> Duration {
+    if began_in_outage {
+        OUTAGE_SESSION_TIME
+    } else {
+        SESSION_TIME
+    }
 }
 
 fn cookie(request: &HeaderMap, value: &str, age: Duration) -> String {

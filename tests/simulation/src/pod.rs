@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anabranch_catalog::Catalog;
 use anabranch_domain::PodName;
+use anabranch_domain::catalog::Account;
 use anabranch_domain::quota::Limits;
 use anabranch_raft::Journal;
 use anabranch_server::Process;
@@ -165,7 +166,7 @@ impl PodHost {
             limits: self.limits(),
             throttles: Throttles::new(Limits::unlimited().shard),
             reporter: String::new(),
-            account: self.catalog.snapshot().account.clone(),
+            account: Account::clone(&self.catalog.snapshot().account),
             table_bytes_max: 64 << 20,
         };
         Ok(Pod {

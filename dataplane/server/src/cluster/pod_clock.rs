@@ -167,7 +167,7 @@ mod tests {
             (vec![&new], Duration::ZERO, created),
             (vec![], Duration::ZERO, created),
         ] {
-            let clock: _ = new_volume();
+            let clock = new_volume();
             let answers: Vec<_> = answers.into_iter().cloned().collect();
             take_answers(&clock, &answers, created, waited);
             let range = earliest..earliest.plus(Duration::from_mins(1));

@@ -36,7 +36,7 @@ impl Replacement<'_> {
         match origin::origin(directory) {
             Origin::Original => {}
             Origin::CurrentCopy => {
-                info!("the data directory is a copy of one that has not changed")
+                info!("the data directory is a copy of one that has not changed");
             }
             // The restore has just replaced all shards.
             Origin::Copy { .. } if marker.is_some_and(|marker| !marker.is_replaced) => {}

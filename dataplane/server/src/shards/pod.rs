@@ -129,7 +129,7 @@ impl Pod {
             manifest: Arc::clone(&self.identity.manifest),
             keys: Arc::clone(&self.shards.keys),
             store: Arc::clone(&self.shards.store),
-            states: Arc::clone(&self.shards.states),
+            states: Arc::clone(&self.shards.states) as _,
             own: self.identity.own.clone(),
             shutdown: self.process.requests.stop_token(),
         }

@@ -181,7 +181,7 @@ impl ServerBackup {
             backup,
             server,
             status: Arc::clone(&components.status),
-            metrics: BackupMetrics::register(&components.registry)?,
+            metrics: BackupMetrics::register(&components.metrics)?,
             interval: options.backup.backup_interval,
             clock: Arc::clone(&components.keeper.clock) as _,
         }))

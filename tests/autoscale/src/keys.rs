@@ -1,37 +1,67 @@
-//! How the load lies over the ring: keys by Zipf's law, one hot key, a front that moves.
+//! How the load is distributed over the hash keys. It has three parts: a background of keys that follow Zipf's law, one hot
+//! key, and a front, which is a narrow range of hash keys that moves.
+
+use std::ops::Range;
 
 use anabranch_domain::{HashKey, HashKeyRange};
 
 /// Distinct partition keys of the background.
 const KEYS: usize = 20_000;
 
-/// So many of them are looked at one by one: a key alone may be more than a shard takes.
+/// This many of the heaviest keys are simulated one by one, because a single key may have more load than a shard takes.
 const HEAVY: usize = 40;
 
-/// What is apart from the background, at one time.
+/// The load beside the background, at one time.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Shape {
     /// The part of the load that one key has.
     pub(crate) hot_share: f64,
-    /// The part of the load that the front has, where it begins and how wide it is.
     pub(crate) front: Option<Front>,
 }
 
-/// A narrow part of the ring.
+impl Shape {
+    fn background_share(self) -> f64 {
+        1.0 - self.hot_share - self.front.map_or(0.0, |front| front.share)
+    }
+}
+
+/// A narrow range of hash keys with a share of the load.
 #[derive(Clone, Copy)]
 pub(crate) struct Front {
     pub(crate) share: f64,
     pub(crate) range: HashKeyRange,
 }
 
+/// A key and its share of some load.
+#[derive(Clone, Copy)]
+pub(crate) struct KeyShare {
+    pub(crate) key: HashKey,
+    pub(crate) share: f64,
+}
+
+/// The shares of the stream's load that fall into a range of hash keys, by their origin.
+#[derive(Clone, Copy)]
+pub(crate) struct Shares {
+    background: f64,
+    hot_key: f64,
+    front: f64,
+}
+
+impl Shares {
+    pub(crate) fn total(self) -> f64 {
+        self.background + self.hot_key + self.front
+    }
+}
+
 /// The keys of a stream.
 pub(crate) struct Keys {
+    /// The hashes of the background's keys, in ascending order.
     hashes: Vec<u128>,
     /// The share of all keys below each one.
     below: Vec<f64>,
     hot: u128,
     /// The heaviest keys of the background and their shares of it.
-    heavy: Vec<(u128, f64)>,
+    heavy: Vec<KeyShare>,
 }
 
 impl Keys {
@@ -56,68 +86,79 @@ impl Keys {
             hot: random.u128(..),
             heavy: heavy
                 .into_iter()
-                .map(|(hash, weight)| (hash, weight / total))
+                .map(|(hash, weight)| KeyShare {
+                    key: HashKey::new(hash),
+                    share: weight / total,
+                })
                 .collect(),
         }
     }
 
     /// The background's share in a range.
     pub(crate) fn background(&self, range: HashKeyRange) -> f64 {
-        let (first, after) = self.places(range);
-        self.below[after] - self.below[first]
+        let indexes = self.indexes(range);
+        self.below[indexes.end] - self.below[indexes.start]
     }
 
-    fn places(&self, range: HashKeyRange) -> (usize, usize) {
+    /// The positions in `hashes` of the keys in a range.
+    fn indexes(&self, range: HashKeyRange) -> Range<usize> {
         let first = self
             .hashes
             .partition_point(|hash| *hash < range.start().value());
         let after = self
             .hashes
             .partition_point(|hash| *hash <= range.end().value());
-        (first, after)
+        first..after
     }
 
-    /// The shares of a range: background, hot key, front.
-    pub(crate) fn shares(&self, range: HashKeyRange, background: f64, shape: Shape) -> [f64; 3] {
-        let front = shape.front.map_or(0.0, |front| front.share);
-        let hot = range.contains(HashKey::new(self.hot));
-        [
-            background * (1.0 - shape.hot_share - front),
-            if hot { shape.hot_share } else { 0.0 },
-            shape
+    /// The shares of a range, which has the share `background` of the background.
+    pub(crate) fn shares(&self, range: HashKeyRange, background: f64, shape: Shape) -> Shares {
+        let has_hot_key = range.contains(HashKey::new(self.hot));
+        Shares {
+            background: background * shape.background_share(),
+            hot_key: if has_hot_key { shape.hot_share } else { 0.0 },
+            front: shape
                 .front
                 .map_or(0.0, |front| front.share * overlap(front.range, range)),
-        ]
+        }
     }
 
-    /// Keys that are looked at one by one, with their shares of everything: the heaviest of the background, and the hot one.
-    pub(crate) fn single(&self, shape: Shape) -> Vec<(HashKey, f64)> {
-        let front = shape.front.map_or(0.0, |front| front.share);
-        let background = 1.0 - shape.hot_share - front;
-        let heavy = self.heavy.iter();
-        let heavy = heavy.map(|(hash, share)| (HashKey::new(*hash), share * background));
-        let hot = (shape.hot_share > 0.0).then_some((HashKey::new(self.hot), shape.hot_share));
+    /// The keys that are simulated one by one, with their shares of the whole load: the heaviest keys of the background, and
+    /// the hot key.
+    pub(crate) fn single(&self, shape: Shape) -> Vec<KeyShare> {
+        let heavy = self.heavy.iter().map(|heavy| KeyShare {
+            key: heavy.key,
+            share: heavy.share * shape.background_share(),
+        });
+        let hot = (shape.hot_share > 0.0).then_some(KeyShare {
+            key: HashKey::new(self.hot),
+            share: shape.hot_share,
+        });
         heavy.chain(hot).collect()
     }
 
-    /// The key of one record of a range.
+    /// Draws the key of one record in a range.
     pub(crate) fn draw(
         &self,
         range: HashKeyRange,
-        shares: [f64; 3],
+        shares: Shares,
         shape: Shape,
         random: &mut fastrand::Rng,
     ) -> HashKey {
-        let pick = random.f64() * shares.iter().sum::<f64>();
-        if pick < shares[1] {
+        let pick = random.f64() * shares.total();
+        if pick < shares.hot_key {
             return HashKey::new(self.hot);
         }
-        if let Some(front) = shape.front.filter(|_| pick < shares[1] + shares[2]) {
+        if let Some(front) = shape.front.filter(|_| pick < shares.hot_key + shares.front) {
             let start = front.range.start().max(range.start()).value();
             let end = front.range.end().min(range.end()).value();
             return HashKey::new(random.u128(start..=end));
         }
-        let (first, after) = self.places(range);
+
+        let Range {
+            start: first,
+            end: after,
+        } = self.indexes(range);
         if first == after {
             return range.start();
         }

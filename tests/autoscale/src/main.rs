@@ -1,7 +1,7 @@
-//! What the autoscaler's rule does to streams over hours and days, second by second, beside the rules of others.
+//! Simulates streams over hours and days, second by second, to compare the autoscaler with the rules of other systems.
 //!
-//! Runs the product's own decision ([`anabranch_autoscale`]), load meter and load sketch; simulated are keys,
-//! producers, a consumer, scrapes and the time that a reshard takes. Writes figures as JSON; `page.py` makes them readable.
+//! Runs the product's own decision ([`anabranch_autoscale`]), load meter and load sketch. The keys, the producers, a
+//! consumer, the scrapes and the time that a reshard takes are simulated. Writes figures as JSON; `page.py` makes them readable.
 //! The same arguments give the same bytes.
 
 #![allow(
@@ -32,10 +32,10 @@ use crate::policies::Rule;
 use crate::scenario::Scenario;
 use crate::score::Score;
 
-/// How the load lies over the keys: the exponents of Zipf's law.
+/// The exponents of Zipf's law with which the load is distributed over the keys.
 const SKEWS: [f64; 3] = [0.6, 1.0, 1.5];
 
-/// What became of one rule in one scenario, over all skews and seeds.
+/// The result of one rule in one scenario, over all skews and seeds.
 #[derive(Serialize)]
 struct Row {
     scenario: String,
@@ -43,7 +43,7 @@ struct Row {
     score: Score,
 }
 
-/// A course of one run, for the plot.
+/// The load and the number of shards of one run over time, for the plot.
 #[derive(Serialize)]
 struct Course {
     scenario: String,
@@ -103,7 +103,7 @@ fn run(scenarios: &[Scenario], rules: &[Rule], seeds: Vec<u64>, skews: Vec<f64>)
     let mut rows = Vec::new();
     let mut courses = Vec::new();
     for scenario in scenarios {
-        // Traces are long: one seed is as much as many of the others.
+        // Traces are long, so one seed gives as much data as many seeds of another scenario.
         let seeds = &seeds[..if scenario.is_trace() { 1 } else { seeds.len() }];
         let skews = &skews[..if scenario.has_even_keys {
             1
@@ -114,16 +114,17 @@ fn run(scenarios: &[Scenario], rules: &[Rule], seeds: Vec<u64>, skews: Vec<f64>)
         let is_for_all = !scenario.has_even_keys && scenario.adapted_from == 0;
         for &rule in rules
             .iter()
-            .filter(|it| is_for_all || Rule::OURS.contains(it))
+            .filter(|rule| is_for_all || Rule::OURS.contains(rule))
         {
             let outcomes: Vec<_> = std::thread::scope(|scope| {
-                let runs = skews.iter().flat_map(|&skew| {
+                let runs_with_skew = |&skew: &f64| {
                     let run = move |&seed| {
                         scope.spawn(move || simulation::simulate(scenario, rule, skew, seed))
                     };
                     seeds.iter().map(run)
-                });
-                let runs: Vec<_> = runs.collect();
+                };
+                // All threads start before the first one is joined.
+                let runs: Vec<_> = skews.iter().flat_map(runs_with_skew).collect();
                 runs.into_iter()
                     .map(|run| run.join().expect("a run does not panic"))
                     .collect()
@@ -144,11 +145,11 @@ fn run(scenarios: &[Scenario], rules: &[Rule], seeds: Vec<u64>, skews: Vec<f64>)
             });
         }
     }
-    let traces = scenarios.iter().filter(|it| it.is_trace());
+    let traces = scenarios.iter().filter(|scenario| scenario.is_trace());
     Report {
         seeds,
         skews,
-        traces: traces.map(|it| it.name.clone()).collect(),
+        traces: traces.map(|trace| trace.name.clone()).collect(),
         rows,
         courses,
     }

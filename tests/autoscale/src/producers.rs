@@ -2,7 +2,7 @@
 
 use anabranch_domain::HashKey;
 
-use crate::keys::{Keys, Shape};
+use crate::keys::{KeyShare, Keys, Shape};
 use crate::noise::normal;
 use crate::shard::{Chunk, Shard};
 
@@ -16,27 +16,50 @@ const RETRY_SECS: usize = 30;
 /// How the producers of a scenario behave.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Habits {
-    /// How often a second a throttled record is sent again.
+    /// How many times a second a throttled record is sent again.
     pub(crate) retries_a_second: usize,
     /// The size of large records, in seconds of the write limit.
     pub(crate) large_records: Option<f64>,
 }
 
-/// The new load of one second.
+/// What the producers want to put in one second.
+#[derive(Clone, Copy)]
+pub(crate) struct Demand<'a> {
+    pub(crate) keys: &'a Keys,
+    pub(crate) shape: Shape,
+    /// In shards.
+    pub(crate) load: f64,
+    pub(crate) second: usize,
+}
+
+/// What became of the new load of one second.
 #[derive(Default)]
 pub(crate) struct Taken {
     pub(crate) offered: f64,
-    /// At the first attempt.
+    /// The load that was refused at the first attempt.
     pub(crate) refused: f64,
-    /// What no number of shards could have taken, since a key cannot be cut.
+    /// The load that no number of shards could have taken, because a key cannot be split.
     pub(crate) unavoidable: f64,
 }
 
 pub(crate) struct Producers {
     habits: Habits,
     chunks: u64,
-    /// Throttled chunks, with their key and the second of their first attempt.
-    waiting: Vec<(Chunk, HashKey, usize)>,
+    waiting: Vec<Retry>,
+}
+
+/// A throttled chunk that is sent again.
+struct Retry {
+    chunk: Chunk,
+    key: HashKey,
+    /// The second of the first attempt.
+    since: usize,
+}
+
+/// By how much the load of a key exceeds its mean in one second.
+struct Excess {
+    key: HashKey,
+    load: f64,
 }
 
 impl Producers {
@@ -51,24 +74,23 @@ impl Producers {
     pub(crate) fn put(
         &mut self,
         shards: &mut [Shard],
-        (keys, shape): (&Keys, Shape),
-        load: f64,
-        second: usize,
+        demand: Demand<'_>,
         random: &mut fastrand::Rng,
     ) -> Taken {
+        let second = demand.second;
         for shard in shards.iter_mut() {
             shard.bucket = 1.0;
             shard.offered = 0.0;
         }
         self.waiting
-            .retain(|(.., since)| second - since <= RETRY_SECS);
+            .retain(|retry| second - retry.since <= RETRY_SECS);
         for _ in 0..self.habits.retries_a_second {
             self.waiting
-                .retain(|(chunk, key, _)| !containing(shards, *key).offer(*chunk, second));
+                .retain(|retry| !containing(shards, retry.key).offer(retry.chunk, second));
         }
         match self.habits.large_records {
-            Some(size) => self.put_large(shards, (keys, shape), (load, size), second, random),
-            None => self.put_small(shards, (keys, shape), load, second, random),
+            Some(size) => self.put_large(shards, demand, size, random),
+            None => self.put_small(shards, demand, random),
         }
     }
 
@@ -80,15 +102,20 @@ impl Producers {
         }
     }
 
-    /// Each record by itself.
+    /// Puts each record by itself.
     fn put_large(
         &mut self,
         shards: &mut [Shard],
-        (keys, shape): (&Keys, Shape),
-        (load, size): (f64, f64),
-        second: usize,
+        demand: Demand<'_>,
+        size: f64,
         random: &mut fastrand::Rng,
     ) -> Taken {
+        let Demand {
+            keys,
+            shape,
+            load,
+            second,
+        } = demand;
         let all = anabranch_domain::HashKeyRange::ALL;
         let mix = keys.shares(all, 1.0, shape);
         let mut taken = Taken::default();
@@ -102,42 +129,53 @@ impl Producers {
             if !shard.offer(self.chunk(size), second) {
                 taken.refused += size;
             }
-            if drawn.iter().filter(|it| **it == key).count() as f64 * size > 1.0 {
+            if drawn.iter().filter(|other| **other == key).count() as f64 * size > 1.0 {
                 taken.unavoidable += size;
             }
         }
         taken
     }
 
-    /// The load of each shard as one amount.
+    /// Puts the load of each shard as one amount.
     fn put_small(
         &mut self,
         shards: &mut [Shard],
-        (keys, shape): (&Keys, Shape),
-        load: f64,
-        second: usize,
+        demand: Demand<'_>,
         random: &mut fastrand::Rng,
     ) -> Taken {
+        let Demand {
+            keys,
+            shape,
+            load,
+            second,
+        } = demand;
         let mut taken = Taken::default();
-        // Single keys first, so that they are offered the same whatever the shards are.
-        let mut single: Vec<_> = keys.single(shape);
-        for (_, share) in &mut single {
-            let mean = *share * load;
+
+        // The single keys come first, so that their load is the same whatever the shards are.
+        let mut excesses = Vec::new();
+        for KeyShare { key, share } in keys.single(shape) {
+            let mean = share * load;
             let offered = noisy(mean, random);
             taken.unavoidable += (offered - 1.0).max(0.0);
-            // From here on: how much it is more than its mean.
-            *share = offered - mean;
+            excesses.push(Excess {
+                key,
+                load: offered - mean,
+            });
         }
-        single.sort_unstable_by_key(|(key, _)| *key);
+        excesses.sort_unstable_by_key(|excess| excess.key);
+
         let random = &mut random.fork();
         let does_retry = self.habits.retries_a_second > 0;
         for shard in shards {
             let range = shard.range;
             let mix = keys.shares(shard.range, shard.background, shape);
-            let mean = mix.iter().sum::<f64>() * load;
-            let first = single.partition_point(|(key, _)| *key < range.start());
-            let after = single.partition_point(|(key, _)| *key <= range.end());
-            let excess: f64 = single[first..after].iter().map(|(_, excess)| excess).sum();
+            let mean = mix.total() * load;
+            let first = excesses.partition_point(|excess| excess.key < range.start());
+            let after = excesses.partition_point(|excess| excess.key <= range.end());
+            let excess: f64 = excesses[first..after]
+                .iter()
+                .map(|excess| excess.load)
+                .sum();
             let smooth = if range.span() == 0 {
                 mean
             } else {
@@ -145,7 +183,8 @@ impl Producers {
             };
             let offered = (smooth + excess).max(0.0);
             let accepted = offered.min(shard.bucket);
-            // The meter takes a burst of a few chunks for large records.
+
+            // An overload comes in at least eight chunks, because the meter would take fewer for large records.
             let chunk_max = if offered > 1.0 {
                 (offered / 8.0).min(1.0)
             } else {
@@ -157,6 +196,7 @@ impl Producers {
                 left -= chunk.size;
                 shard.offer(chunk, second);
             }
+
             let mut refused = offered - accepted;
             taken.offered += offered;
             taken.refused += refused;
@@ -166,8 +206,12 @@ impl Producers {
                 refused -= chunk.size;
                 shard.offer(chunk, second);
                 if does_retry {
-                    self.waiting
-                        .push((chunk, keys.draw(range, mix, shape, random), second));
+                    let key = keys.draw(range, mix, shape, random);
+                    self.waiting.push(Retry {
+                        chunk,
+                        key,
+                        since: second,
+                    });
                 }
             }
             if offered > 0.0 {
@@ -179,11 +223,11 @@ impl Producers {
 }
 
 fn containing(shards: &mut [Shard], key: HashKey) -> &mut Shard {
-    let index = shards.partition_point(|it| it.range.end() < key);
+    let index = shards.partition_point(|shard| shard.range.end() < key);
     &mut shards[index]
 }
 
-/// As many records as it is, give or take.
+/// Adds the noise that randomly arriving small records give to a `mean` load.
 fn noisy(mean: f64, random: &mut fastrand::Rng) -> f64 {
     let spread = (mean / RECORDS_A_SECOND).sqrt();
     (mean + spread * normal(random)).max(0.0)

@@ -1,4 +1,4 @@
-//! What is offered over time, in shards' worth, and how producers and the consumer behave.
+//! The scenarios: the offered load over time, in shards, and how the producers and the consumer behave.
 
 use std::ops::Range;
 
@@ -15,16 +15,16 @@ pub(crate) const WARM_UP: usize = HOUR;
 /// When the load or the consumer changes, after the warm-up.
 const ONSET: usize = 10 * MINUTE;
 
-/// One course of load.
+/// A load over time, with its producers and its consumer.
 #[derive(Clone)]
 pub(crate) struct Scenario {
     pub(crate) name: String,
-    /// Seconds that count.
+    /// The length without the warm-up.
     pub(crate) seconds: usize,
     /// The load at the beginning, in shards.
     pub(crate) base: f64,
     pub(crate) habits: Habits,
-    /// Whether it runs with the least skew only, because a heavy key would hide what it shows.
+    /// Whether the scenario runs with the least skew only, because a heavy key would hide what it shows.
     pub(crate) has_even_keys: bool,
     /// From this second on, a rule has had the time to adapt.
     pub(crate) adapted_from: usize,
@@ -37,7 +37,7 @@ pub(crate) struct Scenario {
 /// A scheduled minimum.
 #[derive(Clone)]
 pub(crate) struct Window {
-    /// With the warm-up.
+    /// Counted from the start of the warm-up.
     pub(crate) seconds: Range<usize>,
     pub(crate) shards: u32,
 }
@@ -73,7 +73,7 @@ impl Scenario {
         }
     }
 
-    /// Those that are made here.
+    /// The synthetic scenarios.
     pub(crate) fn generated() -> Vec<Self> {
         let even = |name: &str, base, kind| Self {
             has_even_keys: true,
@@ -124,7 +124,7 @@ impl Scenario {
         all
     }
 
-    /// One value a second, in shards.
+    /// A scenario from a trace with one load for each second, in shards.
     pub(crate) fn of_trace(name: &str, trace: Vec<f64>) -> Self {
         let base = trace.first().copied().unwrap_or(0.0).max(1.0);
         Self::new(name, trace.len(), base, Kind::Trace(trace))
@@ -134,7 +134,7 @@ impl Scenario {
         matches!(self.kind, Kind::Trace(_))
     }
 
-    /// What is offered in a second, warm-up included, but for the noise.
+    /// The offered load without noise. `second` counts from the start of the warm-up.
     pub(crate) fn load(&self, second: usize) -> f64 {
         let Some(second) = second.checked_sub(WARM_UP) else {
             return self.base;
@@ -170,7 +170,7 @@ impl Scenario {
         }
     }
 
-    /// How the load lies over the ring.
+    /// How the load is distributed over the hash keys.
     pub(crate) fn shape(&self, second: usize) -> Shape {
         match self.kind {
             Kind::HotKey(hot_share) => Shape {
@@ -179,7 +179,7 @@ impl Scenario {
             },
             Kind::Front => {
                 let width = u128::MAX / 50;
-                // Its own width further every ten minutes.
+                // The front moves by its own width every ten minutes.
                 let start = width / 600 * (second as u128 % (49 * 600));
                 let range = HashKeyRange::new(HashKey::new(start), HashKey::new(start + width));
                 Shape {

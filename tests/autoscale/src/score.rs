@@ -1,13 +1,13 @@
-//! The figures of the page.
+//! Computes the figures of the report from the outcomes of runs.
 
 use serde::Serialize;
 
 use crate::simulation::{Outcome, Second};
 
-/// Over all runs of one rule in one scenario.
+/// The figures over all runs of one rule in one scenario.
 #[derive(Clone, Copy, Debug, Serialize)]
 pub(crate) struct Score {
-    /// Refused at the first attempt of what was offered, less what one key makes unavoidable.
+    /// The part of the offered load that was refused at the first attempt, less what a single key makes unavoidable.
     pub(crate) throttled_percent: f64,
     /// The same, from when the rule has had the time to adapt.
     pub(crate) adapted_throttled_percent: f64,
@@ -23,7 +23,8 @@ pub(crate) struct Score {
     pub(crate) adapted_delay_max_secs: f64,
 }
 
-/// Refused less than this part of a second's load is no overload: a peak of one second in a shard that is nearly full.
+/// A second counts as overloaded if more than this part of its load is refused. Less is only a short peak in a shard that is
+/// nearly full.
 const OVERLOAD_FROM: f64 = 0.01;
 /// An overload is over when nothing was refused for so long.
 const OVER_AFTER_SECS: usize = 60;
@@ -32,20 +33,26 @@ impl Score {
     pub(crate) fn of(outcomes: &[Outcome], adapted_from: usize) -> Self {
         let mut overloads: Vec<_> = outcomes.iter().flat_map(overloads).collect();
         overloads.sort_unstable();
-        let from = |first: usize| outcomes.iter().flat_map(move |it| &it.seconds[first..]);
+        let from = |first: usize| {
+            outcomes
+                .iter()
+                .flat_map(move |outcome| &outcome.seconds[first..])
+        };
         let seconds = from(0).count() as f64;
         let sum = |first, of: fn(&Second) -> f64| from(first).map(of).sum::<f64>();
-        let throttled = |first| 100.0 * sum(first, |it| it.refused) / sum(first, |it| it.offered);
-        let delay = |first| from(first).map(|it| it.delay).fold(0.0, f64::max);
-        let reshards: u64 = outcomes.iter().map(|it| it.reshards).sum();
+        let throttled = |first| {
+            100.0 * sum(first, |second| second.refused) / sum(first, |second| second.offered)
+        };
+        let delay = |first| from(first).map(|second| second.delay).fold(0.0, f64::max);
+        let reshards: u64 = outcomes.iter().map(|outcome| outcome.reshards).sum();
         Self {
             throttled_percent: throttled(0),
             adapted_throttled_percent: throttled(adapted_from),
             resolved_p50_secs: quantile(&overloads, 0.5),
             resolved_p99_secs: quantile(&overloads, 0.99),
             reshards_per_day: reshards as f64 * 86_400.0 / seconds,
-            open_shards: sum(0, |it| it.shards) / seconds,
-            closed_shards: sum(0, |it| it.closed_shards) / seconds,
+            open_shards: sum(0, |second| second.shards) / seconds,
+            closed_shards: sum(0, |second| second.closed_shards) / seconds,
             delay_max_secs: delay(0),
             adapted_delay_max_secs: delay(adapted_from),
         }
@@ -70,23 +77,19 @@ impl std::fmt::Display for Score {
     }
 }
 
+/// The length of each overload, in seconds.
 fn overloads(outcome: &Outcome) -> Vec<usize> {
-    let refused = outcome.seconds.iter().enumerate();
-    let refused = refused.filter(|(_, it)| it.refused > OVERLOAD_FROM * it.offered);
-    let mut lengths = Vec::new();
-    let mut current: Option<(usize, usize)> = None;
-    for (second, _) in refused {
-        current = match current {
-            Some((first, last)) if second - last <= OVER_AFTER_SECS => Some((first, second)),
-            Some((first, last)) => {
-                lengths.push(last - first + 1);
-                Some((second, second))
-            }
-            None => Some((second, second)),
-        };
-    }
-    lengths.extend(current.map(|(first, last)| last - first + 1));
-    lengths
+    let overloaded: Vec<_> = outcome
+        .seconds
+        .iter()
+        .enumerate()
+        .filter(|(_, second)| second.refused > OVERLOAD_FROM * second.offered)
+        .map(|(index, _)| index)
+        .collect();
+    overloaded
+        .chunk_by(|earlier, later| later - earlier <= OVER_AFTER_SECS)
+        .map(|overload| overload[overload.len() - 1] - overload[0] + 1)
+        .collect()
 }
 
 fn quantile(sorted: &[usize], part: f64) -> f64 {

@@ -9,7 +9,7 @@ use anabranch_domain::{HashKey, HashKeyRange, Record, ShardId, Timestamp};
 
 use crate::keys::{Keys, Shape};
 
-/// Keys a second that the sketch is shown, as a pod samples its appends.
+/// The number of keys that the sketch gets each second, as a pod samples its appends.
 const SAMPLES: usize = 32;
 /// Older seconds weigh less than a tenth in a sketch.
 const SKETCHED_SECS: usize = 100;
@@ -23,6 +23,15 @@ static DATA: [u8; BYTES] = [0; BYTES];
 
 pub(crate) fn at(second: usize) -> Timestamp {
     Timestamp::from_secs(1_700_000_000 + second as u64)
+}
+
+/// The features that the shards of a stream have.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Release {
+    /// A shard has a load meter, and splits into many children at once.
+    Current,
+    /// A shard has no load meter, and splits into two children at a time.
+    Basic,
 }
 
 /// Records that are accepted or throttled together. The meter sees them as one.
@@ -44,20 +53,20 @@ pub(crate) struct Shard {
     pub(crate) id: ShardId,
     pub(crate) range: HashKeyRange,
     pub(crate) opened_at: usize,
-    /// Its share of the keys of the background.
+    /// The shard's share of the background load.
     pub(crate) background: f64,
-    /// What it may still take in this second.
+    /// The load that the shard may still take in this second.
     pub(crate) bucket: f64,
-    /// Accepted and refused since it was opened, with retries, in seconds of the limit.
+    /// The load that was accepted and refused since the shard was opened, with retries, in seconds of the limit.
     pub(crate) accepted: f64,
     pub(crate) refused: f64,
-    /// What it was offered in this second, with retries.
+    /// The load that was offered in this second, with retries.
     pub(crate) offered: f64,
     sketch: LoadSketch,
     /// Recent seconds that are not in the sketch yet. Drawing their keys is slow, and few sketches are ever read.
     unsketched: VecDeque<Unsketched>,
     pub(crate) meter: LoadMeter,
-    is_metered: bool,
+    release: Release,
 }
 
 impl Shard {
@@ -65,7 +74,7 @@ impl Shard {
         id: ShardId,
         range: HashKeyRange,
         background: f64,
-        is_metered: bool,
+        release: Release,
         second: usize,
     ) -> Self {
         Self {
@@ -80,7 +89,7 @@ impl Shard {
             sketch: LoadSketch::new(range, at(second)),
             unsketched: VecDeque::new(),
             meter: LoadMeter::default(),
-            is_metered,
+            release,
         }
     }
 
@@ -88,7 +97,7 @@ impl Shard {
     pub(crate) fn sample_second(&mut self, offered: f64, shape: Shape, second: usize) {
         while self
             .unsketched
-            .pop_front_if(|it| second - it.second > SKETCHED_SECS)
+            .pop_front_if(|oldest| second - oldest.second > SKETCHED_SECS)
             .is_some()
         {}
         self.unsketched.push_back(Unsketched {
@@ -131,7 +140,7 @@ impl Shard {
         } else {
             self.refused += chunk.size;
         }
-        if self.is_metered {
+        if self.release == Release::Current {
             let record = Record {
                 partition_key: None,
                 explicit_hash_key: Some(HashKey::new(chunk.number.into())),

@@ -1,13 +1,14 @@
-//! One rule, one scenario, one skew, one seed.
+//! Runs one rule in one scenario, with one skew and one seed.
 
 use crate::keys::Keys;
 use crate::noise::normal;
 use crate::policies::Rule;
-use crate::producers::Producers;
+use crate::producers::{Demand, Producers};
 use crate::scenario::{Scenario, WARM_UP};
+use crate::shard::Release;
 use crate::stream::SimulatedStream;
 
-/// One second as it was.
+/// What happened in one second.
 #[derive(Clone, Copy)]
 pub(crate) struct Second {
     pub(crate) offered: f64,
@@ -42,9 +43,15 @@ pub(crate) fn simulate(scenario: &Scenario, rule: Rule, skew: f64, seed: u64) ->
     let mut random = fastrand::Rng::with_seed(seed ^ skew.to_bits());
     let keys = Keys::new(skew, &mut random);
     let shards = rule.shards_to_begin_with(scenario.base);
-    let mut stream = SimulatedStream::new(keys, shards, rule == Rule::Anabranch);
+    let release = if rule == Rule::Anabranch {
+        Release::Current
+    } else {
+        Release::Basic
+    };
+    let mut stream = SimulatedStream::new(keys, shards, release);
     let mut producers = Producers::new(scenario.habits);
     let mut policy = rule.start(seed, scenario);
+
     let mut drift = 0.0;
     let mut reshards_before = 0;
     let mut seconds = Vec::with_capacity(scenario.seconds);
@@ -52,9 +59,16 @@ pub(crate) fn simulate(scenario: &Scenario, rule: Rule, skew: f64, seed: u64) ->
         drift = 0.95 * drift + 0.015 * normal(&mut random);
         let load = scenario.load(second) * (1.0 + drift).max(0.0);
         stream.advance(second);
-        let keys = (&stream.keys, scenario.shape(second));
-        let taken = producers.put(&mut stream.shards, keys, load, second, &mut random);
-        let delay = (stream.consumer).read(&mut stream.shards, scenario.speed(second), second);
+        let demand = Demand {
+            keys: &stream.keys,
+            shape: scenario.shape(second),
+            load,
+            second,
+        };
+        let taken = producers.put(&mut stream.shards, demand, &mut random);
+        let delay = stream
+            .consumer
+            .read(&mut stream.shards, scenario.speed(second), second);
         policy.tick(&mut stream, second);
         if second < WARM_UP {
             reshards_before = stream.reshards;

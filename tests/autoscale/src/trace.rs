@@ -1,4 +1,4 @@
-//! Load from files: CSV with a time and a value a line, made to seconds.
+//! Reads scenarios from CSV files with a time and a value on each line, and interpolates the values to seconds.
 
 use std::path::Path;
 
@@ -6,11 +6,11 @@ use anyhow::Context as _;
 
 use crate::scenario::Scenario;
 
-/// The median of what is not nothing becomes so many shards.
+/// A trace is scaled so that the median of its positive values is this many shards.
 const MEDIAN_SHARDS: f64 = 4.0;
-/// A week is enough, and what a machine bears.
+/// Traces are cut off after a week, to limit the time and memory of a run.
 const SECONDS_MAX: usize = 7 * 86_400;
-/// No trace goes above this: it is a stream of a few shards that has peaks.
+/// Higher loads are capped, because a trace stands for a stream of a few shards that has peaks.
 const SHARDS_MAX: f64 = 120.0;
 /// The traces have a value every five minutes.
 const SECONDS_A_VALUE: usize = 300;
@@ -35,8 +35,8 @@ pub(crate) fn read_folder(folder: &Path) -> anyhow::Result<Vec<Scenario>> {
             "{} has no load: lines of `time,value` are expected",
             path.display()
         );
-        let steps = (0..ramps.len()).map(|second| ramps[second - second % SECONDS_A_VALUE]);
-        let mut steps = Scenario::of_trace(&format!("{name}, in steps"), steps.collect());
+        let step_loads = (0..ramps.len()).map(|second| ramps[second - second % SECONDS_A_VALUE]);
+        let mut steps = Scenario::of_trace(&format!("{name}, in steps"), step_loads.collect());
         steps.has_even_keys = true;
         traces.extend([Scenario::of_trace(&name, ramps), steps]);
     }

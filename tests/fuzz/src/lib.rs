@@ -43,7 +43,7 @@ pub fn fuzz<T: Debug>(
         rng: Rng::with_seed(seed),
         corpus: examples
             .into_iter()
-            .map(|it| it.as_ref().to_vec())
+            .map(|example| example.as_ref().to_vec())
             .collect(),
         words,
     };
@@ -52,8 +52,8 @@ pub fn fuzz<T: Debug>(
     let mut outcomes = HashSet::new();
     let started = Instant::now();
     let mut inputs = 0;
-    while duration.map_or(inputs < examples + SHORT_RUN_INPUTS, |it| {
-        started.elapsed() < it
+    while duration.map_or(inputs < examples + SHORT_RUN_INPUTS, |duration| {
+        started.elapsed() < duration
     }) {
         let input = if inputs < examples {
             mutator.corpus[inputs].clone()
@@ -81,7 +81,10 @@ pub fn fuzz<T: Debug>(
 /// The bytes of a golden file. `path` starts at the crate that is tested.
 pub fn golden(path: &str) -> Vec<u8> {
     let text = fs::read_to_string(path).expect(path);
-    let digits: Vec<_> = text.chars().filter_map(|it| it.to_digit(16)).collect();
+    let digits: Vec<_> = text
+        .chars()
+        .filter_map(|character| character.to_digit(16))
+        .collect();
     let bytes = digits
         .chunks(2)
         .map(|pair| u8::try_from(pair[0] * 16 + pair[1]));
@@ -170,8 +173,8 @@ impl Drop for Watchdog {
 fn peak_memory_kib() -> u64 {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let peak = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
-    let kib = peak.and_then(|it| it.split_whitespace().next()?.parse().ok());
-    kib.unwrap_or(0)
+    peak.and_then(|value| value.split_whitespace().next()?.parse().ok())
+        .unwrap_or(0)
 }
 
 #[cfg(test)]

@@ -68,7 +68,7 @@ impl Mutator<'_> {
         &self.corpus[self.rng.usize(..self.corpus.len())]
     }
 
-    /// Up to 4,096, and as often below 64 as above.
+    /// A random count of up to 4,096, which is as often below 64 as above.
     fn count(&mut self) -> usize {
         let bits = self.rng.u32(..=12);
         self.rng.usize(1..=1 << bits)
@@ -85,7 +85,7 @@ impl Mutator<'_> {
                 end = end.min(start + 1);
                 let step = [1, 2, 16, 128, 255][self.rng.usize(..5)];
                 old.first()
-                    .map(|it| it.wrapping_add(step))
+                    .map(|byte| byte.wrapping_add(step))
                     .into_iter()
                     .collect()
             }
@@ -110,11 +110,14 @@ impl Mutator<'_> {
         bytes.splice(start..end, new);
     }
 
+    /// Selects a random value within a document, which may be the whole document.
     fn descend<'v>(&mut self, mut value: &'v mut Value) -> &'v mut Value {
         loop {
-            let children = value.as_array().map(Vec::len);
-            let children = children.or(value.as_object().map(serde_json::Map::len));
-            let Some(children @ 1..) = children.filter(|_| self.rng.u8(..6) > 0) else {
+            let length = value
+                .as_array()
+                .map(Vec::len)
+                .or(value.as_object().map(serde_json::Map::len));
+            let Some(children @ 1..) = length.filter(|_| self.rng.u8(..6) > 0) else {
                 return value;
             };
             let child = self.rng.usize(..children);

@@ -1,4 +1,4 @@
-//! Ours: the product's own meter and decision, as the operator connects them. Reports are scraped every five seconds.
+//! The current rule of Anabranch: the product's own meter and decision, as the operator connects them. Reports are scraped every five seconds.
 
 use anabranch_autoscale::{
     Headroom, History, Policy, Reading, ScheduledMinimum, ShardLoad, StreamLoads, WriteLimits,
@@ -15,7 +15,7 @@ use crate::stream::SimulatedStream;
 const LEAD_SECS: usize = 600;
 
 pub(crate) struct Anabranch {
-    /// When in its five seconds it is scraped.
+    /// The second within each five at which the stream is scraped.
     phase: usize,
     policy: Policy,
     window: Option<Window>,
@@ -38,12 +38,12 @@ impl super::Policy for Anabranch {
         if second % SCRAPE_SECS != self.phase {
             return;
         }
-        let window = self.window.as_ref();
-        let window =
-            window.filter(|it| (it.seconds.start - LEAD_SECS..it.seconds.end).contains(&second));
-        self.policy.scheduled = window.map(|it| ScheduledMinimum {
+        let window = self.window.as_ref().filter(|window| {
+            (window.seconds.start - LEAD_SECS..window.seconds.end).contains(&second)
+        });
+        self.policy.scheduled = window.map(|window| ScheduledMinimum {
             name: "peak".to_owned(),
-            shards: it.shards,
+            shards: window.shards,
         });
         // The records of a second arrive at its start, and the scrape is at its end.
         let now = at(second).plus(std::time::Duration::from_millis(999));
@@ -60,13 +60,13 @@ impl super::Policy for Anabranch {
             headroom: Headroom::default(),
         };
         self.history.observe(&self.policy, &loads, now);
+
         let wanted = shards_to_sketch(&self.policy, &loads, &self.history, now);
         let sketches = stream
             .shards
             .iter_mut()
-            .filter(|it| wanted.contains(&it.id));
-        let sketches = sketches
-            .map(|it| (it.id, it.sketch(&stream.keys).clone()))
+            .filter(|shard| wanted.contains(&shard.id))
+            .map(|shard| (shard.id, shard.sketch(&stream.keys).clone()))
             .collect();
         let plan = decide(&self.policy, &loads, &sketches, &self.history, now);
         if !plan.is_empty() {

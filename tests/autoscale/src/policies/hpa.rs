@@ -1,5 +1,6 @@
-//! The `HorizontalPodAutoscaler`'s rule, carried out as `UpdateShardCount`: every 15 s `ceil(shards × use ÷ target)`, not within
-//! a tenth of the target, the greatest of the last five minutes on the way down, and all shards of equal width.
+//! The rule of the `HorizontalPodAutoscaler`, carried out with `UpdateShardCount`. Every 15 s it recommends
+//! `ceil(shards × utilization ÷ target)` shards of equal width, unless the utilization is within a tenth of the target. On the
+//! way down, the highest recommendation of the last five minutes applies.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -15,14 +16,19 @@ const STABILISATION_SECS: usize = 300;
 
 pub(crate) struct HpaUniform {
     means: Means,
-    wishes: VecDeque<(usize, usize)>,
+    recommendations: VecDeque<Recommendation>,
+}
+
+struct Recommendation {
+    second: usize,
+    shards: usize,
 }
 
 impl HpaUniform {
     pub(crate) fn new() -> Self {
         Self {
             means: Means::over(15.0),
-            wishes: VecDeque::new(),
+            recommendations: VecDeque::new(),
         }
     }
 }
@@ -34,25 +40,33 @@ impl super::Policy for HpaUniform {
             return;
         }
         let count = stream.shards.len();
-        let sum: f64 = stream.shards.iter().map(|it| self.means.get(it)).sum();
+        let sum: f64 = stream
+            .shards
+            .iter()
+            .map(|shard| self.means.get(shard))
+            .sum();
         let ratio = sum / count as f64 / TARGET;
-        let wish = if (ratio - 1.0).abs() <= TOLERANCE {
+        let recommended = if (ratio - 1.0).abs() <= TOLERANCE {
             count
         } else {
             ((count as f64 * ratio).ceil() as usize).max(1)
         };
-        self.wishes.push_back((second, wish));
-        self.wishes
-            .retain(|(when, _)| second - when <= STABILISATION_SECS);
-        let stable = self.wishes.iter().map(|(_, wish)| *wish).max();
-        let target = if wish < count {
-            stable.unwrap_or(wish).min(count)
+        self.recommendations.push_back(Recommendation {
+            second,
+            shards: recommended,
+        });
+        self.recommendations
+            .retain(|past| second - past.second <= STABILISATION_SECS);
+        let highest = self.recommendations.iter().map(|past| past.shards).max();
+        let target = if recommended < count {
+            highest.unwrap_or(recommended).min(count)
         } else {
-            wish
+            recommended
         };
         if target == count {
             return;
         }
+
         let starts = |ranges: &mut dyn Iterator<Item = HashKeyRange>| -> BTreeSet<HashKey> {
             ranges.map(HashKeyRange::start).collect()
         };

@@ -1,4 +1,4 @@
-//! The rules that are compared: ours, and what others publish of theirs.
+//! The scaling rules that are compared: those of Anabranch, and those that other systems have published.
 
 mod anabranch;
 mod aws_on_demand;
@@ -13,7 +13,7 @@ use crate::stream::SimulatedStream;
 
 /// How often our rules see the load.
 const SCRAPE_SECS: usize = 5;
-/// Until the query is answered and a `Reshard` is begun.
+/// The time from a scrape until the `Reshard` begins.
 const DELAY_SECS: usize = 2;
 
 /// One rule.
@@ -21,7 +21,7 @@ const DELAY_SECS: usize = 2;
 pub(crate) enum Rule {
     /// `anabranch_autoscale`.
     Anabranch,
-    /// The same in an earlier release.
+    /// The autoscaler of release 0.2.
     Released,
     /// Kinesis on-demand.
     AwsOnDemand,
@@ -72,14 +72,14 @@ impl Rule {
         }
     }
 
-    /// For a load that has always been so.
+    /// The number of shards that the rule would have after a long time with this load.
     pub(crate) fn shards_to_begin_with(self, load: f64) -> usize {
         let per_shard = if self == Self::AwsOnDemand { 0.5 } else { 0.65 };
         (load / per_shard).ceil() as usize
     }
 }
 
-/// A running mean of what each shard is offered, by exponentially forgetting over `secs`.
+/// An exponentially weighted mean of each shard's offered load, with the time constant `secs`.
 pub(crate) struct Means {
     secs: f64,
     of: std::collections::HashMap<anabranch_domain::ShardId, f64>,
@@ -93,7 +93,7 @@ impl Means {
         }
     }
 
-    /// Takes a second in; shards that are gone are forgotten.
+    /// Adds the loads of one second, and forgets the shards that have closed.
     pub(crate) fn take(&mut self, shards: &[Shard]) {
         let weight = 1.0 / self.secs;
         let before = std::mem::take(&mut self.of);

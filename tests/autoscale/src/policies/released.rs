@@ -1,4 +1,4 @@
-//! Our rule in the release 743f1a3, with its default settings. It counts retries as load, sees no peaks and no consumers,
+//! The autoscaler of release 0.2, with its default settings. It counts retries as load, sees no peaks and no consumers,
 //! and merges after 15 minutes.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -23,8 +23,23 @@ pub(crate) struct Released {
     phase: usize,
     loads: HashMap<ShardId, Load>,
     boundaries: BTreeMap<HashKey, Boundary>,
-    /// Recent merges: when, their result, and the factor of their boundary.
-    merges: VecDeque<(usize, HashKeyRange, usize)>,
+    merges: VecDeque<RecentMerge>,
+}
+
+struct RecentMerge {
+    second: usize,
+    /// The range of the merged shard.
+    range: HashKeyRange,
+    /// The factor of the removed boundary.
+    factor: usize,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Averages {
+    /// Over 15 s.
+    fast: f64,
+    /// Over 60 s.
+    slow: f64,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -32,8 +47,8 @@ struct Load {
     /// The counters at the last scrape.
     accepted: f64,
     refused: f64,
-    /// Over 15 s and 60 s. `None` before the second scrape.
-    means: Option<(f64, f64)>,
+    /// `None` before the second scrape.
+    means: Option<Averages>,
     last: f64,
     surge: f64,
 }
@@ -60,7 +75,10 @@ impl Load {
         let accepted = (shard.accepted - self.accepted) / secs;
         let refused = (shard.refused - self.refused) / secs;
         let last = accepted + refused;
-        let (fast, slow) = self.means.unwrap_or((last, last));
+        let Averages { fast, slow } = self.means.unwrap_or(Averages {
+            fast: last,
+            slow: last,
+        });
         let mean = |mean: f64, over: f64| last + (mean - last) * (-secs / over).exp();
         let surge = match self.means {
             _ if refused <= 0.0 => 0.0,
@@ -73,7 +91,10 @@ impl Load {
         Self {
             accepted: shard.accepted,
             refused: shard.refused,
-            means: Some((mean(fast, 15.0), mean(slow, 60.0))),
+            means: Some(Averages {
+                fast: mean(fast, 15.0),
+                slow: mean(slow, 60.0),
+            }),
             last,
             surge,
         }
@@ -88,11 +109,15 @@ impl Released {
         }
     }
 
-    /// The higher mean of the shards together.
+    /// The higher one of the two averages of the shards together. `None` if a shard has no averages yet.
     fn sum(&self, shards: &[Shard]) -> Option<f64> {
-        let mut means = shards.iter().map(|it| self.loads.get(&it.id)?.means);
-        let sums = means.try_fold((0.0, 0.0), |sum, it| Some((sum.0 + it?.0, sum.1 + it?.1)));
-        sums.map(|(fast, slow): (f64, f64)| fast.max(slow))
+        let mut sum = Averages::default();
+        for shard in shards {
+            let means = self.loads.get(&shard.id)?.means?;
+            sum.fast += means.fast;
+            sum.slow += means.slow;
+        }
+        Some(sum.fast.max(sum.slow))
     }
 
     fn observe(&mut self, shards: &[Shard], second: usize) {
@@ -103,18 +128,25 @@ impl Released {
                 refused: shard.refused,
                 ..Load::default()
             };
-            let load = before.get(&shard.id).map_or(first, |it| it.update(shard));
+            let load = before
+                .get(&shard.id)
+                .map_or(first, |load| load.update(shard));
             self.loads.insert(shard.id, load);
         }
-        self.merges.retain(|(when, ..)| second - when <= 3_600);
+
+        self.merges.retain(|merge| second - merge.second <= 3_600);
         self.boundaries.retain(|key, boundary| {
-            let range = shards[shards.partition_point(|it| it.range.end() < *key)].range;
+            let range = shards[shards.partition_point(|shard| shard.range.end() < *key)].range;
             if range.start() != *key {
-                self.merges
-                    .push_back((second, range, boundary.factor_at(second)));
+                self.merges.push_back(RecentMerge {
+                    second,
+                    range,
+                    factor: boundary.factor_at(second),
+                });
             }
             range.start() == *key
         });
+
         for pair in shards.windows(2) {
             let is_needed = self.sum(pair).is_none_or(|sum| sum >= MERGE_BELOW);
             let key = pair[1].range.start();
@@ -124,11 +156,14 @@ impl Released {
                     .iter()
                     .rev()
                     .take(64)
-                    .filter(|it| it.1.contains(key));
+                    .filter(|merge| merge.range.contains(key));
                 Boundary {
                     made_at: second,
                     needed_at: second,
-                    factor: merges.map(|it| FACTOR_MAX.min(2 * it.2)).max().unwrap_or(1),
+                    factor: merges
+                        .map(|merge| FACTOR_MAX.min(2 * merge.factor))
+                        .max()
+                        .unwrap_or(1),
                 }
             });
             if is_needed {
@@ -139,16 +174,16 @@ impl Released {
 
     fn cuts(&self, shard: &mut Shard, keys: &Keys, second: usize) -> Option<Vec<HashKey>> {
         let load = self.loads.get(&shard.id)?;
-        let (fast, slow) = load.means.filter(|_| second - shard.opened_at >= 8)?;
+        let Averages { fast, slow } = load.means.filter(|_| second - shard.opened_at >= 8)?;
         let demand = slow.max(fast + (fast - slow).max(0.0)).max(load.surge);
         if !(demand > 0.95 && fast > TARGET || slow > 0.8) {
             return None;
         }
         let range = shard.range;
-        let sketch = Some(shard.sketch(keys)).filter(|it| it.is_informed(at(second)));
-        let heaviest = sketch.and_then(|it| it.heavy_keys().first().copied());
+        let sketch = Some(shard.sketch(keys)).filter(|sketch| sketch.is_informed(at(second)));
+        let heaviest = sketch.and_then(|sketch| sketch.heavy_keys().first().copied());
         if let Some(sketch) =
-            sketch.filter(|_| heaviest.is_none_or(|it| it.share_low * demand < 0.5))
+            sketch.filter(|_| heaviest.is_none_or(|key| key.share_low * demand < 0.5))
         {
             return Some(sketch.cuts(((demand / TARGET).ceil() as u32).clamp(2, PARTS_MAX)));
         }
@@ -164,7 +199,7 @@ impl Released {
     fn is_removable(&self, pair: &[Shard], second: usize) -> bool {
         let boundary = &self.boundaries[&pair[1].range.start()];
         second - boundary.needed_at >= WINDOW_SECS * boundary.factor_at(second)
-            && pair.iter().all(|it| second - it.opened_at >= 300)
+            && pair.iter().all(|shard| second - shard.opened_at >= 300)
     }
 
     /// The boundaries to remove, least loaded first, and at most a quarter of them in 30 seconds.
@@ -188,12 +223,16 @@ impl Released {
                 .partial_cmp(&self.sum(other))
                 .expect("numbers")
         });
-        let recent = self.merges.iter().filter(|it| second - it.0 < 30).count();
+        let recent = self
+            .merges
+            .iter()
+            .filter(|merge| second - merge.second < 30)
+            .count();
         let allowed = (shards.len() + recent).div_ceil(4).saturating_sub(recent);
         let keys = runs
             .iter()
             .flat_map(|run| &run[1..])
-            .map(|it| it.range.start());
+            .map(|shard| shard.range.start());
         keys.take(allowed).collect()
     }
 }
@@ -208,12 +247,17 @@ impl super::Policy for Released {
             return;
         }
         let shards = &mut stream.shards;
-        let added = shards
+        let added: Vec<_> = shards
             .iter_mut()
-            .filter_map(|it| self.cuts(it, &stream.keys, second));
-        let added: Vec<_> = added.flatten().collect();
-        let removed = self.sum(shards).map(|_| self.removed(shards, second));
-        let removed = removed.unwrap_or_default();
+            .filter_map(|shard| self.cuts(shard, &stream.keys, second))
+            .flatten()
+            .collect();
+        let are_all_measured = self.sum(shards).is_some();
+        let removed = if are_all_measured {
+            self.removed(shards, second)
+        } else {
+            Vec::new()
+        };
         if !(added.is_empty() && removed.is_empty()) {
             stream.reshard(&added, &removed, second, DELAY_SECS);
         }

@@ -100,7 +100,7 @@ fn fuzz_metric_data() {
         ]
         .map(|protocol| {
             let parsed = PutMetricData::parse(&protocol, input);
-            parsed.map(|it| it.data().map(|datum| datum.count_and_sum().1).sum::<f64>())
+            parsed.map(|request| request.data().map(|datum| datum.totals().sum).sum::<f64>())
         })
     });
 }

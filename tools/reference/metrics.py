@@ -23,8 +23,8 @@ PROCESSES = {
     "dataplane/runtime/net/": "shard pod",
     "dataplane/services/queues/": "operator, standalone",
     "dataplane/storage/shard/": "shard pod, standalone",
-    "dataplane/src/cluster/pipe_metrics.rs": "worker, standalone",
-    "dataplane/src/standalone/clock.rs": "shard pod, standalone",
+    "dataplane/server/src/pipes/metrics.rs": "worker, standalone",
+    "dataplane/server/src/shards/clock.rs": "shard pod, standalone",
     "dataplane/services/state/": "shard pod, standalone",
     "operator/": "operator",
 }

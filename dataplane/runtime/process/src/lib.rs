@@ -9,6 +9,7 @@ mod clock;
 mod deprecated_metrics;
 mod entropy;
 mod latency_buckets;
+mod log_filter;
 pub mod logging;
 mod scrape_thread;
 mod state_cache;

@@ -8,11 +8,13 @@ use tracing_subscriber::EnvFilter;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
 
+use crate::log_filter::with_moved_modules;
+
 /// Format and filter of log lines.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogOptions {
     pub format: LogFormat,
-    /// A `tracing` filter, such as `info` or `info,anabranch::gateway=debug`.
+    /// A `tracing` filter, such as `info` or `info,anabranch_gateway=debug`.
     pub filter: String,
 }
 
@@ -35,8 +37,7 @@ impl fmt::Display for LogFormat {
 
 /// Installs the global `tracing` subscriber, unless there is one already.
 pub fn install(options: &LogOptions) -> anyhow::Result<()> {
-    let filter: EnvFilter = options
-        .filter
+    let filter: EnvFilter = with_moved_modules(&options.filter)
         .parse()
         .with_context(|| format!("log filter `{}`", options.filter))?;
     let builder = tracing_subscriber::fmt()

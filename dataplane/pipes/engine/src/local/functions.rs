@@ -18,6 +18,9 @@ use crate::{
     Connections, Environment, FunctionHost, FunctionSettings, Runtimes, http_client, memory_limit,
 };
 
+/// The default filter of `anabranch pipe` shows only the errors of this crate, and must not hide these messages.
+const LOG_TARGET: &str = "anabranch::pipes::functions";
+
 /// The open Runtime APIs of this process.
 pub struct LocalFunctions {
     /// The address for the next function that has no port of its own.
@@ -126,10 +129,11 @@ impl LocalFunctions {
         let serving = self.closed.clone().run_until_cancelled_owned(server);
         let task = tokio::spawn(async move {
             if let Some(Err(error)) = serving.await {
-                warn!(%error, "the Runtime API has stopped");
+                warn!(target: LOG_TARGET, %error, "the Runtime API has stopped");
             }
         });
         info!(
+            target: LOG_TARGET,
             pipe,
             "start the function with AWS_LAMBDA_RUNTIME_API={address}"
         );

@@ -1,4 +1,4 @@
-"""Stored positions and the order of a key. `dataplane/src/standalone/model_test` tries them in random sequences."""
+"""Stored positions and the order of a key. `dataplane/server/src/standalone/model_test` tries them in random sequences."""
 
 import time
 

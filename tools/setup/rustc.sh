@@ -5,7 +5,7 @@
 # would then compile a second time.
 # The tests of these packages compute so much that optimisation saves time.
 case ${CARGO_PKG_NAME:-} in
-  anabranch-domain | anabranch-queue-state) exec "$@" ;;
+  anabranch-access | anabranch-autoscale | anabranch-domain | anabranch-queue-state) exec "$@" ;;
 esac
 for argument in "$@"; do
   [ "$argument" != --test ] || exec "$@" -C opt-level=0

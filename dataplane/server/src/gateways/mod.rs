@@ -131,7 +131,7 @@ pub fn follow_catalog(services: &Arc<Services>, process: &Process) {
 /// after a change of keys.
 pub fn maintain_state(services: &Arc<Services>, tasks: &Tasks) {
     let storing = store_positions(Arc::clone(services), tasks.stop_token());
-    tasks.spawn("fan-out positions", storing);
+    tasks.spawn_graceful("fan-out positions", storing);
 
     let resealing = reseal_pipe_state(Arc::clone(services), tasks.stop_token());
     tasks.spawn("pipe state encryption", resealing);

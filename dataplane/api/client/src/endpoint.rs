@@ -71,7 +71,7 @@ impl Endpoint {
         }
     }
 
-    /// Whether the endpoint is on this machine. Such endpoints need no credentials.
+    /// Whether the endpoint is on this machine. The client does not insist on credentials for such an endpoint.
     pub fn is_loopback(&self) -> bool {
         self.host == "localhost"
             || self

@@ -5,7 +5,7 @@
 use anabranch_wire::pipe_state::RecordId;
 use serde::{Deserialize, Serialize};
 
-/// How bad a fact is.
+/// The severity of a problem.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Level {
     #[default]

@@ -32,7 +32,7 @@ impl Pending {
     }
 }
 
-/// Pending records in the order of the input. All of them fit one call.
+/// Pending records in the order of the input. Together they stay within the limits of one call, but a call may take only some.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     records: Vec<Pending>,

@@ -1,7 +1,7 @@
 //! Stores what an installation knows about its bucket in a `ConfigMap`. The operator writes it, and pods and gateways watch it.
 //!
-//! **Invariant:** a claim is valid only in the object that it was written to. A copy of the namespace has other UIDs, so it
-//! does not write to the bucket of the original.
+//! **Invariant:** the ownership of the bucket's prefix is valid only in the object that it was written to. A copy of the
+//! namespace has other UIDs, so it does not write to the bucket of the original.
 
 use anabranch_catalog::BackupReport;
 use anabranch_domain::Timestamp;
@@ -36,7 +36,7 @@ pub struct BucketState {
     pub restore: Option<RunningRestore>,
     /// The start and the end of the time in which the records of the last restore have not aged.
     pub last_restore_stop: Option<(Timestamp, Timestamp)>,
-    /// What the last start was asked to restore. `report` says if it has rejected that.
+    /// What the last start was asked to restore. If the request was rejected, `report.refused_restore` says why.
     pub restore_request: Option<RestoreRequest>,
     pub report: BackupReport,
     /// The UID of the `ConfigMap`.

@@ -10,7 +10,7 @@ use kube::runtime::watcher::Config;
 
 use super::follow_all;
 
-/// An `EndpointSlice` has the labels of its Service.
+/// Selects the `EndpointSlice` objects of shard pools, which inherit the labels of their Service.
 const SELECTOR: &str = "app.kubernetes.io/name=anabranch,app.kubernetes.io/component=shard";
 
 /// Calls `emit` with the addresses of all shard pods after each change.

@@ -1,4 +1,4 @@
-//! The reasons of a plan, as text for operators.
+//! The reasons of a plan, as text for administrators.
 
 use std::fmt;
 
@@ -39,7 +39,7 @@ impl Trigger {
     }
 }
 
-/// Whether [`Plan::reason`] wrote the reason of a reshard.
+/// Whether the reason of a reshard begins as those of [`Plan::reason`] do.
 pub fn is_autoscaler_reason(reason: &str) -> bool {
     Trigger::ALL
         .iter()

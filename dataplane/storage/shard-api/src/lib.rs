@@ -10,7 +10,7 @@
 //!
 //! * `interface` has the traits, and the values that cross them.
 //! * `pods` has [`ShardPods`], the pool of connections to the shard pods.
-//! * `remote` has one client for each job. All clients of a process share one pool.
+//! * `remote` has one gRPC client for each purpose, such as records, logs or health. All clients of a process share one pool.
 //! * The public modules convert values to gRPC messages and back. The shard pods use them too.
 //! * `key_file` and `key_rotation` provide the keys that encrypt records at rest.
 

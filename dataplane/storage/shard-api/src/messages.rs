@@ -1,4 +1,4 @@
-//! Converts domain values to protobuf messages and back. Pure. A malformed message is refused with the name of the
+//! Converts domain values to protobuf messages and back, without I/O. A malformed message is refused with the name of the
 //! invalid field.
 
 use anabranch_domain::load_sketch::LoadSketch;
@@ -19,8 +19,8 @@ use crate::interface::shard_ref::OwnedShardRef;
 use crate::proto as pb;
 use crate::{AppendError, Freshness, ReadError, Retry, ShardTraffic, StateError};
 
-/// The `ErrorMessage` of `PutRecords` for [`AppendError::StorageLow`]. `anabranch put` knows from it that nothing was written:
-/// AWS's result of a record has no other member for that, and SDKs must see the code `InternalFailure`.
+/// The `ErrorMessage` of `PutRecords` for [`AppendError::StorageLow`]. `anabranch put` recognises this text, because
+/// AWS's result has no field for "nothing was written", and SDKs must see the code `InternalFailure`.
 pub const STORAGE_LOW_MESSAGE: &str =
     "The record was not written: free disk space is below the reserve.";
 

@@ -27,7 +27,7 @@ pub(crate) fn check(
     let mut count = |source: Source<'_>| {
         match source {
             Source::Frame(frame) => count_entries(frame, &mut contents),
-            // The size has no effect here.
+            // Only the presence of the entry is checked, so any size will do.
             Source::Kept { segment, key, .. } => contents.add(segment, key, 1),
         }
         options.check_cancelled()

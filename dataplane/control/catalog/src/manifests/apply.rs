@@ -65,7 +65,7 @@ pub async fn apply(
     Ok(())
 }
 
-/// Validates the fields that the catalog does not validate, or not with their names.
+/// Validates the fields that the catalog does not validate, or whose errors from the catalog would not name the field.
 fn validate(applier: &Applier<'_>, desired: &DesiredStream) -> Result<(), ApplyError> {
     let invalid = |reason: String| ApplyError::Invalid {
         stream: desired.stream_name.clone(),

@@ -56,7 +56,7 @@ impl Task {
         if !(new.is_empty() && deregistered.is_empty()) {
             return Some(Self::UpdateConsumers { new, deregistered });
         }
-        // A shard that was closed before the retention period has no unexpired record.
+        // A shard that was closed longer ago than the retention period has no unexpired record.
         let expired = stream
             .shards
             .values()

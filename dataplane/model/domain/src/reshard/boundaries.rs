@@ -1,5 +1,5 @@
-//! Plans a change of boundaries: adds some first hash keys of shards and removes others. All other boundaries stay. One
-//! reshard can therefore contain many splits and merges, and those of different shards run at the same time.
+//! Plans a change of boundaries. A boundary is the first hash key of a shard: adding one splits a shard, and removing one
+//! merges two. One reshard can contain many splits and merges, and those of different shards run at the same time.
 //!
 //! A consumer reads a child only after its parents, and the KCL pauses at each generation of shards. So a shard is split
 //! into many children at once (ADR 18), and merges form a balanced tree, in whatever order they run.

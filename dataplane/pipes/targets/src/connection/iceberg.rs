@@ -25,7 +25,7 @@ use super::s3::{keys_in, region_in};
 use super::tls::Verification;
 use super::{AwsSigner, Connector, S3Stores, connection_failure, misconfigured};
 
-/// The header that asks the catalog for the keys of the store.
+/// The header that asks the catalog for temporary credentials for the object store.
 const ACCESS_DELEGATION: &str = "header.X-Iceberg-Access-Delegation";
 /// How long the catalog may take to respond.
 const TIMEOUT: Duration = Duration::from_mins(1);

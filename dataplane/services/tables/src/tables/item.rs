@@ -1,6 +1,6 @@
 //! The stored form of an item: DynamoDB's JSON, with members in the order of their names.
 //!
-//! The library's own type needs twenty times the memory while it is decoded.
+//! The item type of dynoxide needs twenty times the memory while it is decoded.
 
 use std::collections::BTreeMap;
 

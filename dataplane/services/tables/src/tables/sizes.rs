@@ -22,7 +22,7 @@ pub(crate) struct TableSize {
     /// Keys and values.
     pub bytes: usize,
     pub items: usize,
-    /// The largest item since the table was last empty or restored.
+    /// The size in bytes of the largest item since the table was last empty or restored.
     pub item_bytes_max: usize,
 }
 

@@ -1,6 +1,6 @@
 //! Checks what an update would build before the library builds it: `list_append(a, list_append(a, …))` copies `a` 250 times.
 //!
-//! An expression that is wrong passes. The library names its error.
+//! This check ignores syntax errors, which dynoxide reports afterwards.
 
 use std::collections::HashMap;
 

@@ -23,7 +23,7 @@ pub(crate) use self::rewind::repair;
 /// What a replica knows about the difference between its log and its leader's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Divergence {
-    /// The entry at this index has another position. Earlier entries may differ too.
+    /// The entry at this index was written by another leader or in another term. Earlier entries may differ too.
     At(u64),
     /// An entry has the same position and other content, because its leader has forgotten it and led under the same vote again.
     /// Positions then prove nothing about this log.

@@ -25,7 +25,7 @@ const UNVERIFIED_MAX: Duration = Duration::from_mins(10);
 pub(super) struct Uploaded {
     /// The leader's term at the listing. `None` without other replicas.
     term: Option<u64>,
-    /// Chunks have the local entries before this index.
+    /// All local entries before this index are uploaded.
     pub end_index: u64,
     /// The time of the entry before `end_index`.
     previous_time: Option<Timestamp>,
@@ -67,7 +67,7 @@ impl Stalled {
     }
 }
 
-/// The entries that no chunk has.
+/// The entries that are not uploaded yet.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Backlog {
     first_ordinal: u64,

@@ -2,6 +2,7 @@
 
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { Message } from './message';
 
 type Props = {
   title: string;
@@ -50,6 +51,6 @@ export function Dialog({ title, action, onConfirm, onClose, children }: Props) {
 
 export const Failure = ({ message }: { message: string }) => (
   <p class="text-Error" role="alert">
-    {message}
+    <Message text={message} />
   </p>
 );

@@ -2,6 +2,7 @@
 
 import type { ApiError } from '../api/client';
 import { to } from '../router';
+import { Message } from './message';
 
 const ADVICE: Record<string, string> = {
   AccessDeniedException: 'Ask the operator of the server for the permission, or sign in as someone else.',
@@ -11,7 +12,9 @@ const ADVICE: Record<string, string> = {
 export function ErrorNotice({ error }: { error: ApiError }) {
   return (
     <div class="notice error" role="alert">
-      <span>{error.message}</span>
+      <span>
+        <Message text={error.message} />
+      </span>
       <small>{ADVICE[error.type] ?? 'The page tries again by itself.'}</small>
       <a href={to()}>All streams</a>
     </div>

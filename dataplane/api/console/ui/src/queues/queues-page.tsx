@@ -3,6 +3,7 @@
 import { session } from '../api/client';
 import type { Backlog, Problem, Queue } from '../api/types';
 import { LevelMark } from '../components/level';
+import { Message } from '../components/message';
 import { useScrollTarget } from '../components/scroll-target';
 import { count, duration, shorten } from '../format';
 import { StreamFrame } from '../stream/stream-frame';
@@ -71,7 +72,12 @@ function QueueCard({ queue, problems, onChange }: { queue: Queue; problems: Prob
         </dl>
         {problems.map((problem) => (
           <p key={problem.Text}>
-            <span class={`text-${problem.Level}`}>{shorten(problem.Text)}</span> <span class="muted">{problem.Advice}</span>
+            <span class={`text-${problem.Level}`}>
+              <Message text={shorten(problem.Text)} />
+            </span>{' '}
+            <span class="muted">
+              <Message text={problem.Advice} />
+            </span>
           </p>
         ))}
         {obstacle ? (

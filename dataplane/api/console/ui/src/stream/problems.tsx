@@ -2,6 +2,7 @@
 
 import type { Problem } from '../api/types';
 import { LevelMark } from '../components/level';
+import { Message } from '../components/message';
 import { shortShardId, shorten } from '../format';
 import { to } from '../router';
 
@@ -32,7 +33,12 @@ export function Problems({ stream, problems }: { stream: string; problems: Probl
           <li key={problem.Text} class={problem.Level}>
             <LevelMark level={problem.Level} />
             <p>
-              <b>{shorten(problem.Text)}</b> <span class="muted">{problem.Advice}</span>
+              <b>
+                <Message text={shorten(problem.Text)} />
+              </b>{' '}
+              <span class="muted">
+                <Message text={problem.Advice} />
+              </span>
             </p>
             {link && <a href={link.href}>{link.title} →</a>}
           </li>

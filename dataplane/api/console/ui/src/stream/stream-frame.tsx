@@ -7,6 +7,7 @@ import type { Action, StreamDetails } from '../api/types';
 import { ErrorNotice } from '../components/error-notice';
 import { Heading } from '../components/heading';
 import { LevelMark } from '../components/level';
+import { Message } from '../components/message';
 import { duration, shorten } from '../format';
 import { to } from '../router';
 
@@ -58,7 +59,9 @@ export function StreamFrame({ name, screen, children }: Props) {
         {stream && !(screen === 'overview' && stream.Problems.length > 0) && (
           <span class={`row text-${stream.Health.Level}`}>
             <LevelMark level={stream.Health.Level} />
-            {shorten(stream.Health.Text)}
+            <span>
+              <Message text={shorten(stream.Health.Text)} />
+            </span>
           </span>
         )}
         {stream && <Settings stream={stream} />}

@@ -2,6 +2,7 @@ import type { StreamStatus } from '../api/types';
 import { CurveLine } from '../components/curve';
 import { isBehind } from '../components/lag';
 import { LevelMark } from '../components/level';
+import { Message } from '../components/message';
 import { useVisibleRows } from '../components/visible-rows';
 import { bytesPerSecond, count, duration, shorten } from '../format';
 import { to } from '../router';
@@ -58,8 +59,8 @@ function Row({ stream, place }: { stream: StreamStatus; place: number }) {
         <LevelMark level={health.Level} />
         <a href={href}>{stream.StreamName}</a>
       </th>
-      <td class={`health text-${health.Level}`} title={shorten(health.Text)}>
-        {stream.Status === 'ACTIVE' || health.Level !== 'Ok' ? shorten(health.Text) : stream.Status.toLowerCase()}
+      <td class={`health text-${health.Level}`} title={shorten(health.Text).replaceAll('`', '')}>
+        <Message text={stream.Status === 'ACTIVE' || health.Level !== 'Ok' ? shorten(health.Text) : stream.Status.toLowerCase()} />
       </td>
       <td class="shards number">
         <a href={`${href}#reshards`} title="Why this number of shards">

@@ -3,6 +3,7 @@
 import type { Autoscaling, HotKey, ScheduledWindow, StreamDetails } from '../api/types';
 import { CopyButton } from '../components/copy-button';
 import { LevelMark } from '../components/level';
+import { Message } from '../components/message';
 import { Ago, Time } from '../components/time';
 import { count, percent, plural, shardCount, shorten } from '../format';
 import { aboutHotKey, readable } from '../stream/reasons';
@@ -67,7 +68,7 @@ function Decision({ autoscaling: it, keys, now }: { autoscaling: Autoscaling; ke
           (text) =>
             text && (
               <p key={text} class="finding">
-                <LevelMark level="Warning" /> {text}
+                <LevelMark level="Warning" /> <Message text={text} />
               </p>
             ),
         )}
@@ -113,9 +114,9 @@ const WindowFact = ({ title, window: it }: { title: string; window: ScheduledWin
 function Scale({ autoscaling: it }: { autoscaling: Autoscaling }) {
   const end = Math.max(it.OpenShards, it.RecommendedShards, it.Load) * 1.1;
   const bars = [
-    { title: 'Load', shards: it.Load, colour: 'var(--load-3)' },
-    { title: 'Open shards', shards: it.OpenShards, colour: 'var(--load-1)' },
-    { title: 'Recommended', shards: it.RecommendedShards, colour: 'var(--load-1)' },
+    { title: 'Load', shards: it.Load, colour: 'var(--ok)' },
+    { title: 'Open shards', shards: it.OpenShards, colour: 'var(--bar)' },
+    { title: 'Recommended', shards: it.RecommendedShards, colour: 'var(--bar)' },
   ];
   return (
     <ul class="scale">

@@ -2,7 +2,7 @@
 
 import type { StreamHistory } from '../api/types';
 import { shortShardId } from '../format';
-import { isDeep, loadColour } from './colours';
+import { labelColour, loadColour, stripeColour } from './colours';
 import type { Band, River, Size } from './layout';
 
 /** Over this distance, the colour of a parent flows into those of its children. */
@@ -111,7 +111,7 @@ function label(context: CanvasRenderingContext2D, band: Band, steps: Step[]): vo
   if (!isRoomy) return;
   const x = band.left + LABEL_LEFT;
   const load = steps.find((step) => step.to > x + 10)?.load ?? null;
-  context.fillStyle = load !== null && isDeep(load) ? 'rgb(255 255 255 / 0.92)' : 'rgb(10 30 42 / 0.78)';
+  context.fillStyle = labelColour(load);
   context.fillText(shortShardId(band.shard.ShardId), x, (band.top + band.bottom) / 2 + 0.5);
 }
 
@@ -139,7 +139,7 @@ export function draw(canvas: HTMLCanvasElement, river: River, history: StreamHis
     context.fill(outline);
     context.save();
     context.clip(outline);
-    context.strokeStyle = 'rgb(255 255 255 / 0.35)';
+    context.strokeStyle = stripeColour();
     context.lineWidth = 1.5;
     for (const step of stepsAboveLimit(steps)) stripes(context, step, band);
     context.restore();

@@ -5,6 +5,7 @@ import { now } from '../api/client';
 import { usePolled } from '../api/poll';
 import type { StreamHistory } from '../api/types';
 import { ErrorNotice } from '../components/error-notice';
+import { loadBackground, scaleBackground } from './colours';
 import { RiverPicture } from './river-picture';
 import { RANGES, SHORTEST, moveByKey, showLast, shownRange } from './time-range';
 
@@ -73,11 +74,11 @@ export function RiverPanel({ stream, createdAt, standardRange }: Props) {
 const Legend = () => (
   <p class="legend">
     load <span>0</span>
-    <i class="loads" aria-hidden="true" />
+    <i class="loads" style={{ background: scaleBackground() }} aria-hidden="true" />
     <span>100 %</span>
-    <i class="over" aria-hidden="true" />
+    <i class="over" style={{ background: loadBackground(Infinity) }} aria-hidden="true" />
     <span>above the limit</span>
-    <i class="unknown" aria-hidden="true" />
+    <i class="unknown" style={{ background: loadBackground(null) }} aria-hidden="true" />
     <span>unknown</span>
   </p>
 );

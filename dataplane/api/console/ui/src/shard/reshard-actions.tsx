@@ -5,7 +5,7 @@ import { call } from '../api/client';
 import type { ShardDetails } from '../api/types';
 import { Dialog } from '../components/dialog';
 import { percent, shortShardId } from '../format';
-import { loadColour } from '../river/colours';
+import { loadBackground } from '../river/colours';
 
 type Action = { kind: 'split' } | { kind: 'merge'; index: number };
 
@@ -110,7 +110,7 @@ function Boxes({ loads }: { loads: number[] }) {
     <span class="boxes">
       {loads.map((load, index) => (
         <span key={index} class={load > 1 ? 'text-Error' : ''}>
-          <i style={{ background: loadColour(load) }} aria-hidden="true" />
+          <i style={{ background: loadBackground(load) }} aria-hidden="true" />
           {percent(load)}
         </span>
       ))}

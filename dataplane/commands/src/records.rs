@@ -16,8 +16,8 @@ use serde_json::{Value, json};
 
 /// Find records of a stream by partition key and content
 ///
-/// Searches all shards in the order of arrival. Deaggregates records that the KPL has aggregated, and decompresses gzip and zlib.
-/// Consumers do not notice the search: it counts against no limit of a shard.
+/// Searches all shards in the order of arrival. Deaggregates records that the KPL has aggregated, and decompresses gzip, zlib
+/// and zstd. Consumers do not notice the search: it counts against no limit of a shard.
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES)]
 pub struct RecordsArgs {
@@ -35,6 +35,10 @@ pub struct RecordsArgs {
     /// Only records that contain this text
     #[arg(long, short)]
     contains: Option<String>,
+
+    /// Search and print the data as it is stored: aggregated and compressed
+    #[arg(long)]
+    raw: bool,
 
     /// Stop after this number of matching records
     #[arg(long, short = 'n', value_name = "COUNT", default_value_t = 10)]
@@ -64,6 +68,7 @@ pub async fn run(args: RecordsArgs) -> Result<Outcome, Failure> {
         from: start(&from),
         partition_key: args.key.clone(),
         contains: args.contains.clone(),
+        raw: args.raw,
         ..SearchInput::default()
     };
     let mut found = 0;

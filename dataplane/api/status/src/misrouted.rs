@@ -10,12 +10,11 @@
 
 use anabranch_domain::HashKey;
 use anabranch_domain::catalog::{Shard, Stream};
+use anabranch_wire::content::AGGREGATE_ENTRIES_MAX;
 use anabranch_wire::{Aggregate, Blob};
 
 /// The KPL gives this partition key to all aggregates (`kinesis_record.cc`).
 const PARTITION_KEY: &str = "a";
-/// An aggregate with more records and keys is not taken apart.
-pub(crate) const AGGREGATE_ENTRIES_MAX: usize = 200_000;
 
 /// The lower half of the explicit hash key of a marked record. This is a stored format.
 const MARK: u64 = u64::from_be_bytes(*b"misroute");

@@ -19,9 +19,10 @@ use anabranch_shard_api::{
     ShardClient,
 };
 use anabranch_wire::Blob;
+use anabranch_wire::content::{EXPANDED_BYTES_MAX, Member, Members};
 use bytes::Bytes;
 use cursor::Place;
-use decoded::{Decoded, Part, Parts, UNPACKED_BYTES_MAX, decode};
+use decoded::{Decoded, as_stored, decode};
 use futures_util::future::join_all;
 use memchr::memmem::Finder;
 use serde::{Deserialize, Serialize};
@@ -59,6 +60,9 @@ pub struct SearchInput {
     /// Only records with this text in their decoded data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contains: Option<String>,
+    /// Searches and returns the data as it is stored: aggregated and compressed.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub raw: bool,
     /// The maximum number of returned records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<usize>,
@@ -121,6 +125,7 @@ impl QueuedRecord {
 struct Page {
     partition_key: Option<String>,
     contains: Finder<'static>,
+    is_raw: bool,
     limit: usize,
     deadline: Instant,
     /// A call searches something however long its reads take, so that a search always ends.
@@ -144,6 +149,7 @@ pub async fn search(
     let mut page = Page {
         partition_key: input.partition_key.filter(|key| !key.is_empty()),
         contains: Finder::new(&input.contains.unwrap_or_default()).into_owned(),
+        is_raw: input.raw,
         limit,
         deadline: Instant::now() + TIME_MAX,
         has_begun: false,
@@ -349,8 +355,12 @@ impl Page {
     /// Searches the user records of `record`, without the first `skipped`. If the page is full before the last one, returns how
     /// many are searched.
     fn examine(&mut self, shard: &Shard, record: &QueuedRecord, skipped: usize) -> Option<usize> {
-        let parts = Parts::of(&record.data);
-        self.output.incomplete_records += u64::from(matches!(parts, Parts::Oversize(_)));
+        let parts = if self.is_raw {
+            Members::Single(record.data.clone())
+        } else {
+            Members::of(&record.data)
+        };
+        self.output.incomplete_records += u64::from(matches!(parts, Members::Oversize(_)));
         for (index, part) in parts.all().enumerate().skip(skipped) {
             if index > skipped && self.is_full() {
                 return Some(index);
@@ -367,7 +377,11 @@ impl Page {
             {
                 continue;
             }
-            let decoded = decode(&part.data, &self.contains, UNPACKED_BYTES_MAX);
+            let decoded = if self.is_raw {
+                as_stored(&part.data, &self.contains)
+            } else {
+                decode(&part.data, &self.contains, EXPANDED_BYTES_MAX as u64)
+            };
             if decoded.has_text {
                 self.response_bytes += decoded.shown.len() + key.map_or(0, <[u8]>::len);
                 self.output
@@ -381,13 +395,17 @@ impl Page {
     }
 }
 
-fn shape(shard: &Shard, record: &QueuedRecord, part: &Part<'_>, decoded: &Decoded) -> FoundRecord {
+fn shape(
+    shard: &Shard,
+    record: &QueuedRecord,
+    part: &Member<'_>,
+    decoded: &Decoded,
+) -> FoundRecord {
     let number = SequenceNumber::record(shard.created, shard.id, record.ordinal, record.arrival);
     let own = record
         .partition_key
         .as_deref()
         .map(|key| String::from_utf8_lossy(key).into_owned());
-    let encodings = [part.sub_sequence_number.map(|_| "KPL"), decoded.compression];
     FoundRecord {
         shard_id: shard.id.to_string(),
         sequence_number: number.to_string(),
@@ -398,7 +416,7 @@ fn shape(shard: &Shard, record: &QueuedRecord, part: &Part<'_>, decoded: &Decode
         size: decoded.size,
         data: base64_simd::STANDARD.encode_to_string(&decoded.shown),
         is_truncated: (decoded.shown.len() as u64) < decoded.size,
-        encodings: encodings.into_iter().flatten().map(str::to_owned).collect(),
+        encodings: part.encodings(decoded.compression),
     }
 }
 

@@ -5,7 +5,8 @@
 //! (`schema`).
 //!
 //! Beside the Kinesis API, the crate has signatures (`sigv4`), the requests of DynamoDB, CloudWatch and STS that the client libraries
-//! of Kinesis send (`service`), and the formats that pipes share with the server (`pipe_state`, `lease`).
+//! of Kinesis send (`service`), and the formats that pipes share with the server (`pipe_state`, `lease`). `content` decodes
+//! the data of records.
 //!
 //! **Invariant:** this crate knows no shard, disk, socket or clock. Its results depend on its input bytes only.
 
@@ -16,6 +17,7 @@ mod blob;
 pub mod cloudwatch;
 mod codec;
 pub mod constraint;
+pub mod content;
 mod decode;
 pub mod dynamodb;
 mod encode;

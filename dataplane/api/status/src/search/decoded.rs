@@ -1,38 +1,14 @@
-//! Takes the data of a record apart: records of the Kinesis Producer Library, gzip and zlib. Pure.
+//! Searches the content of a user record for a text. Pure.
 //!
 //! **Invariant:** the memory that it needs does not depend on how far the data expands.
 
 use std::io::Read;
 
-use anabranch_wire::{Aggregate, Blob};
+use anabranch_wire::content::{Compression, EXCERPT_BYTES_MAX};
 use bytes::Bytes;
-use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
 use memchr::memmem::Finder;
 
-use crate::misrouted::AGGREGATE_ENTRIES_MAX;
-
-/// Compressed data is searched up to this size.
-pub(super) const UNPACKED_BYTES_MAX: u64 = 32 << 20;
-/// Larger data is returned in part.
-const SHOWN_BYTES_MAX: usize = 64 << 10;
 const CHUNK_BYTES: usize = 64 << 10;
-
-/// The user records in a record: usually one.
-pub(super) enum Parts {
-    Single(Bytes),
-    Aggregated(Aggregate),
-    /// An aggregate that is too large to take apart.
-    Oversize(Bytes),
-}
-
-/// A user record.
-pub(super) struct Part<'a> {
-    /// The place in a record of the Kinesis Producer Library.
-    pub(super) sub_sequence_number: Option<u64>,
-    /// The key in a record of the Kinesis Producer Library.
-    pub(super) partition_key: Option<&'a str>,
-    pub(super) data: Bytes,
-}
 
 /// What the data of a user record contains.
 #[derive(Debug, PartialEq, Eq)]
@@ -41,71 +17,38 @@ pub(super) struct Decoded {
     pub(super) shown: Bytes,
     /// The bytes that were searched.
     pub(super) size: u64,
-    /// `gzip` or `zlib`.
-    pub(super) compression: Option<&'static str>,
+    pub(super) compression: Option<Compression>,
     pub(super) has_text: bool,
     /// Whether the data has more than `size` bytes.
     pub(super) is_incomplete: bool,
 }
 
-impl Parts {
-    pub(super) fn of(data: &Bytes) -> Self {
-        if Aggregate::has_more_entries(data, AGGREGATE_ENTRIES_MAX) {
-            return Self::Oversize(data.clone());
-        }
-        let aggregate = Aggregate::parse(&Blob(data.clone()));
-        aggregate.map_or_else(|| Self::Single(data.clone()), Self::Aggregated)
-    }
-
-    pub(super) fn all(&self) -> impl Iterator<Item = Part<'_>> {
-        let (single, aggregate) = match self {
-            Self::Single(data) | Self::Oversize(data) => (Some(data), None),
-            Self::Aggregated(aggregate) => (None, Some(aggregate)),
-        };
-        let single = single.map(|data| Part {
-            sub_sequence_number: None,
-            partition_key: None,
-            data: data.clone(),
-        });
-        let aggregated = aggregate.into_iter().flat_map(|aggregate| {
-            let records = aggregate.partition_keys().zip(aggregate.records()).zip(0..);
-            records.map(|((partition_key, data), number)| Part {
-                sub_sequence_number: Some(number),
-                partition_key,
-                data: data.0,
-            })
-        });
-        single.into_iter().chain(aggregated)
-    }
-}
-
 /// Searches `data` for `text`. If it is compressed, searches what it expands to, up to `bytes_max`.
 pub(super) fn decode(data: &Bytes, text: &Finder<'_>, bytes_max: u64) -> Decoded {
-    let unzipped = match data[..] {
-        [0x1f, 0x8b, ..] => unzip(MultiGzDecoder::new(&data[..]), "gzip", text, bytes_max),
-        // The method deflate. The decoder checks the rest of the header.
-        [method, ..] if method & 0x8f == 0x08 => {
-            unzip(ZlibDecoder::new(&data[..]), "zlib", text, bytes_max)
-        }
-        _ => None,
-    };
-    unzipped.unwrap_or_else(|| Decoded {
-        shown: data.slice(..data.len().min(SHOWN_BYTES_MAX)),
+    Compression::of(data)
+        .and_then(|compression| unzip(data, compression, text, bytes_max))
+        .unwrap_or_else(|| as_stored(data, text))
+}
+
+/// Searches `data` for `text` without decompressing it.
+pub(super) fn as_stored(data: &Bytes, text: &Finder<'_>) -> Decoded {
+    Decoded {
+        shown: data.slice(..data.len().min(EXCERPT_BYTES_MAX)),
         size: data.len() as u64,
         compression: None,
         has_text: text.find(data).is_some(),
         is_incomplete: false,
-    })
+    }
 }
 
-/// `None` if the data is not valid for `decoder`.
+/// `None` if the data is not valid for `compression`.
 fn unzip(
-    decoder: impl Read,
-    compression: &'static str,
+    data: &[u8],
+    compression: Compression,
     text: &Finder<'_>,
     bytes_max: u64,
 ) -> Option<Decoded> {
-    let mut reader = decoder.take(bytes_max);
+    let mut reader = compression.reader(data).take(bytes_max);
     let mut shown = Vec::new();
     let mut window = Vec::new();
     let mut size = 0;
@@ -123,7 +66,7 @@ fn unzip(
             break;
         }
         size += read as u64;
-        shown.extend_from_slice(&window[kept..][..read.min(SHOWN_BYTES_MAX - shown.len())]);
+        shown.extend_from_slice(&window[kept..][..read.min(EXCERPT_BYTES_MAX - shown.len())]);
         has_text = has_text || text.find(&window).is_some();
         window.drain(..window.len().saturating_sub(overlap));
     }
@@ -161,13 +104,13 @@ mod tests {
         let zlib = Bytes::from(encoder.finish().expect("in memory"));
         let like_zlib = Bytes::from_static(b"x^2 + y^2");
         for (data, expected, compression) in [
-            (&zipped, &text, Some("gzip")),
-            (&zlib, &text, Some("zlib")),
+            (&zipped, &text, Some(Compression::Gzip)),
+            (&zlib, &text, Some(Compression::Zlib)),
             (&like_zlib, &like_zlib, None),
             (&broken, &broken, None),
             (&text, &text, None),
         ] {
-            let decoded = decode(data, &Finder::new(""), UNPACKED_BYTES_MAX);
+            let decoded = decode(data, &Finder::new(""), 100);
             assert_eq!(&decoded.shown, expected);
             assert_eq!(decoded.compression, compression);
             assert!(decoded.has_text && !decoded.is_incomplete);
@@ -181,9 +124,9 @@ mod tests {
         let zipped = zip(&data);
         for (bytes_max, is_complete) in [(size + 1, true), (size, true), (size - 1, false)] {
             let expected = Decoded {
-                shown: data[..SHOWN_BYTES_MAX].to_vec().into(),
+                shown: data[..EXCERPT_BYTES_MAX].to_vec().into(),
                 size: size.min(bytes_max),
-                compression: Some("gzip"),
+                compression: Some(Compression::Gzip),
                 has_text: is_complete,
                 is_incomplete: !is_complete,
             };

@@ -96,6 +96,16 @@ fn only_whole_zlib_is_decompressed() {
 }
 
 #[test]
+fn only_whole_zstd_is_decompressed() {
+    // A frame of four bytes in one block without compression. Source: RFC 8878, section 3.1.1.
+    let zstd = b"\x28\xb5\x2f\xfd\x20\x04\x21\x00\x00{}{}";
+    assert_eq!(decode(Decoding::Json, zstd).expect("decoded"), ["{}", "{}"]);
+    let cut = &zstd[..zstd.len() - 1];
+    let decoded = decode(Decoding::Json, cut).expect("decoded");
+    assert_eq!(decoded, [String::from_utf8_lossy(cut)]);
+}
+
+#[test]
 fn each_log_event_is_a_document() {
     let data = gzip(ENVELOPE.as_bytes());
     let events = decode(Decoding::CloudWatchLogs, &data).expect("decoded");

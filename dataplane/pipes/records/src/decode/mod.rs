@@ -1,7 +1,7 @@
 //! Turns the data of a user record into documents. Pure.
 //!
 //! ```text
-//! gzip or zlib → byte order mark → JSON objects, one after another → log events
+//! gzip, zlib or zstd → byte order mark → JSON objects, one after another → log events
 //! ```
 //!
 //! **Invariant:** the same data always gives the same documents. Data that is neither compressed nor JSON stays as it is.
@@ -18,25 +18,22 @@ use anabranch_crds::DesiredPipe;
 use anabranch_crds::desired_pipe::Target;
 use anabranch_crds::pipe::Decoding;
 use anabranch_wire::Blob;
+use anabranch_wire::content::{Compression, EXPANDED_BYTES_MAX, ExpandError, expand};
 use bytes::Bytes;
-use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
 
 use self::split::{DOCUMENTS_MAX, split};
 use crate::json::Document;
 use crate::record_error::RecordError;
 
 /// The most data that one user record may become: after decompression, and again as log events.
-const DECODED_MIB_MAX: usize = 32;
-const DECODED_BYTES_MAX: usize = DECODED_MIB_MAX << 20;
-/// The first bytes of gzip, with its only compression method.
-const GZIP: [u8; 3] = [0x1F, 0x8B, 0x08];
+const DECODED_MIB_MAX: usize = EXPANDED_BYTES_MAX >> 20;
 
 /// Decodes the data of one pipe's records, as `decode` in the manifest or the default of the target says.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Decoder {
     decoding: Decoding,
-    /// Whether zlib stays compressed, as it did in release 0.3. The receiver of a webhook may rely on that.
-    keeps_zlib: bool,
+    /// Whether zlib and zstd stay compressed, as they did in release 0.3. The receiver of a webhook may rely on that.
+    only_gzip: bool,
 }
 
 impl Decoder {
@@ -48,7 +45,7 @@ impl Decoder {
         };
         Self {
             decoding: pipe.decode.unwrap_or(default),
-            keeps_zlib: is_plain_webhook(pipe) && pipe.filter.is_empty(),
+            only_gzip: is_plain_webhook(pipe) && pipe.filter.is_empty(),
         }
     }
 
@@ -68,14 +65,14 @@ impl Decoder {
         };
         Self {
             decoding,
-            keeps_zlib: is_plain_webhook(pipe),
+            only_gzip: is_plain_webhook(pipe),
         }
     }
 
     fn of(decoding: Decoding) -> Self {
         Self {
             decoding,
-            keeps_zlib: false,
+            only_gzip: false,
         }
     }
 
@@ -103,19 +100,19 @@ impl Decoder {
     }
 
     fn decompress(self, data: Bytes) -> Result<Bytes, RecordError> {
-        if data.starts_with(&GZIP) {
-            return read_decompressed(MultiGzDecoder::new(&data[..]), RecordError::Gzip);
-        }
-        if self.keeps_zlib || !has_zlib_header(&data) {
+        let is_read = |format: &Compression| *format == Compression::Gzip || !self.only_gzip;
+        let Some(format) = Compression::of(&data).filter(is_read) else {
             return Ok(data);
-        }
-
-        // Text can start like zlib, so only the checksum at its end proves it.
-        let mut rest = &data[..];
-        match read_decompressed(ZlibDecoder::new(&mut rest), RecordError::Zlib) {
-            Ok(plain) if rest.is_empty() => Ok(plain),
-            Ok(_) | Err(RecordError::Zlib(_)) => Ok(data),
-            Err(error) => Err(error),
+        };
+        let expanded = read_decompressed(format.reader(&data));
+        match expanded {
+            Ok(plain) => Ok(plain),
+            Err(ExpandError::TooLarge) => Err(RecordError::TooLarge(DECODED_MIB_MAX)),
+            Err(ExpandError::Damaged(cause)) if format == Compression::Gzip => {
+                Err(RecordError::Gzip(cause.to_string()))
+            }
+            // Data that only begins like zlib or zstd passes as it is, as in release 0.3.
+            Err(ExpandError::Damaged(_)) => Ok(data),
         }
     }
 
@@ -134,7 +131,7 @@ impl Decoder {
                 };
                 bytes += document.len();
                 documents.push(Blob::from(document));
-                if bytes > DECODED_BYTES_MAX {
+                if bytes > EXPANDED_BYTES_MAX {
                     return Err(RecordError::TooLarge(DECODED_MIB_MAX));
                 }
                 if documents.len() > DOCUMENTS_MAX {
@@ -158,24 +155,9 @@ fn is_plain_webhook(pipe: &DesiredPipe) -> bool {
     matches!(pipe.target, Target::Webhook(_)) && pipe.decode.is_none()
 }
 
-/// The method is deflate, and the first two bytes are a multiple of 31. Source: RFC 1950, section 2.2.
-fn has_zlib_header(data: &[u8]) -> bool {
-    let header = data.first_chunk().map(|bytes| u16::from_be_bytes(*bytes));
-    header.is_some_and(|header| header & 0x8F00 == 0x0800 && header.is_multiple_of(31))
-}
-
-fn read_decompressed(
-    decoder: impl Read,
-    damaged: fn(String) -> RecordError,
-) -> Result<Bytes, RecordError> {
+fn read_decompressed(decoder: impl Read) -> Result<Bytes, ExpandError> {
     let mut plain = Vec::new();
-    let mut reader = decoder.take(DECODED_BYTES_MAX as u64 + 1);
-    reader
-        .read_to_end(&mut plain)
-        .map_err(|error| damaged(error.to_string()))?;
-    if plain.len() > DECODED_BYTES_MAX {
-        return Err(RecordError::TooLarge(DECODED_MIB_MAX));
-    }
+    expand(decoder, EXPANDED_BYTES_MAX, &mut plain)?;
     plain.shrink_to_fit();
     Ok(plain.into())
 }

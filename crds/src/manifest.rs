@@ -43,6 +43,8 @@ pub struct Manifests {
     pub pipe_objects: Vec<Pipe>,
     /// The entries of each Secret, by its name.
     pub secrets: Secrets,
+    /// The documents of all kinds as JSON, in their order. The items of a list count as documents.
+    pub documents: Vec<Value>,
     /// Documents of other kinds, for the caller to report.
     pub skipped: Vec<SkippedDocument>,
     /// Entries of the directory that are not read and not hidden, for the caller to report.
@@ -179,10 +181,8 @@ impl Manifests {
             path: path.to_owned(),
             source,
         })?;
-        let is_manifest =
-            |path: &PathBuf| has_extension(path, &["yaml", "yml", "json"]) && path.is_file();
         let (files, mut skipped_files): (Vec<_>, Vec<_>) =
-            entries.into_iter().partition(is_manifest);
+            entries.into_iter().partition(|path| is_manifest(path));
         // A mounted ConfigMap has entries such as `..data`.
         skipped_files.retain(|path| !is_hidden(path));
         let mut reader = Reader::default();
@@ -193,11 +193,21 @@ impl Manifests {
         })
     }
 
-    /// Reads the manifests of these files.
-    pub fn read_files(files: &[PathBuf]) -> Result<Self, ManifestError> {
+    /// Reads the manifests of these files, and of the files in these directories. Every error ends the reading.
+    pub fn read_files(paths: &[PathBuf]) -> Result<Self, ManifestError> {
         let mut reader = Reader::default();
-        for file in files {
-            reader.read_file(file)?;
+        for path in paths {
+            if !path.is_dir() {
+                reader.read_file(path)?;
+                continue;
+            }
+            let entries = entries(path).map_err(|source| ManifestError::Read {
+                path: path.clone(),
+                source,
+            })?;
+            for file in entries.iter().filter(|entry| is_manifest(entry)) {
+                reader.read_file(file)?;
+            }
         }
         Ok(reader.finish())
     }
@@ -214,6 +224,10 @@ fn entries(directory: &Path) -> io::Result<Vec<PathBuf>> {
     }
     paths.sort();
     Ok(paths)
+}
+
+fn is_manifest(path: &Path) -> bool {
+    has_extension(path, &["yaml", "yml", "json"]) && path.is_file()
 }
 
 fn has_extension(path: &Path, extensions: &[&str]) -> bool {
@@ -393,6 +407,7 @@ impl Reader {
                 return Err(ManifestError::Schedule { location, reason });
             }
             self.define("stream", "spec.streamName", &stream.stream_name, location)?;
+            self.manifests.documents.extend(to_json(&object));
             if let Some(object_name) = object.metadata.name {
                 self.stream_names
                     .insert(object_name, stream.stream_name.clone());
@@ -404,22 +419,27 @@ impl Reader {
             let queue = DesiredQueue::of(&object).map_err(invalid)?;
             self.define("queue", "spec.queueName", &queue.queue_name, location)?;
             self.manifests.queues.push(queue);
+            self.manifests.documents.extend(to_json(&object));
         } else if kind == Pipe::kind(&()) {
             let object: Pipe = parse(document, location.clone(), &mut self.schemas)?;
             let pipe = DesiredPipe::of(&object).map_err(invalid)?;
             self.define("pipe", "metadata.name", &pipe.name, location)?;
             self.manifests.pipes.push(pipe);
+            self.manifests.documents.extend(to_json(&object));
             self.manifests.pipe_objects.push(object);
         } else if kind == "Secret" {
             let secret = document
-                .parse()
+                .parse::<Secret>()
                 .map_err(YamlError::redacted)
                 .map_err(|reason| ManifestError::Document {
                     location: location.clone(),
                     reason,
                 })?;
+            let written = to_json(&secret);
             self.add_secret(secret, location)?;
+            self.manifests.documents.extend(written);
         } else {
+            self.manifests.documents.extend(to_json(document.value()));
             self.manifests
                 .skipped
                 .push(SkippedDocument { location, kind });

@@ -67,6 +67,12 @@ impl Operation {
     pub const DELETE_PIPE: Self = Self::own("DeletePipe");
     /// Returns the manifests of a single server's pipes.
     pub const GET_PIPES: Self = Self::own("GetPipes");
+    /// Creates or changes objects of any kind, or shows what would change.
+    pub const APPLY_MANIFESTS: Self = Self::own("ApplyManifests");
+    /// Returns the manifests of the objects of one kind.
+    pub const GET_MANIFESTS: Self = Self::own("GetManifests");
+    /// Deletes objects of any kind, or shows what would be lost.
+    pub const DELETE_MANIFESTS: Self = Self::own("DeleteManifests");
     /// Returns the shard pods, their disks and their replicas.
     pub const LIST_POD_STATUS: Self = Self::own("ListPodStatus");
     /// Returns what all streams do, and what is wrong.

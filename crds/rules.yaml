@@ -48,27 +48,37 @@
 - {kind: DataStream, spec: {retention: 8761h}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
 - {kind: DataStream, spec: {retention: 0d}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
 - {kind: DataStream, spec: {retention: 366d}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
-- {kind: DataStream, spec: {retention: 07d}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
+- {kind: DataStream, spec: {retention: 07d}}
 - {kind: DataStream, spec: {retention: 1w}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
 - {kind: DataStream, spec: {retention: 1d}}
 - {kind: DataStream, spec: {retention: 7d}}
 - {kind: DataStream, spec: {retention: 365d}}
 - {kind: DataStream, spec: {retention: 24h30m}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
 - {kind: DataStream, spec: {retention: 8760h}}
+- {kind: DataStream, spec: {retention: 1d12h}}
+- {kind: DataStream, spec: {retention: 1440 min}}
+- {kind: DataStream, spec: {retention: 365d1h}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
+- {kind: DataStream, spec: {retention: 12h1d}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
+- {kind: DataStream, spec: {retention: "86400"}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
 - {kind: DataStream, spec: {localRetention: 60s}}
 - {kind: DataStream, spec: {localRetention: 100s}}
-- {kind: DataStream, spec: {localRetention: 59s}, refused: "localRetention must be at least 1m, as a number up to 99999 with the unit s, m, h or d: for example 30m or 6h"}
+- {kind: DataStream, spec: {localRetention: 59s}, refused: "localRetention must be between 1m and 99999d: for example 30m or 6h"}
 - {kind: DataStream, spec: {localRetention: 6h}}
 - {kind: DataStream, spec: {localRetention: 7d}}
-- {kind: DataStream, spec: {localRetention: 0s}, refused: "localRetention must be at least 1m, as a number up to 99999 with the unit s, m, h or d: for example 30m or 6h"}
-- {kind: DataStream, spec: {localRetention: 500ms}, refused: "localRetention must be at least 1m, as a number up to 99999 with the unit s, m, h or d: for example 30m or 6h"}
-- {kind: DataStream, spec: {localRetention: 1h30m}, refused: "localRetention must be at least 1m, as a number up to 99999 with the unit s, m, h or d: for example 30m or 6h"}
-- {kind: DataStream, spec: {localRetention: 100000s}, refused: "localRetention must be at least 1m, as a number up to 99999 with the unit s, m, h or d: for example 30m or 6h"}
+- {kind: DataStream, spec: {localRetention: 0s}, refused: "localRetention must be between 1m and 99999d: for example 30m or 6h"}
+- {kind: DataStream, spec: {localRetention: 500ms}, refused: "localRetention must be between 1m and 99999d: for example 30m or 6h"}
+- {kind: DataStream, spec: {localRetention: 1h30m}}
+- {kind: DataStream, spec: {localRetention: 100000s}}
 - {kind: DataStream, spec: {maxRecordSize: 512Ki}, refused: "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi"}
 - {kind: DataStream, spec: {maxRecordSize: 11Mi}, refused: "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi"}
 - {kind: DataStream, spec: {maxRecordSize: 1.5Mi}, refused: "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi"}
 - {kind: DataStream, spec: {maxRecordSize: 2M}, refused: "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi"}
 - {kind: DataStream, spec: {maxRecordSize: 1536Ki}}
+- {kind: DataStream, spec: {maxRecordSize: 10MiB}}
+- {kind: DataStream, spec: {maxRecordSize: 2048 kb}}
+- {kind: DataStream, spec: {shardLimits: {writeBytesPerSecond: 8MiB, readBytesPerSecond: 10 MB}}}
+- {kind: DataStream, spec: {maxRecordSize: 11MiB}, refused: "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi"}
+- {kind: DataStream, spec: {maxRecordSize: 2048K}, refused: "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi"}
 - {kind: DataStream, spec: {maxRecordSize: 2097152}}
 - {kind: DataStream, spec: {maxRecordSize: 1024}, refused: "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi"}
 - {kind: DataStream, spec: {shardLimits: {writeBytesPerSecond: fast}}, refused: "a rate must be Unlimited, a whole number of at least 1, or a quantity such as 1Mi"}
@@ -257,9 +267,13 @@
 - {kind: Queue, spec: {stream: orders, queueId: abc}, refused: *queueId}
 - {kind: Queue, spec: {stream: orders, startingPosition: {type: AtTimestamp}}, refused: &position "startingPosition needs a timestamp with the type AtTimestamp, and none with another type"}
 - {kind: Queue, spec: {stream: orders, startingPosition: {timestamp: "2026-01-31T12:00:00Z"}}, refused: *position}
-- {kind: Queue, spec: {stream: orders, startingPosition: {type: AtTimestamp, timestamp: "1969-12-31T23:59:59Z"}}, refused: &timestamp "timestamp must be a time since 1970, such as 2026-01-31T12:00:00Z"}
-- {kind: Queue, spec: {stream: orders, startingPosition: {type: AtTimestamp, timestamp: "2026-01-31 12:00:00Z"}}, refused: *timestamp}
-- {kind: Queue, spec: {stream: orders, visibilityTimeout: 43201s}, refused: &visibility "visibilityTimeout must be between 0s and 12h, as a whole number with the unit s, m or h: for example 30s"}
+- {kind: Queue, spec: {stream: orders, startingPosition: {type: AtTimestamp, timestamp: "1969-12-31T23:59:59Z"}}, refused: &timestamp "timestamp must be a time since 1970 with Z or an offset, such as 2026-01-31T12:00:00Z, or a date"}
+- {kind: Queue, spec: {stream: orders, startingPosition: {type: AtTimestamp, timestamp: "2026-01-31 12:00:00"}}, refused: *timestamp}
+- {kind: Queue, spec: {stream: orders, startingPosition: {type: AT_TIMESTAMP, timestamp: "2026-01-31 12:00:00Z"}}}
+- {kind: Queue, spec: {stream: orders, startingPosition: {type: at-timestamp, timestamp: "2026-01-31"}}}
+- {kind: Queue, spec: {stream: orders, startingPosition: {type: TRIM_HORIZON}, visibilityTimeout: 1m30s}}
+- {kind: Queue, old: {stream: orders, startingPosition: {type: TrimHorizon}}, spec: {stream: orders, startingPosition: {type: trim-horizon}}}
+- {kind: Queue, spec: {stream: orders, visibilityTimeout: 43201s}, refused: &visibility "visibilityTimeout must be between 0s and 12h in whole seconds: for example 30s"}
 - {kind: Queue, spec: {stream: orders, visibilityTimeout: 500ms}, refused: *visibility}
 - {kind: Queue, spec: {stream: orders, deadLetters: {maxReceiveCount: 0}}, refused: "deadLetters.maxReceiveCount must be between 1 and 1000"}
 - {kind: Queue, spec: {stream: orders, tags: {"aws:x": ""}}, refused: "tags must have at most 50 entries, keys of 1 to 128 characters that do not start with 'aws:', and values of at most 256 characters"}
@@ -294,7 +308,15 @@
 - {kind: Pipe, spec: {<<: *alerts, onFailure: {s3: {bucket: failed, prefix: pipes/}}}}
 - {kind: Pipe, spec: {<<: *alerts, onFailure: {stream: failed, s3: {bucket: failed}}}, refused: "onFailure needs exactly one of stream and s3"}
 - {kind: Pipe, spec: {<<: *alerts, stream: a, onFailure: {stream: a}}, refused: "onFailure.stream must not be the stream that the pipe reads: name another stream"}
-- {kind: Pipe, spec: {<<: *alerts, from: now}, refused: "from must be TrimHorizon, Latest, a time such as 2026-01-31T12:00:00Z, or a sequence number"}
+- {kind: Pipe, spec: {<<: *alerts, from: 1h}, refused: &from "from must be TrimHorizon, Latest, a time with Z or an offset such as 2026-01-31T12:00:00Z, a date, or a sequence number. For a time ago, use `anabranch pipe move`"}
+- {kind: Pipe, spec: {<<: *alerts, from: "2026-01-31T12:00:00"}, refused: *from}
+- {kind: Pipe, spec: {<<: *alerts, from: "2026-01-31"}}
+- {kind: Pipe, spec: {<<: *alerts, from: "2026-01-31 13:00+01:00"}}
+- {kind: Pipe, spec: {<<: *alerts, from: TRIM_HORIZON, batch: {size: 5MiB, window: 1m30s}, retry: {maxAge: 1h30m}}}
+- {kind: Pipe, spec: {<<: *alerts, from: trim-horizon, batch: {size: 5M, window: 14m59s1000ms}}}
+- {kind: Pipe, spec: {<<: *alerts, from: LATEST, transform: {image: a, timeout: 1s500ms}}}
+- {kind: Pipe, spec: {<<: *alerts, batch: {window: 15m1ms}}, refused: "batch.window must be a time of at most 15m: for example 5s"}
+- {kind: Pipe, spec: {<<: *alerts, batch: {window: ""}}, refused: "batch.window must be a time of at most 15m: for example 5s"}
 - {kind: Pipe, spec: {<<: *alerts, parallelism: 11}, refused: "parallelism must be between 1 and 10"}
 - {kind: Pipe, spec: {<<: *alerts, parallelism: 2}, refused: "parallelism above 1 requires to.function, to.http or to.webhook: remove it"}
 - {kind: Pipe, spec: {<<: *alerts, batch: {records: 0}}, refused: "batch.records must be between 1 and 10000"}
@@ -328,6 +350,10 @@
 - {kind: Pipe, spec: {stream: orders, to: {sns: {topicArn: "arn:aws:sns:eu-central-1:123456789012:alerts.fifo"}}}}
 - {kind: Pipe, spec: {stream: orders, to: {sns: {topicArn: alerts}}}, refused: "topicArn must look like arn:aws:sns:eu-central-1:123456789012:alerts"}
 - {kind: Pipe, spec: {stream: orders, to: {alertmanager: {url: "http://a", resolveAfter: 4h}}}}
+- {kind: Pipe, spec: {stream: orders, to: {alertmanager: {url: "http://a", resolveAfter: 1h30m}}}}
+- kind: Pipe
+  spec: {stream: orders, to: {alertmanager: {url: "http://a", resolveAfter: 3h1s}}}
+  refused: "resolveAfter must be 1 to 9999 seconds, minutes, hours or days: for example 4h"
 - kind: Pipe
   spec: {stream: orders, to: {alertmanager: {url: "http://a", resolveAfter: 0s}}}
   refused: "resolveAfter must be 1 to 9999 seconds, minutes, hours or days: for example 4h"

@@ -146,14 +146,11 @@ pub struct DataStreamSpec {
     #[x_kube(validation = Rule::new("self >= 1 && self <= 10000").message(refusal::SHARDS))]
     pub shards: Option<u32>,
 
-    /// How long records are kept: whole hours from `24h` to `8760h`, or days from `1d` to `365d`.
+    /// How long records are kept: whole hours from `24h` to `365d`, such as `168h`, `7d` or `1d12h`.
     #[serde(default = "DataStreamSpec::default_retention")]
     #[schemars(length(max = 16))]
-    #[x_kube(validation = Rule::new(
-        "self.matches('^([1-9][0-9]?|[12][0-9]{2}|3[0-5][0-9]|36[0-5])d$') \
-         || self.matches('^[0-9]{1,5}h$') && duration(self) >= duration('24h') && duration(self) <= duration('8760h')"
-    )
-    .message(refusal::RETENTION))]
+    #[x_kube(validation = crate::spelling::duration_rule("millis >= 24 * 3600000 && millis <= 8760 * 3600000 && millis % 3600000 == 0")
+        .message(refusal::RETENTION))]
     pub retention: String,
 
     /// How long records stay on the volumes if the installation has an object store, such as `30m` or `6h`, and at least `1m`.
@@ -161,7 +158,8 @@ pub struct DataStreamSpec {
     /// Defaults to the setting of the installation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
-    #[x_kube(validation = Rule::new("self.matches('^([1-9][0-9]{0,4}[mhd]|([6-9][0-9]|[1-9][0-9]{2,4})s)$')").message(refusal::LOCAL_RETENTION))]
+    #[x_kube(validation = crate::spelling::duration_rule("millis >= 60000 && millis <= 99999 * 86400000")
+        .message(refusal::LOCAL_RETENTION))]
     pub local_retention: Option<String>,
 
     /// Maximum size of a record's data, without its partition key: `1Mi` to `10Mi`.
@@ -170,11 +168,8 @@ pub struct DataStreamSpec {
         deserialize_with = "crate::quantity::text"
     )]
     #[schemars(schema_with = "crate::quantity::whole_schema")]
-    #[x_kube(validation = Rule::new(
-        "string(self).matches('^[0-9]{1,8}(k|M|Ki|Mi)?$') && quantity(string(self)).compareTo(quantity('1Mi')) >= 0 \
-         && quantity(string(self)).compareTo(quantity('10Mi')) <= 0 && quantity(string(self)).asInteger() % 1024 == 0"
-    )
-    .message(refusal::MAX_RECORD_SIZE))]
+    #[x_kube(validation = crate::spelling::size_rule("count >= 1048576 && count <= 10485760 && count % 1024 == 0")
+        .message(refusal::MAX_RECORD_SIZE))]
     pub max_record_size: String,
 
     /// Throughput limits of each shard. The defaults are the limits of AWS.

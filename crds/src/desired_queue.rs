@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use anabranch_user_files::parse_time;
+
 use crate::queue::{StartingPosition, StartingPositionType};
 use crate::validation::{InvalidSpec, check_tags, invalid, is_api_name};
 use crate::{Queue, Time, quantity, refusal};
@@ -104,9 +106,13 @@ fn start(position: &StartingPosition) -> Result<DesiredStart, InvalidSpec> {
         (StartingPositionType::TrimHorizon, None) => Ok(DesiredStart::TrimHorizon),
         (StartingPositionType::AtTimestamp, Some(text)) => {
             // The parser accepts more forms than the API server.
-            let is_plain = |byte: u8| byte.is_ascii_digit() || b"TZ+-:.,".contains(&byte);
-            let is_strict = text.bytes().all(is_plain) && text.find('T') == Some(10);
-            let time = text.parse().ok().filter(|_| is_strict);
+            let is_plain = |byte: u8| byte.is_ascii_digit() || b"TtZz +-:.,".contains(&byte);
+            let is_strict = text.bytes().all(is_plain) && text.find('-') == Some(4);
+            let time = parse_time(text)
+                .ok()
+                .filter(|_| is_strict)
+                .and_then(|time| u64::try_from(time.as_millisecond()).ok())
+                .and_then(|millis| Time::from_millis(millis).ok());
             time.map(DesiredStart::AtTimestamp)
                 .ok_or(invalid(path, refusal::POSITION_TIME))
         }
@@ -115,15 +121,8 @@ fn start(position: &StartingPosition) -> Result<DesiredStart, InvalidSpec> {
 }
 
 fn visibility_timeout_secs(text: &str) -> Result<u32, InvalidSpec> {
-    let number = text.strip_suffix(['s', 'm', 'h']);
-    // The number must have neither a sign nor leading zeros, as the API server requires.
-    let is_plain = number.is_some_and(|digits| {
-        digits
-            .parse::<u32>()
-            .is_ok_and(|parsed| parsed.to_string() == digits)
-    });
     quantity::duration(text)
-        .filter(|_| is_plain)
+        .filter(|duration| duration.subsec_millis() == 0)
         .and_then(|duration| u32::try_from(duration.as_secs()).ok())
         .filter(|secs| *secs <= 43_200)
         .ok_or(invalid(

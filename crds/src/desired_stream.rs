@@ -225,16 +225,16 @@ fn check_is_on_demand_where_needed(object: &DataStream) -> Result<(), InvalidSpe
 
 fn retention_hours(text: &str) -> Result<u32, InvalidSpec> {
     quantity::duration(text)
-        .filter(|_| text.ends_with(['h', 'd']))
+        .filter(|duration| duration.as_millis().is_multiple_of(3_600_000))
         .and_then(|duration| u32::try_from(duration.as_secs() / 3600).ok())
         .filter(|hours| (24..=8760).contains(hours))
         .ok_or(invalid("spec.retention", refusal::RETENTION))
 }
 
 fn local_retention(text: &str) -> Result<Duration, InvalidSpec> {
+    let range = Duration::from_mins(1)..=Duration::from_hours(99_999 * 24);
     quantity::duration(text)
-        .filter(|_| text.len() <= 6 && !text.starts_with('0') && !text.ends_with("ms"))
-        .filter(|duration| *duration >= Duration::from_mins(1))
+        .filter(|duration| range.contains(duration))
         .ok_or(invalid("spec.localRetention", refusal::LOCAL_RETENTION))
 }
 

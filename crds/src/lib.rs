@@ -41,6 +41,7 @@ mod rules_test;
 pub mod schedule;
 pub mod shard;
 pub mod shard_pool;
+mod spelling;
 pub mod stream_consumer;
 pub mod time;
 mod unknown_field;

@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::{fs, io, mem};
 
-use anabranch_user_files::{Document, Yaml, YamlError, read_text};
+use anabranch_user_files::{Document, Yaml, YamlError, in_plain_words, read_text};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{CustomResourceExt, Resource};
 use serde::Serialize;
@@ -22,6 +22,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::schedule::InvalidWindow;
+use crate::spelling::ambiguous_sizes;
 use crate::unknown_field::{self, UnknownField};
 use crate::validation::InvalidSpec;
 use crate::{DataStream, DesiredPipe, DesiredQueue, DesiredStream, Pipe, Queue, Secrets};
@@ -51,6 +52,8 @@ pub struct Manifests {
     pub skipped_files: Vec<PathBuf>,
     /// Errors that leave out a file, a document or an item of a list, for the caller to report.
     pub invalid: Vec<String>,
+    /// Values that are valid, but may not mean what their author thinks, for the caller to report.
+    pub warnings: Vec<String>,
 }
 
 /// A document of a kind that is not read.
@@ -387,6 +390,11 @@ impl Reader {
         }
         let kind = text_of(&document, "kind");
         let items = document.value()["items"].as_sequence();
+        if kind == DataStream::kind(&()) || kind == Pipe::kind(&()) {
+            let sizes = ambiguous_sizes(&to_json(document.value()).unwrap_or_default());
+            let warnings = sizes.iter().map(|size| format!("{location}: {size}"));
+            self.manifests.warnings.extend(warnings);
+        }
         let invalid = |reason| ManifestError::Spec {
             location: location.clone(),
             reason,
@@ -538,7 +546,8 @@ pub fn parse_pipe(object: &Value) -> Result<Pipe, String> {
     let unknown = schema.and_then(|schema| unknown_field::find(schema, &object["spec"], "spec"));
     match unknown {
         Some(UnknownField { path, instead }) => Err(format!("{path}: unknown field: {instead}")),
-        None => serde::Deserialize::deserialize(object).map_err(|error| error.to_string()),
+        None => serde::Deserialize::deserialize(object)
+            .map_err(|error: serde_json::Error| in_plain_words(&error.to_string())),
     }
 }
 

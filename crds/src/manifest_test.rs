@@ -45,11 +45,11 @@ fn errors_name_the_file_the_document_the_field_and_the_correction() {
         ),
         (
             stream("  shards: four"),
-            "streams.yaml, document 1: spec.shards: invalid type: string \"four\", expected u32 at line 5 column 11",
+            "streams.yaml, document 1: spec.shards: invalid type: string \"four\", expected a whole number from 0 to 4294967295 at line 5 column 11",
         ),
         (
             stream("  mode: Ondemand"),
-            "streams.yaml, document 1: spec.mode: unknown variant `Ondemand`, expected `Provisioned` or `OnDemand` \
+            "streams.yaml, document 1: spec.mode: unknown value `Ondemand`, expected `Provisioned` or `OnDemand` \
              at line 5 column 9",
         ),
         (
@@ -211,7 +211,7 @@ fn what_release_743f1a3_ignored_neither_stops_nor_replaces_a_yaml_document() {
 fn an_error_in_a_list_names_the_item() {
     let text = "kind: List\nitems:\n- {kind: Other}\n\
         - {apiVersion: anabranch.dev/v1alpha1, kind: DataStream, metadata: {name: a}, spec: {shards: four}}";
-    let error = "streams.yaml, document 1, item 2: spec.shards: invalid type: string \"four\", expected u32";
+    let error = "streams.yaml, document 1, item 2: spec.shards: invalid type: string \"four\", expected a whole number from 0 to 4294967295";
     assert_eq!(read(text), Err(error.to_owned()));
 }
 

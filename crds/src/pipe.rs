@@ -91,14 +91,14 @@ pub struct PipeSpec {
     pub stream: String,
 
     /// Where the pipe starts: `TrimHorizon`, the oldest record; `Latest`, the next new record; a time such as
-    /// `2026-01-31T12:00:00Z`; or the sequence number of a record. A change resets the pipe to the new position.
-    #[serde(default = "PipeSpec::default_from")]
+    /// `2026-01-31T12:00:00Z`, or a date in UTC; or the sequence number of a record. A change resets the pipe to the new position.
+    #[serde(
+        default = "PipeSpec::default_from",
+        deserialize_with = "crate::spelling::position"
+    )]
     #[schemars(length(max = 64))]
-    #[x_kube(validation = Rule::new(
-        "self in ['TrimHorizon', 'Latest'] || self.matches('^[0-9]{21,60}$') \
-         || self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]+)?(Z|[+-][0-9]{2}:[0-9]{2})$')"
-    )
-    .message(refusal::PIPE_FROM))]
+    #[x_kube(validation = crate::spelling::position_rule()
+        .message(refusal::PIPE_FROM))]
     pub from: String,
 
     /// Whether the pipe is paused. It keeps its position.
@@ -186,23 +186,22 @@ pub struct PipeBatch {
     #[serde(
         default,
         skip_serializing_if = "Option::is_none",
-        deserialize_with = "crate::quantity::optional_text"
+        deserialize_with = "crate::spelling::optional_size"
     )]
     #[schemars(schema_with = "crate::quantity::whole_schema")]
-    #[x_kube(validation = Rule::new(
-        "string(self).matches('^[0-9]{1,10}(k|M|Ki|Mi)?$') && quantity(string(self)).compareTo(quantity('1')) >= 0 \
-         && quantity(string(self)).compareTo(quantity('512Mi')) <= 0"
-    )
-    .message(refusal::BATCH_SIZE))]
+    #[x_kube(validation = crate::spelling::size_rule("count >= 1 && count <= 512 * 1048576")
+        .message(refusal::BATCH_SIZE))]
     pub size: Option<String>,
     /// How long the pipe waits for more records until a batch is full, such as `5s`. Defaults to `5m` for `s3`, `iceberg` and
     /// `redshift`, and to no wait for other targets.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 8))]
-    #[x_kube(validation = Rule::new(
-        "self.matches('^[0-9]{1,6}(ms|s|m)$') && duration(self) <= duration('15m')"
-    )
-    .message(refusal::BATCH_WINDOW))]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "crate::spelling::optional_duration"
+    )]
+    #[schemars(length(max = 16))]
+    #[x_kube(validation = crate::spelling::duration_rule("millis <= 15 * 60000")
+        .message(refusal::BATCH_WINDOW))]
     pub window: Option<String>,
 }
 
@@ -216,13 +215,14 @@ pub struct PipeRetry {
     #[x_kube(validation = Rule::new("self >= 0 && self <= 10000").message(refusal::RETRY_ATTEMPTS))]
     pub attempts: Option<u32>,
     /// Age at which a rejected record is dead-lettered or discarded, such as `12h` or `7d`. Defaults to no limit.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 8))]
-    #[x_kube(validation = Rule::new(
-        "self.matches('^([1-9][0-9]?|[12][0-9]{2}|3[0-5][0-9]|36[0-5])d$') \
-         || self.matches('^[0-9]{1,6}(s|m|h)$') && duration(self) >= duration('60s') && duration(self) <= duration('8760h')"
-    )
-    .message(refusal::RETRY_MAX_AGE))]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "crate::spelling::optional_duration"
+    )]
+    #[schemars(length(max = 16))]
+    #[x_kube(validation = crate::spelling::duration_rule("millis >= 60000 && millis <= 8760 * 3600000")
+        .message(refusal::RETRY_MAX_AGE))]
     pub max_age: Option<String>,
     /// Whether a pipe to a function bisects a rejected batch until it has found the record at fault. Bisecting does not use up
     /// `attempts`. Other targets always do.

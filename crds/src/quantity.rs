@@ -4,45 +4,30 @@ use std::borrow::Cow;
 use std::fmt;
 use std::time::Duration;
 
+use anabranch_user_files::{is_ambiguous_size, parse_bytes, parse_duration};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::Value;
 
 use crate::refusal;
 
-/// Parses a quantity. `None` if it is not a whole number.
+/// What follows the number of a size, as a regular expression. The cost of a rule grows with the length of the expression.
+pub(crate) const SIZE_UNIT: &str = " ?([kMGT]|(?i:[kmgt]ib?|[kmgt]?b))?";
+
+/// Parses a size or a count as a flag does, except that `10M` is decimal, as in Kubernetes. `None` if it is not a whole number.
 pub fn parse(text: &str) -> Option<u64> {
-    let digits_end = text
-        .find(|c: char| !c.is_ascii_digit())
-        .unwrap_or(text.len());
-    let (digits, suffix) = text.split_at(digits_end);
-    let factor: u64 = match suffix {
-        "" => 1,
-        "k" => 1_000,
-        "M" => 1_000_000,
-        "G" => 1_000_000_000,
-        "Ki" => 1 << 10,
-        "Mi" => 1 << 20,
-        "Gi" => 1 << 30,
-        _ => return None,
-    };
-    digits.parse::<u64>().ok()?.checked_mul(factor)
+    if !is_ambiguous_size(text) {
+        return parse_bytes(text).ok();
+    }
+    // In Kubernetes, `m` is a thousandth, and `K`, `g` and `t` are no units.
+    let is_decimal = text.ends_with(['k', 'M', 'G', 'T']);
+    parse_bytes(&format!("{text}B")).ok().filter(|_| is_decimal)
 }
 
-/// Parses a duration with one unit: `500ms`, `5s`, `10m`, `24h` or `7d`.
+/// Parses a duration as a flag does, except that it needs a unit: `retention: 24` could mean hours.
 pub fn duration(text: &str) -> Option<Duration> {
-    let digits_end = text.find(|c: char| !c.is_ascii_digit())?;
-    let (digits, unit) = text.split_at(digits_end);
-    let number: u64 = digits.parse().ok()?;
-    match unit {
-        "ms" => Some(Duration::from_millis(number)),
-        "s" => Some(Duration::from_secs(number)),
-        "m" => number.checked_mul(60).map(Duration::from_secs),
-        "h" => number.checked_mul(3600).map(Duration::from_secs),
-        // CEL has no unit for days. The rules match them by a pattern, which has no leading zero.
-        "d" if !digits.starts_with('0') => number.checked_mul(86_400).map(Duration::from_secs),
-        _ => None,
-    }
+    let has_unit = text.contains(char::is_alphabetic);
+    parse_duration(text).ok().filter(|_| has_unit)
 }
 
 /// Parses any Kubernetes quantity of bytes, such as `1.5Ti` or `2e9`, and rounds up to a whole number.
@@ -210,10 +195,13 @@ impl JsonSchema for Rate {
     }
 
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        let rule = format!(
+            "string(self) == 'Unlimited' || string(self).matches('^0*[1-9][0-9]{{0,9}}{SIZE_UNIT}$')"
+        );
         json_schema!({
             "x-kubernetes-int-or-string": true,
             "x-kubernetes-validations": [{
-                "rule": "string(self) == 'Unlimited' || string(self).matches('^0*[1-9][0-9]{0,9}(k|M|G|Ki|Mi|Gi)?$')",
+                "rule": rule,
                 "message": refusal::RATE,
             }],
         })
@@ -257,7 +245,9 @@ mod tests {
             ("Mi", None),
             ("1.5Mi", None),
             ("-1", None),
-            ("1MiB", None),
+            ("1MiB", Some(1_048_576)),
+            ("1M", Some(1_000_000)),
+            ("1m", None),
             ("18446744073709551615Ki", None),
         ] {
             assert_eq!(parse(text), number, "{text}");

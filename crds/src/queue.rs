@@ -2,15 +2,18 @@
 
 mod status;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use anabranch_user_files::NamedPosition;
 use kube::{CustomResource, KubeSchema};
-use schemars::JsonSchema;
+use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Serialize};
 pub use status::{QueueLimits, QueuePhase, QueueStatus};
 
 use crate::opaque_fields::document;
 use crate::refusal;
+use crate::spelling::{AFTER_YEAR, AT_TIMESTAMP, LATEST, TRIM_HORIZON};
 
 /// The desired state of a queue.
 #[derive(CustomResource, Debug, Clone, PartialEq, Serialize, Deserialize, KubeSchema)]
@@ -106,10 +109,10 @@ pub struct QueueSpec {
     /// The first records that the queue delivers. Immutable.
     #[serde(default)]
     pub starting_position: StartingPosition,
-    /// How long a received record stays in flight before it is delivered again: `0s` to `12h`, with the unit s, m or h.
+    /// How long a received record stays in flight before it is delivered again: `0s` to `12h`, in whole seconds.
     #[serde(default = "QueueSpec::default_visibility_timeout")]
     #[schemars(length(max = 16))]
-    #[x_kube(validation = Rule::new("self.matches('^(0|[1-9][0-9]{0,4})[smh]$') && duration(self) <= duration('12h')")
+    #[x_kube(validation = crate::spelling::duration_rule("millis <= 12 * 3600000 && millis % 1000 == 0")
         .message(refusal::VISIBILITY_TIMEOUT))]
     pub visibility_timeout: String,
     /// What happens to a record that is received often and never acknowledged.
@@ -138,27 +141,30 @@ impl QueueSpec {
 /// The first records that a queue delivers.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize, KubeSchema)]
 #[x_kube(
-    validation = Rule::new("has(self.timestamp) == (has(self.type) && self.type == 'AtTimestamp')")
+    validation = Rule::new(format!("has(self.timestamp) == (has(self.type) && self.type.matches('^{AT_TIMESTAMP}$'))"))
         .message(refusal::POSITION_TIMESTAMP),
-    validation = Rule::new("self == oldSelf").message(refusal::POSITION_IS_IMMUTABLE)
+    validation = Rule::new(format!(
+        "(has(self.timestamp) ? self.timestamp : '') == (has(oldSelf.timestamp) ? oldSelf.timestamp : '') \
+         && (has(self.type) && self.type.matches('^{TRIM_HORIZON}$')) == (has(oldSelf.type) && oldSelf.type.matches('^{TRIM_HORIZON}$'))"
+    ))
+    .message(refusal::POSITION_IS_IMMUTABLE)
 )]
 pub struct StartingPosition {
     /// `Latest`: the records that arrive after the queue is ready. `TrimHorizon`: all records of the stream. `AtTimestamp`: the
     /// records from `timestamp` on.
     #[serde(default, rename = "type")]
     pub kind: StartingPositionType,
-    /// A time such as `2026-01-31T12:00:00Z`. Only with the type `AtTimestamp`.
+    /// A time such as `2026-01-31T12:00:00Z`, or a date in UTC. Only with the type `AtTimestamp`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
-    #[x_kube(validation = Rule::new(
-        "self.matches('^(19[7-9][0-9]|[2-9][0-9]{3})-[0-9]{2}-[0-9]{2}T[0-9:.,]+(Z|[+-][0-9:]+)$')"
-    )
-    .message(refusal::POSITION_TIME))]
+    #[x_kube(validation = Rule::new(format!("self.matches('^(19[7-9][0-9]|[2-9][0-9]{{3}}){AFTER_YEAR}$')"))
+        .message(refusal::POSITION_TIME))]
     pub timestamp: Option<String>,
 }
 
 /// The kinds of starting positions.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(try_from = "String")]
 pub enum StartingPositionType {
     /// The records that arrive after the queue is ready.
     #[default]
@@ -167,6 +173,35 @@ pub enum StartingPositionType {
     TrimHorizon,
     /// The records from a time on.
     AtTimestamp,
+}
+
+impl TryFrom<String> for StartingPositionType {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
+        let word = text.to_ascii_lowercase().replace(['_', ' '], "-");
+        match NamedPosition::parse(&text) {
+            Some(NamedPosition::Latest) => Ok(Self::Latest),
+            Some(NamedPosition::TrimHorizon) => Ok(Self::TrimHorizon),
+            None if word == "at-timestamp" || word == "attimestamp" => Ok(Self::AtTimestamp),
+            None => Err("type must be Latest, TrimHorizon or AtTimestamp"),
+        }
+    }
+}
+
+impl JsonSchema for StartingPositionType {
+    fn inline_schema() -> bool {
+        true
+    }
+
+    fn schema_name() -> Cow<'static, str> {
+        "StartingPositionType".into()
+    }
+
+    fn json_schema(_: &mut SchemaGenerator) -> Schema {
+        let pattern = format!("^({LATEST}|{TRIM_HORIZON}|{AT_TIMESTAMP})$");
+        json_schema!({ "type": "string", "pattern": pattern, "maxLength": 16 })
+    }
 }
 
 /// What happens to a record that is received often and never acknowledged.

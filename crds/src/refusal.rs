@@ -14,7 +14,8 @@ pub const SHARDS: &str = "shards must be between 1 and 10000";
 pub const RETENTION: &str =
     "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d";
 /// `DataStream.spec.localRetention`.
-pub const LOCAL_RETENTION: &str = "localRetention must be at least 1m, as a number up to 99999 with the unit s, m, h or d: for example 30m or 6h";
+pub const LOCAL_RETENTION: &str =
+    "localRetention must be between 1m and 99999d: for example 30m or 6h";
 /// `DataStream.spec.maxRecordSize`.
 pub const MAX_RECORD_SIZE: &str =
     "maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi";
@@ -162,11 +163,12 @@ pub const QUEUE_ID_IS_IMMUTABLE: &str = "queueId is immutable: create another Qu
 pub const POSITION_TIMESTAMP: &str =
     "startingPosition needs a timestamp with the type AtTimestamp, and none with another type";
 /// `Queue.spec.startingPosition.timestamp`.
-pub const POSITION_TIME: &str = "timestamp must be a time since 1970, such as 2026-01-31T12:00:00Z";
+pub const POSITION_TIME: &str = "timestamp must be a time since 1970 with Z or an offset, such as 2026-01-31T12:00:00Z, or a date";
 /// `Queue.spec.startingPosition`, changed.
 pub const POSITION_IS_IMMUTABLE: &str = "startingPosition is immutable: create another Queue";
 /// `Queue.spec.visibilityTimeout`.
-pub const VISIBILITY_TIMEOUT: &str = "visibilityTimeout must be between 0s and 12h, as a whole number with the unit s, m or h: for example 30s";
+pub const VISIBILITY_TIMEOUT: &str =
+    "visibilityTimeout must be between 0s and 12h in whole seconds: for example 30s";
 /// `Queue.spec.deadLetters.maxReceiveCount`.
 pub const MAX_RECEIVE_COUNT: &str = "deadLetters.maxReceiveCount must be between 1 and 1000";
 /// `Pipe.metadata.name`.
@@ -187,8 +189,7 @@ pub const STORAGE_CLASS: &str = "storageClass needs a name such as STANDARD or I
 pub const FAILURES_INTO_SOURCE: &str =
     "onFailure.stream must not be the stream that the pipe reads: name another stream";
 /// `Pipe.spec.from`.
-pub const PIPE_FROM: &str =
-    "from must be TrimHorizon, Latest, a time such as 2026-01-31T12:00:00Z, or a sequence number";
+pub const PIPE_FROM: &str = "from must be TrimHorizon, Latest, a time with Z or an offset such as 2026-01-31T12:00:00Z, a date, or a sequence number. For a time ago, use `anabranch pipe move`";
 /// `Pipe.spec.parallelism`.
 pub const PIPE_PARALLELISM: &str = "parallelism must be between 1 and 10";
 /// `Pipe.spec.parallelism` with a target that writes in order.

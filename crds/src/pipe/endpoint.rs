@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use kube::KubeSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use super::connection::{HttpHeader, SecretKey, TargetTls};
-use crate::{quantity, refusal};
+use crate::{quantity, refusal, spelling};
 
 /// An HTTP endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
@@ -40,9 +40,14 @@ pub struct AlertmanagerTarget {
     pub url: String,
     /// How long an alert without `endsAt` fires, such as `4h`. The pipe sends each alert once. Defaults to the `resolve_timeout` of
     /// the Alertmanager.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 8))]
-    #[x_kube(validation = Rule::new("self.matches('^[1-9][0-9]{0,3}(s|m|h|d)$')").message(refusal::RESOLVE_AFTER))]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "firing_time_text"
+    )]
+    #[schemars(length(max = 16))]
+    #[x_kube(validation = crate::spelling::duration_rule("millis > 0 && [1000, 60000, 3600000, 86400000].exists(unit, millis % unit == 0 && millis / unit <= 9999)")
+        .message(refusal::RESOLVE_AFTER))]
     pub resolve_after: Option<String>,
     /// More headers of each request.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -148,7 +153,21 @@ impl AlertmanagerTarget {
     /// How long an alert without an end fires. `None` if it is not set, or not valid.
     pub fn firing_time(&self) -> Option<Duration> {
         let text = self.resolve_after.as_deref()?;
-        let is_allowed = text.len() <= 5 && !text.starts_with('0') && !text.ends_with("ms");
-        quantity::duration(text).filter(|_| is_allowed)
+        quantity::duration(text).filter(|_| is_firing_time(text))
     }
+}
+
+/// Whether a duration with one unit is 1 to 9999 seconds, minutes, hours or days. Release 0.3 reads no other.
+fn is_firing_time(text: &str) -> bool {
+    text.len() <= 5 && !text.starts_with('0') && !text.ends_with("ms")
+}
+
+fn firing_time_text<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
+    Ok(spelling::optional_duration(from)?.map(|text| {
+        if is_firing_time(&text) {
+            text
+        } else {
+            spelling::with_one_unit(text)
+        }
+    }))
 }

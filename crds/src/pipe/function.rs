@@ -50,20 +50,23 @@ pub struct FunctionTarget {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
     /// How long one call may take, such as `30s`.
-    #[serde(default = "FunctionTarget::default_timeout")]
-    #[schemars(length(max = 8))]
-    #[x_kube(validation = Rule::new(
-        "self.matches('^[0-9]{1,6}(ms|s|m)$') && duration(self) >= duration('100ms') && duration(self) <= duration('15m')"
-    )
-    .message(refusal::FUNCTION_TIMEOUT))]
+    #[serde(
+        default = "FunctionTarget::default_timeout",
+        deserialize_with = "crate::spelling::duration"
+    )]
+    #[schemars(length(max = 16))]
+    #[x_kube(validation = crate::spelling::duration_rule("millis >= 100 && millis <= 15 * 60000")
+        .message(refusal::FUNCTION_TIMEOUT))]
     pub timeout: String,
     /// Length of a tumbling window, such as `1m`. The calls of a window share a state, as in AWS Lambda. Requires `parallelism: 1`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 8))]
-    #[x_kube(validation = Rule::new(
-        "self.matches('^[0-9]{1,6}(s|m)$') && duration(self) >= duration('1s') && duration(self) <= duration('15m')"
-    )
-    .message(refusal::TUMBLING_WINDOW))]
+    #[serde(
+        default,
+        skip_serializing_if = "Option::is_none",
+        deserialize_with = "crate::spelling::optional_duration"
+    )]
+    #[schemars(length(max = 16))]
+    #[x_kube(validation = crate::spelling::duration_rule("millis >= 1000 && millis <= 15 * 60000")
+        .message(refusal::TUMBLING_WINDOW))]
     pub tumbling_window: Option<String>,
 }
 

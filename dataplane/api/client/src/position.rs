@@ -4,6 +4,7 @@ use std::str::FromStr;
 use std::time::{Duration, SystemTime};
 
 use anabranch_domain::sequence_number::ClientSequenceNumber;
+use anabranch_user_files::{NamedPosition, TimeError, parse_time};
 use anabranch_wire::Timestamp;
 use anabranch_wire::shapes::{GetShardIteratorInput, StartingPosition};
 
@@ -113,24 +114,26 @@ impl FromStr for Position {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        match text {
-            "latest" | "now" | "end" => return Ok(Self::Latest),
-            "trim-horizon" | "start" | "beginning" => return Ok(Self::TrimHorizon),
-            _ => {}
+        match NamedPosition::parse(text) {
+            Some(NamedPosition::Latest) => return Ok(Self::Latest),
+            Some(NamedPosition::TrimHorizon) => return Ok(Self::TrimHorizon),
+            None => {}
         }
         // A sequence number has 56 digits, a Unix time in milliseconds only 13.
         if text.len() > 20 && text.bytes().all(|byte| byte.is_ascii_digit()) {
             return Ok(Self::At(text.to_owned()));
         }
-        if let Ok(time) = text.parse::<jiff::Timestamp>() {
-            return Ok(Self::Time(Timestamp(time.as_millisecond())));
+        match parse_time(text) {
+            Ok(time) => return Ok(Self::Time(Timestamp(time.as_millisecond()))),
+            Err(error @ TimeError::NoOffset) => return Err(error.to_string()),
+            Err(TimeError::NoTime) => {}
         }
         if text.ends_with(|last: char| last.is_ascii_alphabetic())
             && let Ok(ago) = parse_duration(text)
         {
             return Ok(Self::Ago(ago));
         }
-        Err("expected latest, trim-horizon, a time (2026-01-31T12:00:00Z), how long ago (10m), or a sequence number".into())
+        Err("expected latest, trim-horizon, a time (2026-01-31T12:00:00Z), a date, how long ago (1h30m), or a sequence number".into())
     }
 }
 

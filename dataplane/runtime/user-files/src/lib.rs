@@ -6,6 +6,8 @@
 
 mod json;
 mod limits;
+mod plain_words;
+mod position;
 mod scan;
 mod text;
 pub mod tls;
@@ -13,7 +15,9 @@ mod units;
 mod yaml;
 mod yaml_error;
 
+pub use plain_words::in_plain_words;
+pub use position::{NamedPosition, TimeError, parse_time};
 pub use text::{read_pem, read_text};
-pub use units::{parse_bytes, parse_duration};
+pub use units::{DURATION_UNITS, is_ambiguous_size, parse_bytes, parse_duration};
 pub use yaml::{Document, Yaml};
 pub use yaml_error::YamlError;

@@ -1,8 +1,17 @@
-//! Parses sizes and durations, as users write them in flags, environment variables and the config file.
+//! Parses sizes and durations, as users write them in flags, environment variables, the config file and manifests.
 
 use std::time::Duration;
 
-/// Parses a size: `64MiB`, `1GiB`, `10MB` or plain bytes.
+/// The units of a duration and their milliseconds, the largest first.
+pub const DURATION_UNITS: [(&str, u64); 5] = [
+    ("d", 86_400_000),
+    ("h", 3_600_000),
+    ("m", 60_000),
+    ("s", 1_000),
+    ("ms", 1),
+];
+
+/// Parses a size: `64MiB`, `64Mi`, `10MB` or plain bytes. In a flag, `10M` is binary.
 pub fn parse_bytes(text: &str) -> Result<u64, String> {
     let (number, unit) = split_number(text);
     let factor: u64 = match unit.to_ascii_lowercase().as_str() {
@@ -15,6 +24,9 @@ pub fn parse_bytes(text: &str) -> Result<u64, String> {
         "mb" => 1_000_000,
         "gb" => 1_000_000_000,
         "tb" => 1_000_000_000_000,
+        _ if unit.starts_with(['.', ',']) => {
+            return Err("expected a whole number: use a smaller unit, such as 1536MiB".to_owned());
+        }
         _ => {
             return Err(format!(
                 "unknown unit `{unit}`: use KiB, MiB or GiB, or no unit for bytes"
@@ -29,23 +41,49 @@ pub fn parse_bytes(text: &str) -> Result<u64, String> {
         .ok_or_else(|| "too large".to_owned())
 }
 
-/// Parses a duration: `500ms`, `30s`, `5m`, `2h`, `1d` or plain seconds.
+/// Whether the unit of a size is a single letter, as in `10M`. That is binary in a flag, and decimal in a manifest.
+pub fn is_ambiguous_size(text: &str) -> bool {
+    let (_, unit) = split_number(text);
+    matches!(unit, "k" | "K" | "m" | "M" | "g" | "G" | "t" | "T")
+}
+
+/// Parses a duration: `500ms`, `30s`, `5m`, `2h`, `1d`, several of them with the largest unit first (`1h30m`), or plain seconds.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
-    let (number, unit) = split_number(text);
-    let factor_ms: u64 = match unit {
-        "ms" => 1,
-        "" | "s" => 1_000,
-        "m" | "min" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        _ => return Err(format!("unknown unit `{unit}`: use ms, s, m, h or d")),
-    };
-    let number: u64 = number
+    let (number, mut rest) = split_number(text);
+    if rest.is_empty() {
+        return millis(number, 1_000).map(Duration::from_millis);
+    }
+    rest = text;
+    let mut smaller_units = DURATION_UNITS.iter();
+    let mut total: u64 = 0;
+    while !rest.is_empty() {
+        let (number, after_number) = split_number(rest);
+        let unit_end = after_number.find(|character: char| character.is_ascii_digit());
+        let (written, after_unit) = after_number.split_at(unit_end.unwrap_or(after_number.len()));
+        let unit = match written.trim() {
+            "min" => "m",
+            "" => return Err(format!("{number} has no unit: write it as in 1h30m")),
+            "." | "," => return Err("expected whole numbers, such as 1h30m".to_owned()),
+            unit if DURATION_UNITS.iter().any(|(name, _)| *name == unit) => unit,
+            unit => return Err(format!("unknown unit `{unit}`: use ms, s, m, h or d")),
+        };
+        let (_, factor) = smaller_units
+            .find(|(name, _)| *name == unit)
+            .ok_or("write each unit once and the largest first, such as 1h30m")?;
+        total = total
+            .checked_add(millis(number, *factor)?)
+            .ok_or("too long")?;
+        rest = after_unit;
+    }
+    Ok(Duration::from_millis(total))
+}
+
+fn millis(digits: &str, factor: u64) -> Result<u64, String> {
+    let number: u64 = digits
         .parse()
         .map_err(|_| "expected a whole number and a unit, such as 30s".to_owned())?;
     number
-        .checked_mul(factor_ms)
-        .map(Duration::from_millis)
+        .checked_mul(factor)
         .ok_or_else(|| "too long".to_owned())
 }
 
@@ -77,5 +115,25 @@ mod tests {
         assert_eq!(parse_duration("250ms"), Ok(Duration::from_millis(250)));
         assert_eq!(parse_duration("2h"), Ok(Duration::from_hours(2)));
         assert!(parse_duration("soon").is_err());
+    }
+
+    #[test]
+    fn a_duration_has_several_units_with_the_largest_first() {
+        for text in ["1h30m", " 1 h 30 min ", "0d1h29m59s1000ms"] {
+            assert_eq!(parse_duration(text), Ok(Duration::from_mins(90)), "{text}");
+        }
+        for (text, advice) in [
+            ("1h30", "30 has no unit"),
+            ("30m1h", "the largest first"),
+            ("1h1h", "each unit once"),
+            ("1.5h", "whole numbers"),
+            ("1M", "unknown unit `M`"),
+            ("h", "a whole number and a unit"),
+            ("", "a whole number and a unit"),
+            ("999999999999d", "too long"),
+        ] {
+            let error = parse_duration(text).expect_err(text);
+            assert!(error.contains(advice), "{text}: {error}");
+        }
     }
 }

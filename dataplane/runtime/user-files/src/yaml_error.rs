@@ -1,6 +1,7 @@
 //! Errors of YAML files, also without the values that they quote.
 
 use crate::limits::{DEPTH_MAX, TEXT_BYTES_MAX, VALUES_MAX};
+use crate::plain_words::in_plain_words;
 
 /// Why a YAML or JSON text is rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -15,7 +16,7 @@ pub enum YamlError {
     #[error("the file has more than one document: remove the `---` between them")]
     SeveralDocuments,
     /// Invalid syntax, or a value of the wrong type. The text has the field and the line, if they are known.
-    #[error("{0}")]
+    #[error("{}", in_plain_words(.0))]
     Invalid(String),
 }
 

@@ -116,7 +116,7 @@ fn errors_contain_file_position_and_correction() {
         ),
         (
             "keys: []\n".to_owned(),
-            "keys.yaml: invalid type: map, expected a sequence",
+            "keys.yaml: invalid type: object, expected a list",
         ),
     ];
     let wrong: Vec<String> = table

@@ -39,6 +39,10 @@ pub struct GetArgs {
     #[arg(long, short)]
     verbose: bool,
 
+    /// Unpack aggregated records of the KPL, and decompress gzip, zlib and zstd; an aggregated record counts as one for -n
+    #[arg(long)]
+    decode: bool,
+
     #[command(flatten)]
     client: ClientArgs,
     #[command(flatten)]
@@ -47,8 +51,11 @@ pub struct GetArgs {
 
 const EXAMPLES: &str = "\
 Examples:
-  anabranch get orders 0                         the ten oldest records of the first shard
-  anabranch get orders 0 --from 5m -n 100 -v     100 records from five minutes ago, with their partition keys";
+  Print the ten oldest records of the first shard:
+    anabranch get orders 0
+
+  Print 100 records from five minutes ago, with their partition keys:
+    anabranch get orders 0 --from 5m -n 100 -v";
 
 pub async fn run(args: GetArgs) -> Result<Outcome, Failure> {
     let kinesis = args.client.connect()?;
@@ -63,6 +70,7 @@ pub async fn run(args: GetArgs) -> Result<Outcome, Failure> {
     let style = RecordStyle {
         output: args.output.output,
         verbose: args.verbose,
+        decode: args.decode,
         destination: Destination::stdout(),
     };
 

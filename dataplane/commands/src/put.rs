@@ -2,6 +2,7 @@
 
 mod batch;
 mod entries;
+mod json;
 mod lines;
 mod summary;
 mod writer;
@@ -18,7 +19,7 @@ use anabranch_client::command::{
 use anabranch_client::{CallError, Kinesis};
 use anabranch_wire::Action;
 use anabranch_wire::shapes::{PutRecordInput, PutRecordOutput};
-use clap::Args;
+use clap::{Args, ValueEnum};
 use indicatif::ProgressBar;
 use serde_json::json;
 use tokio::io::{AsyncBufRead, BufReader};
@@ -65,6 +66,14 @@ pub struct PutArgs {
     #[arg(long, value_name = "TEXT", conflicts_with = "key")]
     key_separator: Option<String>,
 
+    /// Read the partition key from this field of each JSON record, such as customer.id
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["key", "key_separator"])]
+    key_field: Option<String>,
+
+    /// Input format: the data itself, or JSON with the data and its partition key, as `tail --output json` prints it
+    #[arg(long, value_name = "text|json", default_value = "text", hide_possible_values = true, conflicts_with_all = ["key_separator", "whole"])]
+    input: Input,
+
     /// Choose the shard by this hash key (0 to 2^128-1) instead of the hash of the partition key
     #[arg(long, value_name = "NUMBER")]
     explicit_hash_key: Option<String>,
@@ -92,15 +101,41 @@ pub struct PutArgs {
     output: OutputArgs,
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Input {
+    Text,
+    Json,
+}
+
+impl Input {
+    /// The longest line. JSON writes a control character as six bytes.
+    fn line_bytes_max(self) -> usize {
+        match self {
+            Self::Text => INPUT_BYTES_MAX,
+            Self::Json => 6 * INPUT_BYTES_MAX,
+        }
+    }
+}
+
 const EXAMPLES: &str = "\
 Examples:
-  anabranch put orders 'a record'                     write one record
-  anabranch put orders --key customer-7 < orders.txt  one record per line, all to one shard
-  anabranch put orders --file keyed.tsv --key-separator '\\t'
-  tail -f access.log | anabranch put logs
-  anabranch put images --file photo.jpg --whole
+  Write one record:
+    anabranch put orders 'a record'
+    anabranch put images --file photo.jpg --whole
 
-Exit codes: 0 all records were written, 1 no record was written, 3 some records were or may have been written.";
+  Write one record for each line:
+    tail -f access.log | anabranch put logs
+    anabranch put orders --key customer-7 < orders.txt
+    anabranch put orders --file keyed.tsv --key-separator '\\t'
+    anabranch put orders --file orders.jsonl --key-field customer.id
+
+  Copy new records with their keys:
+    anabranch tail orders -o json | anabranch put archive --input json
+
+Exit codes:
+  0  all records were written
+  1  no record was written
+  3  some records were or may have been written";
 
 /// Why the command ends before all lines are written.
 #[derive(Debug)]
@@ -206,7 +241,7 @@ async fn put_lines(kinesis: &Kinesis, args: &PutArgs) -> Result<Outcome, Failure
     };
     let input = BufReader::with_capacity(1 << 20, tokio::fs::File::from_std(file));
     let mut transfer = Transfer {
-        lines: Lines::new(input),
+        lines: Lines::new(input).with_limit(args.input.line_bytes_max()),
         entries: Entries::new(args),
         writer: Writer::new(kinesis, args, &progress),
         progress: &progress,

@@ -1,63 +1,147 @@
 //! Formatting of records for `tail` and `get`.
 
 use std::io::{self, Write};
+use std::sync::Once;
 
-use anabranch_client::command::{Destination, Output};
+use anabranch_client::command::{Destination, Output, print_message};
 use anabranch_client::rfc3339;
+use anabranch_wire::content::{AGGREGATE_BYTES_MAX, Excerpt, Expander, Members};
 use anabranch_wire::shapes::Record;
 use serde_json::{Map, Value, json};
+
+/// This much content tells compressed data from data that only begins like it.
+const SAMPLE_BYTES: usize = 1024;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RecordStyle {
     pub(crate) output: Output,
     /// Whether text output has time, shard, sequence number and partition key before the data.
     pub(crate) verbose: bool,
+    /// Whether aggregates are unpacked, and compressed data is expanded.
+    pub(crate) decode: bool,
     pub(crate) destination: Destination,
 }
 
+/// What is printed as one line: a record as it is stored, or one of its user records.
+struct Line<'a> {
+    shard: &'a str,
+    record: &'a Record,
+    sub_sequence_number: Option<u64>,
+    partition_key: Option<&'a str>,
+    data: &'a [u8],
+    /// What was removed from the stored data.
+    encodings: Vec<String>,
+}
+
 impl RecordStyle {
-    /// Writes one record and a line feed.
+    /// Writes one record, or each of its user records, and a line feed.
     pub(crate) fn write(self, to: &mut impl Write, shard: &str, record: &Record) -> io::Result<()> {
+        let partition_key = record.partition_key.as_deref();
+        if !self.decode {
+            self.suggest_decoding(record);
+            let line = Line {
+                shard,
+                record,
+                sub_sequence_number: None,
+                partition_key,
+                data: record.data.as_ref(),
+                encodings: Vec::new(),
+            };
+            return self.write_line(to, &line);
+        }
+
+        let members = Members::of(&record.data.0);
+        let mut expander = Expander::new(AGGREGATE_BYTES_MAX);
+        let mut is_too_large = matches!(members, Members::Oversize(_));
+        for member in members.all() {
+            // A part of the content would pass for all of it in a copy, so the stored data takes its place.
+            let content = Some(expander.content(&member.data)).filter(|it| !it.is_truncated);
+            is_too_large |= content.is_none();
+            let line = Line {
+                shard,
+                record,
+                sub_sequence_number: member.sub_sequence_number,
+                partition_key: member.partition_key.or(partition_key),
+                data: content.as_ref().map_or(&member.data[..], |it| &it.data[..]),
+                encodings: member.encodings(content.as_ref().and_then(|it| it.compression)),
+            };
+            self.write_line(to, &line)?;
+        }
+        if is_too_large {
+            print_message(&format!(
+                "warning: record {} expands too far, so data of it is printed as it is stored",
+                record.sequence_number
+            ));
+        }
+        Ok(())
+    }
+
+    /// Tells a user at a terminal, once, how to read a record that is printed as binary data.
+    fn suggest_decoding(self, record: &Record) {
+        static HINT: Once = Once::new();
+        if self.destination == Destination::Exact || HINT.is_completed() {
+            return;
+        }
+        if let Some(encoding) = Excerpt::of(&record.data.0, SAMPLE_BYTES).encodings.first() {
+            let hint =
+                format!("hint: a record is encoded with {encoding}; --decode prints its content");
+            HINT.call_once(|| print_message(&hint));
+        }
+    }
+
+    fn write_line(self, to: &mut impl Write, line: &Line<'_>) -> io::Result<()> {
         match self.output {
             Output::Json => {
-                let line = as_json(shard, record).to_string();
-                writeln!(to, "{}", self.destination.text(&line))
+                let json = line.as_json().to_string();
+                writeln!(to, "{}", self.destination.text(&json))
             }
             Output::Text => {
                 if self.verbose {
-                    write!(to, "{}\t", self.destination.field(&heading(shard, record)))?;
+                    write!(to, "{}\t", self.destination.field(&line.heading()))?;
                 }
-                to.write_all(&self.destination.data(&record.data.0))?;
+                to.write_all(&self.destination.data(line.data))?;
                 to.write_all(b"\n")
             }
         }
     }
 }
 
-fn heading(shard: &str, record: &Record) -> String {
-    let time = record
-        .approximate_arrival_timestamp
-        .map_or_else(|| "-".to_owned(), rfc3339);
-    let key = record.partition_key.as_deref().unwrap_or("-");
-    format!("{time}  {shard}  {}  {key}", record.sequence_number)
-}
+impl Line<'_> {
+    fn heading(&self) -> String {
+        let time = self
+            .record
+            .approximate_arrival_timestamp
+            .map_or_else(|| "-".to_owned(), rfc3339);
+        let key = self.partition_key.unwrap_or("-");
+        format!(
+            "{time}  {}  {}  {key}",
+            self.shard, self.record.sequence_number
+        )
+    }
 
-fn as_json(shard: &str, record: &Record) -> Value {
-    let mut map = Map::new();
-    map.insert("shardId".into(), json!(shard));
-    map.insert(
-        "sequenceNumber".into(),
-        json!(record.sequence_number.as_str()),
-    );
-    if let Some(time) = record.approximate_arrival_timestamp {
-        map.insert("arrival".into(), json!(rfc3339(time)));
+    fn as_json(&self) -> Value {
+        let mut map = Map::new();
+        map.insert("shardId".into(), json!(self.shard));
+        map.insert(
+            "sequenceNumber".into(),
+            json!(self.record.sequence_number.as_str()),
+        );
+        if let Some(number) = self.sub_sequence_number {
+            map.insert("subSequenceNumber".into(), json!(number));
+        }
+        if let Some(time) = self.record.approximate_arrival_timestamp {
+            map.insert("arrival".into(), json!(rfc3339(time)));
+        }
+        if let Some(key) = self.partition_key {
+            map.insert("partitionKey".into(), json!(key));
+        }
+        if !self.encodings.is_empty() {
+            map.insert("encodings".into(), json!(self.encodings));
+        }
+        let (name, data) = data_member(self.data);
+        map.insert(name.into(), data);
+        Value::Object(map)
     }
-    if let Some(key) = record.partition_key.as_deref() {
-        map.insert("partitionKey".into(), json!(key));
-    }
-    let (name, data) = data_member(&record.data.0);
-    map.insert(name.into(), data);
-    Value::Object(map)
 }
 
 /// UTF-8 data is written as `data`, other data in base64 as `dataBase64`, so that a reader can tell them apart.
@@ -103,12 +187,14 @@ mod tests {
         let plain = RecordStyle {
             output: Output::Text,
             verbose: false,
+            decode: false,
             destination: Destination::Exact,
         };
         assert_eq!(written(plain, b"hello"), "hello\n");
         let verbose = RecordStyle {
             output: Output::Text,
             verbose: true,
+            decode: false,
             destination: Destination::Exact,
         };
         assert_eq!(
@@ -122,6 +208,7 @@ mod tests {
         let style = RecordStyle {
             output: Output::Json,
             verbose: false,
+            decode: false,
             destination: Destination::Exact,
         };
         assert!(written(style, b"hello").contains(r#""data":"hello""#));

@@ -56,8 +56,11 @@ pub struct RecordsArgs {
 
 const EXAMPLES: &str = "\
 Examples:
-  anabranch records orders --from 1h --contains order-4711     what happened to an order in the last hour
-  anabranch records orders --key customer-88 -n 100            the records of one customer";
+  See what happened to an order in the last hour:
+    anabranch records orders --from 1h --contains order-4711
+
+  Print the records of one customer:
+    anabranch records orders --key customer-88 -n 100";
 
 pub async fn run(args: RecordsArgs) -> Result<Outcome, Failure> {
     let kinesis = args.client.connect()?;

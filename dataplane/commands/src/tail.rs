@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_client::command::{
-    ClientArgs, Destination, Failure, Outcome, OutputArgs, parse_duration,
+    ClientArgs, Destination, Failure, Outcome, OutputArgs, parse_duration, print_message,
 };
 use anabranch_client::{
     POSITION_FORMATS, Position, ReadOptions, StreamEvent, StreamReader, list_shards, stream_summary,
@@ -50,6 +50,10 @@ pub struct TailArgs {
     #[arg(long, short)]
     verbose: bool,
 
+    /// Unpack aggregated records of the KPL, and decompress gzip, zlib and zstd; an aggregated record counts as one for -n
+    #[arg(long)]
+    decode: bool,
+
     /// Polling interval per shard; AWS allows five GetRecords calls per second and shard, for all consumers together
     #[arg(long, value_name = "TIME", default_value = "250ms", value_parser = parse_duration, conflicts_with = "fan_out")]
     interval: Duration,
@@ -62,10 +66,20 @@ pub struct TailArgs {
 
 const EXAMPLES: &str = "\
 Examples:
-  anabranch tail orders                                 only new records
-  anabranch tail orders --from trim-horizon --no-follow | wc -l
-  anabranch tail orders --from 10m -v                   the last ten minutes, then new records
-  anabranch tail orders --fan-out audit --output json | jq .partitionKey";
+  Print only new records:
+    anabranch tail orders
+
+  Print the last ten minutes, and then new records:
+    anabranch tail orders --from 10m -v
+
+  Print the content of compressed and aggregated records:
+    anabranch tail logs --decode
+
+  Count all records:
+    anabranch tail orders --from trim-horizon --no-follow | wc -l
+
+  Read with enhanced fan-out, and print the keys:
+    anabranch tail orders --fan-out audit --output json | jq .partitionKey";
 
 pub async fn run(args: TailArgs) -> Result<Outcome, Failure> {
     let kinesis = Arc::new(args.client.connect()?);
@@ -125,9 +139,11 @@ async fn print_all(args: &TailArgs, mut reader: StreamReader) -> Result<Outcome,
     let style = RecordStyle {
         output: args.output.output,
         verbose: args.verbose,
+        decode: args.decode,
         destination: Destination::stdout(),
     };
-    let mut left = args.count.unwrap_or(u64::MAX);
+    let count = args.count.unwrap_or(u64::MAX);
+    let mut left = count;
     let mut interrupted = std::pin::pin!(tokio::signal::ctrl_c());
     while left > 0 {
         let event = tokio::select! {
@@ -147,7 +163,20 @@ async fn print_all(args: &TailArgs, mut reader: StreamReader) -> Result<Outcome,
             None => break,
         }
     }
+    if left == count && count > 0 && args.no_follow && !args.output.quiet {
+        print_message(why_no_record(&args.from));
+    }
     Ok(Outcome::Done)
+}
+
+fn why_no_record(from: &Position) -> &'static str {
+    match from {
+        Position::Latest => {
+            "hint: no records, because tail starts after the newest one; add --from trim-horizon or --from 10m"
+        }
+        Position::TrimHorizon => "no records",
+        _ => "hint: no records from this position on; --from trim-horizon starts at the oldest one",
+    }
 }
 
 /// Prints at most `left` records and returns their number.

@@ -52,6 +52,7 @@ pub(super) async fn try_pipes(args: TryArgs) -> Result<Outcome, Failure> {
     let environment = Arc::new(environment(&pipes, &args.client, args.runtime_api).await?);
 
     let mut has_rejected = false;
+    let mut has_failed = false;
     for pipe in ConfiguredPipe::all(&pipes, &secrets) {
         let name = &pipe.pipe.name;
         let stream = &pipe.pipe.stream;
@@ -61,34 +62,56 @@ pub(super) async fn try_pipes(args: TryArgs) -> Result<Outcome, Failure> {
             print_preview(record);
         };
         let previewed = preview(&pipe, &environment, &streams, args.records, show).await;
-        for warning in previewed.map_err(|error| anyhow::anyhow!("{name}: {error}"))? {
-            print_message(&format!("warning: {name}: {warning}"));
+        match previewed {
+            Ok(warnings) => {
+                for warning in warnings {
+                    print_message(&format!("warning: {name}: {warning}"));
+                }
+            }
+            Err(error) => {
+                has_failed = true;
+                print_message(&format!("error: {name}: {error}"));
+            }
         }
     }
-    Ok(if has_rejected {
+    Ok(if has_failed {
+        Outcome::Failed
+    } else if has_rejected {
         Outcome::Partly
     } else {
         Outcome::Done
     })
 }
 
-/// Prints a record, and what its pipe would do with it.
+/// Prints a document, and what its pipe would do with it.
 fn print_preview(record: PreviewedRecord) {
     let effect = match record.preview {
         Preview::Skipped => "skipped: no pattern of the filter matches".to_owned(),
         Preview::Unreadable => "skipped: the filter cannot read it as JSON".to_owned(),
+        Preview::Mixed => {
+            "skipped: its record stays whole, and the filter does not match all of its documents"
+                .to_owned()
+        }
+        Preview::NoDocument => "skipped: it has no document".to_owned(),
         Preview::Blank => "skipped: it is empty".to_owned(),
         Preview::Dropped => "dropped by the function".to_owned(),
         Preview::Sent(effect) => format!("would {effect}"),
         Preview::Refused(reason) => format!("rejected: {reason}"),
     };
-    let data = String::from_utf8_lossy(&record.data);
+    let content = &record.content;
+    let data = String::from_utf8_lossy(content.data.as_ref());
+    let encodings = if content.encodings.is_empty() {
+        String::new()
+    } else {
+        format!("[{}] ", content.encodings.join(", "))
+    };
+    let more = if content.is_truncated { "…" } else { "" };
     let stdout = Destination::stdout();
     // A closed output must not change the exit code.
     let _ = print_line(&format!(
-        "{} {} {}\n    {}",
+        "{} {} {encodings}{}{more}\n    {}",
         record.shard,
-        record.sequence_number,
+        record.id,
         stdout.field(&data),
         stdout.field(&effect)
     ));

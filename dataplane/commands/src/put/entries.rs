@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::SystemTime;
 
-use anabranch_wire::Blob;
 use anabranch_wire::shapes::PutRecordsRequestEntry;
+use anabranch_wire::{Aggregate, Blob};
 
-use super::PutArgs;
-use super::lines::{BYTE_ORDER_MARK, DATA_BYTES_MAX, INPUT_BYTES_MAX, has_utf16_mark};
+use super::json::{PrintedRecord, is_printed_record, key_in_field};
+use super::lines::{BYTE_ORDER_MARK, DATA_BYTES_MAX, has_utf16_mark};
+use super::{Input, PutArgs};
 
 /// Why a line cannot be a record.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -18,6 +19,12 @@ pub(super) enum InvalidLine {
         "the partition key is not UTF-8: convert the input, for example with `iconv -f WINDOWS-1252 -t UTF-8`"
     )]
     KeyEncoding,
+    #[error("the record is not JSON with a string, a number or a boolean in the field {0}")]
+    NoKeyField(String),
+    #[error(
+        r#"--input json needs a line such as {{"partitionKey": "key", "data": "text"}}, with binary data in dataBase64"#
+    )]
+    NotPrintedRecord,
 }
 
 /// Why a line that is written may be a mistake.
@@ -30,6 +37,8 @@ pub(super) enum Warning {
     Utf16,
     ZeroByte,
     CarriageReturn,
+    PrintedRecord,
+    Aggregate,
 }
 
 impl Warning {
@@ -49,6 +58,13 @@ impl Warning {
             }
             Self::CarriageReturn => {
                 "a carriage return alone does not end a line, and is written as it is"
+            }
+            Self::PrintedRecord => {
+                "this output of tail is written as it is; --input json writes the record in it, with its key"
+            }
+            Self::Aggregate => {
+                "an aggregated record is copied whole, so the KCL may skip its user records in a stream with several shards; \
+                 `tail --decode` copies each with its own key"
             }
         }
     }
@@ -85,11 +101,11 @@ impl<'a> Entries<'a> {
         number: u64,
         line: Vec<u8>,
     ) -> Result<Option<PutRecordsRequestEntry>, InvalidLine> {
-        if line.len() > INPUT_BYTES_MAX - BYTE_ORDER_MARK.len() {
+        if line.len() > self.args.input.line_bytes_max() - BYTE_ORDER_MARK.len() {
             return Err(InvalidLine::TooLarge);
         }
         if line.trim_ascii().is_empty() {
-            if self.args.skip_blank {
+            if self.args.skip_blank || self.args.input == Input::Json {
                 return Ok(None);
             }
             self.warn(Warning::Blank);
@@ -104,6 +120,8 @@ impl<'a> Entries<'a> {
             self.warn(Warning::ZeroByte);
         } else if number == 1 && line.contains(&b'\r') {
             self.warn(Warning::CarriageReturn);
+        } else if number == 1 && self.args.input == Input::Text && is_printed_record(&line) {
+            self.warn(Warning::PrintedRecord);
         }
         self.of_data(line).map(Some)
     }
@@ -112,12 +130,26 @@ impl<'a> Entries<'a> {
         &mut self,
         mut data: Vec<u8>,
     ) -> Result<PutRecordsRequestEntry, InvalidLine> {
-        let key = match (&self.args.key, &self.args.key_separator) {
-            (Some(key), _) => Some(key.clone()),
-            (None, Some(separator)) => take_key(&mut data, separator)?,
-            (None, None) => None,
+        let key_in_line = match (self.args.input, &self.args.key_separator) {
+            (Input::Json, _) => {
+                let record = PrintedRecord::parse(data).ok_or(InvalidLine::NotPrintedRecord)?;
+                data = record.data;
+                if Aggregate::has_magic(&data) {
+                    self.warn(Warning::Aggregate);
+                }
+                record.partition_key
+            }
+            (Input::Text, Some(separator)) => take_key(&mut data, separator)?,
+            (Input::Text, None) => None,
         };
-        if data.len() > DATA_BYTES_MAX {
+        let blob = Blob::from(data);
+        let key = match &self.args.key_field {
+            Some(path) => Some(
+                key_in_field(&blob, path).ok_or_else(|| InvalidLine::NoKeyField(path.clone()))?,
+            ),
+            None => self.args.key.clone().or(key_in_line),
+        };
+        if blob.len() > DATA_BYTES_MAX {
             return Err(InvalidLine::TooLarge);
         }
         match (&self.args.key_separator, &key) {
@@ -130,7 +162,7 @@ impl<'a> Entries<'a> {
         Ok(PutRecordsRequestEntry {
             partition_key: Some(key.into()),
             explicit_hash_key: self.args.explicit_hash_key.as_deref().map(Into::into),
-            data: Blob::from(data),
+            data: blob,
         })
     }
 
@@ -187,6 +219,47 @@ mod tests {
             let entry = Entries::new(&args).of_data(line.into()).expect("valid");
             assert_eq!(entry.partition_key.as_deref(), Some("river"));
             assert_eq!(entry.data.as_ref(), data.as_bytes());
+        }
+    }
+
+    #[test]
+    fn a_field_gives_the_key_as_it_is_written() {
+        let args = args(&["--key-field", "customer.id"]);
+        for (id, key) in [
+            (r#""M\u00fcller""#, Some("Müller")),
+            (
+                "123456789012345678901234567890",
+                Some("123456789012345678901234567890"),
+            ),
+            ("null", None),
+            (r#""""#, None),
+            ("[1]", None),
+            ("broken", None),
+        ] {
+            let line = format!(r#"{{"customer": {{"id": {id}}}}}"#);
+            let entry = Entries::new(&args).of_data(line.clone().into()).ok();
+            assert_eq!(
+                entry.as_ref().and_then(|it| it.partition_key.as_deref()),
+                key
+            );
+            assert!(entry.is_none_or(|it| it.data.as_ref() == line.as_bytes()));
+        }
+    }
+
+    #[test]
+    fn json_input_needs_exactly_one_valid_data_member() {
+        let args = args(&["--input", "json"]);
+        for line in [
+            "text",
+            "[]",
+            r#"{"partitionKey": "k"}"#,
+            r#"{"data": {"id": 1}}"#,
+            r#"{"data": "a", "dataBase64": "YQ=="}"#,
+            r#"{"dataBase64": "?"}"#,
+            r#"{"data": "a", "partitionKey": []}"#,
+        ] {
+            let error = Entries::new(&args).of_line(1, line.into()).err();
+            assert_eq!(error, Some(InvalidLine::NotPrintedRecord), "{line}");
         }
     }
 

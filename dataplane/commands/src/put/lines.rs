@@ -29,6 +29,7 @@ pub(super) struct Lines<R> {
     /// The part of the next line that has been read.
     partial: Vec<u8>,
     is_at_start: bool,
+    bytes_max: usize,
 }
 
 impl<R: AsyncBufRead + Unpin> Lines<R> {
@@ -37,15 +38,20 @@ impl<R: AsyncBufRead + Unpin> Lines<R> {
             input,
             partial: Vec::new(),
             is_at_start: true,
+            bytes_max: INPUT_BYTES_MAX,
         }
     }
 
-    /// Reads the next line. A line longer than [`INPUT_BYTES_MAX`] is cut off above that length, so the caller must reject it and stop.
+    pub(super) fn with_limit(self, bytes_max: usize) -> Self {
+        Self { bytes_max, ..self }
+    }
+
+    /// Reads the next line. A line longer than the limit is cut off above that length, so the caller must reject it and stop.
     ///
     /// Cancellation-safe: the next call continues the line.
     pub(super) async fn next(&mut self) -> io::Result<Option<Line>> {
         if !self.partial.ends_with(b"\n") {
-            let room = (INPUT_BYTES_MAX + 1).saturating_sub(self.partial.len());
+            let room = (self.bytes_max + 1).saturating_sub(self.partial.len());
             let mut limited = (&mut self.input).take(room as u64);
             limited.read_until(b'\n', &mut self.partial).await?;
         }

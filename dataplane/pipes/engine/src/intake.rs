@@ -47,6 +47,17 @@ impl Intake {
     /// Adds the user records that pass the filter to `found`. Returns how many the filter cannot read. As in AWS Lambda, those
     /// do not pass.
     pub(crate) fn split(&self, shard: &Text, record: Record, found: &mut Vec<Decoded>) -> u64 {
+        self.split_noting(shard, record, found, |_, _| ())
+    }
+
+    /// Like [`Self::split`], and passes the other user records to `skipped`, unless records stay whole.
+    pub(crate) fn split_noting(
+        &self,
+        shard: &Text,
+        record: Record,
+        found: &mut Vec<Decoded>,
+        mut skipped: impl FnMut(UserRecord, FilterVerdict),
+    ) -> u64 {
         let mut unreadable = 0;
         let mut passes = |verdict| count_and_pass(verdict, &mut unreadable);
         let Some(decoder) = self.decoder else {
@@ -86,9 +97,14 @@ impl Intake {
                     ..with_data(&whole, data)
                 };
                 part += 1;
-                if error.is_some() || passes(self.judge(&record)) {
+                let verdict = error
+                    .as_ref()
+                    .map_or_else(|| self.judge(&record), |_| FilterVerdict::Match);
+                if passes(verdict) {
                     found.push(Decoded { record, error });
                     kept += 1;
+                } else {
+                    skipped(record, verdict);
                 }
             }
         };
@@ -106,6 +122,20 @@ impl Intake {
             last.record.is_last = true;
         }
         unreadable
+    }
+
+    /// Whether the pipe neither unpacks nor decodes the records of its stream.
+    pub(crate) fn keeps_whole(&self) -> bool {
+        self.decoder.is_none()
+    }
+
+    /// The documents that the filter sees in data that stays whole.
+    pub(crate) fn documents_of_whole(&self, data: Blob) -> Vec<Blob> {
+        let mut documents = Vec::new();
+        match self.for_filter.decode(data.clone(), &mut documents) {
+            Ok(()) => documents,
+            Err(_) => vec![data],
+        }
     }
 
     /// Filters a record that stays whole. Returns the record, or an aggregate of the members that pass. `None` if nothing passes.
@@ -126,7 +156,10 @@ impl Intake {
     }
 
     /// Tests data that cannot be divided. It counts as unreadable if only some of its documents match.
-    fn judge_whole(&self, data: &Blob) -> FilterVerdict {
+    pub(crate) fn judge_whole(&self, data: &Blob) -> FilterVerdict {
+        if self.filter.is_empty() {
+            return FilterVerdict::Match;
+        }
         let plain = self.judge_data(data);
         if plain != FilterVerdict::Unreadable {
             return plain;

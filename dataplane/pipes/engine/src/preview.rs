@@ -11,11 +11,14 @@ use anabranch_client::{
     stream_summary,
 };
 use anabranch_crds::desired_pipe::Target as Spec;
-use anabranch_pipes_records::{Batch, DeliveryError, Source, Target, Transform, Transformed};
+use anabranch_pipes_records::{
+    Batch, DeliveryError, FilterVerdict, Source, Target, Transform, Transformed,
+};
 use anabranch_pipes_targets::{Environment, ShardStates, StoredEntry};
-use anabranch_wire::Text;
+use anabranch_wire::content::{EXCERPT_BYTES_MAX, Excerpt, Members};
 use anabranch_wire::pipe_state::COLUMNS;
 use anabranch_wire::shapes::Record;
+use anabranch_wire::{Blob, Text};
 use async_trait::async_trait;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
@@ -30,27 +33,32 @@ use crate::state::PipeState;
 const FUNCTION_START_TIMEOUT: Duration = Duration::from_mins(15);
 /// The pause before a function that does not run yet is called again.
 const BACKOFF: Duration = Duration::from_millis(500);
-/// How long the stores of the buckets may take to answer.
-const BUCKETS_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the stores of the buckets, and then the target, may take to respond.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What a pipe would do with one record.
+/// What a pipe would do with one document of a record.
 #[derive(Debug, PartialEq, Eq)]
 pub struct PreviewedRecord {
     pub shard: String,
-    pub sequence_number: String,
-    /// Before the transformation.
-    pub data: Vec<u8>,
+    /// The sequence number. From the second document of a record on, `.1`, `.2` and so on follow.
+    pub id: String,
+    /// The document before the transformation. It has encodings if the pipe does not decode them.
+    pub content: Excerpt,
     pub preview: Preview,
 }
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Preview {
     /// No pattern of the filter matches.
     Skipped,
     /// The filter cannot read the record.
     Unreadable,
-    /// The record has no document, and the target takes no such record.
+    /// The filter matches only some documents of data that the pipe cannot divide.
+    Mixed,
+    /// The record is empty, and the target takes no such record.
     Blank,
+    /// The record decodes to nothing, as a control message of CloudWatch Logs does.
+    NoDocument,
     /// The function drops the record.
     Dropped,
     /// The text says what the target would do, as in `insert it into clicks`.
@@ -59,7 +67,7 @@ pub enum Preview {
     Refused(String),
 }
 
-/// Passes up to `count` records to `show`. Returns warnings. The error says why the pipe could not run.
+/// Passes the documents of up to `count` records to `show`. Returns warnings. The error says why the pipe could not run.
 /// `declared_streams` are applied together with the pipe, so they need not exist yet.
 pub async fn preview(
     configured: &ConfiguredPipe,
@@ -87,6 +95,7 @@ pub async fn preview(
         intake: Intake::new(pipe, target.capabilities().unit)?,
         target,
         transform: open_transform(configured, environment),
+        calls_function: matches!(pipe.target, Spec::Function(_)),
         source: {
             let summary = stream_summary(kinesis, &pipe.stream).await;
             Source::new(pipe, &summary.map_err(|error| error.to_string())?)
@@ -119,15 +128,14 @@ pub async fn preview(
         {
             for record in records.into_iter().take(left) {
                 left -= 1;
-                show(PreviewedRecord {
-                    sequence_number: record.sequence_number.to_string(),
-                    data: record.data.as_ref().to_vec(),
-                    preview: preview.of(&shard.shard_id, record).await?,
-                    shard: shard.shard_id.clone(),
-                });
+                preview.show(&shard.shard_id, record, &mut show).await?;
             }
         }
     }
+
+    // This comes last, so that a user who cannot reach the target still sees what the filter does.
+    let probe = preview.target.probe(&preview.source);
+    warnings.extend(within_timeout("the target", probe).await?);
 
     let warning = "a pipe that has run keeps its inferred columns, which were not checked: that needs anabranch:ListPipeState";
     warnings.extend(states.is_denied.load(Relaxed).then(|| warning.to_owned()));
@@ -163,12 +171,23 @@ async fn check_destinations(
         }
     }
 
-    match timeout(BUCKETS_TIMEOUT, configured.check_buckets(environment)).await {
-        Ok(Ok(())) => Ok(warnings),
-        Ok(Err(error)) => Err(error.to_string()),
+    within_timeout("a bucket", configured.check_buckets(environment)).await?;
+    if let Spec::Redshift(settings) = &configured.pipe.target {
+        let connector = configured.connector(environment);
+        within_timeout("a bucket", connector.check_bucket(&settings.staging)).await?;
+    }
+    Ok(warnings)
+}
+
+async fn within_timeout<T>(
+    what: &str,
+    check: impl Future<Output = Result<T, DeliveryError>>,
+) -> Result<T, String> {
+    match timeout(CHECK_TIMEOUT, check).await {
+        Ok(result) => result.map_err(|error| error.to_string()),
         Err(_) => Err(format!(
-            "no response from a bucket within {} s",
-            BUCKETS_TIMEOUT.as_secs()
+            "no response from {what} within {} s",
+            CHECK_TIMEOUT.as_secs()
         )),
     }
 }
@@ -221,25 +240,105 @@ struct PipePreview {
     intake: Intake,
     target: Arc<dyn Target>,
     transform: Option<Arc<dyn Transform>>,
+    calls_function: bool,
     source: Source,
 }
 
 impl PipePreview {
-    /// The first rejection of a user record, or else what would happen to them all.
-    async fn of(&self, shard: &str, record: Record) -> Result<Preview, String> {
-        let mut found = Vec::new();
-        let unreadable = self.intake.split(&Text::from(shard), record, &mut found);
-        if found.is_empty() {
-            return Ok(match unreadable {
-                0 => Preview::Skipped,
-                _ => Preview::Unreadable,
+    /// Passes each document of `record` to `show`, with what would happen to it.
+    async fn show(
+        &self,
+        shard: &str,
+        record: Record,
+        show: &mut impl FnMut(PreviewedRecord),
+    ) -> Result<(), String> {
+        let number = record.sequence_number.clone();
+        let mut count = 0;
+        let mut show_next = |data: &Blob, preview: Preview| {
+            show(PreviewedRecord {
+                shard: shard.to_owned(),
+                id: match count {
+                    0 => number.to_string(),
+                    index => format!("{number}.{index}"),
+                },
+                content: Excerpt::of(&data.0, data.len().max(EXCERPT_BYTES_MAX)),
+                preview,
             });
+            count += 1;
+        };
+
+        let data = record.data.clone();
+        let mut found = Vec::new();
+        let mut skipped = Vec::new();
+        let note = |document, verdict| skipped.push((document, verdict));
+        self.intake
+            .split_noting(&Text::from(shard), record, &mut found, note);
+        if self.intake.keeps_whole() {
+            return self.show_whole(&data, found.pop(), show_next).await;
         }
-        found.retain(|decoded| decoded.error.is_none() || !decoded.record.is_blank());
-        if found.is_empty() {
-            return Ok(Preview::Blank);
+        if found.is_empty() && skipped.is_empty() {
+            show_next(&data, Preview::NoDocument);
         }
 
+        let passing = found
+            .into_iter()
+            .map(|decoded| (decoded, FilterVerdict::Match));
+        let others = skipped
+            .into_iter()
+            .map(|(document, verdict)| (Decoded::from(document), verdict));
+        let mut documents: Vec<_> = passing.chain(others).collect();
+        documents.sort_by_key(|(decoded, _)| decoded.record.part);
+        for (decoded, verdict) in documents {
+            let document = decoded.record.data.clone();
+            let preview = match verdict {
+                FilterVerdict::Match => self.of(decoded).await?,
+                FilterVerdict::NoMatch => Preview::Skipped,
+                FilterVerdict::Unreadable => Preview::Unreadable,
+            };
+            show_next(&document, preview);
+        }
+        Ok(())
+    }
+
+    /// Shows the documents in `data`, of which the target gets `passing` as one record.
+    async fn show_whole(
+        &self,
+        data: &Blob,
+        passing: Option<Decoded>,
+        mut show_next: impl FnMut(&Blob, Preview),
+    ) -> Result<(), String> {
+        let mut effect = match passing {
+            Some(decoded) => self.of(decoded).await?,
+            None => Preview::Skipped,
+        };
+        let members = Members::of(&data.0);
+        for member in members.all() {
+            let member_data = Blob(member.data);
+            let verdict = self.intake.judge_whole(&member_data);
+            let documents = self.intake.documents_of_whole(member_data);
+            for document in &documents {
+                let preview = match verdict {
+                    FilterVerdict::Match => effect.clone(),
+                    FilterVerdict::NoMatch => Preview::Skipped,
+                    FilterVerdict::Unreadable if documents.len() > 1 => Preview::Mixed,
+                    FilterVerdict::Unreadable => Preview::Unreadable,
+                };
+                // The event of a function has the whole record, so it is shown only once.
+                if self.calls_function && matches!(preview, Preview::Sent(_)) {
+                    effect = Preview::Sent("pass it in the same event".to_owned());
+                }
+                show_next(document, preview);
+            }
+        }
+        Ok(())
+    }
+
+    /// What would happen to a user record that passes the filter. If a transformation splits it, the first rejection counts.
+    async fn of(&self, decoded: Decoded) -> Result<Preview, String> {
+        if decoded.error.is_some() && decoded.record.is_blank() {
+            return Ok(Preview::Blank);
+        }
+        let mut found = vec![decoded];
         if let Some(transform) = &self.transform {
             found = match self.transform(&**transform, found).await {
                 Ok(found) => found,

@@ -8,7 +8,7 @@ use anabranch_wire::Blob;
 use async_trait::async_trait;
 use serde_json::Value;
 
-use crate::batch::Batch;
+use crate::batch::{Batch, Source};
 use crate::delivery_error::DeliveryError;
 use crate::mapping::UnmappedSummary;
 use crate::record::{Checkpoint, UserRecord};
@@ -92,6 +92,12 @@ pub trait Target: Debug + Send + Sync {
 
     /// Delivers a batch. Returns `Ok` only if the target has confirmed all records. The future may be dropped at any time.
     async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError>;
+
+    /// Fails if the target cannot be reached or is missing, where opening it has not shown that. Only a dry run calls this, so it
+    /// has no effect. Returns a warning about what could not be checked.
+    async fn probe(&self, _source: &Source) -> Result<Option<String>, DeliveryError> {
+        Ok(None)
+    }
 
     /// Says what would happen to checked records, as in `insert it into clicks`, without an effect.
     async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError>;

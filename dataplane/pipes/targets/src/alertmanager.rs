@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anabranch_crds::pipe;
 use anabranch_pipes_records::{
-    Batch, Capabilities, DeliveryError, Prepared, RecordError, Target, UserRecord,
+    Batch, Capabilities, DeliveryError, Prepared, RecordError, Source, Target, UserRecord,
 };
 use async_trait::async_trait;
 use jiff::Timestamp;
@@ -82,6 +82,10 @@ impl Target for AlertmanagerTarget {
             .await?
             .success()
             .map(drop)
+    }
+
+    async fn probe(&self, _: &Source) -> Result<Option<String>, DeliveryError> {
+        self.endpoint.probe().await.map(|()| None)
     }
 
     async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {

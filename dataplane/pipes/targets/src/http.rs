@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use anabranch_client::timestamp;
 use anabranch_crds::pipe;
-use anabranch_pipes_records::{Batch, Capabilities, Confirmation, DeliveryError, Target};
+use anabranch_pipes_records::{Batch, Capabilities, Confirmation, DeliveryError, Source, Target};
 use async_trait::async_trait;
 use base64_simd::STANDARD;
 use flate2::Compression;
@@ -54,6 +54,10 @@ impl Target for HttpTarget {
             .0
             .post(headers(batch, &id)?, body(batch, &id).into(), TIMEOUT);
         confirm(response.await?, &id)
+    }
+
+    async fn probe(&self, _: &Source) -> Result<Option<String>, DeliveryError> {
+        self.0.probe().await.map(|()| None)
     }
 
     async fn preview(&self, _: &Batch<'_>) -> Result<String, DeliveryError> {

@@ -18,8 +18,8 @@ use anabranch_crds::pipe::{self, IndexDate, OpenSearchService};
 use anabranch_pipes_records::json::{Kind, Number, write_string};
 use anabranch_pipes_records::mapping::{AddedFields, EPOCH, FieldPath, event_time};
 use anabranch_pipes_records::{
-    Batch, Capabilities, DeliveryError, Prepared, RecordError, RejectedRecord, Rejection, Target,
-    UserRecord,
+    Batch, Capabilities, DeliveryError, Prepared, RecordError, RejectedRecord, Rejection, Source,
+    Target, UserRecord,
 };
 use async_trait::async_trait;
 use base64_simd::STANDARD;
@@ -253,6 +253,10 @@ impl Target for OpenSearchTarget {
 
         let body = body(batch, &operations, &former_ids, None);
         outcome(&operations, self.bulk(body, operations.len(), None).await?)
+    }
+
+    async fn probe(&self, _: &Source) -> Result<Option<String>, DeliveryError> {
+        self.endpoint.probe().await.map(|()| None)
     }
 
     async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {

@@ -4,7 +4,7 @@
 
 use anabranch_crds::{pipe, refusal};
 use anabranch_pipes_records::{
-    Batch, Capabilities, DeliveryError, RecordError, Target, UserRecord,
+    Batch, Capabilities, DeliveryError, RecordError, Source, Target, UserRecord,
 };
 use async_trait::async_trait;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
@@ -108,6 +108,10 @@ impl Target for SnsTarget {
 
     async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
         send_each(batch, |one| self.publish(one)).await
+    }
+
+    async fn probe(&self, _: &Source) -> Result<Option<String>, DeliveryError> {
+        self.endpoint.probe().await.map(|()| None)
     }
 
     async fn preview(&self, _: &Batch<'_>) -> Result<String, DeliveryError> {

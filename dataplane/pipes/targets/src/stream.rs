@@ -10,9 +10,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use anabranch_client::{CallError, Credentials, Endpoint, KeyOrder, Kinesis};
+use anabranch_client::{CallError, Credentials, Endpoint, KeyOrder, Kinesis, stream_summary};
 use anabranch_crds::pipe;
-use anabranch_pipes_records::{Batch, Capabilities, DeliveryError, Target, Unit, UserRecord};
+use anabranch_pipes_records::{
+    Batch, Capabilities, DeliveryError, Source, Target, Unit, UserRecord,
+};
 use anabranch_wire::shapes::{PutRecordsInput, PutRecordsOutput};
 use async_trait::async_trait;
 use rustls::ClientConfig;
@@ -250,6 +252,21 @@ impl Target for StreamTarget {
         Ok(())
     }
 
+    async fn probe(&self, source: &Source) -> Result<Option<String>, DeliveryError> {
+        // The dry run checks the streams of its own server, which may be applied together with the pipe.
+        let Server::Other(server) = &self.server else {
+            return Ok(None);
+        };
+        match server.describe(&self.stream, &source.region).await? {
+            Ok(()) => Ok(None),
+            Err(error) if error.kind() == Some("AccessDeniedException") => Ok(Some(format!(
+                "the stream {} was not checked: that needs kinesis:DescribeStreamSummary",
+                self.stream
+            ))),
+            Err(error) => Err(self.failure(&error)),
+        }
+    }
+
     async fn preview(&self, _: &Batch<'_>) -> Result<String, DeliveryError> {
         Ok(format!("put it into {}", self.stream))
     }
@@ -297,15 +314,40 @@ impl OtherServer {
 
         let region = self.region.as_deref().unwrap_or(pipe_region);
         let result = self.put_in(region, &credentials, input).await;
-        let kind = result.as_ref().err().and_then(CallError::kind);
-        let may_be_elsewhere = matches!(
-            kind,
-            Some("InvalidSignatureException" | "ResourceNotFoundException")
-        );
-        if may_be_elsewhere && self.region.is_none() && region != FORMER_REGION {
+        if self.may_be_in_former_region(region, result.as_ref().err()) {
             return Ok(self.put_in(FORMER_REGION, &credentials, input).await);
         }
         Ok(result)
+    }
+
+    /// Asks for the stream in the regions that [`Self::put`] would try.
+    async fn describe(
+        &self,
+        stream: &str,
+        pipe_region: &str,
+    ) -> Result<Result<(), CallError>, DeliveryError> {
+        let credentials = self.credentials.get().await?;
+        let region = self.region.as_deref().unwrap_or(pipe_region);
+        let client = self.client_in(region, &credentials);
+        let result = stream_summary(&client, stream).await.map(drop);
+        if self.may_be_in_former_region(region, result.as_ref().err()) {
+            let client = self.client_in(FORMER_REGION, &credentials);
+            return Ok(stream_summary(&client, stream).await.map(drop));
+        }
+        Ok(result)
+    }
+
+    fn may_be_in_former_region(&self, tried_region: &str, error: Option<&CallError>) -> bool {
+        let may_be_elsewhere = matches!(
+            error.and_then(CallError::kind),
+            Some("InvalidSignatureException" | "ResourceNotFoundException")
+        );
+        may_be_elsewhere && self.region.is_none() && tried_region != FORMER_REGION
+    }
+
+    fn client_in(&self, region: &str, credentials: &Credentials) -> Kinesis {
+        let tls = Some(Arc::clone(&self.tls));
+        Kinesis::with_tls(self.endpoint.clone(), tls, region, credentials.clone())
     }
 
     async fn put_in(
@@ -314,8 +356,7 @@ impl OtherServer {
         credentials: &Credentials,
         input: &PutRecordsInput,
     ) -> PutResult {
-        let tls = Some(Arc::clone(&self.tls));
-        let client = Kinesis::with_tls(self.endpoint.clone(), tls, region, credentials.clone());
+        let client = self.client_in(region, credentials);
         let output = client.put_records(input).await?;
         // Another shard may have been faster.
         let _ = self.client.set(client);

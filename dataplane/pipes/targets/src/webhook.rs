@@ -1,7 +1,7 @@
 //! Sends each record as the body of an HTTP request.
 
 use anabranch_crds::pipe;
-use anabranch_pipes_records::{Batch, Capabilities, DeliveryError, Target, UserRecord};
+use anabranch_pipes_records::{Batch, Capabilities, DeliveryError, Source, Target, UserRecord};
 use async_trait::async_trait;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 
@@ -47,6 +47,10 @@ impl Target for WebhookTarget {
 
     async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
         send_each(batch, |one| self.post(one)).await
+    }
+
+    async fn probe(&self, _: &Source) -> Result<Option<String>, DeliveryError> {
+        self.0.probe().await.map(|()| None)
     }
 
     async fn preview(&self, _: &Batch<'_>) -> Result<String, DeliveryError> {

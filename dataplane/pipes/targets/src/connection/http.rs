@@ -10,7 +10,7 @@ use bytes::Bytes;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, LOCATION};
 use reqwest::{Client, Method, RequestBuilder, StatusCode, Url};
 
-use super::client::{build, client_builder};
+use super::client::{CONNECT_TIMEOUT, build, client_builder};
 use super::secrets_in_errors::{without_secrets, without_signed_request};
 use super::{AwsSigner, Connector, connection_failure, misconfigured, redirect_policy};
 
@@ -139,6 +139,13 @@ impl HttpEndpoint {
     /// Scheme, host and port.
     pub(crate) fn origin(&self) -> String {
         self.url.origin().ascii_serialization()
+    }
+
+    /// Fails unless the server responds, with any status. The request has neither the path nor the credentials, because any request
+    /// to the URL of a webhook may trigger it.
+    pub(crate) async fn probe(&self) -> Result<(), DeliveryError> {
+        let request = self.client.head(self.origin());
+        exchange(request, CONNECT_TIMEOUT).await.map(drop)
     }
 
     /// Returns the response, whatever its status.

@@ -9,7 +9,7 @@ use anabranch_crds::pipe::{IcebergTarget, Mapping};
 use anabranch_domain::with_causes;
 use anabranch_pipes_records::mapping::{UnmappedFields, UnmappedSummary};
 use anabranch_pipes_records::{
-    Batch, Capabilities, DeliveryError, Origin, RecordError, Target, UserRecord,
+    Batch, Capabilities, DeliveryError, Origin, RecordError, Source, Target, UserRecord,
 };
 use async_trait::async_trait;
 use iceberg::arrow::schema_to_arrow_schema;
@@ -223,6 +223,13 @@ impl Target for IcebergTable {
         let commit = CommitOnce::new(&self.catalog, &self.pipe, batch.name);
         let look_up = async { Ok(self.table_without(&commit, batch).await?.is_none()) };
         self.earlier.has(batch.name, look_up).await
+    }
+
+    async fn probe(&self, _: &Source) -> Result<Option<String>, DeliveryError> {
+        match self.catalog.load_table(&self.table).await {
+            Err(error) if self.creation.is_some() && is_missing(&error) => Ok(None),
+            loaded => self.of_catalog(loaded).map(|_| None),
+        }
     }
 
     async fn preview(&self, _: &Batch<'_>) -> Result<String, DeliveryError> {

@@ -1,0 +1,70 @@
+//! Reads what `put` takes from JSON: a record as `tail` prints it, and a partition key in a field.
+
+use std::borrow::Cow;
+
+use anabranch_pipes_records::json::{Document, Kind, Node};
+use anabranch_pipes_records::mapping::FieldPath;
+use anabranch_wire::Blob;
+use anabranch_wire::content::{EXPANDED_BYTES_MAX, Expander};
+
+/// A line of `tail --output json`.
+#[derive(Debug)]
+pub(super) struct PrintedRecord {
+    pub(super) partition_key: Option<String>,
+    pub(super) data: Vec<u8>,
+}
+
+impl PrintedRecord {
+    /// `None` unless the line is an object with exactly one of `data` and `dataBase64`, and with a valid key or none.
+    pub(super) fn parse(line: Vec<u8>) -> Option<Self> {
+        let document = Document::parse(line.into()).ok()?;
+        let member = |name: &str| {
+            document
+                .root()
+                .get(name)
+                .filter(|it| it.kind() != Kind::Null)
+        };
+        let data = match (member("data"), member("dataBase64")) {
+            (Some(text), None) => text.text()?.into_owned().into_bytes(),
+            (None, Some(base64)) => base64_simd::STANDARD
+                .decode_to_vec(base64.text()?.as_bytes())
+                .ok()?,
+            _ => return None,
+        };
+        let partition_key = match member("partitionKey") {
+            Some(key) => Some(as_key(key)?),
+            None => None,
+        };
+        Some(Self {
+            partition_key,
+            data,
+        })
+    }
+}
+
+/// Whether `line` has the members that only `tail` and `get` print together.
+pub(super) fn is_printed_record(line: &[u8]) -> bool {
+    Document::parse(line.to_vec().into()).is_ok_and(|document| {
+        let has = |name: &str| document.root().get(name).is_some();
+        has("shardId") && has("sequenceNumber") && (has("data") || has("dataBase64"))
+    })
+}
+
+/// The key at `path`, which is written as in the mapping of a pipe. The data may be compressed.
+pub(super) fn key_in_field(data: &Blob, path: &str) -> Option<String> {
+    let content = Expander::new(EXPANDED_BYTES_MAX).content(&data.0);
+    let document = Document::parse(content.data).ok()?;
+    as_key(FieldPath::new(path).find(document.root())?)
+}
+
+/// A number keeps its digits, however many they are.
+fn as_key(value: Node<'_>) -> Option<String> {
+    match value.kind() {
+        Kind::String => value
+            .text()
+            .map(Cow::into_owned)
+            .filter(|key| !key.is_empty()),
+        Kind::Number | Kind::True | Kind::False => Some(value.raw().to_owned()),
+        Kind::Null | Kind::List | Kind::Object => None,
+    }
+}

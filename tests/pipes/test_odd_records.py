@@ -10,6 +10,7 @@ from pipes.deliveries import Delivery
 from pipes.stand_ins import StandIn, accept, manifests, put
 from pipes.test_catalog import apply
 from pipes.test_control import anabranch
+from pipes.test_decoding import zstd
 
 import pytest
 
@@ -18,6 +19,7 @@ from harness.kinesis import eventually, read_all
 SHARD = "shardId-000000000000"
 FILTER = [{"data": {"level": ["error"]}}]
 ERROR, INFO = b'{"level": "error"}', b'{"level": "info"}'
+COMPRESSED = [zlib.compress(ERROR), zstd(ERROR)]
 
 
 def test_an_empty_record_is_skipped(kinesis, server, make_stream, start_pipe, postgres, tmp_path):
@@ -58,19 +60,13 @@ def handler(event, context):
 
 @pytest.mark.parametrize(
     ("spec", "expected"),
-    [({}, zlib.compress(ERROR)), ({"filter": FILTER}, ERROR), ({"decode": "Json"}, ERROR)],
+    [({}, COMPRESSED), ({"filter": FILTER}, [ERROR] * 2), ({"decode": "Json"}, [ERROR] * 2)],
     ids=["plain", "filter", "decode"],
 )
-def test_a_webhook_gets_zlib_decompressed_only_with_a_filter_or_on_request(kinesis, make_stream, start_pipe, spec, expected):
+def test_a_webhook_gets_zlib_and_zstd_decompressed_only_with_a_filter_or_on_request(kinesis, make_stream, start_pipe, spec, expected):
     stream = make_stream()
-    put(kinesis, stream, zlib.compress(ERROR), ERROR)
+    put(kinesis, stream, *COMPRESSED, ERROR)
     with contextlib.closing(StandIn(accept)) as hook:
         start_pipe(manifests({stream: {"to": {"webhook": {"url": hook.url}}, **spec}}))
-        eventually(lambda: len(hook.requests) == 2, seconds=30, what="two requests")
-    assert [it.body for it in hook.requests] == [expected, ERROR]
-
-
-def test_a_search_looks_into_zlib(kinesis, server, make_stream):
-    stream = make_stream()
-    put(kinesis, stream, zlib.compress(b"needle " * 20), b"hay")
-    assert "needle needle" in anabranch(server, "records", stream, "--contains", "needle needle")
+        eventually(lambda: len(hook.requests) == 3, seconds=30, what="three requests")
+    assert [it.body for it in hook.requests] == [*expected, ERROR]

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import contextlib
+import gzip
+import socket
 import subprocess
 import urllib.request
 from pathlib import Path
-from pipes.stand_ins import StandIn, accept
+from pipes import kpl
+from pipes.stand_ins import StandIn, accept, put
 from types import SimpleNamespace
 
 import pytest
@@ -31,6 +34,12 @@ stringData: {{AWS_ACCESS_KEY_ID: access, AWS_SECRET_ACCESS_KEY: secret}}
 """)
     command = [binary(), "pipe", "try", "--file", str(file), "--records", "3", "--endpoint-url", server.endpoint]
     return subprocess.run(command, capture_output=True, text=True, timeout=60)
+
+
+def explained(tried: subprocess.CompletedProcess[str]) -> list[tuple[str, str]]:
+    """Each document with its verdict."""
+    lines = tried.stdout.splitlines()[1:]
+    return [(heading.split(" ", 2)[2], verdict.strip()) for heading, verdict in zip(lines[::2], lines[1::2], strict=True)]
 
 
 def test_each_record_is_explained_and_nothing_is_written(server, kinesis, make_stream, postgres, tmp_path):
@@ -94,3 +103,62 @@ def test_a_stream_of_the_same_file_need_not_exist_yet(server, make_stream, tmp_p
     declared = "{apiVersion: anabranch.dev/v1alpha1, kind: DataStream, metadata: {name: later}, spec: {shards: 1}}"
     tried = run(server, tmp_path, make_stream(), "{stream: {name: later}}", declared)
     assert (tried.returncode, "later does not exist yet" in tried.stderr) == (0, True), tried.stderr
+
+
+def test_each_document_has_its_own_verdict_and_a_webhook_is_not_triggered(server, kinesis, make_stream, tmp_path):
+    stream = make_stream()
+    put(kinesis, stream, kpl.pack([("a", gzip.compress(b'{"id": 1}{"other": 2}')), ("b", b"text"), ("c", b'{"id": 3}')]))
+    with contextlib.closing(StandIn(lambda _: (404, {}, ""))) as hook:
+        tried = run(server, tmp_path, stream, f"{{webhook: {{url: '{hook.url}/token', headers: [{{name: key, value: secret}}]}}}}")
+    assert explained(tried) == [
+        ('{"id": 1}', f"would POST it to {hook.url}"),
+        ('{"other": 2}', "skipped: no pattern of the filter matches"),
+        ("text", "skipped: the filter cannot read it as JSON"),
+        ('{"id": 3}', f"would POST it to {hook.url}"),
+    ]
+    assert tried.returncode == 0, tried.stderr
+    assert [(it.method, it.path, it.headers["key"]) for it in hook.requests] == [("HEAD", "/", None)]
+
+
+def test_the_documents_of_a_record_that_stays_whole_are_shown(server, kinesis, make_stream, tmp_path):
+    stream, copy = make_stream(), make_stream()
+    put(kinesis, stream, kpl.pack([("a", gzip.compress(b'{"id": 1}')), ("b", b"{}")]), gzip.compress(b'{"id": 2}{}'))
+    mixed = "skipped: its record stays whole, and the filter does not match all of its documents"
+    assert explained(run(server, tmp_path, stream, f"{{stream: {{name: {copy}}}}}")) == [
+        ('{"id": 1}', f"would put it into {copy}"),
+        ("{}", "skipped: no pattern of the filter matches"),
+        ('{"id": 2}', mixed),
+        ("{}", mixed),
+    ]
+
+
+@pytest.mark.parametrize(
+    "target",
+    [
+        "{webhook: {url: 'URL'}}",
+        "{http: {url: 'URL'}}",
+        "{alertmanager: {url: 'URL'}}",
+        "{opensearch: {url: 'URL', index: orders}}",
+        "{stream: {name: orders, endpoint: 'URL', credentials: keys}}",
+    ],
+)
+def test_an_endpoint_that_does_not_respond_fails_after_the_records(server, kinesis, make_stream, tmp_path, target):
+    stream = make_stream()
+    put(kinesis, stream, {"id": 1, "labels": {}})
+    # The port is taken, but nothing listens on it.
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        address = f"127.0.0.1:{closed.getsockname()[1]}"
+        tried = run(server, tmp_path, stream, target.replace("URL", f"http://{address}"))
+    assert (tried.returncode, address in tried.stderr, len(explained(tried))) == (1, True, 1), tried.stderr
+
+
+@pytest.mark.parametrize(
+    ("error", "code", "message"),
+    [("ResourceNotFoundException", 1, "far does not exist"), ("AccessDeniedException", 0, "far was not checked")],
+)
+def test_a_stream_on_another_server_is_only_described(server, make_stream, tmp_path, error, code, message):
+    with contextlib.closing(StandIn(lambda _: (400, {}, {"__type": error, "message": "no"}))) as other:
+        tried = run(server, tmp_path, make_stream(), f"{{stream: {{name: far, endpoint: '{other.url}', credentials: keys}}}}")
+    assert (tried.returncode, message in tried.stderr) == (code, True), tried.stderr
+    assert {it.headers["x-amz-target"] for it in other.requests} == {"Kinesis_20131202.DescribeStreamSummary"}

@@ -104,8 +104,9 @@ enum PipeCommand {
     Get(catalog::GetArgs),
     /// Dry run: show what a pipe would do with the first records
     ///
-    /// Checks the filter and each record, and that the pipe's buckets and its streams on this server exist. A function that
-    /// transforms records is called. Nothing is written, so success does not prove that the target accepts the records.
+    /// Prints each document with its verdict. Checks that the pipe's streams, buckets and tables exist, and that the server of an
+    /// HTTP endpoint responds. A function is called only if it transforms records. Nothing is written, so success does not prove
+    /// that the target accepts the records.
     Try(TryArgs),
     /// Pause a pipe. It keeps its position
     Pause(ControlArgs),

@@ -63,7 +63,7 @@ def handler(event, context):
     [({}, COMPRESSED), ({"filter": FILTER}, [ERROR] * 2), ({"decode": "Json"}, [ERROR] * 2)],
     ids=["plain", "filter", "decode"],
 )
-def test_a_webhook_gets_zlib_and_zstd_decompressed_only_with_a_filter_or_on_request(kinesis, make_stream, start_pipe, spec, expected):
+def test_a_webhook_gets_zlib_and_zstd_expanded_only_with_a_filter_or_on_request(kinesis, make_stream, start_pipe, spec, expected):
     stream = make_stream()
     put(kinesis, stream, *COMPRESSED, ERROR)
     with contextlib.closing(StandIn(accept)) as hook:

@@ -109,7 +109,7 @@ def test_each_document_has_its_own_verdict_and_a_webhook_is_not_triggered(server
     stream = make_stream()
     put(kinesis, stream, kpl.pack([("a", gzip.compress(b'{"id": 1}{"other": 2}')), ("b", b"text"), ("c", b'{"id": 3}')]))
     with contextlib.closing(StandIn(lambda _: (404, {}, ""))) as hook:
-        tried = run(server, tmp_path, stream, f"{{webhook: {{url: '{hook.url}/token', headers: [{{name: key, value: secret}}]}}}}")
+        tried = run(server, tmp_path, stream, f"{{webhook: {{url: '{hook.url}/token', headers: [{{name: key, value: k}}]}}}}")
     assert explained(tried) == [
         ('{"id": 1}', f"would POST it to {hook.url}"),
         ('{"other": 2}', "skipped: no pattern of the filter matches"),

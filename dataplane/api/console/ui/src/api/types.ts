@@ -39,7 +39,13 @@ export type Problem = {
 };
 
 export type QueueAction =
-  'ReceiveDeadLetterQueueRecords' | 'RestoreDeadLetterQueueRecords' | 'UpdateDeadLetterQueueRecordsVisibility';
+  | 'AcknowledgeDeadLetterQueueRecords'
+  | 'ReceiveDeadLetterQueueRecords'
+  | 'RestoreDeadLetterQueueRecords'
+  | 'UpdateDeadLetterQueueRecordsVisibility';
+
+/** The beginning of a record's data in base64. `Encodings` names what the server has decoded it from. */
+export type Excerpt = { Data: string; IsTruncated: boolean; Encodings: string[] };
 
 export type Backlog = { Visible: number; InFlight: number; DeadLetters: number; OldestSeconds: number };
 
@@ -61,6 +67,7 @@ export type QueueRecord = {
   /** In seconds, as in the Kinesis API. */
   ApproximateArrivalTimestamp: number;
   ReceiveCount: number;
+  Decoded?: Excerpt;
 };
 
 type EntryResults = { Failed: { ReceiptHandle: string; ErrorCode: string; ErrorMessage?: string }[] };
@@ -88,6 +95,30 @@ export type Consumer = {
 
 export type Blocked = { ShardId: string; SequenceNumber: string };
 
+export type PipeCounts = { Delivered: number; Filtered: number; DeadLettered: number; Discarded: number };
+
+/** `Count` has those that are neither replayed nor discarded. */
+export type PipeDeadLetters = { Count: number; Stream: string | null; Bucket: string | null; NeedsOverwrite: boolean };
+
+export type PipeDeadLetter = {
+  Id: string;
+  FailedAt: number;
+  Error: string;
+  RecordCount: number;
+  Records: { PartitionKey: string | null; Size: number; Data: string; IsTruncated: boolean; Decoded?: Excerpt | null }[];
+};
+
+type ChosenDeadLetters = { PipeName: string; Ids?: string[]; All?: boolean };
+
+export type Replay = {
+  ReplayId: number;
+  IsRunning: boolean;
+  Delivered: number;
+  Rejected: number;
+  Incomplete: number;
+  Error: string | null;
+};
+
 export type Pipe = {
   PipeName: string;
   StreamName: string;
@@ -100,6 +131,9 @@ export type Pipe = {
   LastError: string | null;
   Blocked: Blocked | null;
   Unmapped: string | null;
+  TargetDetail: string | null;
+  Counts: PipeCounts | null;
+  DeadLetters: PipeDeadLetters | null;
 };
 
 export type Limits = { WriteBytes: number | null; WriteRecords: number | null; ReadBytes: number | null };
@@ -212,11 +246,12 @@ export type Search = {
   From: SearchStart;
   PartitionKey?: string;
   Contains?: string;
+  Raw?: boolean;
   Limit?: number;
   Cursor?: string;
 };
 
-export type FoundRecord = {
+export type FoundRecord = Excerpt & {
   ShardId: string;
   SequenceNumber: string;
   SubSequenceNumber: number | null;
@@ -224,9 +259,6 @@ export type FoundRecord = {
   ExplicitHashKey?: string;
   ArrivedAt: number;
   Size: number;
-  Data: string;
-  IsTruncated: boolean;
-  Encodings: string[];
 };
 
 export type SearchResult = {
@@ -277,6 +309,10 @@ export type Operations = {
     { PipeName: string; IsPaused?: boolean; Start?: string; SkipRecord?: Blocked },
     Record<string, never>,
   ];
+  ListDeadLetters: [{ PipeName: string; NextToken?: string }, { DeadLetters: PipeDeadLetter[]; NextToken: string | null }];
+  ReplayDeadLetters: [ChosenDeadLetters & { Overwrite: boolean }, { ReplayId: number }];
+  DescribeReplay: [{ PipeName: string }, { Replay: Replay | null }];
+  DiscardDeadLetters: [ChosenDeadLetters, Record<string, never>];
   ResetConsumer: [
     { ConsumerName: string; StreamName?: string; Position: 'TrimHorizon' | 'Latest' | { Timestamp: number } },
     { StreamName: string; ShardCount: number },
@@ -286,6 +322,7 @@ export type Operations = {
     { QueueARN: string; WaitTimeSeconds: number; VisibilityTimeoutSeconds: number },
     { QueueRecords: QueueRecord[] },
   ];
+  AcknowledgeDeadLetterQueueRecords: [{ QueueARN: string; Entries: { ReceiptHandle: string }[] }, EntryResults];
   RestoreDeadLetterQueueRecords: [{ QueueARN: string; Entries: { ReceiptHandle: string }[] }, EntryResults];
   UpdateDeadLetterQueueRecordsVisibility: [
     { QueueARN: string; Entries: { ReceiptHandle: string; VisibilityTimeoutSeconds: number }[] },

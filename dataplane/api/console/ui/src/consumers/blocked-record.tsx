@@ -2,6 +2,7 @@
 
 import { usePolled } from '../api/poll';
 import type { Blocked } from '../api/types';
+import { Failure } from '../components/dialog';
 import { shortShardId } from '../format';
 import { RecordDetails } from '../records/record-details';
 
@@ -20,7 +21,7 @@ export function BlockedRecord({ stream, blocked, mayRead }: { stream: string; bl
         )}
       </h3>
       {record ? <RecordDetails stream={stream} record={record} /> : <p class="mono">{blocked.SequenceNumber}</p>}
-      {error && <p class="muted">{error.message}</p>}
+      {error && <Failure message={error.message} />}
     </div>
   );
 }

@@ -1,10 +1,14 @@
 /** A pipe with what keeps it from working, and how to free it. */
 
 import type { Consumer, Pipe } from '../api/types';
+import { Message } from '../components/message';
+import { DeadLetters } from '../dead-letters/dead-letters';
+import { pipeSource } from '../dead-letters/pipe-source';
 import { shorten } from '../format';
 import { to } from '../router';
 import { BlockedRecord } from './blocked-record';
 import { PipeControls, SkipRecord } from './pipe-controls';
+import { PipeCounts } from './pipe-counts';
 import { ReaderCard } from './reader-card';
 
 /** The last error starts with its time. */
@@ -20,7 +24,7 @@ type Props = {
 };
 
 export function PipeCard({ pipe, shards = [], mayRead, mayUpdate, isWithStream = false, onChange }: Props) {
-  const { Blocked: blocked, Level: level, State: state, LastError: error } = pipe;
+  const { Blocked: blocked, Level: level, State: state, LastError: error, DeadLetters: letters } = pipe;
   const isWell = level === 'Ok';
   // The rate is that of the last minute. A pipe that is behind and well sends records, so a rate of 0 is outdated.
   const hasRate = pipe.Rate !== null && !pipe.IsPaused && !(pipe.Rate === '0/s' && (pipe.Lag?.Seconds ?? 0) >= 1);
@@ -31,9 +35,10 @@ export function PipeCard({ pipe, shards = [], mayRead, mayUpdate, isWithStream =
       kind={
         <>
           pipe {isWithStream && <a href={to('streams', pipe.StreamName)}>{pipe.StreamName}</a>} → {pipe.Target}
-          {isWell && `, ${shorten(state)}`}
+          {pipe.TargetDetail && ` ${pipe.TargetDetail}`}
+          {isWell && ` · ${shorten(state)}`}
           {isWell && hasRate && ` ${pipe.Rate}`}
-          {pipe.Unmapped && `; ${shorten(pipe.Unmapped)}`}
+          {pipe.Unmapped && <Message text={`; ${shorten(pipe.Unmapped)}`} />}
         </>
       }
       lag={pipe.Lag}
@@ -42,14 +47,24 @@ export function PipeCard({ pipe, shards = [], mayRead, mayUpdate, isWithStream =
       isOpen={false}
       actions={mayUpdate && <PipeControls pipe={pipe} onChange={onChange} />}
     >
-      {!isWell && (
-        <div class="body">
-          <p class={`text-${level}`}>{shorten(state)}</p>
-          {error && !state.includes(error.replace(TIME, '')) && <p class="mono">{shorten(error)}</p>}
-          {blocked && <BlockedRecord stream={pipe.StreamName} blocked={blocked} mayRead={mayRead} />}
-          {blocked && mayUpdate && <SkipRecord pipe={pipe} blocked={blocked} onChange={onChange} />}
-        </div>
-      )}
+      <div class="body">
+        {pipe.Counts && <PipeCounts counts={pipe.Counts} />}
+        {!isWell && (
+          <>
+            <p class={`text-${level}`}>
+              <Message text={shorten(state)} />
+            </p>
+            {error && !state.includes(error.replace(TIME, '')) && (
+              <p class="mono">
+                <Message text={shorten(error)} />
+              </p>
+            )}
+            {blocked && <BlockedRecord stream={pipe.StreamName} blocked={blocked} mayRead={mayRead} />}
+            {blocked && mayUpdate && <SkipRecord pipe={pipe} blocked={blocked} onChange={onChange} />}
+          </>
+        )}
+        {letters && mayRead && <DeadLetters source={pipeSource(pipe.PipeName, letters, mayUpdate)} onChange={onChange} />}
+      </div>
     </ReaderCard>
   );
 }

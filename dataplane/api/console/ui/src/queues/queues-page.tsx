@@ -5,9 +5,10 @@ import type { Backlog, Problem, Queue } from '../api/types';
 import { LevelMark } from '../components/level';
 import { Message } from '../components/message';
 import { useScrollTarget } from '../components/scroll-target';
+import { DeadLetters } from '../dead-letters/dead-letters';
+import { queueSource } from '../dead-letters/queue-source';
 import { count, duration, shorten } from '../format';
 import { StreamFrame } from '../stream/stream-frame';
-import { DeadLetters } from './dead-letters';
 
 export function QueuesPage({ stream }: { stream: string }) {
   return (
@@ -83,7 +84,7 @@ function QueueCard({ queue, problems, onChange }: { queue: Queue; problems: Prob
         {obstacle ? (
           hasDeadLetters && <p class="muted">{obstacle}</p>
         ) : (
-          <DeadLetters queue={queue} hasAny={hasDeadLetters} onChange={onChange} />
+          <DeadLetters source={queueSource(queue)} onChange={onChange} />
         )}
       </div>
     </section>

@@ -6,7 +6,7 @@
  */
 
 import type { FoundRecord } from '../api/types';
-import { decode } from './content';
+import { contentOf } from './content';
 
 export type Target = { stream: string; endpoint: string; region: string };
 
@@ -19,7 +19,7 @@ const escape = (character: string): string => `\\u${character.charCodeAt(0).toSt
 
 /** Why no command can put the same bytes. Null if one can. */
 export function whyNoCommand({ Encodings: encodings, IsTruncated: isTruncated }: FoundRecord): string | null {
-  if (encodings.length > 0) return `The console has this record only as decoded from ${encodings.join(' and ')}.`;
+  if (encodings.length > 0) return `This is the data as decoded from ${encodings.join(' and ')}. Choose Raw first.`;
   return isTruncated ? 'The console has only the beginning of this record.' : null;
 }
 
@@ -36,7 +36,7 @@ function command({ stream, endpoint, region }: Target, record: FoundRecord, data
 
 /** For version 2. Version 1 rejects `--cli-binary-format`, so it cannot put the base64 text by mistake. */
 export function putCommand(target: Target, record: FoundRecord): string {
-  const { text } = decode(record.Data);
+  const { text } = contentOf(record.Data);
   return text !== null && text.length <= TEXT_LENGTH_MAX && /^[ -~]*$/.test(text)
     ? `${command(target, record, text)} --cli-binary-format raw-in-base64-out`
     : `${command(target, record, record.Data)} --cli-binary-format base64`;

@@ -2,7 +2,7 @@ import { useState } from 'preact/hooks';
 import type { FoundRecord } from '../api/types';
 import { Time } from '../components/time';
 import { bytes, shortShardId } from '../format';
-import { decode, preview } from './content';
+import { preview } from './content';
 import { RecordDetails } from './record-details';
 
 const keyOf = (record: FoundRecord): string => `${record.ShardId} ${record.SequenceNumber} ${record.SubSequenceNumber}`;
@@ -41,7 +41,7 @@ export function RecordTable({ stream, records, isComplete }: Props) {
                 </button>
               </th>
               <td class="key">{record.PartitionKey}</td>
-              <td class="data mono">{preview(decode(record.Data))}</td>
+              <td class="data mono">{preview(record.Data)}</td>
               <td class="number size">{bytes(record.Size)}</td>
               <td class="shard">{shortShardId(record.ShardId)}</td>
             </tr>,

@@ -44,7 +44,8 @@ export function colourOf({ stops, aboveLimit, unknown }: LoadScale, load: number
 }
 
 /** The light of an sRGB channel, from 0 to 1. */
-export const linear = (channel: number): number => (channel <= 10 ? channel / 255 / 12.92 : ((channel / 255 + 0.055) / 1.055) ** 2.4);
+export const linear = (channel: number): number =>
+  channel <= 10 ? channel / 255 / 12.92 : ((channel / 255 + 0.055) / 1.055) ** 2.4;
 
 /** At this relative luminance, black and white text have the same contrast ratio of WCAG, 4.58. */
 const MIDDLE_LUMINANCE = 0.179;

@@ -1,0 +1,108 @@
+/** Reads dead letters page by page, and replays or discards them. One thing runs at a time. */
+
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { Choice, Letter, Reading, Source, Verb } from './source';
+
+const PAGE = 50;
+
+type State = {
+  letters: Letter[];
+  hasMore: boolean;
+  /** What runs now. */
+  activity: 'Read' | Verb | null;
+  /** The progress or the result of the latest verb. */
+  report: string;
+  failure: string | null;
+};
+
+const FIRST: State = { letters: [], hasMore: true, activity: 'Read', report: '', failure: null };
+
+const messageOf = (failure: unknown): string => (failure instanceof Error ? failure.message : String(failure));
+
+class Letters {
+  private state = FIRST;
+  private reading: Reading;
+  private readonly closed = new AbortController();
+  private task = new AbortController();
+
+  constructor(
+    private readonly open: () => Reading,
+    private readonly onState: (state: State) => void,
+  ) {
+    this.reading = open();
+  }
+
+  async showMore(): Promise<void> {
+    this.set({ activity: 'Read' });
+    try {
+      await this.readUpTo(this.state.letters.length + PAGE);
+    } catch (failure) {
+      this.set({ failure: messageOf(failure) });
+    }
+    this.set({ activity: null });
+  }
+
+  async refresh(): Promise<void> {
+    this.set({ activity: 'Read', letters: [], hasMore: true });
+    await this.reading.close();
+    this.reading = this.open();
+    await this.showMore();
+  }
+
+  async perform(verb: Verb, choice: Choice): Promise<void> {
+    this.task = new AbortController();
+    this.set({ activity: verb, report: verb === 'Replay' ? 'Replaying…' : 'Discarding…', failure: null });
+    let left: Letter[] = [];
+    try {
+      const onProgress = (report: string) => this.set({ report });
+      const { text, isComplete } = await this.reading.perform({ verb, choice, cancel: this.task.signal, onProgress });
+      this.set({ report: text });
+      if (isComplete && choice !== 'all') left = this.state.letters.filter((letter) => !choice.includes(letter.id));
+    } catch (failure) {
+      this.set({ report: '', failure: messageOf(failure) });
+    }
+    if (left.length > 0 && !this.closed.signal.aborted) this.set({ activity: null, letters: left });
+    else void this.refresh();
+  }
+
+  forgetFailure(): void {
+    this.set({ failure: null });
+  }
+
+  stop(): void {
+    this.task.abort();
+  }
+
+  close(): void {
+    this.closed.abort();
+    this.stop();
+    // A batch that is on its way must not be replayed and released at the same time, so a verb closes the reading itself.
+    if (this.state.activity === null || this.state.activity === 'Read') void this.reading.close();
+  }
+
+  private async readUpTo(wanted: number): Promise<void> {
+    if (this.closed.signal.aborted) return;
+    const { letters, hasMore } = await this.reading.next(this.closed.signal);
+    // A queue returns a letter again after its visibility timeout.
+    const byId = new Map([...this.state.letters, ...letters].map((letter) => [letter.id, letter]));
+    this.set({ letters: [...byId.values()], hasMore });
+    if (hasMore && byId.size < wanted) await this.readUpTo(wanted);
+  }
+
+  private set(change: Partial<State>): void {
+    this.state = { ...this.state, ...change };
+    if (!this.closed.signal.aborted) this.onState(this.state);
+  }
+}
+
+export function useLetters(source: Source) {
+  const [state, setState] = useState(FIRST);
+  const latest = useRef(source);
+  latest.current = source;
+  const [list] = useState(() => new Letters(() => latest.current.open(), setState));
+  useEffect(() => {
+    void list.showMore();
+    return () => list.close();
+  }, [list]);
+  return { ...state, list };
+}

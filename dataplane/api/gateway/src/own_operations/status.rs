@@ -37,7 +37,8 @@ const OFFERED: [Action; 6] = [
 ];
 
 /// Those that it offers for a queue.
-const OFFERED_FOR_QUEUES: [Action; 3] = [
+const OFFERED_FOR_QUEUES: [Action; 4] = [
+    Action::AcknowledgeDeadLetterQueueRecords,
     Action::ReceiveDeadLetterQueueRecords,
     Action::RestoreDeadLetterQueueRecords,
     Action::UpdateDeadLetterQueueRecordsVisibility,

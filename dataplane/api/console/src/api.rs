@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use anabranch_gateway::{AuditedCall, is_read_only};
+use anabranch_access::Caller;
+use anabranch_gateway::{AuditedCall, Gateway, is_read_only};
 use anabranch_wire::{Action, ApiError, Codec, ErrorKind};
 use axum::extract::{Path, Request, State};
-use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -19,6 +20,9 @@ const ZIPPED_BYTES_MIN: usize = 16 << 10;
 /// Browsers send this header only from pages of this server, so that other sites cannot call the API for a user.
 const OWN_HEADER: &str = "x-console";
 
+/// A call with a valid signature in this header has the permissions of a single server's admin key (ADR 24).
+const ADMIN_HEADER: &str = "x-console-admin";
+
 /// Executes one operation for the user of the session.
 pub(crate) async fn call(
     State(state): State<Arc<crate::State>>,
@@ -26,32 +30,63 @@ pub(crate) async fn call(
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
-    let caller = match state.caller(&headers).await {
-        Ok(Some(caller)) => caller,
+    let user = match state.caller(&headers).await {
+        Ok(Some(user)) => user,
         Ok(None) => return StatusCode::UNAUTHORIZED.into_response(),
         Err(error) => return refused(&error),
     };
     if state.console.is_read_only && !is_read_only(&operation) {
         let message = "The console is read-only on this server (--console read-only).";
         let denial = ApiError::new(ErrorKind::AccessDeniedException, message);
-        let permission = match Action::from_name(&operation) {
-            Some(action) => action.permission().to_owned(),
-            None => format!(
-                "anabranch:{}",
-                &operation[..operation.floor_char_boundary(64)]
-            ),
-        };
-        // Without the request, which can be a record.
-        AuditedCall::begin(caller.user_arn().as_str(), &permission, b"").end(Some(&denial));
-        return refused(&denial);
+        return deny(&user, &operation, &denial);
     }
-    match state.console.gateway.call(&caller, &operation, &body).await {
+    let gateway = &state.console.gateway;
+    let caller = match headers.get(ADMIN_HEADER) {
+        None => user,
+        Some(signature) if is_signed_by_admin(gateway, signature, &operation, &body) => {
+            Caller::admin(gateway.services.snapshot().account.id)
+        }
+        Some(_) => {
+            let message = "This is not the admin key of the server, or the clocks of the browser and the server differ.";
+            let denial = ApiError::new(ErrorKind::AccessDeniedException, message);
+            return deny(&user, &operation, &denial);
+        }
+    };
+    match gateway.call(&caller, &operation, &body).await {
         Ok(output) => succeeded(&headers, output),
         Err(error) => refused(&error),
     }
 }
 
-fn succeeded(request: &HeaderMap, output: Bytes) -> Response {
+fn is_signed_by_admin(
+    gateway: &Gateway,
+    signature: &HeaderValue,
+    operation: &str,
+    body: &[u8],
+) -> bool {
+    match (&gateway.admin_key, signature.to_str(), str::from_utf8(body)) {
+        (Some(key), Ok(signature), Ok(body)) => {
+            key.has_signed_in_console(signature, operation, body, gateway.services.now())
+        }
+        _ => false,
+    }
+}
+
+/// Writes the audit line of a call that does not reach the gateway.
+fn deny(user: &Caller, operation: &str, denial: &ApiError) -> Response {
+    let permission = match Action::from_name(operation) {
+        Some(action) => action.permission().to_owned(),
+        None => format!(
+            "anabranch:{}",
+            &operation[..operation.floor_char_boundary(64)]
+        ),
+    };
+    // Without the request, which can be a record or a Secret.
+    AuditedCall::begin(user.user_arn().as_str(), &permission, b"").end(Some(denial));
+    refused(denial)
+}
+
+pub(crate) fn succeeded(request: &HeaderMap, output: Bytes) -> Response {
     let headers = [(header::CONTENT_TYPE, "application/json")];
     if output.len() >= ZIPPED_BYTES_MIN
         && accepts_gzip(request)

@@ -3,16 +3,19 @@
 //! ```text
 //! /console/…                   the pages, which are built from `ui/`
 //! /console/api/session         who is signed in
+//! /console/api/yaml            reads the YAML that a user has typed
 //! /console/api/OPERATION       an operation of Kinesis, or one of Anabranch's own
 //! ```
 //!
-//! **Invariant:** the console can do nothing that the API of the gateway does not allow the same user.
+//! **Invariant:** the console can do nothing that the API of the gateway does not allow the same user, or the holder of
+//! the admin key for a call that this key has signed.
 
 mod api;
 mod origin;
 mod outage_sessions;
 mod pages;
 mod session;
+mod yaml;
 
 use std::sync::Arc;
 
@@ -67,6 +70,7 @@ impl Console {
             .route("/", get(|| async { Redirect::to("/console/") }))
             .route("/console", get(|| async { Redirect::to("/console/") }))
             .route("/console/api/session", session)
+            .route("/console/api/yaml", post(yaml::read))
             .route("/console/api/{operation}", post(api::call))
             .route("/console/", get(pages::index))
             .route("/console/{*path}", get(pages::file))

@@ -10,6 +10,7 @@
 //! | `datastreams/records` | `get` | to read records |
 //! | `datastreams/records` | `create` | to put records |
 //! | `pipes` | `update`, `patch` | to pause, move and unblock pipes |
+//! | `queues` | `create`, `update`, `patch`, `delete` | the same in the Kinesis API, if the rule names no objects |
 
 use anabranch_access::{Caller, Permissions, Rule};
 use anabranch_domain::AccountId;
@@ -25,7 +26,7 @@ use kube::{Api, Client, Config};
 const GROUP: &str = "anabranch.dev";
 
 /// The permissions for a resource and a verb.
-const PERMISSIONS: [(&str, &str, &[&str]); 10] = [
+const PERMISSIONS: [(&str, &str, &[&str]); 14] = [
     (
         "datastreams",
         "get",
@@ -48,6 +49,14 @@ const PERMISSIONS: [(&str, &str, &[&str]); 10] = [
     ("datastreams/records", "create", &["kinesis:PutRecord*"]),
     ("pipes", "patch", &["anabranch:UpdatePipe"]),
     ("pipes", "update", &["anabranch:UpdatePipe"]),
+    (
+        "queues",
+        "create",
+        &["kinesis:CreateQueue", "kinesis:AssociateStreamsWithQueue"],
+    ),
+    ("queues", "patch", &["kinesis:UpdateQueue"]),
+    ("queues", "update", &["kinesis:UpdateQueue"]),
+    ("queues", "delete", &["kinesis:DeleteQueue"]),
 ];
 
 const CHANGES: &[&str] = &[
@@ -155,6 +164,10 @@ fn permission(resource: &str, actions: &[&str], names: &[String]) -> Option<Rule
     if resource == "pipes" {
         return Rule::for_pipes(actions, names.to_vec()).ok();
     }
+    // A permission names the stream of a queue, so it cannot be limited to the queues of such a rule.
+    if resource == "queues" {
+        return None;
+    }
     // RBAC has no wildcards in names, so such a name stands for no object.
     let is_literal = |name: &&String| !name.contains(['*', '?', ':']);
     let streams: Vec<_> = names.iter().filter(is_literal).collect();
@@ -180,6 +193,8 @@ mod tests {
             rule(&["datastreams/records"], &["get"], &["orders"]),
             rule(&["datastreams/records"], &["get"], &["*"]),
             rule(&["pipes"], &["update"], &["orders"]),
+            rule(&["queues"], &["create"], &[]),
+            rule(&["queues"], &["delete"], &["orders"]),
             rule(&["shardpools"], &["delete"], &[]),
         ];
         let account = "000000000000".parse().expect("an account");
@@ -198,6 +213,8 @@ mod tests {
             ("kinesis:GetRecords", "orders", true),
             ("kinesis:GetRecords", "clicks", false),
             ("kinesis:SplitShard", "orders", false),
+            ("kinesis:AssociateStreamsWithQueue", "orders", true),
+            ("kinesis:DeleteQueue", "orders", false),
         ] {
             let is_allowed = may(action, Resource::Stream(arn(stream)));
             assert_eq!(is_allowed, expected, "{action} on {stream}");

@@ -6,9 +6,12 @@
 // clap prints the doc comments of arguments as `--help`, and a terminal does not render backticks.
 #![allow(clippy::doc_markdown)]
 
+mod admin;
 pub mod bench;
+pub mod channels;
 pub mod completions;
 pub mod consumers;
+mod documents;
 pub mod get;
 pub mod kubectl;
 pub mod pipe;

@@ -60,7 +60,7 @@ const EXAMPLES: &str = "\
 Examples:
   anabranch reshard orders --to 8
   anabranch reshard orders --split 0
-  anabranch reshard orders --merge shardId-000000000004 --with shardId-000000000005
+  anabranch reshard orders --merge 4 --with 5
 
 ^C stops waiting but does not cancel the change. `anabranch shards STREAM` shows its progress.";
 
@@ -69,7 +69,7 @@ pub async fn run(args: ReshardArgs) -> Result<Outcome, Failure> {
     let started = Instant::now();
     let change = async {
         if let Some(target) = args.to {
-            scale(&kinesis, &args, target).await
+            scale(&kinesis, &args.stream, target, args.wait, &args.output).await
         } else if let Some(shard) = &args.split {
             split(&kinesis, &args, &full_shard_id(shard)).await
         } else {
@@ -100,22 +100,28 @@ pub async fn run(args: ReshardArgs) -> Result<Outcome, Failure> {
     Ok(Outcome::Done)
 }
 
-async fn scale(kinesis: &Kinesis, args: &ReshardArgs, target: i32) -> Result<(), Failure> {
-    let mut current = wait_until_active(kinesis, &args.stream, args.wait)
+/// Changes the number of open shards. `wait` bounds each step.
+pub(crate) async fn scale(
+    kinesis: &Kinesis,
+    stream: &str,
+    target: i32,
+    wait: Duration,
+    output: &OutputArgs,
+) -> Result<(), Failure> {
+    let mut current = wait_until_active(kinesis, stream, wait)
         .await?
         .open_shard_count;
-    let progress = args.output.progress(None, "open shards");
+    let progress = output.progress(None, "open shards");
     for step in steps(current, target) {
-        args.output
-            .print_status(&format!("{current} → {step} shards"));
+        output.print_status(&format!("{current} → {step} shards"));
         let input = UpdateShardCountInput {
-            stream_name: Some(args.stream.clone()),
+            stream_name: Some(stream.to_owned()),
             target_shard_count: step,
             scaling_type: "UNIFORM_SCALING".to_owned(),
             ..UpdateShardCountInput::default()
         };
         let _: UpdateShardCountOutput = kinesis.call(Action::UpdateShardCount, &input).await?;
-        wait_with_progress(kinesis, args, &progress).await?;
+        wait_with_progress(kinesis, stream, wait, &progress).await?;
         current = step;
     }
     progress.finish_and_clear();
@@ -125,21 +131,21 @@ async fn scale(kinesis: &Kinesis, args: &ReshardArgs, target: i32) -> Result<(),
 /// Waits until the stream is ACTIVE again, and shows the number of open shards.
 async fn wait_with_progress(
     kinesis: &Kinesis,
-    args: &ReshardArgs,
+    name: &str,
+    wait: Duration,
     progress: &ProgressBar,
 ) -> Result<(), Failure> {
     let started = Instant::now();
     loop {
-        let stream = stream_summary(kinesis, &args.stream).await?;
+        let stream = stream_summary(kinesis, name).await?;
         progress.set_position(u64::try_from(stream.open_shard_count).unwrap_or(0));
         if stream.stream_status == "ACTIVE" {
             return Ok(());
         }
-        if started.elapsed() > args.wait {
-            let seconds = args.wait.as_secs();
+        if started.elapsed() > wait {
+            let seconds = wait.as_secs();
             return Err(Failure::Other(anyhow::anyhow!(
-                "{} is still {} after {seconds} s",
-                args.stream,
+                "{name} is still {} after {seconds} s",
                 stream.stream_status
             )));
         }
@@ -163,7 +169,7 @@ async fn split(kinesis: &Kinesis, args: &ReshardArgs, id: &str) -> Result<(), Fa
     kinesis
         .call_without_output(Action::SplitShard, &input)
         .await?;
-    wait_with_progress(kinesis, args, &ProgressBar::hidden()).await
+    wait_with_progress(kinesis, &args.stream, args.wait, &ProgressBar::hidden()).await
 }
 
 async fn merge(kinesis: &Kinesis, args: &ReshardArgs, id: &str) -> Result<(), Failure> {
@@ -190,7 +196,7 @@ async fn merge(kinesis: &Kinesis, args: &ReshardArgs, id: &str) -> Result<(), Fa
     kinesis
         .call_without_output(Action::MergeShards, &input)
         .await?;
-    wait_with_progress(kinesis, args, &ProgressBar::hidden()).await
+    wait_with_progress(kinesis, &args.stream, args.wait, &ProgressBar::hidden()).await
 }
 
 async fn find(kinesis: &Kinesis, args: &ReshardArgs, id: &str) -> Result<Shard, Failure> {

@@ -12,8 +12,8 @@ use std::process::ExitCode;
 
 use anabranch_client::command::{Failure, Outcome, block_on};
 use anabranch_commands::{
-    bench, completions, consumers, get, kubectl, pipe, put, queue, records, reshard, shards,
-    status, streams, tail,
+    bench, channels, completions, consumers, get, kubectl, pipe, put, queue, records, reshard,
+    shards, status, streams, tail,
 };
 use anabranch_server::maintenance::{backup, check, restore};
 use anabranch_server::{cluster, runtime, standalone};
@@ -39,43 +39,74 @@ struct Cli {
 
 const EXAMPLES: &str = "\
 Examples:
-  anabranch standalone --data-dir ./data --allow-anonymous     start a server on 127.0.0.1:4567
-  anabranch streams create orders --shards 4                   create a stream
-  seq 1000 | anabranch put orders                              write one record per line
-  anabranch tail orders --from trim-horizon                    print all records, then wait for new ones
-  anabranch reshard orders --to 8                              double the number of shards, under load
-  anabranch status                                             see what all streams do, and what is wrong
+  Start a server on 127.0.0.1:4567:
+    anabranch standalone --allow-anonymous
+
+  Create a stream, write one record per line, and read all records:
+    anabranch streams create orders --shards 4
+    seq 1000 | anabranch put orders
+    anabranch tail orders --from trim-horizon
+
+  Create or change streams, queues and pipes from manifests:
+    anabranch apply -f orders.yaml
+
+  See what all streams do, and what is wrong:
+    anabranch status
 
 Environment:
-  ANABRANCH_ENDPOINT, AWS_ENDPOINT_URL_KINESIS, AWS_ENDPOINT_URL   endpoint of the client commands
-  AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN      credentials (optional for a local endpoint)
+  The endpoint of the client commands:
+    ANABRANCH_ENDPOINT, AWS_ENDPOINT_URL_KINESIS, AWS_ENDPOINT_URL
+  Credentials, which are optional for a local endpoint:
+    AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN
 
 Exit codes:
   0 success   1 error   2 invalid usage   3 partial success   130 interrupted";
 
+/// `standalone -h`. The server has about 80 flags, and a first start needs only these.
+const STANDALONE_SUMMARY: &str = "\
+Run a server on this machine
+
+Usage: anabranch standalone <--allow-anonymous|--credentials FILE> [OPTIONS]
+
+Common options:
+  --allow-anonymous           Accept any access key, like an emulator
+  --credentials <FILE>        YAML file with access keys and their permissions
+  --data-dir <DIR>            Directory for all data [default: anabranch-data]
+  --listen <HOST:PORT>        The Kinesis API [default: 127.0.0.1:4567]
+  --admin-listen <HOST:PORT>  Console and metrics [default: 127.0.0.1:9567]
+  --manifests <DIR>           Streams, queues and pipes to apply at the start
+  --object-store <URL>        Bucket for old records and the backup
+  --no-limits                 Remove the rate limits and quotas of AWS
+  --config <FILE>             YAML file with settings
+
+`anabranch standalone --help` lists all options, also those for TLS and tuning.
+";
+
+// The help lists the commands in this order: those of a client, of a single server, and of the pods of a cluster.
 #[derive(Debug, Subcommand)]
 enum Command {
-    Standalone(Box<standalone::StandaloneOptions>),
-    Gateway(Box<cluster::GatewayOptions>),
-    Shard(Box<cluster::ShardOptions>),
-    Worker(Box<cluster::WorkerOptions>),
-    Function(Box<cluster::FunctionOptions>),
     Status(status::StatusArgs),
+    Streams(streams::StreamsArgs),
     Put(put::PutArgs),
     Tail(tail::TailArgs),
     Get(get::GetArgs),
     Records(records::RecordsArgs),
-    Streams(streams::StreamsArgs),
-    Shards(shards::ShardsArgs),
-    Consumers(consumers::ConsumersArgs),
-    Queue(Box<queue::QueueArgs>),
     Pipe(Box<pipe::PipeArgs>),
+    Queue(Box<queue::QueueArgs>),
+    Channels(channels::ChannelsArgs),
+    Consumers(consumers::ConsumersArgs),
+    Shards(shards::ShardsArgs),
     Reshard(reshard::ReshardArgs),
     Bench(bench::BenchArgs),
+    Completions(completions::CompletionsArgs),
+    Standalone(Box<standalone::StandaloneOptions>),
     Check(check::CheckArgs),
     Backup(Box<backup::BackupArgs>),
     Restore(Box<restore::RestoreArgs>),
-    Completions(completions::CompletionsArgs),
+    Gateway(Box<cluster::GatewayOptions>),
+    Shard(Box<cluster::ShardOptions>),
+    Worker(Box<cluster::WorkerOptions>),
+    Function(Box<cluster::FunctionOptions>),
 }
 
 /// Runs the command of the process arguments and returns its exit code.
@@ -99,7 +130,14 @@ pub fn main() -> ExitCode {
 
 /// Parses `arguments`. Values from the config file become defaults, below flags and environment variables.
 fn parse(arguments: &[OsString]) -> Result<Cli, Failure> {
-    let matches = Cli::command().try_get_matches_from(arguments)?;
+    let mut command = Cli::command();
+    // clap would show a replaced help also for `--help`.
+    if arguments.iter().any(|word| word == "-h") {
+        command = command.mut_subcommand("standalone", |standalone| {
+            standalone.override_help(STANDALONE_SUMMARY)
+        });
+    }
+    let matches = command.try_get_matches_from(arguments)?;
     let Some(path) = config_path(&matches) else {
         return Ok(Cli::from_arg_matches(&matches)?);
     };
@@ -153,6 +191,7 @@ fn run(command: Command) -> Result<Outcome, Failure> {
         Command::Records(args) => block_on(records::run(args)),
         Command::Streams(args) => block_on(streams::run(args)),
         Command::Shards(args) => block_on(shards::run(args)),
+        Command::Channels(args) => block_on(channels::run(args)),
         Command::Consumers(args) => block_on(consumers::run(args)),
         Command::Queue(args) => block_on(queue::run(*args)),
         Command::Pipe(args) => runtime::build(None)?.block_on(pipe::run(*args)),
@@ -167,5 +206,34 @@ mod tests {
     #[test]
     fn the_command_line_is_well_formed() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn the_summary_of_standalone_fits_a_screen_and_has_only_flags_that_exist() {
+        assert!(STANDALONE_SUMMARY.lines().count() <= 24);
+        assert!(STANDALONE_SUMMARY.lines().all(|line| line.len() <= 80));
+        let names = setting_names();
+        let options = STANDALONE_SUMMARY
+            .lines()
+            .filter_map(|line| line.strip_prefix("  --"));
+        for name in options.filter_map(|option| option.split(' ').next()) {
+            assert!(
+                name == "config" || names.contains(&name.to_owned()),
+                "{name}"
+            );
+        }
+    }
+
+    #[test]
+    fn no_example_wraps_in_a_terminal_of_80_columns() {
+        let mut commands = vec![Cli::command()];
+        while let Some(command) = commands.pop() {
+            let afterword = command.get_after_long_help().map(ToString::to_string);
+            for line in afterword.unwrap_or_default().lines() {
+                let is_example = line.starts_with(' ');
+                assert!(!is_example || line.chars().count() <= 80, "{line}");
+            }
+            commands.extend(command.get_subcommands().cloned());
+        }
     }
 }

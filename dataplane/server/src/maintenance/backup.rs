@@ -8,7 +8,7 @@ use anabranch_backup::{
 };
 use anabranch_bucket::{Bucket, ConnectionArgs};
 use anabranch_client::command::{
-    Failure, Outcome, Output, OutputArgs, parse_duration, print_json, print_line,
+    Failure, Outcome, Output, OutputArgs, align_columns, parse_duration, print_json, print_line,
 };
 use anabranch_domain::Timestamp;
 use anabranch_domain::backup::{AHEAD_MAX, Point, PointName};
@@ -26,7 +26,7 @@ const TIMEOUT_MAX: Duration = Duration::from_hours(24 * 365);
 const CHECKED: &str =
     "checked the names and sizes of its objects: `anabranch backup verify` also reads the records";
 
-/// Check the continuous backup in a bucket
+/// List and check the restore points in a bucket
 ///
 /// Only reads the bucket. `anabranch restore` restores from it.
 #[derive(Debug, Args)]
@@ -45,6 +45,13 @@ enum Command {
         /// The age at which the newest point is too old
         #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
         age_max: Duration,
+        #[command(flatten)]
+        location: Location,
+    },
+    /// List the restore points, the newest last
+    ///
+    /// `anabranch restore --to TIME` restores a point. The list does not show whether a point is intact.
+    List {
         #[command(flatten)]
         location: Location,
     },
@@ -83,6 +90,7 @@ struct Report {
 
 pub async fn run(args: BackupArgs) -> Result<Outcome, Failure> {
     let (Command::Status { location, .. }
+    | Command::List { location }
     | Command::Now { location, .. }
     | Command::Verify { location }) = &args.command;
     let bucket = location
@@ -92,6 +100,7 @@ pub async fn run(args: BackupArgs) -> Result<Outcome, Failure> {
 
     let report = match args.command {
         Command::Status { age_max, .. } => status(&bucket, age_max).await?,
+        Command::List { .. } => list(&bucket).await?,
         Command::Now { timeout: limit, .. } => {
             let time = time_text(next_intact_point(&bucket, limit).await?.time);
             Report {
@@ -142,6 +151,26 @@ async fn gaps_of(bucket: &Bucket, point: &Point) -> Result<Gaps, BackupError> {
         .map(|error| error.to_string())
         .or(found.missing_key);
     Ok(Gaps { loss, secrets })
+}
+
+async fn list(bucket: &Bucket) -> anyhow::Result<Report> {
+    let points = list_points(bucket).await?;
+    if points.is_empty() {
+        let url = bucket.url().to_owned();
+        return Err(BackupError::NoPoint { url }.into());
+    }
+    let mut rows = vec![vec!["TIME".to_owned(), "GENERATION".to_owned()]];
+    let mut listed = Vec::new();
+    for point in points {
+        let generation = point.claim.generation;
+        rows.push(vec![describe_time(point.time), generation.to_string()]);
+        listed.push(json!({ "time": time_text(point.time), "generation": generation }));
+    }
+    Ok(Report {
+        text: align_columns(&rows).trim_end().to_owned(),
+        json: Value::Array(listed),
+        outcome: Outcome::Done,
+    })
 }
 
 async fn status(bucket: &Bucket, age_max: Duration) -> anyhow::Result<Report> {

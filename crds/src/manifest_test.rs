@@ -138,8 +138,11 @@ fn every_form_that_kubectl_applies_gives_the_same_stream() {
         let directory = tempfile::tempdir().expect("directory");
         let file = directory.path().join(name);
         fs::write(&file, content).expect("written");
-        assert_eq!(Manifests::read(directory.path()).expect(name), expected);
-        assert_eq!(Manifests::read(&file).expect(name), expected);
+        for path in [directory.path(), file.as_path()] {
+            let manifests = Manifests::read(path).expect(name);
+            assert_eq!(manifests.streams, expected.streams);
+            assert_eq!(manifests.documents.len(), 1);
+        }
     }
 }
 

@@ -33,10 +33,15 @@ pub struct ConsumersArgs {
 
 const EXAMPLES: &str = "\
 Examples:
-  anabranch consumers                              all consumers, the slowest first
-  anabranch consumers orders                       the consumers of one stream, by shard
-  anabranch consumers reset billing --to 2h        process the last two hours again
-  anabranch consumers reset billing --to latest    skip everything that is not processed";
+  All consumers, the slowest first, and those of one stream by shard:
+    anabranch consumers
+    anabranch consumers orders
+
+  Process the last two hours again:
+    anabranch consumers reset billing --to 2h
+
+  Skip everything that is not processed:
+    anabranch consumers reset billing --to latest";
 
 #[derive(Debug, Subcommand)]
 enum ConsumersCommand {

@@ -10,6 +10,12 @@ pub(crate) fn table(header: &[&str], rows: impl Iterator<Item = Vec<String>>) ->
     align_columns(&rows).trim_end().to_owned()
 }
 
+/// A count with its noun, such as `1 record` or `1,000 records`.
+pub(crate) fn counted(count: u64, singular: &str) -> String {
+    let ending = if count == 1 { "" } else { "s" };
+    format!("{} {singular}{ending}", group_digits(count))
+}
+
 /// The prefix of a text that describes a state of this `level`.
 pub(crate) fn level_prefix(level: Level) -> &'static str {
     match level {

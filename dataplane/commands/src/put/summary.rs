@@ -11,6 +11,7 @@ use super::Stop;
 use super::batch::Pending;
 use super::entries::Warning;
 use super::writer::Tally;
+use crate::table::counted;
 
 pub(super) struct Summary<'a> {
     pub(super) tally: &'a Tally,
@@ -54,9 +55,9 @@ impl Summary<'_> {
             }));
         }
 
-        let written = group_digits(tally.written);
-        let bytes = group_digits(tally.bytes);
-        output.print_status(&format!("{written} records written ({bytes} bytes)"));
+        let written = counted(tally.written, "record");
+        let bytes = counted(tally.bytes, "byte");
+        output.print_status(&format!("{written} written ({bytes})"));
         for (warning, lines) in self.warnings.iter().filter(|(_, lines)| **lines > 1) {
             let lines = group_digits(*lines);
             let text = warning.text();

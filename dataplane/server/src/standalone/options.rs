@@ -58,8 +58,9 @@ Examples:
     anabranch standalone --data-dir ./data --allow-anonymous --no-limits
 
   A server with access keys and TLS:
-    anabranch standalone --data-dir /var/lib/anabranch --credentials /etc/anabranch/credentials.yaml \\
-      --listen 127.0.0.1:4567 --tls-listen 0.0.0.0:4568 --tls-cert server.pem --tls-key server.key
+    anabranch standalone --data-dir /var/lib/anabranch \\
+      --credentials /etc/anabranch/credentials.yaml \\
+      --tls-listen 0.0.0.0:4568 --tls-cert server.pem --tls-key server.key
 
   The same with a config file (anabranch standalone --config anabranch.yaml):
     data-dir: /var/lib/anabranch
@@ -69,7 +70,7 @@ Examples:
     tls-key: server.key
 
   Connect to the server:
-    aws --endpoint-url http://127.0.0.1:4567 kinesis create-stream --stream-name orders --shard-count 4
+    anabranch streams create orders --shards 4
     aws --endpoint-url http://127.0.0.1:4567 kinesis list-streams
     curl http://127.0.0.1:9567/metrics";
 

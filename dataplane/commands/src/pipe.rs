@@ -2,6 +2,7 @@
 
 mod catalog;
 mod control;
+mod dead_letters;
 mod local;
 mod replay;
 
@@ -88,9 +89,11 @@ Examples:
     anabranch pipe skip payments
     anabranch pipe move payments --to 2h
 
-  Replay dead letters after you have corrected the cause, to their pipe or into their stream:
-    anabranch pipe replay --pipe payments
-    anabranch pipe replay payments-failed";
+  Read dead letters, and replay or discard them:
+    anabranch pipe dead payments
+    anabranch pipe replay payments --all
+    anabranch pipe discard payments ID
+    anabranch pipe dead payments | grep 4711 | anabranch pipe replay payments -";
 
 #[derive(Debug, Subcommand)]
 enum PipeCommand {
@@ -118,11 +121,16 @@ enum PipeCommand {
     Skip(ControlArgs),
     /// Reset a pipe to another position
     Move(MoveArgs),
-    /// Send dead-lettered records again
+    Dead(dead_letters::DeadArgs),
+    /// Replay dead letters, so that the pipe delivers them again
     ///
-    /// With --pipe, the running pipe delivers its own dead letters to its target. With a dead-letter stream, the records
-    /// go back into their source streams, where all consumers see them again.
+    /// With IDs or --all, the running pipe delivers these dead letters to its target, and they leave the list. A record that fails
+    /// again is a new dead letter.
+    ///
+    /// With --pipe, it delivers all dead letters since --from, also those that are replayed or discarded. With only the name of
+    /// a dead-letter stream, the records go back into their source streams, where all consumers see them again.
     Replay(ReplayArgs),
+    Discard(dead_letters::DiscardArgs),
     /// Delete a pipe with its position
     ///
     /// An applied pipe needs the file admin-key. Any other pipe must no longer run.
@@ -163,24 +171,30 @@ struct MoveArgs {
 
 #[derive(Debug, Args)]
 struct ReplayArgs {
-    /// Dead-letter stream with the failure records
-    #[arg(required_unless_present = "pipe")]
+    /// Name of the pipe. Without IDs and --all: a dead-letter stream
+    #[arg(value_name = "NAME", required_unless_present = "pipe")]
     stream: Option<String>,
-    /// Pipe that delivers its dead letters again, from its stream or bucket
+    /// IDs of dead letters, or - for those on standard input, such as the output of `dead`
+    #[arg(conflicts_with = "from")]
+    ids: Vec<String>,
+    /// Replay all dead letters that are neither replayed nor discarded
+    #[arg(long, conflicts_with_all = ["ids", "from"])]
+    all: bool,
+    /// Pipe that delivers its dead letters since --from again
     #[arg(long, value_name = "NAME", conflicts_with = "stream")]
     pipe: Option<String>,
     /// Where to start: after an earlier replay, its time
     #[arg(long, value_name = POSITION_FORMATS, default_value = "trim-horizon")]
     from: Position,
     /// With `upsert`, let dead letters replace newer rows or documents with their keys
-    #[arg(long, requires = "pipe", conflicts_with = "stream")]
+    #[arg(long)]
     overwrite: bool,
     #[command(flatten)]
     client: ClientArgs,
 }
 
-/// Release 0.2 did not have these commands, so its users may have streams with these names.
-const LATER_COMMANDS: [&str; 4] = ["apply", "delete", "get", "list"];
+/// Earlier releases did not have these commands, so their users may have streams with these names.
+const LATER_COMMANDS: [&str; 6] = ["apply", "dead", "delete", "discard", "get", "list"];
 /// The flags that `pipe STREAM` had in release 0.2, and that none of these commands has.
 const FUNCTION_FLAGS: [&str; 4] = ["--runtime-api", "--from", "--function-timeout", "--log"];
 
@@ -211,7 +225,9 @@ pub async fn run(args: PipeArgs) -> Result<Outcome, Failure> {
         Some(PipeCommand::Resume(args)) => control::resume(&args).await,
         Some(PipeCommand::Skip(args)) => control::skip_record(&args).await,
         Some(PipeCommand::Move(args)) => control::move_pipe(args).await,
+        Some(PipeCommand::Dead(args)) => dead_letters::show(&args).await,
         Some(PipeCommand::Replay(args)) => replay::run(args).await,
+        Some(PipeCommand::Discard(args)) => dead_letters::discard(args).await,
         Some(PipeCommand::Delete(args)) => catalog::delete(args).await,
         None => local::run_pipes(args).await,
     }

@@ -1,4 +1,4 @@
-//! `anabranch queue`: lists queues, receives and acknowledges their records, and shows and restores dead letters.
+//! `anabranch queue`: lists queues, receives and acknowledges their records, and shows, replays and discards dead letters.
 
 mod api;
 mod dead_letters;
@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use self::api::{Queue, Settlement, list_queues};
 use crate::table::table;
 
-/// Receive and acknowledge the records of a queue, and restore its dead letters
+/// Receive and acknowledge the records of a queue, and handle its dead letters
 ///
 /// `anabranch status` shows how many records each queue has.
 #[derive(Debug, Args)]
@@ -35,13 +35,20 @@ pub struct QueueArgs {
 
 const EXAMPLES: &str = "\
 Examples:
-  anabranch queue                                        list all queues
-  anabranch queue receive jobs --wait 20s                print up to ten records, each after its receipt handle
-  anabranch queue ack jobs HANDLE
-  anabranch queue receive jobs --ack --limit 1000 > jobs.txt
-  anabranch queue dead jobs -v                           print the dead letters
-  anabranch queue restore jobs --all                     deliver them again
-  anabranch queue dead jobs -o json | grep order-4711 | anabranch queue restore jobs";
+  List all queues:
+    anabranch queue
+
+  Print up to ten records, each after its receipt handle, and acknowledge one:
+    anabranch queue receive jobs --wait 20s
+    anabranch queue ack jobs HANDLE
+
+  Save records to a file:
+    anabranch queue receive jobs --ack --limit 1000 > jobs.txt
+
+  Read dead letters, and replay or discard them:
+    anabranch queue dead jobs -v
+    anabranch queue replay jobs --all
+    anabranch queue dead jobs | grep 4711 | anabranch queue discard jobs";
 
 #[derive(Debug, Subcommand)]
 enum QueueCommand {
@@ -66,16 +73,12 @@ enum QueueCommand {
         dead: bool,
     },
     Dead(dead_letters::DeadArgs),
-    /// Restore dead letters, so that the queue delivers them again
-    Restore {
-        #[command(flatten)]
-        target: Target,
-        /// Receipt handles [default: from standard input, one a line, or the output of `dead`]
-        handles: Vec<String>,
-        /// Restore each dead letter once. Leaves those that fail again meanwhile, and records that arrive meanwhile
-        #[arg(long, conflicts_with = "handles")]
-        all: bool,
-    },
+    /// Replay dead letters, so that the queue delivers them again
+    Replay(dead_letters::SettleArgs),
+    /// Discard dead letters, so that the queue never delivers them
+    Discard(dead_letters::SettleArgs),
+    /// The same as `replay`, under the name that the Kinesis API has for it
+    Restore(dead_letters::SettleArgs),
 }
 
 /// The arguments of all commands for one queue.
@@ -117,17 +120,9 @@ pub async fn run(args: QueueArgs) -> Result<Outcome, Failure> {
             handles::run(&target, settlement, &handles).await
         }
         Some(QueueCommand::Dead(args)) => dead_letters::show(&args).await,
-        Some(QueueCommand::Restore {
-            target,
-            handles,
-            all,
-        }) => {
-            if all {
-                dead_letters::restore_all(&target).await
-            } else {
-                handles::run(&target, Settlement::Restore, &handles).await
-            }
-        }
+        Some(QueueCommand::Replay(args)) => dead_letters::settle(&args, Settlement::Replay).await,
+        Some(QueueCommand::Discard(args)) => dead_letters::settle(&args, Settlement::Discard).await,
+        Some(QueueCommand::Restore(args)) => dead_letters::settle(&args, Settlement::Restore).await,
     }
 }
 

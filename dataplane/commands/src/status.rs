@@ -18,7 +18,7 @@ use anabranch_wire::Timestamp;
 use clap::Args;
 use serde_json::json;
 
-use crate::table::{LagCells, level_prefix, table};
+use crate::table::{LagCells, counted, level_prefix, table};
 
 /// Show what the streams do, and what is wrong
 ///
@@ -46,7 +46,7 @@ pub struct StatusArgs {
 const EXAMPLES: &str = "\
 Examples:
   anabranch status                 all streams, the worst first
-  anabranch status orders          one stream: problems, shards, consumers, queues, pipes
+  anabranch status orders          one stream, with its consumers and pipes
   anabranch status orders --watch
   anabranch status --pods          shard pods, disks and replicas";
 
@@ -188,11 +188,11 @@ fn describe(details: &StreamDetails) -> String {
         ..
     } = stream.rates;
     let mut parts = vec![format!(
-        "{}: {}{}\n{} shards, {} in ({incoming_records:.0} records/s), {} out",
+        "{}: {}{}\n{}, {} in ({incoming_records:.0} records/s), {} out",
         stream.stream_name,
         level_prefix(stream.health.level),
         stdout.field(&stream.health.text),
-        stream.open_shards,
+        counted(stream.open_shards.into(), "shard"),
         bytes_per_second(incoming_bytes),
         bytes_per_second(outgoing_bytes),
     )];
@@ -304,7 +304,10 @@ fn pipes(pipes: &[Pipe]) -> String {
     let rows = pipes.iter().map(|pipe| {
         vec![
             pipe.pipe_name.clone(),
-            pipe.target.clone(),
+            match &pipe.target_detail {
+                Some(detail) => format!("{} ({detail})", pipe.target),
+                None => pipe.target.clone(),
+            },
             pipe.rate.clone().unwrap_or_else(|| "-".to_owned()),
             format!("{}{}", level_prefix(pipe.level), pipe.state),
         ]
@@ -320,12 +323,32 @@ fn pipes(pipes: &[Pipe]) -> String {
             .as_ref()
             .filter(is_new)
             .map(|error| format!("last error at {error}"));
-        let notes = error.into_iter().chain(pipe.unmapped.clone());
+        let notes = pipe_totals(pipe)
+            .into_iter()
+            .chain(error)
+            .chain(pipe.unmapped.clone());
         notes.map(|note| format!("{}: {note}", pipe.pipe_name))
     });
     let mut lines = vec![table(&["PIPE", "TO", "RATE", "STATE"], rows)];
     lines.extend(notes);
     lines.join("\n")
+}
+
+/// What has become of the records of a pipe.
+fn pipe_totals(pipe: &Pipe) -> Option<String> {
+    let counts = pipe.counts?;
+    let delivered = group_digits(counts.delivered);
+    let filtered = group_digits(counts.filtered);
+    let dead_lettered = group_digits(counts.dead_lettered);
+    let discarded = group_digits(counts.discarded);
+    let waiting = match pipe.dead_letters.as_ref().map_or(0, |it| it.count) {
+        0 => String::new(),
+        1 => "; 1 dead letter waits".to_owned(),
+        count => format!("; {} dead letters wait", group_digits(count)),
+    };
+    Some(format!(
+        "{delivered} delivered, {filtered} filtered, {dead_lettered} dead-lettered, {discarded} discarded{waiting}"
+    ))
 }
 
 fn seconds(lag: Lag) -> String {

@@ -59,6 +59,14 @@ impl Operation {
 
     /// Pauses, moves or unblocks a pipe.
     pub const UPDATE_PIPE: Self = Self::own(pipe_state::UPDATE_PIPE);
+    /// Returns a page of the dead letters of a pipe.
+    pub const LIST_DEAD_LETTERS: Self = Self::own("ListDeadLetters");
+    /// Lets a pipe deliver dead letters again.
+    pub const REPLAY_DEAD_LETTERS: Self = Self::own("ReplayDeadLetters");
+    /// Returns the state of a pipe's last replay.
+    pub const DESCRIBE_REPLAY: Self = Self::own("DescribeReplay");
+    /// Marks dead letters of a pipe as discarded.
+    pub const DISCARD_DEAD_LETTERS: Self = Self::own("DiscardDeadLetters");
     /// Returns what the pipes do.
     pub const LIST_PIPES: Self = Self::own("ListPipes");
     /// Creates or changes pipes of a single server.

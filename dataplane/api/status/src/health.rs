@@ -201,6 +201,11 @@ fn pipe(pipe: &Pipe) -> Option<Problem> {
             format!("Pipe {name} is blocked by a record that its target rejects."),
             "Correct the target or the function, or skip the record.",
         )
+    } else if pipe.has_only_rejections && pipe.dead_letters.is_some() {
+        (
+            format!("Pipe {name}: {}.", pipe.state),
+            "`anabranch pipe dead` shows the records. The warning ends when they are replayed or discarded, or 15 minutes after the last one.",
+        )
     } else if pipe.has_only_rejections {
         (
             format!("Pipe {name}: {}.", pipe.state),

@@ -27,6 +27,9 @@ pub fn with_pipe_objects(reported: Vec<Pipe>, objects: &[PipeObject]) -> Vec<Pip
             last_error: None,
             blocked: None,
             unmapped: None,
+            target_detail: None,
+            counts: None,
+            dead_letters: None,
             has_only_rejections: false,
             batch_window: Duration::ZERO,
         });

@@ -5,13 +5,15 @@ use std::time::Duration;
 
 use anabranch_consumers::{ConsumerLag, Kind};
 use anabranch_domain::Timestamp;
+use anabranch_wire::dead_letters::Handled;
 use anabranch_wire::pipe_state::{
-    HEALTH, LEASES, PAUSED, PAUSED_STATE, PipeEntries, PipeLease, StoredPipeHealth, WORKERS,
+    HANDLED, HEALTH, LEASES, PAUSED, PAUSED_STATE, PipeEntries, PipeLease, StoredDeadLetters,
+    StoredPipeHealth, WORKERS,
 };
 use anabranch_wire::versioned_json::{Unreadable, decode};
 
 use crate::overview::shape;
-use crate::shapes::{Consumer, ConsumerKind, Level, Pipe};
+use crate::shapes::{Consumer, ConsumerKind, DeadLetterSummary, Level, Pipe};
 
 /// A worker without a heartbeat for this time has crashed. Workers write one every 3 s, by their own clocks.
 const LOST_AFTER: Duration = Duration::from_secs(20);
@@ -41,8 +43,32 @@ fn rejections(health: &StoredPipeHealth) -> Option<String> {
     Some(format!("{records} recently {fate}"))
 }
 
-/// The pipes in `entries`, which has those with the prefixes `health/`, `lease/`, `paused/` and `worker/`.
-pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec<Pipe> {
+/// Counts the dead letters that are not `handled`, and that have not expired by `now`.
+fn dead_letters(
+    stored: &StoredDeadLetters,
+    mut handled: Handled,
+    retention: impl Fn(&str) -> Option<Duration>,
+    now: Timestamp,
+) -> DeadLetterSummary {
+    if let Some(retention) = stored.stream.as_deref().and_then(retention) {
+        handled.add_before(now.minus(retention).as_millis().cast_signed());
+    }
+    DeadLetterSummary {
+        count: stored.written.without(&handled),
+        stream: stored.stream.clone(),
+        bucket: stored.bucket.clone(),
+        needs_overwrite: stored.needs_overwrite,
+    }
+}
+
+/// The pipes in `entries`, which has those with the prefixes `handled/`, `health/`, `lease/`, `paused/` and `worker/`. `retention`
+/// gives the retention period of a stream.
+pub fn pipes(
+    entries: &PipeEntries,
+    lags: &[ConsumerLag],
+    retention: impl Fn(&str) -> Option<Duration>,
+    now: Timestamp,
+) -> Vec<Pipe> {
     let workers = entries.iter().filter_map(|(key, last_seen)| {
         let (_, worker) = key.strip_prefix(WORKERS)?.split_once('/')?;
         let last_seen = Timestamp::from_millis(last_seen.as_u64()?);
@@ -55,7 +81,8 @@ pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec
         Some((name, key, value))
     });
     let pipes = stored.map(|(name, key, value)| {
-        let health = decode(key, value).unwrap_or_else(|error| unreadable(&error));
+        let health: StoredPipeHealth =
+            decode(key, value).unwrap_or_else(|error| unreadable(&error));
         let key = format!("{LEASES}{name}");
         let lease = entries
             .get(&key)
@@ -89,7 +116,13 @@ pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec
                 state: NO_WORKER.to_owned(),
             },
         };
-        let rejections = rejections(&health).filter(|_| level == Level::Ok);
+        let dead_letters = health.dead_letters.as_ref().map(|stored| {
+            let handled = Handled::of(name, entries).unwrap_or_default();
+            dead_letters(stored, handled, &retention, now)
+        });
+        let are_handled = entries.contains_key(&format!("{HANDLED}{name}"))
+            && dead_letters.as_ref().is_some_and(|it| it.count == 0);
+        let rejections = rejections(&health).filter(|_| level == Level::Ok && !are_handled);
         if let Some(rejections) = &rejections {
             level = Level::Warning;
             state = format!("{state}, but {rejections}");
@@ -107,6 +140,9 @@ pub fn pipes(entries: &PipeEntries, lags: &[ConsumerLag], now: Timestamp) -> Vec
             last_error: health.last_error,
             blocked: health.blocked,
             unmapped: health.unmapped,
+            target_detail: health.target_detail,
+            counts: health.counts,
+            dead_letters,
             has_only_rejections: rejections.is_some(),
             batch_window: Duration::from_secs(health.batch_window_seconds),
         }
@@ -167,6 +203,33 @@ mod tests {
     use super::*;
 
     #[test]
+    fn dead_letters_count_until_they_are_handled_or_expire() {
+        let health = json!({ "stream": "s", "target": "s3", "isReady": true, "state": "running", "rejectedRecords": 3,
+            "hasDeadLetters": true, "deadLetters": { "stream": "failed", "written": { "100000": 1, "900000": 2 } } });
+        let lease = json!({ "owner": "w", "epoch": 1, "from": "Latest", "start": "x" });
+        for (before, retention, count, level) in [
+            (0, 1_000, 3, Level::Warning),
+            (0, 500, 2, Level::Warning),
+            (900_000, 1_000, 2, Level::Warning),
+            (900_001, 1_000, 0, Level::Ok),
+        ] {
+            let entries = PipeEntries::from([
+                ("worker/g/w".to_owned(), json!(999_000)),
+                ("health/a".to_owned(), health.clone()),
+                ("lease/a".to_owned(), lease.clone()),
+                (
+                    "handled/a".to_owned(),
+                    json!({ "before": before, "ids": [] }),
+                ),
+            ]);
+            let retention = |_: &str| Some(Duration::from_secs(retention));
+            let pipe = pipes(&entries, &[], retention, Timestamp::from_secs(1_000)).remove(0);
+            let counted = pipe.dead_letters.map(|it| it.count);
+            assert_eq!((counted, pipe.level), (Some(count), level));
+        }
+    }
+
+    #[test]
     fn a_pipe_without_a_worker_is_a_problem() {
         let health = |is_ready: bool, state: &str| {
             json!({ "stream": "s", "target": "s3", "isReady": is_ready, "state": state, "isStarting": state == "starting",
@@ -192,7 +255,7 @@ mod tests {
             ("health/f".to_owned(), health(true, "running")),
             ("lease/f".to_owned(), lease(Some("late"))),
         ]);
-        let pipes = pipes(&entries, &[], now);
+        let pipes = pipes(&entries, &[], |_| None, now);
         let states = pipes.iter().map(|it| (it.level, it.is_paused));
         let expected = [
             (Level::Ok, false),

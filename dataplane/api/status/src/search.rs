@@ -22,7 +22,7 @@ use anabranch_wire::Blob;
 use anabranch_wire::content::{EXPANDED_BYTES_MAX, Member, Members};
 use bytes::Bytes;
 use cursor::Place;
-use decoded::{Decoded, as_stored, decode};
+use decoded::{Decoded, as_stored, decode, in_dead_letter};
 use futures_util::future::join_all;
 use memchr::memmem::Finder;
 use serde::{Deserialize, Serialize};
@@ -389,6 +389,13 @@ impl Page {
                     .push(shape(shard, record, &part, &decoded));
             } else if decoded.is_incomplete {
                 self.output.incomplete_records += 1;
+            } else if !self.is_raw
+                && let Some(original) = in_dead_letter(&part.data, &self.contains)
+            {
+                self.response_bytes += original.shown.len() + key.map_or(0, <[u8]>::len);
+                let mut found = shape(shard, record, &part, &original);
+                found.encodings.push("dead letter".to_owned());
+                self.output.records.push(found);
             }
         }
         None

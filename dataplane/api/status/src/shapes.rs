@@ -2,7 +2,7 @@
 //!
 //! Times are in milliseconds since 1970, and rates are per second.
 
-use anabranch_wire::pipe_state::RecordId;
+use anabranch_wire::pipe_state::{PipeCounts, RecordId};
 use serde::{Deserialize, Serialize};
 
 /// The severity of a problem.
@@ -299,12 +299,33 @@ pub struct Pipe {
     /// A sentence about the fields that had no column.
     #[serde(default)]
     pub unmapped: Option<String>,
+    /// Such as `db:5432, table orders`.
+    #[serde(default)]
+    pub target_detail: Option<String>,
+    /// `None` until a worker that counts has reported.
+    #[serde(default)]
+    pub counts: Option<PipeCounts>,
+    /// `None` if the pipe keeps no dead letters that can be listed.
+    #[serde(default)]
+    pub dead_letters: Option<DeadLetterSummary>,
     /// Whether the pipe runs, and its only problem is that it has lately dead-lettered or discarded records.
     #[serde(skip)]
     pub has_only_rejections: bool,
     /// How long a record may wait for its batch.
     #[serde(skip)]
     pub batch_window: std::time::Duration,
+}
+
+/// The dead letters of a pipe. They are either in a stream or in a bucket.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct DeadLetterSummary {
+    /// Those that the workers have counted, and that are neither replayed, discarded nor expired.
+    pub count: u64,
+    pub stream: Option<String>,
+    pub bucket: Option<String>,
+    /// Whether a replay can replace newer rows or documents.
+    pub needs_overwrite: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -543,6 +564,6 @@ pub struct FoundRecord {
     /// The beginning of the decoded data, as base64.
     pub data: String,
     pub is_truncated: bool,
-    /// `KPL`, and `gzip` or `zlib`.
+    /// `KPL`, and `gzip`, `zlib` or `zstd`. `dead letter` if the data is that of a record inside a dead letter.
     pub encodings: Vec<String>,
 }

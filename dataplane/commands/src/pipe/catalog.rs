@@ -13,6 +13,7 @@ use anabranch_client::command::{
 };
 use anabranch_client::{Operation, timestamp};
 use anabranch_pipes::PipeState;
+use anabranch_status::shapes::Pipe;
 use anyhow::anyhow;
 use clap::Args;
 use serde_json::{Value, json};
@@ -156,7 +157,7 @@ pub(super) async fn list(args: ListArgs) -> Result<Outcome, Failure> {
         return Ok(Outcome::Done);
     }
     let rows = pipes.into_iter().map(|pipe| {
-        let state = format!("{}{}", level_prefix(pipe.level), one_line(&pipe.state));
+        let state = format!("{}{}", level_prefix(pipe.level), short_state(&pipe));
         let rate = pipe.rate.unwrap_or_else(|| "-".to_owned());
         vec![pipe.pipe_name, pipe.stream_name, pipe.target, rate, state]
     });
@@ -164,13 +165,22 @@ pub(super) async fn list(args: ListArgs) -> Result<Outcome, Failure> {
     Ok(Outcome::Done)
 }
 
+/// The state of a blocked pipe has a shard, a sequence number and a time before its error. `anabranch status` shows all of it.
+fn short_state(pipe: &Pipe) -> String {
+    let since = pipe.state.split_once(" since ");
+    let error = since.and_then(|(_, rest)| rest.split_once(": "));
+    match error.filter(|_| pipe.blocked.is_some()) {
+        Some((_, error)) => format!("blocked by a record: {}", one_line(error, 25)),
+        None => one_line(&pipe.state, 150),
+    }
+}
+
 /// Shortens a state, which may quote a whole document from a target. The end is kept too, because it says what to do.
-fn one_line(state: &str) -> String {
-    const KEPT_CHARS: usize = 150;
+fn one_line(state: &str, kept_chars: usize) -> String {
     let words: Vec<_> = state.split_whitespace().collect();
     let mut chars: Vec<_> = words.join(" ").chars().collect();
-    if chars.len() > 2 * KEPT_CHARS {
-        chars.splice(KEPT_CHARS..chars.len() - KEPT_CHARS, ['…']);
+    if chars.len() > 2 * kept_chars {
+        chars.splice(kept_chars..chars.len() - kept_chars, ['…']);
     }
     chars.into_iter().collect()
 }

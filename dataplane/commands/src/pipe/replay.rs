@@ -7,12 +7,23 @@ use anabranch_client::command::{Failure, Outcome, group_digits, print_line};
 use anabranch_client::{Position, rfc3339, timestamp};
 use anabranch_pipes::{FinishedReplay, PipeState, replay, replay_to_pipe, start_of_replay};
 use anabranch_wire::Timestamp;
+use anabranch_wire::dead_letters::HandleDeadLettersInput;
 
-use super::{ReplayArgs, manifest_position};
+use super::{ReplayArgs, dead_letters, manifest_position};
 
 pub(super) async fn run(args: ReplayArgs) -> Result<Outcome, Failure> {
+    if args.all || !args.ids.is_empty() {
+        let chosen = HandleDeadLettersInput {
+            pipe_name: args.pipe.or(args.stream).unwrap_or_default(),
+            all: args.all,
+            overwrite: args.overwrite,
+            ids: args.ids,
+        };
+        return dead_letters::replay(&args.client, chosen).await;
+    }
     match &args.pipe {
         Some(pipe) => replay_in_pipe(pipe, &args).await,
+        None if args.overwrite => Err(Failure::usage("--overwrite needs IDs, --all or --pipe")),
         None => replay_into_streams(args).await,
     }
 }
@@ -71,9 +82,10 @@ async fn replay_into_streams(args: ReplayArgs) -> Result<Outcome, Failure> {
         Position::Latest => Position::Time(timestamp(SystemTime::now())),
         from => from.resolve(SystemTime::now()),
     };
-    let replayed = replay(&kinesis, &args.stream.unwrap_or_default(), &from)
-        .await
-        .map_err(|error| Failure::Other(anyhow::Error::msg(error)))?;
+    let stream = args.stream.unwrap_or_default();
+    let replayed = replay(&kinesis, &stream, &from).await.map_err(|error| {
+        anyhow::anyhow!("{error} (if {stream} is a pipe, add --all or the IDs of dead letters)")
+    })?;
 
     let records = group_digits(replayed.records as u64);
     let next = match replayed.until.map_or(from, Position::Time) {

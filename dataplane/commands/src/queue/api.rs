@@ -28,6 +28,9 @@ pub(super) enum Settlement {
     Acknowledge,
     AcknowledgeDeadLetter,
     Restore,
+    /// The two above, in the words that pipes have too.
+    Discard,
+    Replay,
 }
 
 pub(super) struct Queue {
@@ -88,8 +91,10 @@ impl Queue {
     ) -> Result<Vec<FailedEntry>, CallError> {
         let action = match settlement {
             Settlement::Acknowledge => Action::AcknowledgeQueueRecords,
-            Settlement::AcknowledgeDeadLetter => Action::AcknowledgeDeadLetterQueueRecords,
-            Settlement::Restore => Action::RestoreDeadLetterQueueRecords,
+            Settlement::AcknowledgeDeadLetter | Settlement::Discard => {
+                Action::AcknowledgeDeadLetterQueueRecords
+            }
+            Settlement::Restore | Settlement::Replay => Action::RestoreDeadLetterQueueRecords,
         };
         let entries = handles
             .iter()

@@ -1,4 +1,4 @@
-//! `anabranch queue dead` and `restore --all`: goes through the dead letters of a queue.
+//! `anabranch queue dead`, `replay` and `discard`: goes through the dead letters of a queue.
 //!
 //! The API cannot list them. A command receives them, keeps them in flight so that the next receive returns others, and makes
 //! them visible at its end.
@@ -13,16 +13,16 @@ use anabranch_wire::Action;
 use anabranch_wire::shapes::QueueRecord;
 use clap::Args;
 
-use super::Target;
 use super::api::{BATCH_MAX, Queue, Settlement, WAIT_MIN};
 use super::record::Style;
 use super::tally::Tally;
+use super::{Target, handles};
 
 /// How long dead letters stay in flight if the command is killed.
 const VISIBILITY: Duration = Duration::from_mins(5);
 /// The most dead letters that a command keeps in flight. At 120,000, a receive would return nothing, as if none were left.
 const IN_FLIGHT_MAX: usize = 100_000;
-/// `restore --all` ends when it has received nothing to restore for this long.
+/// `--all` ends when it has received nothing to replay or discard for this long.
 const IDLE_MAX: Duration = Duration::from_secs(5);
 
 /// Print dead letters, each after its receipt handle and a tab
@@ -41,6 +41,17 @@ pub(super) struct DeadArgs {
 
     #[command(flatten)]
     target: Target,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct SettleArgs {
+    #[command(flatten)]
+    target: Target,
+    /// Receipt handles [default, or with -: from standard input, one a line, or the output of `dead`]
+    handles: Vec<String>,
+    /// Take each dead letter once. Leaves those that fail again meanwhile, and records that arrive meanwhile
+    #[arg(long, conflicts_with = "handles")]
+    all: bool,
 }
 
 fn parse_limit(text: &str) -> Result<usize, String> {
@@ -158,11 +169,21 @@ async fn print_each(args: &DeadArgs, in_flight: &mut InFlight<'_>) -> Result<Out
     Ok(Outcome::Done)
 }
 
-pub(super) async fn restore_all(target: &Target) -> Result<Outcome, Failure> {
+pub(super) async fn settle(args: &SettleArgs, settlement: Settlement) -> Result<Outcome, Failure> {
+    if args.all {
+        settle_all(&args.target, settlement).await
+    } else if args.handles == ["-"] {
+        handles::run(&args.target, settlement, &[]).await
+    } else {
+        handles::run(&args.target, settlement, &args.handles).await
+    }
+}
+
+async fn settle_all(target: &Target, settlement: Settlement) -> Result<Outcome, Failure> {
     let queue = target.find().await?;
     let mut in_flight = InFlight::new(&queue);
-    let mut tally = Tally::new(Settlement::Restore);
-    let result = until_interrupted(restore_each(&mut in_flight, &mut tally)).await;
+    let mut tally = Tally::new(settlement);
+    let result = until_interrupted(settle_each(&mut in_flight, &mut tally)).await;
     let left = in_flight.handles.len() as u64;
     let result = in_flight.release(result).await;
     let reported = tally.report(&target.output);
@@ -181,9 +202,9 @@ pub(super) async fn restore_all(target: &Target) -> Result<Outcome, Failure> {
     })
 }
 
-/// Restores the dead letters batch by batch. It always ends, because it restores only records that have arrived before its start, and
+/// Replays or discards the dead letters batch by batch. It always ends, because it takes only records that have arrived before its start, and
 /// each of them only once.
-async fn restore_each(in_flight: &mut InFlight<'_>, tally: &mut Tally) -> Result<Outcome, Failure> {
+async fn settle_each(in_flight: &mut InFlight<'_>, tally: &mut Tally) -> Result<Outcome, Failure> {
     let started = timestamp(SystemTime::now());
     // Only hashes of the IDs are kept, because there may be millions. A collision leaves a dead letter, which is reported.
     let hasher = RandomState::new();

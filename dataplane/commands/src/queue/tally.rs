@@ -81,6 +81,8 @@ impl Tally {
         let verb = match self.settlement {
             Settlement::Acknowledge | Settlement::AcknowledgeDeadLetter => "acknowledged",
             Settlement::Restore => "restored",
+            Settlement::Discard => "discarded",
+            Settlement::Replay => "replayed",
         };
         if output.output == Output::Json {
             let failed = self.failed.iter().map(|entry| {

@@ -26,6 +26,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+pub use crate::dead_letters::HANDLED;
+use crate::dead_letters::LetterCounts;
+
 pub const LIST_PIPE_STATE: &str = "ListPipeState";
 pub const WRITE_PIPE_STATE: &str = "WritePipeState";
 pub const UPDATE_PIPE: &str = "UpdatePipe";
@@ -48,6 +51,10 @@ pub const REPLAYS: &str = "replay/";
 pub const REPLAYED: &str = "replayed/";
 /// `identity/PIPE`: the UID of the object that the other entries of the pipe belong to.
 pub const IDENTITIES: &str = "identity/";
+/// `letter-query/PIPE`: a gateway's [query](crate::dead_letters::PageQuery) for dead letters in a bucket.
+pub const LETTER_QUERIES: &str = "letter-query/";
+/// `letter-page/PIPE`: the worker's [answer](crate::dead_letters::PageAnswer), until the gateway has read it.
+pub const LETTER_PAGES: &str = "letter-page/";
 
 /// Entries by key.
 pub type PipeEntries = BTreeMap<String, Value>;
@@ -137,6 +144,39 @@ pub struct StoredPipeHealth {
     /// How long a record may wait for its batch.
     #[serde(default, skip_serializing_if = "is_default")]
     pub batch_window_seconds: u64,
+    /// Such as `db:5432, table orders`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub target_detail: Option<String>,
+    /// Release 0.3 stores none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub counts: Option<PipeCounts>,
+    /// `None` if the pipe keeps no dead letters with their records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dead_letters: Option<StoredDeadLetters>,
+}
+
+/// What has become of the records of a pipe. A record counts each time that the pipe processes it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct PipeCounts {
+    pub delivered: u64,
+    /// Left out by the filter or by the transformation.
+    pub filtered: u64,
+    pub dead_lettered: u64,
+    /// Rejected, while the pipe had no destination for dead letters.
+    pub discarded: u64,
+}
+
+/// Where the dead letters of a pipe are, and how many it has written.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct StoredDeadLetters {
+    pub stream: Option<String>,
+    /// Such as `s3://failed/pipes/orders/`.
+    pub bucket: Option<String>,
+    /// Whether a replay can replace newer rows or documents.
+    pub needs_overwrite: bool,
+    pub written: LetterCounts,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

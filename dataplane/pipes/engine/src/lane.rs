@@ -591,7 +591,10 @@ async fn transform_batch(
         let missing = || Transformed::Failed("the function returned no result".to_owned());
         let mut pieces = match results.next().unwrap_or_else(missing) {
             Transformed::Data(data) => feeder.run.intake.split_transformed(record, data),
-            Transformed::Dropped => Vec::new(),
+            Transformed::Dropped => {
+                feeder.run.report.filtered(1);
+                Vec::new()
+            }
             Transformed::Failed(reason) => {
                 answer = Err(DeliveryError::Record(Rejection::From { offset, reason }));
                 break;

@@ -16,7 +16,7 @@
 //! | One run of a pipe | `pipe_task`, `open`, `run`, `tasks`, `shards`, `shard_order`, `expiry` |
 //! | The path of a record | `shard_task`, `intake`, `route`, `feeder`, `queue`, `batcher`, `lane`, `retry` |
 //! | Stored progress | `progress`, `ledger`, `journal`, `stored`, `state` |
-//! | Failed records | `dead_letters`, `replay` (the command), `replays` (the worker) |
+//! | Failed records | `dead_letters`, `replay` (the command), `replays` (the worker), `listing` |
 //! | Pipes in a process without Kubernetes | [`local`] |
 //! | Memory | `budget`, [`memory_limit`] |
 //! | What users see | `report`, `health`, `preview` |
@@ -39,6 +39,7 @@ mod intake;
 mod journal;
 mod lane;
 mod ledger;
+mod listing;
 pub mod local;
 pub mod memory_limit;
 mod open;

@@ -219,6 +219,7 @@ pub async fn replay_to_pipe(
         id: fastrand::u64(..1 << 53),
         attempt: 0,
         overwrites,
+        letters: None,
         result: None,
     };
     let key = format!("{REPLAYS}{pipe}");
@@ -288,6 +289,9 @@ fn next_order(
     earlier: Option<ReplayOrder>,
 ) -> Result<ReplayOrder, String> {
     if let Some(open) = stored.as_ref().filter(|order| order.result.is_none()) {
+        if open.letters.is_some() {
+            return Err("another replay of the pipe is running: wait for its end".to_owned());
+        }
         if open.from == new.from {
             return Ok(open.clone());
         }
@@ -311,6 +315,7 @@ fn next_order(
 /// Whether `new` asks for the rest of a replay that has `ended` with an error.
 fn continues(ended: &ReplayOrder, new: &ReplayOrder) -> bool {
     ended.from == new.from
+        && ended.letters.is_none()
         && ended
             .result
             .as_ref()
@@ -381,6 +386,7 @@ mod tests {
             id,
             attempt: 0,
             overwrites: false,
+            letters: None,
             result: can_continue.map(|can_continue| ReplayResult {
                 can_continue,
                 ..ReplayResult::default()

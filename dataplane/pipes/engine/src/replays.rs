@@ -9,7 +9,9 @@ mod window;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_wire::pipe_state::{LEASES, PipeEntries, PipeLease, REPLAYS};
+use anabranch_wire::dead_letters::Handled;
+use anabranch_wire::pipe_state::{HANDLED, LEASES, PipeEntries, PipeLease, REPLAYS};
+use anabranch_wire::versioned_json::decode;
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -99,6 +101,11 @@ impl Replays {
             }
         };
 
+        if result.error.is_none() {
+            // After a crash behind this write, the order is still open, and its replay has nothing left to deliver.
+            self.mark_handled(order).await?;
+        }
+
         let answer = ReplayOrder {
             result: Some(result),
             ..order.clone()
@@ -110,6 +117,26 @@ impl Replays {
         entries.insert(key, json!(answer));
         entries.extend(generation.map(|_| (self.prefix(order) + ORDER, json!(answer))));
         self.write(is_open, entries).await.map(drop)
+    }
+
+    /// Takes the dead letters of a finished replay off the list. An entry of a later release stays as it is.
+    async fn mark_handled(&self, order: &ReplayOrder) -> Result<(), Stop> {
+        let key = format!("{HANDLED}{}", self.builder.pipe);
+        let marking = self.state.update(&key, |stored| {
+            let handled = if stored.is_null() {
+                Ok(Handled::default())
+            } else {
+                decode(&key, stored)
+            };
+            let marked = handled.ok().map(|mut handled: Handled| {
+                order.mark(&mut handled);
+                json!(handled)
+            });
+            (marked, ())
+        });
+        marking
+            .await
+            .map_err(|error| Stop::Problem(error.to_string()))
     }
 
     /// Repeats the replays whose rows the target has lost, the oldest first. Each continues at the checkpoints of the target.

@@ -7,6 +7,8 @@ mod rejected;
 mod shares;
 mod skipped;
 mod starts;
+mod target;
+mod totals;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -25,6 +27,7 @@ use self::rejected::RecentRejections;
 use self::shares::add_share;
 use self::skipped::SkippedRecords;
 use self::starts::Starts;
+use self::totals::Totals;
 use crate::configured::ConfiguredPipe;
 use crate::dead_letters::LetterClock;
 use crate::health::{PipeHealth, PipePhase};
@@ -37,6 +40,7 @@ pub struct PipeReport {
     facts: Mutex<Facts>,
     pub(crate) letters: LetterClock,
     pub(crate) starts: Starts,
+    pub(crate) totals: Mutex<Totals>,
     pub skipped: SkippedRecords,
 }
 
@@ -228,6 +232,7 @@ impl PipeReport {
     /// Takes the other workers of the pipe, each with its last report.
     pub(crate) fn set_others(&self, others: &[(&str, Option<&ShareReport>)]) {
         self.facts.lock().recent_rejections.add_shares(others);
+        self.totals.lock().add_shares(others);
         let others = others
             .iter()
             .map(|(worker, share)| ((*worker).to_owned(), share.cloned()));
@@ -274,6 +279,7 @@ impl PipeReport {
     /// What a member tells the owner.
     pub(crate) fn share(&self, configured: &ConfiguredPipe, epoch: u64) -> ShareReport {
         let health = self.health_in(&configured.pipe.stream);
+        let totals = self.totals.lock().sum();
         let mut facts = self.facts.lock();
         let now = Instant::now();
         let fill_percent = facts.fill.measure(now).filter(|_| facts.load.writes_files);
@@ -290,6 +296,7 @@ impl PipeReport {
             fill_percent,
             letters_until: Some(self.letters.written_until()).filter(|until| *until > 0),
             rejected_records: Some(facts.recent_rejections.count()).filter(|count| *count > 0),
+            totals,
         }
     }
 
@@ -321,6 +328,14 @@ impl PipeReport {
 
     pub(crate) fn sent(&self, records: u64) {
         self.facts.lock().sent += records;
+        self.totals.lock().records().delivered += records;
+    }
+
+    /// Counts records that the filter or the transformation has left out.
+    pub(crate) fn filtered(&self, records: u64) {
+        if records > 0 {
+            self.totals.lock().records().filtered += records;
+        }
     }
 
     /// Counts records that were dead-lettered or discarded.
@@ -643,6 +658,7 @@ mod tests {
             fill_percent: None,
             letters_until: None,
             rejected_records: None,
+            totals: crate::stored::ShareTotals::default(),
         }
     }
 

@@ -183,6 +183,7 @@ impl Run {
     ) -> Result<(), Stop> {
         for records in part.records.chunk_by(|a, b| a.shard == b.shard) {
             let batch = Batch::of(&self.source, records);
+            let count = records.len() as u64;
             let bytes: usize = records.iter().map(|record| record.data.len()).sum();
             let limit = DEAD_LETTER_TIMEOUT * u32::try_from((bytes >> 20) + 1).unwrap_or(u32::MAX);
 
@@ -198,9 +199,15 @@ impl Run {
                 let written = within(limit, destination.put(&batch, failure)).await;
                 drop(stamp);
                 match written {
-                    Ok(()) => break,
+                    Ok(()) => {
+                        self.report.totals.lock().add_letter(failure.time, count);
+                        break;
+                    }
                     Err(error) => self.outage(place, &error, &mut backoff).await?,
                 }
+            }
+            if self.outputs.dead_letters.is_none() {
+                self.report.totals.lock().records().discarded += count;
             }
 
             if self.outputs.dead_letters.is_some() && self.checkpoint_target().is_some() {

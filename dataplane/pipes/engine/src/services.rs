@@ -12,6 +12,7 @@ use anabranch_domain::SequenceNumber;
 use anabranch_pipes_records::{DeliveryError, Source, Target, Transform};
 use anabranch_pipes_targets::{Environment, ShardStates};
 use anabranch_wire::Action;
+use anabranch_wire::dead_letters::{LetterPage, PageQuery};
 use anabranch_wire::shapes::{
     GetRecordsInput, GetRecordsOutput, GetShardIteratorOutput, Shard, StreamDescriptionSummary,
     SubscribeToShardInput,
@@ -79,6 +80,15 @@ pub(crate) trait Services: Debug + Send + Sync {
     /// Fails if a bucket of the pipe is missing, or its store does not know the keys.
     async fn check_buckets(&self, _configured: &ConfiguredPipe) -> Result<(), DeliveryError> {
         Ok(())
+    }
+
+    /// Reads a page of the dead letters in the bucket of a pipe.
+    async fn letter_page(
+        &self,
+        _configured: &ConfiguredPipe,
+        _query: &PageQuery,
+    ) -> Result<LetterPage, String> {
+        Ok(LetterPage::default())
     }
 }
 
@@ -208,5 +218,13 @@ impl Services for RealServices {
 
     async fn check_buckets(&self, configured: &ConfiguredPipe) -> Result<(), DeliveryError> {
         configured.check_buckets(&self.0).await
+    }
+
+    async fn letter_page(
+        &self,
+        configured: &ConfiguredPipe,
+        query: &PageQuery,
+    ) -> Result<LetterPage, String> {
+        dead_letters::page_of_bucket(configured, &self.0, query).await
     }
 }

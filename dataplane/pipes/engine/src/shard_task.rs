@@ -150,7 +150,13 @@ impl ShardTask {
     fn take_in(&self, record: Record, found: &mut Vec<Decoded>) {
         let skipped = &self.run.report.skipped;
         if record.is_misrouted != Some(true) {
-            let unreadable = self.run.intake.split(&self.shard.id, record, found);
+            let intake = &self.run.intake;
+            let before = found.len();
+            let mut filtered = 0;
+            let unreadable =
+                intake.split_noting(&self.shard.id, record, found, |_, _| filtered += 1);
+            filtered += u64::from(intake.keeps_whole() && found.len() == before);
+            self.run.report.filtered(filtered);
             skipped.unreadable.add(unreadable);
             return;
         }

@@ -9,9 +9,9 @@ use std::sync::Arc;
 use anabranch_client::{CallError, Kinesis, Operation};
 use anabranch_pipes_targets::{DOCUMENTS, VERSIONS};
 use anabranch_wire::pipe_state::{
-    COLUMNS, FILES, HEALTH, IDENTITIES, LEASES, ListPipeStateInput, ListPipeStateOutput, PAUSED,
-    PIPE_POSITIONS, PipeEntries, PipeLease, REPLAYS, SHARES, SKIPPED, WINDOWS, WORKERS,
-    WritePipeStateInput, WritePipeStateOutput,
+    COLUMNS, FILES, HANDLED, HEALTH, IDENTITIES, LEASES, LETTER_PAGES, LETTER_QUERIES,
+    ListPipeStateInput, ListPipeStateOutput, PAUSED, PIPE_POSITIONS, PipeEntries, PipeLease,
+    REPLAYS, SHARES, SKIPPED, WINDOWS, WORKERS, WritePipeStateInput, WritePipeStateOutput,
 };
 use anabranch_wire::shapes::Shard;
 use anabranch_wire::versioned_json::{Unreadable, decode};
@@ -100,6 +100,10 @@ pub(crate) struct SharedState {
     pub replays: BTreeMap<String, ReplayOrder>,
     /// The end of the last replay of each pipe, with a result or without.
     pub replay_ends: BTreeMap<String, i64>,
+    /// The time before which all dead letters of each pipe are handled.
+    pub handled_before: BTreeMap<String, i64>,
+    /// The gateways' queries for dead letters, by pipe.
+    pub letter_queries: BTreeMap<String, Value>,
     /// The layouts that belong to the current leases, by pipe.
     pub layouts: BTreeMap<String, Layout>,
     /// The reports of the workers that share a pipe, by pipe and worker. A report is `None` if this release cannot read it.
@@ -176,7 +180,18 @@ impl PipeState {
 
     pub(crate) async fn shared(&self) -> Result<SharedState, CallError> {
         let prefixes = [
-            WORKERS, LEVELS, LEASES, PAUSED, SKIPPED, REPLAYS, LAYOUTS, SHARES, IDENTITIES, HEALTH,
+            WORKERS,
+            LEVELS,
+            LEASES,
+            PAUSED,
+            SKIPPED,
+            REPLAYS,
+            LAYOUTS,
+            SHARES,
+            IDENTITIES,
+            HEALTH,
+            HANDLED,
+            LETTER_QUERIES,
         ];
         let entries = self.store.list(prefixes.map(str::to_owned).into()).await?;
         Ok(SharedState::of(entries))
@@ -381,8 +396,21 @@ impl PipeState {
 
     async fn remove(&self, pipe: &str, conditions: PipeEntries) -> Result<(), CallError> {
         let others = [
-            LEASES, PAUSED, SKIPPED, HEALTH, REVISIONS, COLUMNS, REPLAYS, LAYOUTS, IDENTITIES,
-            DOCUMENTS, VERSIONS, ORIGINS,
+            LEASES,
+            PAUSED,
+            SKIPPED,
+            HEALTH,
+            REVISIONS,
+            COLUMNS,
+            REPLAYS,
+            LAYOUTS,
+            IDENTITIES,
+            DOCUMENTS,
+            VERSIONS,
+            ORIGINS,
+            HANDLED,
+            LETTER_QUERIES,
+            LETTER_PAGES,
         ];
         let mut entries = self.without_progress(pipe).await?;
         entries.extend(others.map(|prefix| (format!("{prefix}{pipe}"), Value::Null)));
@@ -469,6 +497,11 @@ impl SharedState {
                 WORKERS => state.workers.extend([(name, value)]),
                 LEVELS => state.levels.extend([name]),
                 HEALTH => state.health.extend([(name, value)]),
+                HANDLED => {
+                    let before = value["before"].as_i64().unwrap_or(0);
+                    state.handled_before.insert(name, before);
+                }
+                LETTER_QUERIES => state.letter_queries.extend([(name, value)]),
                 PAUSED => state.paused.extend([name]),
                 SKIPPED => {
                     if let Some(sequence_number) = value.as_str() {

@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use anabranch_domain::ShardId;
 use anabranch_pipes_records::{Checkpoint, Origin, PlannedFiles};
 use anabranch_wire::Text;
+pub(crate) use anabranch_wire::dead_letters::ReplayOrder;
+pub use anabranch_wire::dead_letters::ReplayResult;
 use anabranch_wire::lease::Lease as ShardPosition;
-use anabranch_wire::pipe_state::{PIPE_POSITIONS, PipeLease, RecordId};
+use anabranch_wire::pipe_state::{PIPE_POSITIONS, PipeCounts, PipeLease, RecordId};
 use anabranch_wire::shapes::StreamDescriptionSummary;
 use anabranch_wire::versioned_json::{Unreadable, decode};
 use serde::ser::Error as _;
@@ -188,6 +190,24 @@ pub(crate) struct ShareReport {
     /// Records that the worker has lately dead-lettered or discarded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejected_records: Option<u64>,
+    #[serde(default, skip_serializing_if = "ShareTotals::is_zero")]
+    pub totals: ShareTotals,
+}
+
+/// What a worker has done since it began to run its share.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(crate) struct ShareTotals {
+    pub records: PipeCounts,
+    /// The number of dead letters, and the time of the last one in milliseconds since 1970.
+    pub letters: u64,
+    pub last_letter: i64,
+}
+
+impl ShareTotals {
+    fn is_zero(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// The object that a pipe's entries belong to. It is not in the lease, because release 0.2 cannot take a lease with more
@@ -235,40 +255,6 @@ impl PipeOrigin {
         let stored = self.ordinals.get(shard).copied();
         stored.or((*shard > *self.newest).then_some(0))
     }
-}
-
-/// A request to deliver the dead letters of a pipe again, and then its result.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ReplayOrder {
-    /// Milliseconds since 1970. The dead letters from `from` to before `until` are replayed.
-    pub from: i64,
-    pub until: i64,
-    /// Random. The progress of the replay is stored under it.
-    pub id: u64,
-    /// Counts how often the replay was continued after an error, or after the target had lost its rows.
-    pub attempt: u32,
-    /// Whether a dead letter may replace a newer row or document with its key.
-    pub overwrites: bool,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub result: Option<ReplayResult>,
-}
-
-/// What a pipe has done with its dead letters.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct ReplayResult {
-    /// Records that the target has taken.
-    pub delivered: u64,
-    /// Records that are dead letters again.
-    pub rejected: u64,
-    /// Failure records that lack their records.
-    pub incomplete: u64,
-    /// Why the replay ended early.
-    pub error: Option<String>,
-    /// Whether records may be delivered despite the error, so that only this replay can do the rest without duplicates.
-    pub can_continue: bool,
-    /// Whether the counts can lack the last records before an interruption.
-    pub was_interrupted: bool,
 }
 
 /// Creates the positions that a worker stores for the shards of one stream.

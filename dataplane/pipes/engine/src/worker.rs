@@ -25,6 +25,7 @@ use crate::budget::Budget;
 use crate::configured::ConfiguredPipe;
 use crate::expiry::OriginTask;
 use crate::health::PipePhase;
+use crate::listing;
 use crate::pipe_task::PipeTask;
 use crate::report::{PipeReport, PipeRole};
 use crate::services::{RealServices, Services};
@@ -65,6 +66,8 @@ pub struct Worker {
     budget: Arc<Budget>,
     tasks: JoinSet<()>,
     running: BTreeMap<String, Running>,
+    /// The tasks that read a page of dead letters, by pipe.
+    listings: BTreeMap<String, AbortHandle>,
     /// The leases that this worker has taken and not released.
     held: BTreeMap<String, Held>,
     /// Pipes that this worker would run if it could read their leases.
@@ -146,6 +149,7 @@ impl Worker {
             budget: Arc::new(budget),
             tasks: JoinSet::new(),
             running: BTreeMap::new(),
+            listings: BTreeMap::new(),
             held: BTreeMap::new(),
             blocked: BTreeSet::new(),
             draining: BTreeMap::new(),
@@ -282,6 +286,8 @@ impl Worker {
         self.has_announced = true;
         let now = Some(self.services.now());
         let reports = self.changed_reports(&pipes);
+        // A task that ends after this line may have answered a query that the next read still shows.
+        self.listings.retain(|_, task| !task.is_finished());
         self.state
             .heartbeat(&self.group, &self.id, now, reports)
             .await?;
@@ -323,6 +329,7 @@ impl Worker {
         }
 
         self.update_roles(&pipes, &workers);
+        self.answer_queries(&pipes);
         let forgotten = self.liveness.forgotten().next();
         if let Some((key, heartbeat)) =
             forgotten.map(|(key, heartbeat)| (key.clone(), heartbeat.clone()))
@@ -402,6 +409,28 @@ impl Worker {
                 .and_then(|lease| lease.owner.as_ref());
             owner == Some(&self.id)
         });
+    }
+
+    /// Starts to read the pages of dead letters that gateways wait for.
+    fn answer_queries(&mut self, pipes: &Pipes) {
+        let state = Arc::clone(&self.seen);
+        for (name, query) in &state.letter_queries {
+            if let Some(pipe) = pipes.get(name)
+                && self.held.contains_key(name)
+                && !self.listings.contains_key(name)
+            {
+                let services = Arc::clone(&self.services);
+                let answer = listing::answer(
+                    services,
+                    self.state.clone(),
+                    Arc::clone(pipe),
+                    query.clone(),
+                );
+                self.listings.insert(name.clone(), self.tasks.spawn(answer));
+                // The query for the next page may follow.
+                self.fast_poll_until = Instant::now() + HEARTBEAT_INTERVAL;
+            }
+        }
     }
 
     /// Starts the shares that other workers have given to this one.
@@ -558,6 +587,7 @@ impl Worker {
         let uid = state.uids.get(name).map(String::as_str);
         if pipe.replaces(uid) {
             info!(pipe = name, "pipe created again, removing its old position");
+            self.report(name).resume_totals(None);
             self.fast_poll_until = Instant::now() + HEARTBEAT_INTERVAL;
             return self.state.remove_pipe(name, uid).await;
         }
@@ -697,4 +727,9 @@ fn pass_on(state: &SharedState, pipe: &str, workers: &Workers, report: &PipeRepo
     report
         .letters
         .raise(state.replay_ends.get(pipe).copied().unwrap_or(0));
+    if let Some(&before) = state.handled_before.get(pipe) {
+        // With a clock that is behind, a new dead letter would count as handled.
+        report.letters.raise(before);
+        report.totals.lock().forget_letters_before(before);
+    }
 }

@@ -4,6 +4,7 @@
 
 mod consumer_reset;
 mod consumers;
+mod dead_letters;
 mod pipe_catalog;
 mod pipe_write;
 mod pipes;
@@ -15,6 +16,9 @@ use std::sync::Arc;
 use anabranch_access::Caller;
 use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_status::SearchInput;
+use anabranch_wire::dead_letters::{
+    DescribeReplayInput, HandleDeadLettersInput, ListDeadLettersInput,
+};
 use anabranch_wire::dynamodb::TableOperation;
 use anabranch_wire::pipe_state::UpdatePipeInput;
 use anabranch_wire::{Action, ApiError, ErrorKind};
@@ -55,14 +59,18 @@ macro_rules! operations {
 }
 
 operations! {
+    DescribeReplay,
     DescribeShardStatus,
     DescribeStreamHistory,
     DescribeStreamStatus,
+    DiscardDeadLetters,
     ListConsumers,
+    ListDeadLetters,
     ListPipes,
     ListPipeState,
     ListPodStatus,
     ListStreamStatus,
+    ReplayDeadLetters,
     ResetConsumer,
     SearchRecords,
     UpdatePipe,
@@ -74,7 +82,11 @@ impl OwnOperation {
     pub(crate) const fn is_read_only(self) -> bool {
         !matches!(
             self,
-            Self::ResetConsumer | Self::UpdatePipe | Self::WritePipeState
+            Self::DiscardDeadLetters
+                | Self::ReplayDeadLetters
+                | Self::ResetConsumer
+                | Self::UpdatePipe
+                | Self::WritePipeState
         )
     }
 }
@@ -91,14 +103,18 @@ pub fn is_read_only(operation: &str) -> bool {
 
 /// An operation with its input, as far as the gateway reads it.
 enum OwnRequest {
+    DescribeReplay(DescribeReplayInput),
     DescribeShardStatus(status::ShardInput),
     DescribeStreamHistory(status::HistoryInput),
     DescribeStreamStatus(status::StreamInput),
+    DiscardDeadLetters(HandleDeadLettersInput),
     ListConsumers(consumers::Input),
+    ListDeadLetters(ListDeadLettersInput),
     ListPipes,
     ListPipeState,
     ListPodStatus,
     ListStreamStatus,
+    ReplayDeadLetters(HandleDeadLettersInput),
     ResetConsumer(consumer_reset::Input),
     SearchRecords(SearchInput),
     UpdatePipe(UpdatePipeInput),
@@ -121,14 +137,18 @@ pub(crate) async fn execute(
 impl OwnRequest {
     fn parse(operation: OwnOperation, body: &[u8]) -> Result<Self, ApiError> {
         Ok(match operation {
+            OwnOperation::DescribeReplay => Self::DescribeReplay(parse(body)?),
             OwnOperation::DescribeShardStatus => Self::DescribeShardStatus(parse(body)?),
             OwnOperation::DescribeStreamHistory => Self::DescribeStreamHistory(parse(body)?),
             OwnOperation::DescribeStreamStatus => Self::DescribeStreamStatus(parse(body)?),
+            OwnOperation::DiscardDeadLetters => Self::DiscardDeadLetters(parse(body)?),
             OwnOperation::ListConsumers => Self::ListConsumers(parse(body)?),
+            OwnOperation::ListDeadLetters => Self::ListDeadLetters(parse(body)?),
             OwnOperation::ListPipes => Self::ListPipes,
             OwnOperation::ListPipeState => Self::ListPipeState,
             OwnOperation::ListPodStatus => Self::ListPodStatus,
             OwnOperation::ListStreamStatus => Self::ListStreamStatus,
+            OwnOperation::ReplayDeadLetters => Self::ReplayDeadLetters(parse(body)?),
             OwnOperation::ResetConsumer => Self::ResetConsumer(parse(body)?),
             OwnOperation::SearchRecords => Self::SearchRecords(parse(body)?),
             OwnOperation::UpdatePipe => Self::UpdatePipe(parse(body)?),
@@ -152,7 +172,19 @@ impl OwnRequest {
                 access.stream_named(stream),
             )
         };
+        let on_pipe = |audit, action, pipe: &str| {
+            Declaration::new(name, audit, action, access.pipe_to_look_up(pipe))
+        };
         let declaration = match self {
+            Self::DescribeReplay(input) => {
+                on_pipe(Audit::Never, dead_letters::HANDLE, &input.pipe_name)
+            }
+            Self::DiscardDeadLetters(input) | Self::ReplayDeadLetters(input) => {
+                on_pipe(audited(), dead_letters::HANDLE, &input.pipe_name)
+            }
+            Self::ListDeadLetters(input) => {
+                on_pipe(audited(), Action::GetRecords.permission(), &input.pipe_name)
+            }
             Self::DescribeShardStatus(status::ShardInput { stream_name, .. })
             | Self::DescribeStreamHistory(status::HistoryInput { stream_name, .. })
             | Self::DescribeStreamStatus(status::StreamInput { stream_name }) => {
@@ -174,10 +206,7 @@ impl OwnRequest {
             Self::SearchRecords(input) => {
                 on_stream(audited(), Action::GetRecords, &input.stream_name)
             }
-            Self::UpdatePipe(input) => {
-                let pipe = access.pipe_to_look_up(&input.pipe_name);
-                Declaration::new(name, audited(), name, pipe)
-            }
+            Self::UpdatePipe(input) => on_pipe(audited(), name, &input.pipe_name),
             Self::WritePipeState(write) => {
                 Declaration::new(name, write.audit(), name, access.all_streams())
             }
@@ -192,6 +221,9 @@ impl OwnRequest {
         body: &Bytes,
     ) -> Result<Bytes, ApiError> {
         match self {
+            Self::DescribeReplay(input) => {
+                output(&dead_letters::describe_replay(services, access, &input).await?)
+            }
             Self::DescribeShardStatus(input) => {
                 output(&status::shard(services, access, input).await?)
             }
@@ -202,6 +234,16 @@ impl OwnRequest {
                 output(&status::describe(services, access, input).await?)
             }
             Self::ListConsumers(input) => output(&consumers::list(services, access, input).await?),
+            Self::DiscardDeadLetters(input) => {
+                dead_letters::discard(services, access, &input).await?;
+                Ok(Bytes::from_static(b"{}"))
+            }
+            Self::ListDeadLetters(input) => {
+                output(&dead_letters::list(services, access, input).await?)
+            }
+            Self::ReplayDeadLetters(input) => {
+                output(&dead_letters::replay(services, access, &input).await?)
+            }
             Self::ListPipes => output(&pipes::list(services, access).await?),
             Self::ListPipeState => output(&pipes::list_state(services, access, body).await?),
             Self::ListPodStatus => output(&status::pods(services, access).await),

@@ -1,12 +1,14 @@
 //! What pipes do, and how users control them: `ListPipes` and `UpdatePipe`. Their workers keep leases and positions with
 //! `ListPipeState` and `WritePipeState`.
 
+use std::time::Duration;
+
 use anabranch_consumers::ConsumerLag;
 use anabranch_domain::names::TABLES_STREAM;
 use anabranch_status::shapes::{Pipe, PipeList};
 use anabranch_wire::pipe_state::{
-    HEALTH, LEASES, ListPipeStateInput, ListPipeStateOutput, PAUSED, PipeEntries, UPDATE_PIPE,
-    UpdatePipeInput, WINDOWS, WORKERS,
+    HANDLED, HEALTH, LEASES, ListPipeStateInput, ListPipeStateOutput, PAUSED, PipeEntries,
+    UPDATE_PIPE, UpdatePipeInput, WINDOWS, WORKERS,
 };
 use anabranch_wire::{Action, ApiError};
 use bytes::Bytes;
@@ -92,7 +94,9 @@ pub(crate) async fn reports(
     // A request would create the stream of the state.
     if services.snapshot().streams.contains_key(TABLES_STREAM) {
         let input = ListPipeStateInput {
-            prefixes: [HEALTH, LEASES, PAUSED, WORKERS].map(str::to_owned).into(),
+            prefixes: [HANDLED, HEALTH, LEASES, PAUSED, WORKERS]
+                .map(str::to_owned)
+                .into(),
         };
         let body = serde_json::to_vec(&input).unwrap_or_default();
         entries = pipe_content::list(services, body.into()).await?.entries;
@@ -108,7 +112,12 @@ pub(super) async fn all(
     lags: &[ConsumerLag],
 ) -> Result<Vec<Pipe>, ApiError> {
     let entries = reports(services, access).await?;
-    let reported = anabranch_status::pipes(&entries, lags, services.now());
+    let snapshot = services.snapshot();
+    let retention = |name: &str| {
+        let stream = snapshot.streams.get(name)?;
+        Some(Duration::from_hours(stream.retention_hours.into()))
+    };
+    let reported = anabranch_status::pipes(&entries, lags, retention, services.now());
     let Some(catalog) = &services.pipes else {
         return Ok(reported);
     };

@@ -5,8 +5,8 @@
 
 use anabranch_store::entry::{KeyRing, RecordKey};
 use anabranch_wire::pipe_state::{
-    COLUMNS, HEALTH, PipeEntries, REPLAYED, REPLAYS, SHARES, WINDOWS, error_without_content,
-    state_without_content,
+    COLUMNS, HEALTH, LETTER_PAGES, PipeEntries, REPLAYED, REPLAYS, SHARES, WINDOWS,
+    error_without_content, state_without_content,
 };
 use anabranch_wire::versioned_json::withheld;
 use base64_simd::STANDARD;
@@ -30,8 +30,8 @@ enum Kind {
     Replay,
     /// The state of a window, which a function has made from records.
     Window,
-    /// The inferred columns, which have the names of fields.
-    Columns,
+    /// The inferred columns, which have the names of fields, or a page of dead letters.
+    Content,
 }
 
 impl<'a> ContentEntry<'a> {
@@ -43,7 +43,7 @@ impl<'a> ContentEntry<'a> {
             REPLAYS => Kind::Replay,
             REPLAYED if rest.ends_with("/order") => Kind::Replay,
             WINDOWS => Kind::Window,
-            COLUMNS => Kind::Columns,
+            COLUMNS | LETTER_PAGES => Kind::Content,
             _ => return None,
         };
         let pipe = rest.split('/').next()?;
@@ -52,9 +52,10 @@ impl<'a> ContentEntry<'a> {
 
     /// What the names of a pipe's entries with content begin with. Those of other pipes can match too.
     pub(super) fn prefixes(pipe: &str) -> Vec<String> {
-        let single = [HEALTH, REPLAYS, COLUMNS].map(|prefix| format!("{prefix}{pipe}"));
+        let single =
+            [HEALTH, REPLAYS, COLUMNS, LETTER_PAGES].map(|prefix| format!("{prefix}{pipe}"));
         let several = [SHARES, REPLAYED, WINDOWS].map(|prefix| format!("{prefix}{pipe}/"));
-        [single, several].concat()
+        single.into_iter().chain(several).collect()
     }
 
     pub(super) fn is_report(self) -> bool {
@@ -63,7 +64,7 @@ impl<'a> ContentEntry<'a> {
 
     /// The health entry that names the stream, unless this entry does so itself.
     pub(super) fn health_name(self) -> Option<String> {
-        matches!(self.kind, Kind::Replay | Kind::Columns).then(|| format!("{HEALTH}{}", self.pipe))
+        matches!(self.kind, Kind::Replay | Kind::Content).then(|| format!("{HEALTH}{}", self.pipe))
     }
 
     /// The stream that the content comes from. Empty if it is unknown. `health` has the entry of [`Self::health_name`].
@@ -87,13 +88,13 @@ impl<'a> ContentEntry<'a> {
         match self.kind {
             Kind::Report => value["lastError"].is_string() || self.without_content(value) != *value,
             Kind::Replay => value["result"]["error"].is_string(),
-            Kind::Window | Kind::Columns => !value.is_null(),
+            Kind::Window | Kind::Content => !value.is_null(),
         }
     }
 
     /// The value for someone who may not read the stream.
     pub(super) fn without_content(self, value: &Value) -> Value {
-        if matches!(self.kind, Kind::Window | Kind::Columns) {
+        if matches!(self.kind, Kind::Window | Kind::Content) {
             return withheld("it needs the permission to read its stream");
         }
         let mut value = value.clone();
@@ -117,7 +118,7 @@ impl<'a> ContentEntry<'a> {
     pub(super) fn sealed(self, value: &Value, key: &RecordKey) -> Value {
         let mut stored = match self.kind {
             Kind::Report | Kind::Replay => self.without_content(value),
-            Kind::Window | Kind::Columns => withheld("it is encrypted"),
+            Kind::Window | Kind::Content => withheld("it is encrypted"),
         };
         let sealed = key.seal(self.name, value.to_string().as_bytes());
         stored[SEALED] = STANDARD.encode_to_string(sealed).into();
@@ -130,7 +131,7 @@ impl<'a> ContentEntry<'a> {
         match self.try_unseal(&stored, ring) {
             Ok(Some(value)) => value,
             Ok(None) => stored,
-            Err(reason) if matches!(self.kind, Kind::Window | Kind::Columns) => withheld(&reason),
+            Err(reason) if matches!(self.kind, Kind::Window | Kind::Content) => withheld(&reason),
             Err(_) => {
                 if let Some(members) = stored.as_object_mut() {
                     members.remove(SEALED);

@@ -1,10 +1,11 @@
 //! Searches the content of a user record for a text. Pure.
 //!
-//! **Invariant:** the memory that it needs does not depend on how far the data expands.
+//! **Invariant:** the memory that it needs is bounded, however far the data expands.
 
 use std::io::Read;
 
-use anabranch_wire::content::{Compression, EXCERPT_BYTES_MAX};
+use anabranch_wire::content::{Compression, EXCERPT_BYTES_MAX, EXPANDED_BYTES_MAX, Excerpt};
+use anabranch_wire::failure_record::original_data;
 use bytes::Bytes;
 use memchr::memmem::Finder;
 
@@ -39,6 +40,17 @@ pub(super) fn as_stored(data: &Bytes, text: &Finder<'_>) -> Decoded {
         has_text: text.find(data).is_some(),
         is_incomplete: false,
     }
+}
+
+/// If `data` is a dead letter, the first of its records that has `text`.
+pub(super) fn in_dead_letter(data: &[u8], text: &Finder<'_>) -> Option<Decoded> {
+    let originals = original_data(data)?;
+    let share = EXPANDED_BYTES_MAX / originals.len();
+    let mut searched = originals.iter().map(|original| {
+        let excerpt = Excerpt::of(&original.0, share.max(original.len()));
+        as_stored(&excerpt.data.0, text)
+    });
+    searched.find(|decoded| decoded.has_text)
 }
 
 /// `None` if the data is not valid for `compression`.

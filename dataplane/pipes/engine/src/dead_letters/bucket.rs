@@ -3,16 +3,25 @@
 use std::future::ready;
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anabranch_pipes_records::{Batch, DeliveryError, UserRecord};
 use anabranch_pipes_targets::s3_failure;
+use anabranch_wire::dead_letters::{LetterPage, PageBuilder, PageQuery};
+use anabranch_wire::failure_record;
 use async_trait::async_trait;
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
+use tokio::time::Instant;
 
 use super::format::{Failure, Reader, encode};
 use super::{DeadLetters, Letters};
+
+/// How long one page is read. It then ends with the next object.
+const PAGE_TIME_MAX: Duration = Duration::from_secs(2);
+/// The objects that are read at the same time.
+const READS_MAX: usize = 4;
 
 #[derive(Debug)]
 pub(super) struct FailureBucket {
@@ -30,6 +39,45 @@ impl FailureBucket {
         let key = format!("{}{pipe}/{time}{rest}", self.prefix);
         let exact = Path::parse(&key).ok().filter(|_| self.has_exact_prefix);
         exact.unwrap_or_else(|| Path::from(key))
+    }
+
+    /// Reads the dead letters that `query` asks for. The token of a page is the path of its last object.
+    pub(super) async fn page(&self, pipe: &str, query: &PageQuery) -> Result<LetterPage, String> {
+        let deadline = Instant::now() + PAGE_TIME_MAX;
+        let folder = Path::from(format!("{}{pipe}", self.prefix));
+        let after = match &query.next_token {
+            Some(token) => Path::parse(token)
+                .ok()
+                .filter(|path| path.prefix_matches(&folder))
+                .ok_or("NextToken is not from an earlier response.")?,
+            None => self.path(pipe, query.handled.before, ""),
+        };
+        let store = Arc::clone(&self.store);
+        let mut objects = self
+            .store
+            .list_with_offset(Some(&folder), &after)
+            .map_ok(move |object| {
+                let store = Arc::clone(&store);
+                async move {
+                    let document = store.get(&object.location).await?.bytes().await?;
+                    Ok::<_, object_store::Error>((object.location, document))
+                }
+            })
+            .try_buffered(READS_MAX)
+            .map_err(|error| format!("onFailure.s3: {error}"))
+            .boxed();
+
+        let mut page = PageBuilder::new(pipe, query);
+        while let Some((path, document)) = objects.try_next().await? {
+            // The folder can have other objects too.
+            if let Ok(Some(failure)) = failure_record::Reader::default().read(&document) {
+                page.add(failure);
+            }
+            if page.is_full() || Instant::now() >= deadline {
+                return Ok(page.finish(Some(path.to_string())));
+            }
+        }
+        Ok(page.finish(None))
     }
 
     /// Writes the object for `batch`. `millis` is the time in its key.

@@ -1,14 +1,11 @@
-//! Writes and parses the failure record of AWS Lambda, with the records in `payload`. Pure.
-//!
-//! Source: <https://docs.aws.amazon.com/lambda/latest/dg/kinesis-on-failure-destination.html>
-
-use std::collections::{BTreeMap, BTreeSet};
+//! Writes the failure record of AWS Lambda, and turns one that [`anabranch_wire::failure_record`] has parsed into user records. Pure.
 
 use anabranch_client::rfc3339;
 use anabranch_pipes_records::{Batch, UserRecord};
 use anabranch_pipes_targets::{function_arn, kinesis_event};
-use anabranch_wire::{Blob, Text, Timestamp};
-use base64_simd::STANDARD;
+use anabranch_wire::dead_letters::letter_id;
+use anabranch_wire::failure_record::{self, FailureRecord, Fragment};
+use anabranch_wire::{Text, Timestamp};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -47,6 +44,7 @@ impl Stage {
 /// A failure record that was read.
 #[derive(Clone, Debug)]
 pub(crate) struct DeadLetter {
+    pub id: String,
     pub pipe: String,
     pub stream_arn: String,
     /// Milliseconds since 1970.
@@ -68,15 +66,6 @@ struct Extension {
 /// Stored as the list `[part, piece, kept_before]`.
 #[derive(Default, Serialize, Deserialize)]
 struct Numbering(u32, u32, u32);
-
-/// The member `payloadFragment`: a part of a payload that is too large for one record.
-#[derive(Serialize, Deserialize)]
-struct Fragment {
-    id: String,
-    index: usize,
-    count: usize,
-    text: String,
-}
 
 /// Encodes a failure record as one document. If that is larger than `bytes_max`, returns several documents that each have a fragment
 /// of the payload.
@@ -151,164 +140,57 @@ fn failure_record(batch: &Batch<'_>, failure: Failure<'_>) -> Value {
         })
 }
 
-/// The members of a failure record that are needed.
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct FailureRecord {
-    #[serde(default)]
-    request_context: RequestContext,
-    #[serde(default)]
-    timestamp: jiff::Timestamp,
-    #[serde(rename = "KinesisBatchInfo")]
-    batch: BatchInfo,
-    payload: Option<String>,
-    payload_fragment: Option<Fragment>,
-    #[serde(default)]
-    anabranch: Extension,
-}
-
-#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-struct RequestContext {
-    function_arn: String,
-    request_id: String,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct BatchInfo {
-    #[serde(default)]
-    shard_id: String,
-    stream_arn: String,
-}
-
-#[derive(Deserialize)]
-struct Event {
-    #[serde(rename = "Records")]
-    records: Vec<EventRecord>,
-}
-
-#[derive(Deserialize)]
-struct EventRecord {
-    kinesis: KinesisRecord,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct KinesisRecord {
-    partition_key: String,
-    #[serde(default)]
-    sequence_number: String,
-    /// Seconds since 1970.
-    #[serde(default)]
-    approximate_arrival_timestamp: f64,
-    data: String,
-}
-
-/// Reads failure records in their order, and puts fragments together.
-#[derive(Default)]
-pub(super) struct Reader {
-    started: BTreeMap<RequestContext, Assembly>,
-    /// The IDs of the payloads whose first fragment was not read.
-    headless: BTreeSet<String>,
-}
-
-/// A dead letter of which some fragments were read.
-struct Assembly {
-    /// The ID that its fragments share.
-    id: String,
-    payload: String,
-    next_index: usize,
-    /// The letter without its records.
-    letter: DeadLetter,
-}
-
-impl Reader {
-    /// Reads one document. Returns `None` if more fragments follow.
-    pub(super) fn read(&mut self, document: &[u8]) -> anyhow::Result<Option<DeadLetter>> {
-        let failure: FailureRecord = serde_json::from_slice(document)?;
-        let context = failure.request_context;
-        let pipe = context.function_arn.rsplit(':').next().unwrap_or_default();
-        let mut letter = DeadLetter {
-            pipe: pipe.to_owned(),
-            stream_arn: failure.batch.stream_arn,
-            time: failure.timestamp.as_millisecond(),
-            stage: failure.anabranch.stage,
-            records: Vec::new(),
-        };
-
-        let payload = match (failure.payload, failure.payload_fragment) {
-            (Some(payload), _) => payload,
-            (None, None) => return Ok(Some(letter)),
-            (None, Some(fragment)) => {
-                if fragment.index == 0 {
-                    // A pipe that was interrupted writes all fragments again.
-                    let empty = Assembly {
-                        id: fragment.id.clone(),
-                        payload: String::new(),
-                        next_index: 0,
-                        letter: letter.clone(),
-                    };
-                    self.started.insert(context.clone(), empty);
-                }
-                let continued = self.started.get_mut(&context).filter(|assembly| {
-                    assembly.id == fragment.id && assembly.next_index == fragment.index
-                });
-                let Some(assembly) = continued else {
-                    return Ok(self.headless.insert(fragment.id).then_some(letter));
-                };
-                assembly.payload.push_str(&fragment.text);
-                assembly.next_index += 1;
-                if assembly.next_index < fragment.count {
-                    return Ok(None);
-                }
-                self.started
-                    .remove(&context)
-                    .map(|assembly| assembly.payload)
-                    .unwrap_or_default()
-            }
-        };
-
-        let event: Event = serde_json::from_str(&payload)?;
-        let shard = Text::from(failure.batch.shard_id);
-        let mut parts = failure.anabranch.parts.into_iter();
-        for EventRecord { kinesis } in event.records {
+impl From<FailureRecord> for DeadLetter {
+    fn from(failure: FailureRecord) -> Self {
+        let id = letter_id(&failure);
+        let extension: Extension = serde_json::from_value(failure.extension).unwrap_or_default();
+        let shard = Text::from(failure.shard_id);
+        let mut parts = extension.parts.into_iter();
+        let records = failure.records.into_iter().map(|record| {
             let Numbering(part, piece, kept_before) = parts.next().unwrap_or_default();
-            let arrival = millis(kinesis.approximate_arrival_timestamp);
-            letter.records.push(UserRecord {
+            UserRecord {
                 shard: shard.clone(),
-                sequence_number: Text::from(kinesis.sequence_number),
+                approximate_arrival_timestamp: Some(Timestamp(record.arrival_millis())),
+                sequence_number: Text::from(record.sequence_number),
                 part,
                 piece,
                 kept_before,
-                approximate_arrival_timestamp: Some(Timestamp(arrival)),
-                partition_key: Some(Text::from(kinesis.partition_key)),
-                data: Blob::from(STANDARD.decode_to_vec(kinesis.data)?),
+                partition_key: Some(Text::from(record.partition_key)),
+                data: record.data,
                 ..UserRecord::default()
-            });
+            }
+        });
+        Self {
+            id,
+            pipe: failure.pipe,
+            stream_arn: failure.stream_arn,
+            time: failure.time,
+            stage: extension.stage,
+            records: records.collect(),
         }
-        Ok(Some(letter))
+    }
+}
+
+/// Reads dead letters in their order, and puts fragments together.
+#[derive(Default)]
+pub(super) struct Reader(failure_record::Reader);
+
+impl Reader {
+    /// Reads one document. Returns `None` if more fragments follow.
+    pub(super) fn read(&mut self, document: &[u8]) -> serde_json::Result<Option<DeadLetter>> {
+        Ok(self.0.read(document)?.map(Into::into))
     }
 
     /// A letter whose last fragments are missing, after all documents were read.
     pub(super) fn next_unfinished(&mut self) -> Option<DeadLetter> {
-        self.started
-            .pop_first()
-            .map(|(_, assembly)| assembly.letter)
+        self.0.next_unfinished().map(Into::into)
     }
-}
-
-#[allow(
-    clippy::cast_possible_truncation,
-    reason = "milliseconds of this millennium are exact"
-)]
-fn millis(seconds: f64) -> i64 {
-    (seconds * 1000.0).round() as i64
 }
 
 #[cfg(test)]
 mod tests {
     use anabranch_pipes_records::Source;
+    use anabranch_wire::Blob;
 
     use super::*;
 

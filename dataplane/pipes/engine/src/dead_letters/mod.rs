@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use anabranch_pipes_records::{Batch, DeliveryError};
 use anabranch_pipes_targets::Environment;
+use anabranch_wire::dead_letters::{LetterPage, PageQuery};
 use async_trait::async_trait;
 use futures_util::stream::BoxStream;
 
@@ -59,4 +60,30 @@ pub(crate) fn open(
         }
         (None, None) => None,
     })
+}
+
+/// Reads a page of the dead letters in the bucket of a pipe.
+pub(crate) async fn page_of_bucket(
+    configured: &ConfiguredPipe,
+    environment: &Environment,
+    query: &PageQuery,
+) -> Result<LetterPage, String> {
+    let pipe = &configured.pipe;
+    let location = pipe.failure_bucket.as_ref();
+    let location = location.ok_or("the pipe has no onFailure.s3")?;
+    let store = configured.connector(environment).s3(location);
+    let bucket = bucket::FailureBucket {
+        store: Arc::new(store.map_err(|error| error.to_string())?),
+        prefix: location.prefix.clone(),
+        has_exact_prefix: false,
+    };
+    let mut page = bucket.page(&pipe.name, query).await?;
+    // The permission and the encryption of a page are those of the pipe's present stream.
+    for letter in &mut page.dead_letters {
+        if letter.stream_name != pipe.stream {
+            letter.records.clear();
+            "(not shown, because the pipe now reads another stream)".clone_into(&mut letter.error);
+        }
+    }
+    Ok(page)
 }

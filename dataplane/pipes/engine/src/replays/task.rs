@@ -21,6 +21,7 @@ use tokio::time::sleep;
 use super::Replays;
 use super::state::below;
 use super::window::{Bounds, Shards, Window, remove, waves};
+use crate::configured::upserts;
 use crate::dead_letters::{DeadLetter, DeadLetters};
 use crate::intake::Decoded;
 use crate::journal::{Journal, Owner};
@@ -159,15 +160,10 @@ fn check<'a>(run: &'a Run, order: &ReplayOrder) -> Result<&'a Arc<dyn DeadLetter
         .dead_letters
         .as_ref()
         .ok_or("the pipe has no onFailure")?;
-    let upserts = match &run.pipe().target {
-        Spec::Function(function) if function.window().is_some() => {
-            return Err("the windows of these records have ended: replay them into the stream");
-        }
-        Spec::Postgres(postgres) => postgres.upsert.is_some(),
-        Spec::OpenSearch(opensearch) => opensearch.upsert.is_some(),
-        _ => false,
-    };
-    if upserts && !order.overwrites {
+    if matches!(&run.pipe().target, Spec::Function(function) if function.window().is_some()) {
+        return Err("the windows of these records have ended: replay them into the stream");
+    }
+    if upserts(run.pipe()) && !order.overwrites {
         return Err(
             "with `upsert`, a dead letter replaces what later records of its key have written or deleted: add --overwrite, or \
              process the stream again with `anabranch pipe move`",
@@ -196,10 +192,13 @@ impl Replayer<'_> {
         loop {
             let mut unreadable = 0;
             let mut window = Window::new(&self.bounds, WINDOW_BYTES_MAX);
-            let time = self.order.from..self.order.until;
+            let time = self.order.times();
             let mut letters = self.letters.read(&self.run.source.pipe, time);
             *incomplete = 0;
             while let Some(letter) = letters.try_next().await.map_err(Stop::Problem)? {
+                if !self.order.selects(&letter.id) {
+                    continue;
+                }
                 let mut numbers = letter.records.iter().map(|record| &record.sequence_number);
                 if letter.records.is_empty()
                     || numbers.any(|number| number.parse::<Checkpoint>().is_err())

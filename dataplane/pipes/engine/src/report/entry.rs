@@ -4,8 +4,9 @@ use anabranch_wire::pipe_state::StoredPipeHealth;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::PipeReport;
 use super::rejected::{RecentRejections, Tally};
+use super::totals::Totals;
+use super::{PipeReport, target};
 use crate::configured::ConfiguredPipe;
 use crate::health::PipePhase;
 
@@ -25,6 +26,12 @@ impl Losses {
     }
 }
 
+/// An entry that is missing or cannot be read counts nothing.
+fn health_in(entry: Option<&Value>) -> StoredPipeHealth {
+    let health = entry.and_then(|entry| StoredPipeHealth::deserialize(entry).ok());
+    health.unwrap_or_default()
+}
+
 impl PipeReport {
     pub(crate) fn stored(&self, configured: &ConfiguredPipe) -> Value {
         let mut entry = json!(self.stored_health(configured));
@@ -37,12 +44,15 @@ impl PipeReport {
 
     /// Whether the next owner would miss records that `entry` does not count.
     pub(crate) fn has_other_losses(&self, entry: Option<&Value>) -> bool {
-        self.losses() != entry.map(Losses::of).unwrap_or_default()
+        let counts = health_in(entry).counts.unwrap_or_default();
+        let has_other_counts = self.totals.lock().sum().records != counts;
+        has_other_counts || self.losses() != entry.map(Losses::of).unwrap_or_default()
     }
 
     /// Continues from the entry that the last owner has stored.
     pub(crate) fn resume(&self, stream: &str, entry: Option<&Value>) {
         self.starts.resume(entry);
+        self.resume_totals(entry);
         let Some(entry) = entry else { return };
         let losses = Losses::of(entry);
         if let Some(tally) = losses.unreadable {
@@ -59,10 +69,15 @@ impl PipeReport {
         }
     }
 
+    pub(crate) fn resume_totals(&self, entry: Option<&Value>) {
+        *self.totals.lock() = Totals::resumed(health_in(entry));
+    }
+
     /// Notes that this worker begins to run a share. The owner has counted its earlier rejections.
     pub(crate) fn joined(&self) {
         self.set_others(&[]);
         self.stopped(None);
+        self.resume_totals(None);
         self.facts.lock().recent_rejections = RecentRejections::default();
     }
 
@@ -77,6 +92,8 @@ impl PipeReport {
     fn stored_health(&self, configured: &ConfiguredPipe) -> StoredPipeHealth {
         let pipe = &configured.pipe;
         let health = self.health_in(&pipe.stream);
+        let counts = self.totals.lock().sum().records;
+        let dead_letters = self.totals.lock().dead_letters(pipe);
         StoredPipeHealth {
             stream: pipe.stream.clone(),
             target: configured.target_name().to_owned(),
@@ -91,6 +108,9 @@ impl PipeReport {
             rejected_records: self.facts.lock().recent_rejections.count(),
             has_dead_letters: pipe.failure_stream.is_some() || pipe.failure_bucket.is_some(),
             batch_window_seconds: pipe.batch.window.as_secs(),
+            target_detail: target::detail(&pipe.target),
+            counts: Some(counts),
+            dead_letters,
         }
     }
 }

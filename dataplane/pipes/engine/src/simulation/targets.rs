@@ -343,6 +343,7 @@ impl DeadLetters for Simulated {
             ..it.clone()
         });
         let letter = DeadLetter {
+            id: String::new(),
             pipe: batch.source.pipe.clone(),
             stream_arn: batch.source.stream_arn.clone(),
             time: failure.time,

@@ -20,7 +20,7 @@ pub(super) struct Statuses(HashMap<String, Observed>);
 impl Statuses {
     pub(super) async fn read(services: &Services, caller: &Caller) -> Result<Self, ApiError> {
         let entries = pipe_reports(services, &Access::new(services, caller)).await?;
-        let pipes = anabranch_status::pipes(&entries, &[], services.now()).into_iter();
+        let pipes = anabranch_status::pipes(&entries, &[], |_| None, services.now()).into_iter();
         let observed = pipes.filter_map(|pipe| {
             let health = entries.get(&format!("{HEALTH}{}", pipe.pipe_name))?;
             let observed = Observed {

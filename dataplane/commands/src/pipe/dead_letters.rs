@@ -1,0 +1,316 @@
+//! `anabranch pipe dead`, `discard`, and `replay` with IDs or `--all`: the dead letters of a pipe that are not handled yet.
+
+use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
+use std::time::Duration;
+
+use anabranch_client::command::{
+    ClientArgs, Destination, Failure, Outcome, Output, OutputArgs, group_digits, print_line,
+};
+use anabranch_client::{Kinesis, Operation, rfc3339};
+use anabranch_wire::Timestamp;
+use anabranch_wire::dead_letters::{
+    DeadLetter, DeadRecord, DescribeReplayInput, DescribeReplayOutput, HandleDeadLettersInput,
+    IDS_MAX, LetterPage, ListDeadLettersInput, ReplayDeadLettersOutput, ReplayStatus,
+};
+use anyhow::anyhow;
+use clap::Args;
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use crate::record::data_member;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long the command waits for the end of a replay.
+const REPLAY_TIMEOUT: Duration = Duration::from_hours(1);
+/// The longest line of input. `pipe dead` prints none that is longer.
+const LINE_BYTES_MAX: u64 = 8 << 20;
+
+/// Print dead letters: ID, time, record and error, with tabs between them
+///
+/// Leaves out those that are replayed or discarded. A dead letter with several records has a line for each.
+#[derive(Debug, Args)]
+pub(super) struct DeadArgs {
+    /// Name of the pipe
+    pipe: String,
+    /// Stop after this number of dead letters
+    #[arg(long, short = 'n', value_name = "COUNT", default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..))]
+    limit: u64,
+    /// Print compressed and aggregated records as they are
+    #[arg(long)]
+    raw: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+/// Discard dead letters, so that they are no longer listed, counted or replayed
+///
+/// They stay in their stream or bucket until they expire there.
+#[derive(Debug, Args)]
+pub(super) struct DiscardArgs {
+    /// Name of the pipe
+    pipe: String,
+    /// IDs of dead letters [default: from standard input, one a line, or the output of `dead`]
+    ids: Vec<String>,
+    /// Discard all dead letters
+    #[arg(long, conflicts_with = "ids")]
+    all: bool,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+pub(super) async fn show(args: &DeadArgs) -> Result<Outcome, Failure> {
+    let kinesis = args.client.connect()?;
+    let mut input = ListDeadLettersInput {
+        pipe_name: args.pipe.clone(),
+        ..ListDeadLettersInput::default()
+    };
+    let mut left = args.limit;
+    loop {
+        input.limit = usize::try_from(left).ok();
+        let page: LetterPage = kinesis.call(Operation::LIST_DEAD_LETTERS, &input).await?;
+        print_letters(&page.dead_letters, args)?;
+        left = left.saturating_sub(page.dead_letters.len() as u64);
+        input.next_token = page.next_token;
+        if input.next_token.is_none() {
+            if left == args.limit {
+                args.output.print_status("no dead letters");
+            }
+            return Ok(Outcome::Done);
+        }
+        if left == 0 {
+            let status = "stopped at --limit; the pipe may have more dead letters";
+            args.output.print_status(status);
+            return Ok(Outcome::Done);
+        }
+    }
+}
+
+/// The data of a record as it is printed.
+struct Shown {
+    data: Vec<u8>,
+    is_truncated: bool,
+}
+
+impl Shown {
+    fn of(record: &DeadRecord, args: &DeadArgs) -> Self {
+        match record.decoded.as_ref().filter(|_| !args.raw) {
+            Some(decoded) => Self {
+                data: decoded.data.0.to_vec(),
+                is_truncated: decoded.is_truncated,
+            },
+            None => Self {
+                data: base64_simd::STANDARD
+                    .decode_to_vec(&record.data)
+                    .unwrap_or_default(),
+                is_truncated: record.is_truncated,
+            },
+        }
+    }
+}
+
+fn print_letters(letters: &[DeadLetter], args: &DeadArgs) -> io::Result<()> {
+    let stdout = Destination::stdout();
+    let mut output = io::BufWriter::new(io::stdout().lock());
+    for letter in letters {
+        if args.output.output == Output::Json {
+            let line = as_json(letter, args).to_string();
+            writeln!(output, "{}", stdout.text(&line))?;
+            continue;
+        }
+        let id = &letter.id;
+        let time = rfc3339(Timestamp(letter.failed_at));
+        let error = one_field(letter.error.as_bytes());
+        for record in record_fields(letter, args) {
+            let record = stdout.field(&record);
+            writeln!(output, "{id}\t{time}\t{record}\t{}", stdout.field(&error))?;
+        }
+    }
+    output.flush()
+}
+
+/// The text for each record of a dead letter, and a note about those that are not shown.
+fn record_fields(letter: &DeadLetter, args: &DeadArgs) -> Vec<String> {
+    let shown = letter.records.iter().map(|record| {
+        let Shown { data, is_truncated } = Shown::of(record, args);
+        one_field(&data) + if is_truncated { "…" } else { "" }
+    });
+    let mut fields: Vec<String> = shown.collect();
+    if fields.is_empty() {
+        fields.push("(without its records)".to_owned());
+    } else if letter.record_count > fields.len() {
+        fields.push(format!("(and {} more)", letter.record_count - fields.len()));
+    }
+    fields
+}
+
+/// Escapes line feeds and tabs, so that the data of a record cannot begin a line with the ID of another dead letter.
+fn one_field(data: &[u8]) -> String {
+    let mut field = String::new();
+    for chunk in data.utf8_chunks() {
+        field.push_str(&chunk.valid().replace('\n', "\\n").replace('\t', "\\t"));
+        field.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+    field
+}
+
+fn as_json(letter: &DeadLetter, args: &DeadArgs) -> Value {
+    let records = letter.records.iter().map(|record| {
+        let shown = Shown::of(record, args);
+        let (name, data) = data_member(&shown.data);
+        json!({
+            "sequenceNumber": record.sequence_number,
+            "partitionKey": record.partition_key,
+            "arrival": rfc3339(Timestamp(record.arrived_at)),
+            "isTruncated": shown.is_truncated,
+            name: data,
+        })
+    });
+    json!({
+        "id": letter.id,
+        "failed": rfc3339(Timestamp(letter.failed_at)),
+        "error": letter.error,
+        "shardId": letter.shard_id,
+        "recordCount": letter.record_count,
+        "records": records.collect::<Value>(),
+    })
+}
+
+pub(super) async fn discard(args: DiscardArgs) -> Result<Outcome, Failure> {
+    let input = with_ids_of_input(HandleDeadLettersInput {
+        pipe_name: args.pipe,
+        all: args.all,
+        overwrite: false,
+        ids: args.ids,
+    })?;
+    if input.all || !input.ids.is_empty() {
+        let kinesis = args.client.connect()?;
+        let _: Value = kinesis
+            .call(Operation::DISCARD_DEAD_LETTERS, &input)
+            .await?;
+    }
+    if input.all {
+        print_line(&format!(
+            "all dead letters of {} discarded",
+            input.pipe_name
+        ))?;
+    } else {
+        print_line(&format!(
+            "{} discarded",
+            group_digits(input.ids.len() as u64)
+        ))?;
+    }
+    Ok(Outcome::Done)
+}
+
+/// Lets the pipe deliver the dead letters, and waits for the result.
+pub(super) async fn replay(
+    client: &ClientArgs,
+    chosen: HandleDeadLettersInput,
+) -> Result<Outcome, Failure> {
+    let input = with_ids_of_input(chosen)?;
+    if !input.all && input.ids.is_empty() {
+        print_line("0 delivered, 0 dead-lettered again")?;
+        return Ok(Outcome::Done);
+    }
+    let kinesis = client.connect()?;
+    let started: ReplayDeadLettersOutput =
+        kinesis.call(Operation::REPLAY_DEAD_LETTERS, &input).await?;
+    let status = wait_for_replay(&kinesis, &input.pipe_name, started.replay_id).await?;
+
+    let delivered = group_digits(status.delivered);
+    let rejected = group_digits(status.rejected);
+    let counts = format!("{delivered} delivered, {rejected} dead-lettered again");
+    if let Some(error) = status.error {
+        let error = Destination::stderr().field(&error);
+        return Err(anyhow!("{error} ({counts}; the dead letters stay listed)").into());
+    }
+    // A closed output must not turn a partial replay into a success.
+    let _ = print_line(&match status.incomplete {
+        0 => counts,
+        incomplete => format!("{counts}, {incomplete} skipped because they lack their records"),
+    });
+    Ok(match status.rejected + status.incomplete {
+        0 => Outcome::Done,
+        _ => Outcome::Partly,
+    })
+}
+
+async fn wait_for_replay(kinesis: &Kinesis, pipe: &str, id: u64) -> Result<ReplayStatus, Failure> {
+    let input = DescribeReplayInput {
+        pipe_name: pipe.to_owned(),
+    };
+    let deadline = Instant::now() + REPLAY_TIMEOUT;
+    while Instant::now() < deadline {
+        sleep(POLL_INTERVAL).await;
+        let output: DescribeReplayOutput = kinesis.call(Operation::DESCRIBE_REPLAY, &input).await?;
+        let Some(status) = output.replay.filter(|status| status.replay_id == id) else {
+            let text = "the replay has ended, and a later one has replaced its result";
+            return Err(anyhow!(text).into());
+        };
+        if !status.is_running {
+            return Ok(status);
+        }
+    }
+    Err(anyhow!("{pipe} has not finished the replay, and continues: see `anabranch status`").into())
+}
+
+/// Takes the IDs from standard input if the arguments have none, or only `-`.
+fn with_ids_of_input(mut input: HandleDeadLettersInput) -> Result<HandleDeadLettersInput, Failure> {
+    if !input.all && input.ids.iter().all(|id| id == "-") {
+        if io::stdin().is_terminal() {
+            let advice = "give --all, or the IDs that `anabranch pipe dead` prints";
+            return Err(Failure::usage(advice));
+        }
+        input.ids = read_ids()?;
+    }
+    input.ids.sort();
+    input.ids.dedup();
+    Ok(input)
+}
+
+fn read_ids() -> Result<Vec<String>, Failure> {
+    let mut stdin = io::stdin().lock();
+    let mut ids = Vec::new();
+    let mut line = Vec::new();
+    while (&mut stdin)
+        .take(LINE_BYTES_MAX)
+        .read_until(b'\n', &mut line)?
+        > 0
+    {
+        let id = id_in(&String::from_utf8_lossy(&line)).filter(|id| ids.last() != Some(id));
+        ids.extend(id);
+        if ids.len() > IDS_MAX {
+            let advice = format!("give at most {IDS_MAX} IDs, or --all");
+            return Err(Failure::usage(advice));
+        }
+        line.clear();
+    }
+    Ok(ids)
+}
+
+/// The ID in a line that `pipe dead` has printed, as text or as JSON.
+fn id_in(line: &str) -> Option<String> {
+    let json: Value = serde_json::from_str(line).unwrap_or_default();
+    let id = json["id"].as_str().or(line.split_whitespace().next())?;
+    Some(id.chars().take(64).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_record_stays_in_its_field() {
+        assert_eq!(one_field(b"a\n19b\tx\xff"), "a\\n19b\\tx\\xff");
+    }
+
+    #[test]
+    fn an_id_is_read_from_each_output_format() {
+        for line in ["19b\n", "19b\t2026\t{\"id\":7}\n", r#"{"id":"19b"}"#] {
+            assert_eq!(id_in(line).as_deref(), Some("19b"));
+        }
+        assert_eq!(id_in(" \n"), None);
+    }
+}

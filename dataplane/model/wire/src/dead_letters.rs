@@ -1,0 +1,84 @@
+//! `ListDeadLetters`, `ReplayDeadLetters`, `DescribeReplay` and `DiscardDeadLetters`: how users read and handle the dead letters of a
+//! pipe. Operations of Anabranch. All times are in milliseconds since 1970.
+//!
+//! A dead letter stays in its stream or bucket. The entry [`Handled`] of the pipe says which ones are replayed or discarded.
+
+mod handled;
+mod order;
+mod page;
+
+use serde::{Deserialize, Serialize};
+
+pub use self::handled::{HANDLED, Handled, IDS_MAX, LetterCounts, is_id_of, letter_id};
+pub use self::order::{ReplayOrder, ReplayResult, Selection};
+pub use self::page::{DeadLetter, DeadRecord, LetterPage, PageAnswer, PageBuilder, PageQuery};
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+pub struct ListDeadLettersInput {
+    pub pipe_name: String,
+    #[serde(default)]
+    pub limit: Option<usize>,
+    #[serde(default)]
+    pub next_token: Option<String>,
+}
+
+/// The input of `ReplayDeadLetters` and of `DiscardDeadLetters`. It has either `ids` or `all`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+pub struct HandleDeadLettersInput {
+    pub pipe_name: String,
+    #[serde(default)]
+    pub all: bool,
+    /// Whether a replay may replace a newer row or document.
+    #[serde(default)]
+    pub overwrite: bool,
+    #[serde(default)]
+    pub ids: Vec<String>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct ReplayDeadLettersOutput {
+    pub replay_id: u64,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+pub struct DescribeReplayInput {
+    pub pipe_name: String,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct DescribeReplayOutput {
+    /// The last replay of the pipe.
+    pub replay: Option<ReplayStatus>,
+}
+
+/// The numbers are those of [`ReplayResult`], and 0 while the replay runs.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct ReplayStatus {
+    pub replay_id: u64,
+    pub is_running: bool,
+    pub delivered: u64,
+    pub rejected: u64,
+    pub incomplete: u64,
+    pub error: Option<String>,
+}
+
+impl From<ReplayOrder> for ReplayStatus {
+    fn from(order: ReplayOrder) -> Self {
+        let is_running = order.result.is_none();
+        let result = order.result.unwrap_or_default();
+        Self {
+            replay_id: order.id,
+            is_running,
+            delivered: result.delivered,
+            rejected: result.rejected,
+            incomplete: result.incomplete,
+            error: result.error,
+        }
+    }
+}

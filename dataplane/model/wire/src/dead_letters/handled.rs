@@ -1,0 +1,150 @@
+//! Names dead letters, marks them as replayed or discarded, and counts the others.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::failure_record::FailureRecord;
+use crate::versioned_json::{Unreadable, decode};
+
+/// `handled/PIPE`: the entry of a pipe with its [`Handled`].
+pub const HANDLED: &str = "handled/";
+/// The most dead letters of a pipe that are marked one by one.
+pub const IDS_MAX: usize = 5_000;
+/// An ID has hexadecimal digits: first the time, then a hash of the first record, and then a checksum.
+const TIME_DIGITS: usize = 11;
+const CHECKED_DIGITS: usize = TIME_DIGITS + 8;
+/// The most entries of [`LetterCounts`].
+const TIMES_MAX: usize = 64;
+
+/// The ID of a dead letter. A record that fails again gets a later time, and so another ID.
+pub fn letter_id(failure: &FailureRecord) -> String {
+    let time = failure.time;
+    let hash = crc32fast::hash(failure.request_id.as_bytes());
+    with_checksum(&failure.pipe, &format!("{time:011x}{hash:08x}"))
+}
+
+fn with_checksum(pipe: &str, digits: &str) -> String {
+    let checksum = crc32fast::hash(format!("{pipe}/{digits}").as_bytes()) & 0xffff;
+    format!("{digits}{checksum:04x}")
+}
+
+/// False for a mistyped ID, and for one of another pipe.
+pub fn is_id_of(pipe: &str, id: &str) -> bool {
+    let digits = id.get(..CHECKED_DIGITS);
+    digits.is_some_and(|digits| with_checksum(pipe, digits) == id)
+}
+
+/// The time of a dead letter.
+pub(super) fn time_of(id: &str) -> i64 {
+    let digits = id.get(..TIME_DIGITS).unwrap_or_default();
+    i64::from_str_radix(digits, 16).unwrap_or(0)
+}
+
+/// The dead letters of a pipe that are replayed or discarded.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Handled {
+    /// All dead letters before this time.
+    pub before: i64,
+    /// Single ones from that time on.
+    pub ids: BTreeSet<String>,
+}
+
+impl Handled {
+    /// Reads the entry of `pipe`. Without one, nothing is handled.
+    pub fn of(pipe: &str, entries: &BTreeMap<String, Value>) -> Result<Self, Unreadable> {
+        let key = format!("{HANDLED}{pipe}");
+        let stored = entries.get(&key).map(|stored| decode(&key, stored));
+        stored.transpose().map(Option::unwrap_or_default)
+    }
+
+    pub fn contains(&self, id: &str) -> bool {
+        time_of(id) < self.before || self.ids.contains(id)
+    }
+
+    pub fn add(&mut self, ids: &BTreeSet<String>) {
+        let later = ids.iter().filter(|id| time_of(id) >= self.before);
+        self.ids.extend(later.cloned());
+    }
+
+    /// Marks all dead letters before `time`.
+    pub fn add_before(&mut self, time: i64) {
+        self.before = self.before.max(time);
+        self.ids.retain(|id| time_of(id) >= time);
+    }
+}
+
+/// How many dead letters a pipe has written, by time. An entry also counts those since the time of the entry before it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LetterCounts(BTreeMap<i64, u64>);
+
+impl LetterCounts {
+    /// Counts dead letters of which the last has this time.
+    pub fn add(&mut self, time: i64, letters: u64) {
+        *self.0.entry(time).or_default() += letters;
+        if self.0.len() <= TIMES_MAX {
+            return;
+        }
+        // The closest times are merged, because a user least likely acts between them.
+        let pairs = self.0.keys().copied().zip(self.0.keys().copied().skip(1));
+        if let Some((earlier, later)) = pairs.min_by_key(|(first, next)| first.abs_diff(*next)) {
+            let merged = self.0.remove(&earlier).unwrap_or(0);
+            *self.0.entry(later).or_default() += merged;
+        }
+    }
+
+    pub fn forget_before(&mut self, time: i64) {
+        self.0 = self.0.split_off(&time);
+    }
+
+    /// The number of dead letters that are not `handled`.
+    pub fn without(&self, handled: &Handled) -> u64 {
+        let written: u64 = self.0.range(handled.before..).map(|(_, count)| count).sum();
+        written.saturating_sub(handled.ids.len() as u64)
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    pub(crate) fn id_at(time: i64) -> String {
+        with_checksum("p", &format!("{time:011x}{:08x}", 7))
+    }
+
+    #[test]
+    fn an_id_belongs_to_one_pipe_and_a_typo_is_noticed() {
+        let id = id_at(1_766_000_000_123);
+        assert_eq!(time_of(&id), 1_766_000_000_123);
+        assert!(is_id_of("p", &id) && !is_id_of("q", &id));
+        for wrong in [&id.replacen('1', "2", 1), &id[1..], "", "ééééééééééééé"] {
+            assert!(!is_id_of("p", wrong), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn a_time_replaces_the_marks_before_it() {
+        let mut handled = Handled::default();
+        handled.add(&[id_at(5), id_at(10)].into());
+        handled.add_before(10);
+        handled.add(&[id_at(6)].into());
+        assert_eq!(handled.ids, [id_at(10)].into());
+        let marked = [9, 10, 11].map(|time| handled.contains(&id_at(time)));
+        assert_eq!(marked, [true, true, false]);
+    }
+
+    #[test]
+    fn the_count_is_bounded_and_keeps_those_that_fail_again() {
+        let mut counts = LetterCounts::default();
+        for time in (0..1_000).chain(4_000..4_500) {
+            counts.add(time, 1);
+        }
+        assert_eq!(counts.0.len(), TIMES_MAX);
+        let mut handled = Handled::default();
+        assert_eq!(counts.without(&handled), 1_500);
+        handled.add_before(2_000);
+        handled.add(&[id_at(4_000)].into());
+        assert_eq!(counts.without(&handled), 499);
+    }
+}

@@ -1,0 +1,156 @@
+//! The order to replay dead letters, which the worker of the pipe carries out.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+
+use super::handled::{Handled, time_of};
+
+/// A request to deliver the dead letters of a pipe again, and then its result.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplayOrder {
+    /// The dead letters from `from` to before `until` are replayed.
+    pub from: i64,
+    pub until: i64,
+    /// Random. The progress of the replay is stored under it.
+    pub id: u64,
+    /// Counts how often the replay was continued after an error, or after the target had lost its rows.
+    pub attempt: u32,
+    /// Whether a dead letter may replace a newer row or document with its key.
+    pub overwrites: bool,
+    /// `None` replays the handled dead letters too. Release 0.3 begins no order with this member, because it first checks that the
+    /// stored order equals the one that it has decoded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub letters: Option<Selection>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub result: Option<ReplayResult>,
+}
+
+/// Chooses dead letters by their IDs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Selection {
+    Only(BTreeSet<String>),
+    Except(BTreeSet<String>),
+}
+
+/// What a pipe has done with its dead letters.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct ReplayResult {
+    /// Records that the target has taken.
+    pub delivered: u64,
+    /// Records that are dead letters again.
+    pub rejected: u64,
+    /// Failure records that lack their records.
+    pub incomplete: u64,
+    /// Why the replay ended early.
+    pub error: Option<String>,
+    /// Whether records may be delivered despite the error, so that only this replay can do the rest without duplicates.
+    pub can_continue: bool,
+    /// Whether the counts can lack the last records before an interruption.
+    pub was_interrupted: bool,
+}
+
+impl ReplayOrder {
+    /// The times of the dead letters that have to be read.
+    pub fn times(&self) -> Range<i64> {
+        match &self.letters {
+            Some(Selection::Only(ids)) => {
+                let first = ids.first().map_or(0, |id| time_of(id));
+                let last = ids.last().map_or(0, |id| time_of(id));
+                first..last + 1
+            }
+            _ => self.from..self.until,
+        }
+    }
+
+    /// Whether a dead letter within [`Self::times`] is replayed.
+    pub fn selects(&self, id: &str) -> bool {
+        match &self.letters {
+            Some(Selection::Only(ids)) => ids.contains(id),
+            Some(Selection::Except(ids)) => !ids.contains(id),
+            None => true,
+        }
+    }
+
+    /// Marks the dead letters of a replay that has ended without an error.
+    pub fn mark(&self, handled: &mut Handled) {
+        match &self.letters {
+            Some(Selection::Only(ids)) => handled.add(ids),
+            _ if self.from <= handled.before => handled.add_before(self.until),
+            // Earlier dead letters are not handled, and one time cannot say so.
+            _ => {}
+        }
+    }
+
+    /// This order, or the rest of `last` if that has failed with the same dead letters. A new replay would deliver some of them twice.
+    #[must_use]
+    pub fn continuing(self, last: &Self) -> Self {
+        let is_same = match (&self.letters, &last.letters) {
+            (Some(Selection::Only(_)), _) | (_, Some(Selection::Only(_))) => {
+                self.letters == last.letters
+            }
+            _ => self.from == last.from,
+        };
+        if !is_same || last.result.as_ref().is_none_or(|it| !it.can_continue) {
+            return self;
+        }
+        Self {
+            until: last.until,
+            id: last.id,
+            attempt: last.attempt.saturating_add(1),
+            ..self
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::handled::tests::id_at;
+    use super::*;
+
+    fn order(id: u64, from: i64, letters: Option<Selection>) -> ReplayOrder {
+        ReplayOrder {
+            from,
+            until: 20,
+            id,
+            attempt: 0,
+            overwrites: false,
+            letters,
+            result: None,
+        }
+    }
+
+    #[test]
+    fn a_replay_marks_only_what_it_has_read() {
+        let mut handled = Handled::default();
+        order(1, 5, None).mark(&mut handled);
+        assert_eq!(handled, Handled::default());
+        let one = order(1, 0, Some(Selection::Only([id_at(7)].into())));
+        one.mark(&mut handled);
+        assert_eq!((one.times(), handled.before), (7..8, 0));
+        assert!(handled.contains(&id_at(7)) && !one.selects(&id_at(8)));
+        order(1, 0, Some(Selection::Except(handled.ids.clone()))).mark(&mut handled);
+        assert_eq!((handled.before, handled.ids.len()), (20, 0));
+    }
+
+    #[test]
+    fn a_failed_replay_is_continued_only_for_the_same_dead_letters() {
+        let all = Selection::Except(BTreeSet::new());
+        let one = Selection::Only([id_at(7)].into());
+        for (failed, asked, from, expected) in [
+            (&all, &all, 0, 1),
+            (&one, &one, 0, 1),
+            (&all, &all, 30, 2),
+            (&one, &all, 0, 2),
+            (&all, &one, 0, 2),
+        ] {
+            let mut last = order(1, 0, Some(failed.clone()));
+            last.result.get_or_insert_default().can_continue = true;
+            let next = order(2, from, Some(asked.clone())).continuing(&last);
+            assert_eq!((next.id, next.result), (expected, None));
+        }
+    }
+}

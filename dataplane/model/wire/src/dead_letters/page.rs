@@ -1,0 +1,142 @@
+//! One page of the dead letters of a pipe, with a bounded size.
+
+use base64_simd::STANDARD;
+use serde::{Deserialize, Serialize};
+
+use super::handled::{Handled, letter_id};
+use crate::content::{EXCERPT_BYTES_MAX, Excerpt};
+use crate::failure_record::{FailedRecord, FailureRecord};
+
+const LETTERS_DEFAULT: usize = 50;
+const LETTERS_MAX: usize = 1_000;
+/// A page ends with the dead letter that brings its JSON to this size. It then fits into an entry of the state, also if encrypted.
+const PAGE_BYTES_MAX: usize = 512 << 10;
+/// The data that is shown of one dead letter, and the number of its records.
+const DATA_BYTES_MAX: usize = 256 << 10;
+const RECORDS_MAX: usize = 100;
+
+/// The output of `ListDeadLetters`. A page can be empty although more follow.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct LetterPage {
+    pub dead_letters: Vec<DeadLetter>,
+    pub next_token: Option<String>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct DeadLetter {
+    pub id: String,
+    pub failed_at: i64,
+    pub error: String,
+    /// The stream and the shard that the records came from.
+    pub stream_name: String,
+    pub shard_id: String,
+    pub record_count: usize,
+    /// The first records.
+    pub records: Vec<DeadRecord>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct DeadRecord {
+    pub sequence_number: String,
+    pub partition_key: String,
+    pub arrived_at: i64,
+    pub size: usize,
+    /// In base64.
+    pub data: String,
+    pub is_truncated: bool,
+    /// Only if the data is compressed or aggregated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub decoded: Option<Excerpt>,
+}
+
+/// Which page to read. Only the worker of a pipe has the keys of its bucket, so the gateway stores this for it.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PageQuery {
+    /// Random.
+    pub id: u64,
+    pub limit: Option<usize>,
+    pub next_token: Option<String>,
+    pub handled: Handled,
+}
+
+/// What the worker stores for the [`PageQuery`] with this ID.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct PageAnswer {
+    pub id: u64,
+    pub page: Result<LetterPage, String>,
+}
+
+/// Collects the dead letters of one pipe that are not handled.
+#[derive(Debug)]
+pub struct PageBuilder<'a> {
+    pipe: &'a str,
+    query: &'a PageQuery,
+    letters: Vec<DeadLetter>,
+    bytes: usize,
+}
+
+impl<'a> PageBuilder<'a> {
+    pub fn new(pipe: &'a str, query: &'a PageQuery) -> Self {
+        Self {
+            pipe,
+            query,
+            letters: Vec::new(),
+            bytes: 0,
+        }
+    }
+
+    pub fn add(&mut self, failure: FailureRecord) {
+        let id = letter_id(&failure);
+        if failure.pipe != self.pipe || self.query.handled.contains(&id) {
+            return;
+        }
+        let mut bytes_left = DATA_BYTES_MAX;
+        let first = failure.records.iter().take(RECORDS_MAX);
+        let stream = failure.stream_arn.rsplit('/').next().unwrap_or_default();
+        let letter = DeadLetter {
+            id,
+            failed_at: failure.time,
+            stream_name: stream.to_owned(),
+            record_count: failure.records.len(),
+            records: first.map(|it| shown(it, &mut bytes_left)).collect(),
+            error: failure.error,
+            shard_id: failure.shard_id,
+        };
+        self.bytes += serde_json::to_vec(&letter).map_or(0, |json| json.len());
+        self.letters.push(letter);
+    }
+
+    pub fn is_full(&self) -> bool {
+        let limit = self.query.limit.unwrap_or(LETTERS_DEFAULT);
+        self.letters.len() >= limit.clamp(1, LETTERS_MAX) || self.bytes >= PAGE_BYTES_MAX
+    }
+
+    pub fn finish(self, next_token: Option<String>) -> LetterPage {
+        LetterPage {
+            dead_letters: self.letters,
+            next_token,
+        }
+    }
+}
+
+fn shown(record: &FailedRecord, bytes_left: &mut usize) -> DeadRecord {
+    let data = &record.data.0;
+    let excerpt = Excerpt::of(data, EXCERPT_BYTES_MAX.min(*bytes_left));
+    let decoded = (!excerpt.encodings.is_empty()).then_some(excerpt);
+    *bytes_left = bytes_left.saturating_sub(decoded.as_ref().map_or(0, |it| it.data.len()));
+    let length = data.len().min(*bytes_left);
+    *bytes_left -= length;
+    DeadRecord {
+        sequence_number: record.sequence_number.clone(),
+        partition_key: record.partition_key.clone(),
+        arrived_at: record.arrival_millis(),
+        size: data.len(),
+        data: STANDARD.encode_to_string(&data[..length]),
+        is_truncated: length < data.len(),
+        decoded,
+    }
+}

@@ -81,6 +81,7 @@ mod endpoint;
 mod hint;
 mod kinesis;
 mod lineage;
+mod page;
 mod position;
 mod stream_reader;
 mod streams;
@@ -93,6 +94,7 @@ pub use credentials::Credentials;
 pub use endpoint::{Endpoint, Scheme};
 pub use kinesis::{KeyOrder, Kinesis, Operation};
 pub use lineage::{ReadOrder, is_open, lineage_tree};
+pub use page::read_page;
 pub use position::{POSITION_FORMATS, Position, rfc3339, timestamp};
 pub use stream_reader::{
     ReadOptions, ShardEvent, ShardReader, ShardSubscriber, StreamEvent, StreamReader, StreamStart,

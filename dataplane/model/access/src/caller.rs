@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anabranch_domain::AccountId;
 
-use crate::Permissions;
+use crate::{ActionPattern, Permissions};
 
 /// The name is not valid for an IAM user.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -169,6 +169,12 @@ impl Caller {
     }
 
     /// The caller's own permissions, without resource policies.
+    /// The actions that the rules of the caller name.
+    pub fn actions(&self) -> impl Iterator<Item = &ActionPattern> {
+        let rules = self.permissions.rules().unwrap_or_default();
+        rules.iter().flat_map(|rule| &rule.actions)
+    }
+
     pub(crate) fn permissions(&self) -> &Permissions {
         &self.permissions
     }

@@ -156,6 +156,13 @@ impl ResourcePolicy {
         })
     }
 
+    /// The actions of all statements.
+    pub fn actions(&self) -> impl Iterator<Item = &ActionPattern> {
+        self.statements
+            .iter()
+            .flat_map(|statement| &statement.actions)
+    }
+
     /// Checks the restrictions of AWS on what the policy of a queue allows.
     pub fn check_for_queue(&self) -> Result<(), InvalidPolicy> {
         let is_named = |principal: &Principal| {

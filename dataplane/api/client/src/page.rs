@@ -1,0 +1,36 @@
+//! Reads a page that needs no signature, such as `/metrics` of an admin port.
+
+use anyhow::{Context as _, anyhow, ensure};
+use bytes::Bytes;
+use http::{Request, header};
+use http_body_util::{BodyExt as _, Full, Limited};
+
+use crate::connection::{Buffers, Connections, Protocol, SendError};
+use crate::{Endpoint, Scheme, trust};
+
+/// The body of `path`. The caller sets the deadline.
+pub async fn read_page(endpoint: &Endpoint, path: &str, bytes_max: usize) -> anyhow::Result<Bytes> {
+    let tls = match endpoint.scheme() {
+        Scheme::Http => None,
+        Scheme::Https => Some(trust::tls_config(None).map_err(anyhow::Error::msg)?),
+    };
+    let connections = Connections::new(endpoint.clone(), tls, Protocol::Http1);
+    let request = Request::get(path)
+        .header(header::HOST, endpoint.authority())
+        .body(Full::default())?;
+    let (response, _sender) = connections
+        .send(request, Buffers::Large)
+        .await
+        .map_err(|error| match error {
+            SendError::Connect(reason) => anyhow!("cannot connect to {endpoint}: {reason}"),
+            SendError::Broken(reason) => anyhow!("connection to {endpoint} lost: {reason}"),
+        })?;
+    let status = response.status();
+    ensure!(status.is_success(), "{endpoint}{path} returns {status}");
+    let body = Limited::new(response.into_body(), bytes_max)
+        .collect()
+        .await
+        .map_err(anyhow::Error::msg)
+        .with_context(|| format!("read {endpoint}{path}"))?;
+    Ok(body.to_bytes())
+}

@@ -25,6 +25,7 @@ mod routing;
 mod services;
 mod sign_outs;
 mod token_keys;
+mod unknown_actions;
 
 pub use audit::{AuditedCall, RoutineChanges};
 pub use credentials::{
@@ -43,3 +44,4 @@ pub use routing::{Invocation, InvocationIds};
 pub use services::Services;
 pub use sign_outs::SessionId;
 pub use token_keys::{TokenKeyRotation, TokenKeys, TokenSecret, TokenSecrets};
+pub use unknown_actions::policy_warnings;

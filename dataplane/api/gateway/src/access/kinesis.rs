@@ -11,9 +11,9 @@ use crate::request::addressing::{ConsumerAddress, StreamAddress};
 use crate::request::shard_iterators;
 
 /// The permission on its stream that a new queue needs. It has no operation.
-const ASSOCIATE_STREAMS_WITH_QUEUE: &str = "kinesis:AssociateStreamsWithQueue";
+pub(crate) const ASSOCIATE_STREAMS_WITH_QUEUE: &str = "kinesis:AssociateStreamsWithQueue";
 /// The same for a new channel.
-const ASSOCIATE_STREAMS_WITH_CHANNEL: &str = "kinesis:AssociateStreamsWithChannel";
+pub(crate) const ASSOCIATE_STREAMS_WITH_CHANNEL: &str = "kinesis:AssociateStreamsWithChannel";
 
 /// Fails only if the request has its stream in a token that cannot be read.
 pub(crate) fn declare<'a>(

@@ -21,7 +21,7 @@ use crate::access::{Access, Audit, Authorized, Declaration};
 use crate::own_operations::{self, CatalogOperation, OwnOperation};
 use crate::services::Services;
 
-const PUT_METRIC_DATA: &str = "cloudwatch:PutMetricData";
+pub(crate) const PUT_METRIC_DATA: &str = "cloudwatch:PutMetricData";
 pub(crate) const ASSUME_ROLE: &str = "sts:AssumeRoleWithWebIdentity";
 const GET_CALLER_IDENTITY: &str = "sts:GetCallerIdentity";
 

@@ -32,6 +32,7 @@ pub(crate) use web_identity::{Session, TemporaryKey};
 
 use crate::credentials::document::{Entry, KeyDocument, RoleDocument};
 use crate::credentials::role::Role;
+use crate::unknown_actions::is_unknown;
 
 /// The maximum size of a credentials file. An access key needs a few hundred bytes.
 const FILE_BYTES_MAX: u64 = 4 << 20;
@@ -53,6 +54,9 @@ pub enum CredentialsError {
         /// The error with its position, without secrets.
         text: String,
     },
+    /// The file has the settings of an AWS client.
+    #[error("{} has the format of AWS's clients, but a server needs a YAML list of its access keys:\n{EXAMPLE}", path.display())]
+    OfClient { path: PathBuf },
     #[error("{} contains no access keys; add at least one:\n{EXAMPLE}", path.display())]
     Empty { path: PathBuf },
     #[error("{}: duplicate access key '{id}' (keys {first} and {second})", path.display())]
@@ -131,12 +135,15 @@ impl AccessKeys {
         Ok(())
     }
 
-    /// Warns of each rule that allows less than it did in an earlier release. `account` is that of the server.
-    fn warn_of_narrowed_rules(&self, account: AccountId) {
+    /// Warns of each rule that names an unknown action, or allows less than it did in an earlier release. `account` is that of the server.
+    fn warn_of_doubtful_rules(&self, account: AccountId) {
         let users = self.by_id.values().map(|key| &key.caller);
         for caller in users.chain(self.roles.values().map(|role| &role.caller)) {
+            let user = caller.user_arn();
+            for action in caller.actions().filter(|action| is_unknown(action)) {
+                warn!(%user, %action, "action matches no operation, check its spelling");
+            }
             for rule in narrowed_rules(caller, account) {
-                let user = caller.user_arn();
                 warn!(%user, rule = rule.number, change = %rule, "rule allows less than before version 0.4");
             }
         }
@@ -207,7 +214,7 @@ impl SharedKeys {
             roles = all.roles.len(),
             "access keys loaded"
         );
-        all.warn_of_narrowed_rules(self.account);
+        all.warn_of_doubtful_rules(self.account);
         self.current.store(Arc::new(all));
     }
 }
@@ -261,6 +268,15 @@ fn access_key(document: KeyDocument, account: AccountId) -> Result<AccessKey, In
     })
 }
 
+/// Whether `text` sets an access key as `~/.aws/credentials` or a file of environment variables does.
+fn is_of_client(text: &str) -> bool {
+    let mut settings = text.lines().filter_map(|line| line.split_once('='));
+    settings.any(|(name, _)| {
+        let variable = name.trim().trim_start_matches("export ");
+        variable.eq_ignore_ascii_case("aws_access_key_id")
+    })
+}
+
 /// A credentials file.
 #[derive(Debug)]
 pub struct CredentialsFile {
@@ -299,11 +315,15 @@ impl CredentialsFile {
 
     fn parse(&self, text: &str) -> Result<AccessKeys, CredentialsError> {
         let path = || self.path.clone();
-        let parsed: Option<Vec<Entry>> =
-            Yaml::parse(text).map_err(|error| CredentialsError::Form {
+        let parsed: Option<Vec<Entry>> = Yaml::parse(text).map_err(|error| {
+            if is_of_client(text) {
+                return CredentialsError::OfClient { path: path() };
+            }
+            CredentialsError::Form {
                 path: path(),
                 text: error.redacted().to_string(),
-            })?;
+            }
+        })?;
         let documents = parsed
             .filter(|documents| !documents.is_empty())
             .ok_or_else(|| CredentialsError::Empty { path: path() })?;
@@ -356,7 +376,7 @@ impl Source for CredentialsFile {
 
     fn load(&self) -> Result<AccessKeys, CredentialsError> {
         let keys = self.parse(&self.read()?)?;
-        keys.warn_of_narrowed_rules(self.account);
+        keys.warn_of_doubtful_rules(self.account);
         Ok(keys)
     }
 }

@@ -4,9 +4,11 @@ use anabranch_access::{Caller, InvalidPolicy, ResourcePolicy};
 use anabranch_domain::catalog::PutResourcePolicy;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::PutResourcePolicyInput;
+use tracing::warn;
 
 use crate::request::{addressing, change, errors};
 use crate::services::Services;
+use crate::unknown_actions::policy_warnings;
 
 /// Refuses policies that the server cannot enforce, and those that AWS does not allow for a queue.
 fn validate(input: &PutResourcePolicyInput) -> Result<(), ApiError> {
@@ -34,6 +36,12 @@ pub(crate) async fn execute(
 ) -> Result<(), ApiError> {
     validate(&input)?;
     let found = addressing::resource(&services.snapshot(), &input.resource_arn)?;
+    for problem in policy_warnings(&input.policy) {
+        warn!(
+            resource = input.resource_arn,
+            problem, "doubtful resource policy"
+        );
+    }
     let change = PutResourcePolicy {
         resource: found.name(),
         policy: input.policy,

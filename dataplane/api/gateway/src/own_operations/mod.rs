@@ -41,6 +41,8 @@ macro_rules! operations {
         }
 
         impl OwnOperation {
+            pub(crate) const ALL: &'static [Self] = &[$(Self::$name),*];
+
             pub(crate) fn from_name(name: &str) -> Option<Self> {
                 match name {
                     $(stringify!($name) => Some(Self::$name),)*

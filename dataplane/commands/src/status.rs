@@ -11,8 +11,8 @@ use anabranch_client::command::{
 };
 use anabranch_client::{Kinesis, Operation, rfc3339};
 use anabranch_status::shapes::{
-    Autoscaling, Backup, Consumer, Lag, Level, Pipe, PodList, Rates, ScheduledWindow, ShardStatus,
-    StreamDetails, StreamList, StreamStatus,
+    Autoscaling, Backup, Consumer, Lag, Level, Pipe, PodList, Problem, Rates, ScheduledWindow,
+    ShardStatus, StreamDetails, StreamList, StreamStatus,
 };
 use anabranch_wire::Timestamp;
 use clap::Args;
@@ -201,12 +201,13 @@ fn describe(details: &StreamDetails) -> String {
         .problems
         .iter()
         .map(|problem| {
-            format!(
-                "{}{}\n  {}",
-                level_prefix(problem.level),
-                stdout.field(&problem.text),
-                stdout.field(&problem.advice)
-            )
+            let advice = stdout.field(&problem.advice);
+            // The heading has the text of the worst problem.
+            if problem.text == stream.health.text {
+                return advice.to_string();
+            }
+            let level = level_prefix(problem.level);
+            format!("{level}{}\n  {advice}", stdout.field(&problem.text))
         })
         .collect();
     if !problems.is_empty() {
@@ -231,7 +232,7 @@ fn describe(details: &StreamDetails) -> String {
     }
     parts.extend(queues::describe(stream));
     if !details.pipes.is_empty() {
-        parts.push(pipes(&details.pipes));
+        parts.push(pipes(&details.pipes, &details.problems));
     }
     parts.join("\n\n")
 }
@@ -300,8 +301,17 @@ fn consumers(consumers: &[Consumer]) -> String {
     )
 }
 
-fn pipes(pipes: &[Pipe]) -> String {
+fn pipes(pipes: &[Pipe], problems: &[Problem]) -> String {
     let rows = pipes.iter().map(|pipe| {
+        let is_shown = problems.iter().any(|problem| {
+            problem.name.as_ref() == Some(&pipe.pipe_name)
+                && problem.text.contains(pipe.state.trim_end_matches('.'))
+        });
+        let state = if is_shown && pipe.level == Level::Error {
+            "see above"
+        } else {
+            &pipe.state
+        };
         vec![
             pipe.pipe_name.clone(),
             match &pipe.target_detail {
@@ -309,7 +319,7 @@ fn pipes(pipes: &[Pipe]) -> String {
                 None => pipe.target.clone(),
             },
             pipe.rate.clone().unwrap_or_else(|| "-".to_owned()),
-            format!("{}{}", level_prefix(pipe.level), pipe.state),
+            format!("{}{state}", level_prefix(pipe.level)),
         ]
     });
     let notes = pipes.iter().flat_map(|pipe| {

@@ -151,7 +151,7 @@ fn rejected(status: StreamStatus, reason: &str) -> Problem {
     };
     Problem {
         level,
-        text: format!("{effect}: {reason}."),
+        text: format!("{effect}: {}.", reason.trim_end_matches('.')),
         advice: "`kubectl describe datastream` shows this as the condition Valid.".to_owned(),
         screen: Screen::Stream,
         name: None,
@@ -196,6 +196,7 @@ fn lifecycle(status: StreamStatus) -> Option<Problem> {
 
 fn pipe(pipe: &Pipe) -> Option<Problem> {
     let name = &pipe.pipe_name;
+    let state = pipe.state.trim_end_matches('.');
     let (text, advice) = if pipe.blocked.is_some() {
         (
             format!("Pipe {name} is blocked by a record that its target rejects."),
@@ -203,22 +204,22 @@ fn pipe(pipe: &Pipe) -> Option<Problem> {
         )
     } else if pipe.has_only_rejections && pipe.dead_letters.is_some() {
         (
-            format!("Pipe {name}: {}.", pipe.state),
+            format!("Pipe {name}: {state}."),
             "`anabranch pipe dead` shows the records. The warning ends when they are replayed or discarded, or 15 minutes after the last one.",
         )
     } else if pipe.has_only_rejections {
         (
-            format!("Pipe {name}: {}.", pipe.state),
+            format!("Pipe {name}: {state}."),
             "The last error of the pipe has the reason. The warning ends 15 minutes after the last such record.",
         )
     } else if pipe.has_lost_worker {
         (
-            format!("Pipe {name}: {}.", pipe.state),
+            format!("Pipe {name}: {state}."),
             "Start a worker, or check that the workers reach the server. `anabranch pipe delete` removes a pipe that is not needed.",
         )
     } else {
         (
-            format!("Pipe {name}: {}.", pipe.state),
+            format!("Pipe {name}: {state}."),
             "The pipe resumes by itself when the cause is gone.",
         )
     };

@@ -24,6 +24,7 @@ pub fn with_pipe_objects(reported: Vec<Pipe>, objects: &[PipeObject]) -> Vec<Pip
             has_lost_worker: false,
             lag: None,
             rate: None,
+            records_per_second: None,
             last_error: None,
             blocked: None,
             unmapped: None,

@@ -127,6 +127,7 @@ pub fn pipes(
             level = Level::Warning;
             state = format!("{state}, but {rejections}");
         }
+        let rate = health.rate.clone().filter(|_| silence.is_some());
         Pipe {
             pipe_name: name.to_owned(),
             stream_name: health.stream,
@@ -136,7 +137,8 @@ pub fn pipes(
             has_lost_worker: lease.is_ok() && silence.is_none(),
             state,
             lag: lag.and_then(ConsumerLag::total).map(shape),
-            rate: health.rate.filter(|_| silence.is_some()),
+            records_per_second: rate.as_deref().and_then(records_per_second),
+            rate,
             last_error: health.last_error,
             blocked: health.blocked,
             unmapped: health.unmapped,
@@ -148,6 +150,14 @@ pub fn pipes(
         }
     });
     pipes.collect()
+}
+
+/// The number in a rate such as `1200/s` or `<1/s`. Workers of all releases store this text.
+fn records_per_second(rate: &str) -> Option<u64> {
+    match rate.strip_suffix("/s")? {
+        "<1" => Some(0),
+        number => number.parse().ok(),
+    }
 }
 
 /// The level and the state of a pipe whose worker has been silent for this time.
@@ -201,6 +211,12 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_rate_is_also_a_number() {
+        let numbers = ["1200/s", "<1/s", "fast"].map(records_per_second);
+        assert_eq!(numbers, [Some(1200), Some(0), None]);
+    }
 
     #[test]
     fn dead_letters_count_until_they_are_handled_or_expire() {

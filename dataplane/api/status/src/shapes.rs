@@ -156,6 +156,9 @@ pub struct WorstConsumer {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct StreamList {
+    /// The release of the server or gateway. `None` before 0.4.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
     pub now: u64,
     pub streams: Vec<StreamStatus>,
     /// `None` without a bucket.
@@ -293,6 +296,9 @@ pub struct Pipe {
     pub lag: Option<Lag>,
     /// Such as `1200/s`.
     pub rate: Option<String>,
+    /// The number in `rate`: records per second, rounded down to two digits.
+    #[serde(default)]
+    pub records_per_second: Option<u64>,
     pub last_error: Option<String>,
     /// The record that the target rejects.
     pub blocked: Option<RecordId>,

@@ -162,6 +162,7 @@ pub(super) async fn list(services: &Services, access: &Access<'_>) -> Result<Str
     let has_streams = sources.audience == Audience::AllStreams || !streams.is_empty();
     let backup = services.status.backup().filter(|_| has_streams);
     Ok(StreamList {
+        version: Some(env!("CARGO_PKG_VERSION").to_owned()),
         now: now.as_millis(),
         streams,
         backup: backup

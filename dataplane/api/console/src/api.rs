@@ -12,6 +12,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use flate2::Compression;
 
+use crate::decoded::with_decoded_records;
 use crate::pages::{accepts_gzip, zip};
 
 /// The status of 10,000 streams has 2.4 MB, and compressed a tenth of it.
@@ -53,6 +54,9 @@ pub(crate) async fn call(
         }
     };
     match gateway.call(&caller, &operation, &body).await {
+        Ok(output) if operation == Action::ReceiveDeadLetterQueueRecords.name() => {
+            succeeded(&headers, with_decoded_records(&output).unwrap_or(output))
+        }
         Ok(output) => succeeded(&headers, output),
         Err(error) => refused(&error),
     }

@@ -11,6 +11,7 @@
 //! the admin key for a call that this key has signed.
 
 mod api;
+mod decoded;
 mod origin;
 mod outage_sessions;
 mod pages;

@@ -381,6 +381,17 @@
   spec: {stream: orders, onFailure: {stream: failed, payload: false}, to: {s3: {bucket: files}}}
   refused: "onFailure.payload requires onFailure.s3: remove it"
 - {kind: Pipe, spec: {stream: orders, decode: CloudWatchLogs, to: {s3: {bucket: files, partitionByTime: {field: at, period: Day}}}}}
+- {kind: Pipe, spec: {stream: orders, decode: Debezium, to: {postgresql: {url: "postgresql://db/app", table: t, upsert: {key: [id]}}}}}
+- {kind: Pipe, spec: {stream: orders, decode: Debezium, to: {opensearch: {url: "http://search", index: t, upsert: {key: [id]}}}}}
+- kind: Pipe
+  spec: {stream: orders, decode: Debezium, to: {postgresql: {url: "postgresql://db/app", table: t}}}
+  refused: "decode Debezium requires postgresql or opensearch with upsert: set upsert.key to the primary key of the source table"
+- {kind: Pipe, spec: {stream: orders, decode: JsonList, to: {s3: {bucket: files}}}}
+- {kind: Pipe, spec: {stream: orders, decode: JsonList, list: order.items, to: {s3: {bucket: files}}}}
+- {kind: Pipe, spec: {stream: orders, list: items, to: {s3: {bucket: files}}}, refused: "list requires decode JsonList: set it, or remove list"}
+- kind: Pipe
+  spec: {stream: orders, decode: JsonList, list: order..items, to: {s3: {bucket: files}}}
+  refused: "list must be names with dots between them: for example order.items"
 - {kind: Pipe, spec: {stream: orders, decode: Json, to: {stream: {name: copy}}}, refused: "functions and streams get records unchanged: remove decode"}
 - {kind: Pipe, spec: {stream: orders, mapping: {a: {field: b.c, epochUnit: Seconds}, k: {metadata: PartitionKey}}, to: {s3: {bucket: files}}}}
 - kind: Pipe

@@ -40,6 +40,8 @@ pub struct DesiredPipe {
     pub is_paused: bool,
     /// `None`: the default of the target.
     pub decode: Option<Decoding>,
+    /// The path of the list for [`Decoding::JsonList`]. `None`: the record is the list.
+    pub list: Option<String>,
     /// Event patterns. The worker parses them.
     pub filter: Vec<serde_json::Value>,
     /// How many records are sent together.
@@ -115,6 +117,7 @@ impl DesiredPipe {
         let on_failure = spec.on_failure.as_ref();
         let target = target(&spec.to)?;
         check_parallelism(spec.parallelism, &target)?;
+        check_decoding(spec, &target)?;
         check_mapping(spec, &target)?;
         if let Some(function) = &spec.transform {
             check_function(function)?;
@@ -136,6 +139,7 @@ impl DesiredPipe {
             applied_at: None,
             is_paused: spec.paused,
             decode: spec.decode,
+            list: spec.list.clone(),
             filter: spec.filter.clone(),
             batch: batch_limits(spec, &target)?,
             parallelism: spec.parallelism as usize,
@@ -499,10 +503,29 @@ fn check_function(function: &FunctionTarget) -> Result<(), InvalidSpec> {
     check(is_window, path, refusal::TUMBLING_WINDOW)
 }
 
-fn check_mapping(spec: &PipeSpec, target: &Target) -> Result<(), InvalidSpec> {
+fn check_decoding(spec: &PipeSpec, target: &Target) -> Result<(), InvalidSpec> {
     let takes_records = matches!(target, Target::Function(_) | Target::Stream(_));
     let can_decode = spec.decode.is_none() || !takes_records;
     check(can_decode, "spec.decode", refusal::DECODE_TARGET)?;
+
+    let upserts = match target {
+        Target::Postgres(postgres) => postgres.upsert.is_some(),
+        Target::OpenSearch(opensearch) => opensearch.upsert.is_some(),
+        _ => false,
+    };
+    let can_apply = spec.decode != Some(Decoding::Debezium) || upserts;
+    check(can_apply, "spec.decode", refusal::DEBEZIUM_NEEDS_UPSERT)?;
+
+    let Some(path) = &spec.list else {
+        return Ok(());
+    };
+    let is_path = path.chars().count() <= 255 && !path.split('.').any(str::is_empty);
+    check(is_path, "spec.list", refusal::LIST_PATH)?;
+    let is_read = spec.decode == Some(Decoding::JsonList);
+    check(is_read, "spec.list", refusal::LIST_NEEDS_DECODE)
+}
+
+fn check_mapping(spec: &PipeSpec, target: &Target) -> Result<(), InvalidSpec> {
     let has_fields = match target {
         Target::S3(s3) => !s3.format.keeps_bytes(),
         Target::Postgres(_) | Target::OpenSearch(_) | Target::Iceberg(_) | Target::Redshift(_) => {

@@ -76,6 +76,12 @@ use crate::refusal;
 )
 .message(refusal::DECODE_TARGET))]
 #[x_kube(validation = Rule::new(
+    "!has(self.decode) || self.decode != 'Debezium' || has(self.to.postgresql) && has(self.to.postgresql.upsert) \
+     || has(self.to.opensearch) && has(self.to.opensearch.upsert)"
+)
+.message(refusal::DEBEZIUM_NEEDS_UPSERT))]
+#[x_kube(validation = Rule::new("!has(self.list) || has(self.decode) && self.decode == 'JsonList'").message(refusal::LIST_NEEDS_DECODE))]
+#[x_kube(validation = Rule::new(
     "!has(self.mapping) || has(self.to.s3) && !(self.to.s3.format in ['Raw', 'Text']) || has(self.to.postgresql) || has(self.to.opensearch) \
      || has(self.to.iceberg) || has(self.to.redshift)"
 )
@@ -105,13 +111,22 @@ pub struct PipeSpec {
     #[serde(default)]
     pub paused: bool,
 
-    /// How the data of each record is decoded, before `filter` and `transform`. `Json` decompresses gzip and zlib, removes a byte
-    /// order mark, and splits JSON objects that follow each other. `CloudWatchLogs` also makes an object of each log event from a
+    /// How the data of each record is decoded, before `filter` and `transform`. `Json` decompresses gzip, zlib and zstd, removes a
+    /// byte order mark, and splits JSON objects that follow each other. `JsonList` also makes an object of each element of `list`.
+    /// `Debezium` applies change events as upserts and deletions. `CloudWatchLogs` makes an object of each log event from a
     /// subscription filter, and `CloudWatchLogsMessages` keeps only its message. `GlueSchemaRegistry` removes the header of AWS's
     /// serializers. `None` keeps the bytes. Defaults to `None` for `http` and for the formats `Raw` and `Text` of `s3`, and to `Json`
     /// for other targets. Functions and streams get records unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decode: Option<Decoding>,
+
+    /// Path of the list for `decode: JsonList`, such as `order.items`. It can lead through other lists, as in
+    /// `resourceLogs.scopeLogs.logRecords`. Each element gets the fields around its list in `__parent`. Without a path, the record
+    /// itself is the list.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 255))]
+    #[x_kube(validation = Rule::new("self.matches('^[^.]+([.][^.]+)*$')").message(refusal::LIST_PATH))]
+    pub list: Option<String>,
 
     /// Patterns as in the event filters of AWS Lambda, such as `{data: {type: [card]}}`. The pipe sends a record if one of them
     /// matches, and skips all others. Without patterns, it sends all records. Each field of a pattern has a list of values or

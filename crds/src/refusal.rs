@@ -252,6 +252,12 @@ pub const COLUMN_TYPE: &str = "a column needs a type such as bigint, double, dec
 pub const COLUMN_SOURCE: &str = "metadata excludes field, epochUnit and encoding: remove them";
 /// `Pipe.spec.decode` with a target that takes whole records.
 pub const DECODE_TARGET: &str = "functions and streams get records unchanged: remove decode";
+/// `Pipe.spec.decode: Debezium` with a target that cannot update and delete.
+pub const DEBEZIUM_NEEDS_UPSERT: &str = "decode Debezium requires postgresql or opensearch with upsert: set upsert.key to the primary key of the source table";
+/// `Pipe.spec.list` with another `decode`.
+pub const LIST_NEEDS_DECODE: &str = "list requires decode JsonList: set it, or remove list";
+/// `Pipe.spec.list`.
+pub const LIST_PATH: &str = "list must be names with dots between them: for example order.items";
 /// `Pipe.spec.mapping` with a target that has neither columns nor fields.
 pub const MAPPING_TARGET: &str = "mapping requires postgresql, opensearch, iceberg, redshift, or s3 with JsonLines or Parquet: remove it";
 /// `Pipe.spec.to.iceberg.table`.

@@ -20,6 +20,9 @@ pub enum Decoding {
     CloudWatchLogs,
     CloudWatchLogsMessages,
     GlueSchemaRegistry,
+    Debezium,
+    // Release 0.3 ignores the field `list`, but does not run a pipe with a value that it does not know.
+    JsonList,
 }
 
 /// Where a column takes its value from.

@@ -48,6 +48,7 @@ impl Manifest<'_> {
             from: "Latest".to_owned(),
             paused: false,
             decode: has_header.then_some(Decoding::GlueSchemaRegistry),
+            list: None,
             filter: Vec::new(),
             batch: PipeBatch::default(),
             parallelism: 1,

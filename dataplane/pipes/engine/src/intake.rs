@@ -60,7 +60,7 @@ impl Intake {
     ) -> u64 {
         let mut unreadable = 0;
         let mut passes = |verdict| count_and_pass(verdict, &mut unreadable);
-        let Some(decoder) = self.decoder else {
+        let Some(decoder) = &self.decoder else {
             if let Some(record) = self.filter_whole(record, passes) {
                 found.push(UserRecord::whole(shard, record).into());
             }
@@ -188,7 +188,7 @@ impl Intake {
             return vec![with_data(record, data).into()];
         }
         let length = data.len();
-        let documents = documents(self.after_transform, data);
+        let documents = documents(&self.after_transform, data);
         let count = documents.len();
         let pieces = documents.into_iter().zip(0..).enumerate().map(
             |(index, (Document { data, error }, piece))| Decoded {
@@ -206,7 +206,7 @@ impl Intake {
 
     /// The user records in a dead letter that could not be decoded. Adds those that the filter cannot read to `unreadable`.
     pub(crate) fn split_again(&self, record: &UserRecord, unreadable: &mut u64) -> Vec<Decoded> {
-        let Some(decoder) = self.decoder else {
+        let Some(decoder) = &self.decoder else {
             return vec![record.clone().into()];
         };
         let pieces = documents(decoder, record.data.clone())
@@ -269,7 +269,7 @@ struct Document {
 }
 
 /// The documents in `data`, or the data itself with the reason why it has none.
-fn documents(decoder: Decoder, data: Blob) -> Vec<Document> {
+fn documents(decoder: &Decoder, data: Blob) -> Vec<Document> {
     let mut documents = Vec::new();
     match decoder.decode(data.clone(), &mut documents) {
         Ok(()) => documents

@@ -30,5 +30,5 @@ pub use decode::Decoder;
 pub use delivery_error::{DeliveryError, RejectedRecord, Rejection, shorten};
 pub use filter::{Filter, FilterVerdict};
 pub use record::{Checkpoint, InvalidCheckpoint, Parsed, Piece, Prepared, UserRecord, is_blank};
-pub use record_error::RecordError;
+pub use record_error::{ChangeError, RecordError, ValueProblem};
 pub use target::{Capabilities, Confirmation, Target, Transform, Transformed, Unit};

@@ -1,5 +1,8 @@
 //! Why a record cannot be delivered, whatever the state of the target.
 
+mod change;
+
+pub use self::change::{ChangeError, ValueProblem};
 use crate::json::JsonError;
 
 /// The most characters of a value that the reason of a rejection quotes.
@@ -30,6 +33,12 @@ pub enum RecordError {
     TooManyDocuments(usize),
     #[error("the record is not from CloudWatch Logs: it needs messageType and logEvents")]
     NotCloudWatchLogs,
+    #[error("the record is not a JSON list: set list to the path of the list in it")]
+    NotList,
+    #[error("the record has no list at {0}: correct the path in list")]
+    NoList(String),
+    #[error(transparent)]
+    Change(#[from] ChangeError),
     #[error(
         "the record is binary data with a line feed, so it cannot be a line: use the format Raw"
     )]

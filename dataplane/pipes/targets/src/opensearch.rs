@@ -16,10 +16,12 @@ use std::time::Duration;
 use anabranch_crds::DesiredPipe;
 use anabranch_crds::pipe::{self, IndexDate, OpenSearchService};
 use anabranch_pipes_records::json::{Kind, Number, write_string};
-use anabranch_pipes_records::mapping::{AddedFields, EPOCH, FieldPath, event_time};
+use anabranch_pipes_records::mapping::{
+    self, AddedFields, ChangeEvent, ChangeKind, EPOCH, FieldPath, FieldUse, FieldUses, event_time,
+};
 use anabranch_pipes_records::{
-    Batch, Capabilities, DeliveryError, Prepared, RecordError, RejectedRecord, Rejection, Source,
-    Target, UserRecord,
+    Batch, Capabilities, ChangeError, DeliveryError, Prepared, RecordError, RejectedRecord,
+    Rejection, Source, Target, UserRecord,
 };
 use async_trait::async_trait;
 use base64_simd::STANDARD;
@@ -55,7 +57,7 @@ pub struct OpenSearchTarget {
     upsert: Option<UpsertKey>,
     /// Gives each request of an upsert its version.
     versions: Versions,
-    /// Set if the manifest has `upsert.deleteWhen`.
+    /// Set if the pipe can delete documents.
     tombstones: Option<Tombstones>,
     /// Set for a pipe that release 0.2 has started. That release had neither `upsert` nor `indexDate`.
     former_ids: Option<FormerIds>,
@@ -66,6 +68,8 @@ pub struct OpenSearchTarget {
 struct UpsertKey {
     upsert: Upsert,
     paths: Vec<FieldPath>,
+    /// The fields of a change event from which the key is made.
+    event_fields: FieldUses,
 }
 
 /// An index whose name ends with the date of each record, as `indexDate` says.
@@ -95,13 +99,14 @@ impl OpenSearchTarget {
         store: Arc<dyn PipeStore>,
         states: Arc<dyn ShardStates>,
     ) -> Result<Self, DeliveryError> {
-        let upsert = settings.upsert.as_ref().map(Upsert::new).transpose()?;
-        let date = settings.index_date.as_ref();
-        let mut endpoint = endpoint(settings, connector)?;
-        let deletes = settings
+        let upsert = settings
             .upsert
             .as_ref()
-            .is_some_and(|upsert| !upsert.delete_when.is_empty());
+            .map(|upsert| Upsert::new(upsert, pipe.decode))
+            .transpose()?;
+        let date = settings.index_date.as_ref();
+        let mut endpoint = endpoint(settings, connector)?;
+        let deletes = upsert.as_ref().is_some_and(Upsert::can_delete);
         if deletes {
             endpoint = endpoint.sibling(&format!("_bulk?{SHARD_TIMEOUT}"));
         }
@@ -118,12 +123,57 @@ impl OpenSearchTarget {
             fields: AddedFields::new(&pipe.mapping),
             upsert: upsert.map(|upsert| {
                 let paths = upsert.key.iter().map(|path| FieldPath::new(path)).collect();
-                UpsertKey { upsert, paths }
+                let mut event_fields = FieldUses::default();
+                for path in &upsert.key {
+                    let entry = pipe.mapping.get(path).cloned().unwrap_or_default();
+                    event_fields.add(&mapping::Source::new(path, &entry), FieldUse::Document);
+                }
+                UpsertKey {
+                    upsert,
+                    paths,
+                    event_fields,
+                }
             }),
         })
     }
 
     fn operation(&self, record: &UserRecord) -> Result<Operation, RecordError> {
+        match &self.upsert {
+            Some(key) if key.upsert.takes_events => self.operation_of_event(record, key),
+            Some(key) if key.upsert.is_deletion(record) => self.deletion(record),
+            _ => self.storing(record),
+        }
+    }
+
+    fn operation_of_event(
+        &self,
+        record: &UserRecord,
+        key: &UpsertKey,
+    ) -> Result<Operation, RecordError> {
+        let event = ChangeEvent::parse(record)?;
+        if event.kind == ChangeKind::Delete || key.upsert.is_deletion(record) {
+            return self.deletion(&event.row(&key.event_fields)?.record);
+        }
+
+        let operation = self.storing(&event.row(&FieldUses::whole_row())?.record)?;
+        // The former row has the key only if the database has logged these columns.
+        let former = event
+            .former_row(&key.event_fields)?
+            .and_then(|former| self.deletion(&former.record).ok());
+        if former.is_some_and(|former| former.key != operation.key) {
+            return Err(ChangeError::ChangedKey.into());
+        }
+        Ok(operation)
+    }
+
+    fn deletion(&self, record: &UserRecord) -> Result<Operation, RecordError> {
+        Ok(Operation {
+            document: None,
+            ..self.storing(record)?
+        })
+    }
+
+    fn storing(&self, record: &UserRecord) -> Result<Operation, RecordError> {
         let line = self.fields.line(record)?;
         // The key and the event time can be fields that `mapping` adds.
         let changed = (*line != *record.data.0).then(|| UserRecord {
@@ -135,13 +185,12 @@ impl OpenSearchTarget {
 
         let upsert = self.upsert.as_ref();
         let dated = self.dated_index.as_ref();
-        let is_deletion = upsert.is_some_and(|key| key.upsert.is_deletion(record));
         Ok(Operation {
             key: upsert
                 .map(|upsert| key(document, &upsert.paths))
                 .transpose()?,
             index: dated.map(|dated| dated.of(document)).transpose()?,
-            document: (!is_deletion).then(|| document.data.0.clone()),
+            document: Some(document.data.0.clone()),
         })
     }
 

@@ -5,6 +5,7 @@
 //! records, and a database that has lost transactions is noticed. A database loses its last transactions first, so a shard
 //! whose row is there has all that came before. The first transaction of a shard has no such row, and checks all others.
 
+mod event_fields;
 mod table;
 
 use std::borrow::Cow;
@@ -17,8 +18,8 @@ use anabranch_crds::pipe::{self, Mapping};
 use anabranch_domain::with_causes;
 use anabranch_pipes_records::mapping::{UnmappedFields, UnmappedSummary};
 use anabranch_pipes_records::{
-    Batch, Capabilities, Checkpoint, Confirmation, DeliveryError, Prepared, RecordError,
-    RejectedRecord, Rejection, Target, UserRecord,
+    Batch, Capabilities, ChangeError, Checkpoint, Confirmation, DeliveryError, Prepared,
+    RecordError, RejectedRecord, Rejection, Target, UserRecord,
 };
 use anabranch_wire::versioned_json::Unreadable;
 use async_trait::async_trait;
@@ -111,7 +112,11 @@ impl PostgresTarget {
             settings.password.as_ref(),
             settings.tls.as_ref(),
         )?;
-        let upsert = settings.upsert.as_ref().map(Upsert::new).transpose()?;
+        let upsert = settings
+            .upsert
+            .as_ref()
+            .map(|upsert| Upsert::new(upsert, pipe.decode))
+            .transpose()?;
         let table_name = quote_table(&settings.table);
 
         let asked = Instant::now();
@@ -214,9 +219,7 @@ impl PostgresTarget {
             Ending::Rollback => "SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK",
         };
 
-        execute(client, &table.statements(&rows))
-            .await
-            .map_err(|error| row_failure(&error, batch))?;
+        execute(client, &table.statements(&rows), batch).await?;
         // If the response is lost, the next attempt finds another position than it expects. Deferred constraints fail here.
         client
             .batch_execute(last)
@@ -401,15 +404,24 @@ async fn columns(client: &Client, table: &str) -> Result<Vec<TableColumn>, Deliv
     .map_err(|error| postgres_failure(&error))
 }
 
-async fn execute(client: &Client, statements: &[Statement]) -> Result<(), Error> {
+async fn execute(
+    client: &Client,
+    statements: &[Statement],
+    batch: &Batch<'_>,
+) -> Result<(), DeliveryError> {
     for statements in statements.chunks(PIPELINE_MAX) {
         let running: Vec<_> = statements
             .iter()
             .map(|statement| execute_one(client, statement))
             .collect();
         // After the first error, the others only say that the transaction is aborted.
-        if let Some(error) = join_all(running).await.into_iter().find_map(Result::err) {
-            return Err(error);
+        for (statement, result) in statements.iter().zip(join_all(running).await) {
+            let found = result.map_err(|error| row_failure(&error, batch))?;
+            if found < statement.rows_needed as u64 {
+                return Err(DeliveryError::rejected(RecordError::from(
+                    ChangeError::UnchangedInMissingRow,
+                )));
+            }
         }
     }
     Ok(())

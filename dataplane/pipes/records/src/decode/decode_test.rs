@@ -119,12 +119,93 @@ fn each_log_event_is_a_document() {
     assert!(decode(Decoding::CloudWatchLogs, "{}").is_err());
 }
 
+fn elements(path: &str, data: &str) -> Result<Vec<String>, RecordError> {
+    let documents = list::elements(&[Bytes::from(data.to_owned())], path)?;
+    let text = |document: &Blob| String::from_utf8_lossy(document.as_ref()).into_owned();
+    Ok(documents.iter().map(text).collect())
+}
+
+#[test]
+fn each_element_of_a_list_is_a_document() {
+    let cases: [(&str, &str, &[&str]); 7] = [
+        (
+            "",
+            "[{\"a\":1.10},\n{}, 2]",
+            &[r#"{"a":1.10}"#, "{}", r#"{"value":2}"#],
+        ),
+        ("a.b", r#"{"a":{"b":[{"c":1}]}}"#, &[r#"{"c":1}"#]),
+        (
+            "items",
+            r#"{"id":7,"items":[{"id":1},{}]}"#,
+            &[
+                r#"{"id":1,"__parent":{"id":7}}"#,
+                r#"{"__parent":{"id":7}}"#,
+            ],
+        ),
+        (
+            "a.b",
+            r#"{"top":1,"a":[{"b":[1]},{"n":2},{"b":[3],"n":4}]}"#,
+            &[
+                r#"{"value":1,"__parent":{"__parent":{"top":1}}}"#,
+                r#"{"value":3,"__parent":{"n":4,"__parent":{"top":1}}}"#,
+            ],
+        ),
+        ("a.b", r#"{"a":[]}"#, &[]),
+        ("a", r#"{"a":[]}"#, &[]),
+        ("a", r#"{"a":null}"#, &[]),
+    ];
+    for (path, data, expected) in cases {
+        assert_eq!(elements(path, data).expect("decoded"), expected, "{data}");
+    }
+}
+
+#[test]
+fn a_record_without_its_list_is_rejected() {
+    for data in [
+        "{}",
+        r#"{"a":[{"c":[1]}]}"#,
+        r#"{"a":[{"b":[1]},2]}"#,
+        r#"{"a":{"b":{}}}"#,
+    ] {
+        let expected = RecordError::NoList("a.b".to_owned());
+        assert_eq!(elements("a.b", data), Err(expected), "{data}");
+    }
+    assert_eq!(elements("", "{}"), Err(RecordError::NotList));
+    assert_eq!(elements("", "[1"), Err(RecordError::InvalidJson));
+
+    let large_parent = format!(
+        r#"{{"p":"{}","a":[{}1]}}"#,
+        "x".repeat(1 << 20),
+        "1,".repeat(40)
+    );
+    let expected = RecordError::TooLarge(DECODED_MIB_MAX);
+    assert_eq!(elements("a", &large_parent), Err(expected));
+}
+
+#[test]
+fn messages_of_debezium_about_no_row_have_no_document() {
+    for notice in [
+        r#"{"schema":null,"payload":null}"#,
+        r#"{"schema":{},"payload":{"ts_ms":1}}"#,
+        r#"{"status":"BEGIN","id":"5","event_count":null}"#,
+        r#"{"source":{},"ddl":"CREATE TABLE t ()"}"#,
+        r#"{"op":"m","source":{},"message":{}}"#,
+    ] {
+        assert_eq!(decode(Decoding::Debezium, notice), Ok(Vec::new()));
+    }
+    for other in [r#"{"op":"t","source":{}}"#, r#"{"id":1,"ts_ms":1}"#, "text"] {
+        assert_eq!(decode(Decoding::Debezium, other).expect("decoded"), [other]);
+    }
+}
+
 #[test]
 fn fuzz_decoded_records() {
     let words = ["{", "}", "\n", "\u{feff}", "\"message\"", "[]"];
     fuzz([ENVELOPE, "{\"a\":1}\n{}{\"b\":[{}]}"], &words, |input| {
         [
             Decoding::Json,
+            Decoding::JsonList,
+            Decoding::Debezium,
             Decoding::CloudWatchLogs,
             Decoding::CloudWatchLogsMessages,
         ]

@@ -1,7 +1,7 @@
 //! Turns the data of a user record into documents. Pure.
 //!
 //! ```text
-//! gzip, zlib or zstd → byte order mark → JSON objects, one after another → log events
+//! gzip, zlib or zstd → byte order mark → JSON objects, one after another → log events, or the elements of a list
 //! ```
 //!
 //! **Invariant:** the same data always gives the same documents. Data that is neither compressed nor JSON stays as it is.
@@ -10,6 +10,7 @@ mod cloudwatch;
 #[cfg(test)]
 mod decode_test;
 mod glue;
+mod list;
 mod split;
 
 use std::io::Read;
@@ -23,15 +24,18 @@ use bytes::Bytes;
 
 use self::split::{DOCUMENTS_MAX, split};
 use crate::json::Document;
+use crate::mapping::is_notice;
 use crate::record_error::RecordError;
 
-/// The most data that one user record may become: after decompression, and again as log events.
+/// The most data that one user record may become: after decompression, and again as log events or elements.
 const DECODED_MIB_MAX: usize = EXPANDED_BYTES_MAX >> 20;
 
 /// Decodes the data of one pipe's records, as `decode` in the manifest or the default of the target says.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decoder {
     decoding: Decoding,
+    /// The path of the list for [`Decoding::JsonList`]. It is empty if the document is the list.
+    list: String,
     /// Whether zlib and zstd stay compressed, as they did in release 0.3. The receiver of a webhook may rely on that.
     only_gzip: bool,
 }
@@ -45,6 +49,7 @@ impl Decoder {
         };
         Self {
             decoding: pipe.decode.unwrap_or(default),
+            list: pipe.list.clone().unwrap_or_default(),
             only_gzip: is_plain_webhook(pipe) && pipe.filter.is_empty(),
         }
     }
@@ -64,21 +69,22 @@ impl Decoder {
             _ => default_of(&pipe.target),
         };
         Self {
-            decoding,
             only_gzip: is_plain_webhook(pipe),
+            ..Self::of(decoding)
         }
     }
 
     fn of(decoding: Decoding) -> Self {
         Self {
             decoding,
+            list: String::new(),
             only_gzip: false,
         }
     }
 
     /// Appends the documents in `data` to `documents`. After an error, it has appended none. A control message of CloudWatch Logs
-    /// has no document.
-    pub fn decode(self, data: Blob, documents: &mut Vec<Blob>) -> Result<(), RecordError> {
+    /// has no document, nor has an empty list or a message of Debezium about no row.
+    pub fn decode(&self, data: Blob, documents: &mut Vec<Blob>) -> Result<(), RecordError> {
         if self.decoding == Decoding::None {
             documents.push(data);
             return Ok(());
@@ -95,11 +101,21 @@ impl Decoder {
 
         let mut envelopes = Vec::new();
         split(&data, |envelope| envelopes.push(envelope))?;
-        documents.extend(self.log_events(&envelopes)?);
+        match self.decoding {
+            Decoding::JsonList => documents.extend(list::elements(&envelopes, &self.list)?),
+            Decoding::Debezium => {
+                let is_skipped = |data: &Bytes| {
+                    Document::parse(data.clone()).is_ok_and(|parsed| is_notice(parsed.root()))
+                };
+                let events = envelopes.into_iter().filter(|data| !is_skipped(data));
+                documents.extend(events.map(Blob));
+            }
+            _ => documents.extend(self.log_events(&envelopes)?),
+        }
         Ok(())
     }
 
-    fn decompress(self, data: Bytes) -> Result<Bytes, RecordError> {
+    fn decompress(&self, data: Bytes) -> Result<Bytes, RecordError> {
         let is_read = |format: &Compression| *format == Compression::Gzip || !self.only_gzip;
         let Some(format) = Compression::of(&data).filter(is_read) else {
             return Ok(data);
@@ -116,9 +132,8 @@ impl Decoder {
         }
     }
 
-    fn log_events(self, envelopes: &[Bytes]) -> Result<Vec<Blob>, RecordError> {
-        let mut documents = Vec::new();
-        let mut bytes = 0;
+    fn log_events(&self, envelopes: &[Bytes]) -> Result<Vec<Blob>, RecordError> {
+        let mut expansion = Expansion::default();
         for data in envelopes {
             let parsed =
                 Document::parse(data.clone()).map_err(|_| RecordError::NotCloudWatchLogs)?;
@@ -129,17 +144,31 @@ impl Decoder {
                     Decoding::CloudWatchLogsMessages => cloudwatch::message(event)?,
                     _ => cloudwatch::flatten(&shared_fields, event),
                 };
-                bytes += document.len();
-                documents.push(Blob::from(document));
-                if bytes > EXPANDED_BYTES_MAX {
-                    return Err(RecordError::TooLarge(DECODED_MIB_MAX));
-                }
-                if documents.len() > DOCUMENTS_MAX {
-                    return Err(RecordError::TooManyDocuments(DOCUMENTS_MAX));
-                }
+                expansion.push(document)?;
             }
         }
-        Ok(documents)
+        Ok(expansion.documents)
+    }
+}
+
+/// The documents that are made of one user record, within the limits on their number and size.
+#[derive(Default)]
+struct Expansion {
+    documents: Vec<Blob>,
+    bytes: usize,
+}
+
+impl Expansion {
+    fn push(&mut self, document: Vec<u8>) -> Result<(), RecordError> {
+        self.bytes += document.len();
+        self.documents.push(Blob::from(document));
+        if self.bytes > EXPANDED_BYTES_MAX {
+            return Err(RecordError::TooLarge(DECODED_MIB_MAX));
+        }
+        if self.documents.len() > DOCUMENTS_MAX {
+            return Err(RecordError::TooManyDocuments(DOCUMENTS_MAX));
+        }
+        Ok(())
     }
 }
 

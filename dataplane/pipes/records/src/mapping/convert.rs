@@ -332,7 +332,7 @@ fn parse<'a>(kind: &DataType, text: Cow<'a, str>, notation: Notation) -> Option<
 }
 
 /// Decodes binary data. Also returns `None` for text that is both Base64 and hexadecimal, because a guess could change the bytes.
-fn bytes(text: &str, length: Option<usize>, notation: Notation) -> Option<Vec<u8>> {
+pub(super) fn bytes(text: &str, length: Option<usize>, notation: Notation) -> Option<Vec<u8>> {
     let fits = |bytes: &Vec<u8>| length.is_none_or(|length| bytes.len() == length);
     let base64 = STANDARD.decode_to_vec(text).ok().filter(fits);
     let is_uuid = length == Some(16) && text.len() == 36;

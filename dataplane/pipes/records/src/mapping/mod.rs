@@ -4,6 +4,7 @@
 //! time that is finer than its column, the last digits of a small number in a floating-point column, and what `round` allows.
 
 mod added_fields;
+mod change_event;
 mod convert;
 mod data_type;
 mod mapper;
@@ -16,6 +17,8 @@ mod unmapped;
 mod value;
 
 pub use added_fields::AddedFields;
+pub(crate) use change_event::is_notice;
+pub use change_event::{ChangeEvent, ChangeKind, ChangedRow, FieldUse, FieldUses};
 pub use data_type::{Column, Columns, DataType};
 pub use mapper::{Mapper, MappingError, Row};
 pub use path::FieldPath;

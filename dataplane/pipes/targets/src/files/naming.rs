@@ -35,6 +35,8 @@ struct Layout {
     format: FileFormat,
     compression: Compression,
     decode: Option<Decoding>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    list: Option<String>,
     transforms: bool,
     partition_by: Vec<String>,
     partition_by_time: Option<TimePartition>,
@@ -69,7 +71,9 @@ impl Layout {
         // `Raw` and `Text` are not decoded by default, which changes nothing in a plain document.
         let is_decoded_alike = self.format.keeps_bytes() == other.format.keeps_bytes()
             || (!record.is_decoded && record.json().is_ok());
-        let is_same = (self.decode, self.transforms) == (other.decode, other.transforms);
+        let is_same = self.decode == other.decode
+            && self.list == other.list
+            && self.transforms == other.transforms;
         !self.reads_data() || self.names_records() || (is_same && is_decoded_alike)
     }
 }
@@ -92,6 +96,7 @@ impl Naming {
             format: settings.format,
             compression,
             decode: pipe.decode,
+            list: pipe.list.clone(),
             transforms: pipe.transform.is_some(),
             partition_by: settings.partition_by.clone(),
             partition_by_time: time.cloned(),

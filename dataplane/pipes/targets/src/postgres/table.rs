@@ -5,9 +5,10 @@ use std::collections::HashSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use anabranch_crds::pipe::Mapping;
-use anabranch_pipes_records::mapping::{Column, DataType, Mapper, Value};
-use anabranch_pipes_records::{DeliveryError, RecordError, UserRecord};
+use anabranch_pipes_records::mapping::{ChangeEvent, ChangeKind, Column, DataType, Mapper, Value};
+use anabranch_pipes_records::{ChangeError, DeliveryError, RecordError, UserRecord};
 
+use super::event_fields::EventFields;
 use crate::connection::quote;
 use crate::upsert::Upsert;
 
@@ -33,6 +34,8 @@ pub(super) struct Table {
     pub columns: Vec<TableColumn>,
     mapper: Mapper,
     key: Option<Key>,
+    /// Set if the records are change events.
+    event_fields: Option<EventFields>,
 }
 
 #[derive(Debug)]
@@ -47,6 +50,8 @@ struct Key {
 enum Change {
     Insert,
     Upsert,
+    /// An upsert that lacks unchanged values, so its row must exist.
+    Update,
     Delete,
 }
 
@@ -61,6 +66,8 @@ pub(super) struct Row {
     json: Vec<u8>,
     /// The values of the key, for an upsert.
     key: Vec<u8>,
+    /// The deletion that comes first, if the record changes the key of its row.
+    former: Option<Box<Self>>,
     pub unmapped: Vec<Cow<'static, str>>,
 }
 
@@ -69,6 +76,8 @@ pub(super) struct Row {
 pub(super) struct Statement {
     pub sql: String,
     pub rows: String,
+    /// How many stored rows the statement must find.
+    pub rows_needed: usize,
 }
 
 impl Table {
@@ -80,12 +89,17 @@ impl Table {
     ) -> Result<Self, DeliveryError> {
         let all = columns.iter().map(typed).collect();
         let mapper = Mapper::for_database(all, mapping);
-        let key = upsert.map(|upsert| Key::new(&columns, &upsert.key, mapping));
+        let key = upsert
+            .map(|upsert| Key::new(&columns, &upsert.key, mapping))
+            .transpose()?;
+        let takes_events = upsert.is_some_and(|upsert| upsert.takes_events);
+        let event_key = key.as_ref().filter(|_| takes_events);
         Ok(Self {
             name: name.to_owned(),
             version: VERSIONS.fetch_add(1, Ordering::Relaxed),
             mapper: mapper.map_err(|error| DeliveryError::Configuration(error.to_string()))?,
-            key: key.transpose()?,
+            event_fields: event_key.map(|key| event_fields(&columns, key, mapping)),
+            key,
             columns,
         })
     }
@@ -95,9 +109,49 @@ impl Table {
         record: &UserRecord,
         upsert: Option<&Upsert>,
     ) -> Result<Row, RecordError> {
+        let change = match upsert {
+            None => Change::Insert,
+            Some(upsert) if upsert.is_deletion(record) => Change::Delete,
+            Some(_) => Change::Upsert,
+        };
+        match &self.event_fields {
+            Some(fields) => self.row_of_event(&ChangeEvent::parse(record)?, change, fields),
+            None => self.row_of_document(record, change),
+        }
+    }
+
+    fn row_of_event(
+        &self,
+        event: &ChangeEvent<'_>,
+        change: Change,
+        fields: &EventFields,
+    ) -> Result<Row, RecordError> {
+        if change == Change::Delete || event.kind == ChangeKind::Delete {
+            return self.row_of_document(&event.row(&fields.key)?.record, Change::Delete);
+        }
+
+        let changed = event.row(&fields.row)?;
+        let mut row = self.row_of_document(&changed.record, change)?;
+        // The former row has the key only if the database has logged these columns.
+        row.former = event
+            .former_row(&fields.key)?
+            .and_then(|former| self.row_of_document(&former.record, Change::Delete).ok())
+            .filter(|deletion| deletion.json != row.key)
+            .map(Box::new);
+        if let Some(field) = changed.unchanged {
+            if event.kind == ChangeKind::Create || row.former.is_some() {
+                return Err(ChangeError::UnchangedInNewRow(field).into());
+            }
+            row.change = Change::Update;
+        }
+        Ok(row)
+    }
+
+    fn row_of_document(&self, record: &UserRecord, change: Change) -> Result<Row, RecordError> {
         let mut row = Row {
             version: self.version,
-            change: Change::Insert,
+            change,
+            former: None,
             has_value: Vec::new(),
             json: Vec::with_capacity(record.data.len()),
             key: Vec::new(),
@@ -107,9 +161,7 @@ impl Table {
         if let Some(key) = &self.key {
             let values = key.mapper.any_row(record)?;
             values.write_json(key.mapper.columns(), &mut row.key);
-            row.change = Change::Upsert;
-            if upsert.is_some_and(|upsert| upsert.is_deletion(record)) {
-                row.change = Change::Delete;
+            if change == Change::Delete {
                 row.has_value = (0..self.columns.len())
                     .map(|index| key.columns.contains(&index))
                     .collect();
@@ -141,18 +193,29 @@ impl Table {
     }
 
     /// One statement for each run of rows that can share it, so the rows are written in their order.
-    pub(super) fn statements(&self, mut rows: &[&Row]) -> Vec<Statement> {
+    pub(super) fn statements(&self, records: &[&Row]) -> Vec<Statement> {
+        let all: Vec<&Row> = records
+            .iter()
+            .flat_map(|row| row.former.as_deref().into_iter().chain([*row]))
+            .collect();
+        let mut rows = all.as_slice();
         let mut statements = Vec::new();
         while let Some(first) = rows.first() {
             // A statement can update a row only once.
             let mut keys = HashSet::new();
             let run = rows.iter().take_while(|row| {
-                self.is_alike(first, row) && (row.change != Change::Upsert || keys.insert(&row.key))
+                let updates = matches!(row.change, Change::Upsert | Change::Update);
+                self.is_alike(first, row) && (!updates || keys.insert(&row.key))
             });
             let (run, rest) = rows.split_at(run.count());
             statements.push(Statement {
                 sql: self.sql(first.change, run),
                 rows: json_list(run),
+                rows_needed: if first.change == Change::Update {
+                    run.len()
+                } else {
+                    0
+                },
             });
             rows = rest;
         }
@@ -163,6 +226,7 @@ impl Table {
     pub(super) fn describe(&self, rows: &[&Row]) -> String {
         let verb = match rows.first().map(|row| row.change) {
             Some(Change::Upsert) => "upsert it into",
+            Some(Change::Update) => "update its row in",
             Some(Change::Delete) => "delete its key from",
             _ => "insert it into",
         };
@@ -198,50 +262,89 @@ impl Table {
         let key = self.key.as_ref().map_or(&[][..], |key| &key.columns);
         let mut names = vec![];
         let mut types = vec![];
+        let mut values = vec![];
         let mut keys = vec![];
-        let mut updates = vec![];
+        let mut others = vec![];
         for (index, column) in self.used(rows) {
             let name = quote(&column.name);
-            types.push(format!("{name} {}", column.sql_type));
+            types.push(format!("{name} {}", self.given_type(column)));
+            values.push(if self.given_type(column) == column.sql_type {
+                name.clone()
+            } else {
+                format!("{name}::{} AS {name}", column.sql_type)
+            });
             if key.contains(&index) {
                 keys.push(name.clone());
             } else {
-                updates.push(format!("{name} = excluded.{name}"));
+                others.push(name.clone());
             }
             names.push(name);
         }
 
         let names = names.join(", ");
         // Unlike `json_populate_recordset`, it gives no NULL to the other columns, which a domain can forbid.
-        let source = format!(
-            "json_to_recordset($1::json) AS given ({})",
+        let given = format!(
+            "SELECT {} FROM json_to_recordset($1::json) AS given ({})",
+            values.join(", "),
             types.join(", ")
         );
+        let assignments = |source: &str| {
+            let each = others
+                .iter()
+                .map(|name| format!("{name} = {source}.{name}"));
+            each.collect::<Vec<_>>().join(", ")
+        };
+        let equal: Vec<String> = keys
+            .iter()
+            .map(|name| format!("stored.{name} = given.{name}"))
+            .collect();
+        let matching = format!("({given}) AS given WHERE {}", equal.join(" AND "));
         match change {
-            Change::Insert => format!("INSERT INTO {table} ({names}) SELECT {names} FROM {source}"),
+            Change::Insert => format!("INSERT INTO {table} ({names}) {given}"),
             Change::Upsert => {
-                let action = if updates.is_empty() {
+                let action = if others.is_empty() {
                     "NOTHING".to_owned()
                 } else {
-                    format!("UPDATE SET {}", updates.join(", "))
+                    format!("UPDATE SET {}", assignments("excluded"))
                 };
                 format!(
-                    "INSERT INTO {table} ({names}) OVERRIDING SYSTEM VALUE SELECT {names} FROM {source} ON CONFLICT ({}) DO {action}",
+                    "INSERT INTO {table} ({names}) OVERRIDING SYSTEM VALUE {given} ON CONFLICT ({}) DO {action}",
                     keys.join(", ")
                 )
             }
-            Change::Delete => {
-                let equal: Vec<String> = keys
-                    .iter()
-                    .map(|name| format!("stored.{name} = given.{name}"))
-                    .collect();
-                format!(
-                    "DELETE FROM {table} AS stored USING {source} WHERE {}",
-                    equal.join(" AND ")
-                )
+            Change::Update if others.is_empty() => {
+                format!("SELECT FROM {table} AS stored, {matching}")
             }
+            Change::Update => {
+                let assigned = assignments("given");
+                format!("UPDATE {table} AS stored SET {assigned} FROM {matching}")
+            }
+            Change::Delete => format!("DELETE FROM {table} AS stored USING {matching}"),
         }
     }
+
+    /// The type as which the database reads a value from the list of rows.
+    fn given_type<'a>(&self, column: &'a TableColumn) -> &'a str {
+        let fields = self.event_fields.as_ref();
+        if !fields.is_some_and(|fields| fields.is_json_in_text(&column.name)) {
+            &column.sql_type
+        } else if column.base_type.ends_with("[]") {
+            "text[]"
+        } else {
+            "text"
+        }
+    }
+}
+
+fn event_fields(columns: &[TableColumn], key: &Key, mapping: &Mapping) -> EventFields {
+    let mut fields = EventFields::default();
+    for (index, column) in columns.iter().enumerate() {
+        fields.add_column(&column.name, &column.base_type, mapping);
+        if key.columns.contains(&index) {
+            fields.add_key(&column.name, &column.base_type, mapping);
+        }
+    }
+    fields
 }
 
 fn json_list(rows: &[&Row]) -> String {
@@ -265,6 +368,7 @@ impl Row {
             + self.has_value.len()
             + self.json.capacity()
             + self.key.capacity()
+            + self.former.as_deref().map_or(0, Self::memory_bytes)
             + names.sum::<usize>()
     }
 }

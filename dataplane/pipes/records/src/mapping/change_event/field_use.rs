@@ -1,0 +1,90 @@
+//! What a target does with each field of a changed row.
+
+use std::collections::HashMap;
+
+use anabranch_crds::pipe::Metadata;
+
+use crate::mapping::{Notation, Source};
+
+/// The kind of column that takes a field. For an array, it is that of the elements.
+///
+/// If a field fills several columns, the greatest kind decides how it is read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FieldUse {
+    Text,
+    /// Any type that is not named here.
+    Other,
+    /// A part of a JSON document, which has no types.
+    Document,
+    Number,
+    Date,
+    TimeOfDay,
+    Timestamp,
+    Interval,
+    Binary,
+}
+
+/// How one field is read.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Reading {
+    pub(super) usage: FieldUse,
+    pub(super) notation: Notation,
+}
+
+/// The fields that a target takes.
+#[derive(Debug, Default)]
+pub struct FieldUses {
+    /// The names are in lower case.
+    by_name: HashMap<String, Reading>,
+    takes_whole_row: bool,
+}
+
+impl FieldUses {
+    /// For a target that stores the row as one document.
+    pub fn whole_row() -> Self {
+        Self {
+            by_name: HashMap::new(),
+            takes_whole_row: true,
+        }
+    }
+
+    /// Adds a column that takes its value from `source`.
+    pub fn add(&mut self, source: &Source, usage: FieldUse) {
+        let Source::Field(path, notation) = source else {
+            self.takes_whole_row |= *source == Source::Metadata(Metadata::Data);
+            return;
+        };
+        let name = path.to_string().to_lowercase();
+        for (end, _) in name.match_indices('.') {
+            self.insert(&name[..end], Reading::in_document());
+        }
+        let notation = *notation;
+        self.insert(&name, Reading { usage, notation });
+    }
+
+    fn insert(&mut self, name: &str, reading: Reading) {
+        let known = self.by_name.entry(name.to_owned()).or_insert(reading);
+        if reading.usage > known.usage {
+            *known = reading;
+        }
+    }
+
+    pub(super) fn takes_whole_row(&self) -> bool {
+        self.takes_whole_row
+    }
+
+    /// `None` if the target does not take the field.
+    pub(super) fn of(&self, field: &str) -> Option<Reading> {
+        let reading = self.by_name.get(&field.to_lowercase()).copied();
+        reading.or_else(|| self.takes_whole_row.then(Reading::in_document))
+    }
+}
+
+impl Reading {
+    fn in_document() -> Self {
+        Self {
+            usage: FieldUse::Document,
+            notation: Notation::default(),
+        }
+    }
+}

@@ -164,6 +164,14 @@ def test_a_function_runs_from_its_image_and_a_record_that_crashes_it_is_given_up
         assert document["requestContext"]["condition"] == "RetryAttemptsExhausted"
         assert document["KinesisBatchInfo"]["batchSize"] == 1
 
+    def pipe(*arguments: str) -> str:
+        command = [binary(), "pipe", *arguments, "--endpoint-url", url]
+        return subprocess.run(command, env={**os.environ, **env}, capture_output=True, text=True, timeout=60).stdout
+
+    until("the dead letter is listed", lambda: "\tcrash\t" in pipe("dead", "score"))
+    assert pipe("discard", "score", "--all") == "all dead letters of score discarded\n"
+    assert pipe("dead", "score") == ""
+
 
 @pytest.mark.nightly
 def test_a_function_takes_records_again_after_its_probe_has_timed_out(installation: Installation) -> None:

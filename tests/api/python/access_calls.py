@@ -26,10 +26,14 @@ DENIED = "AccessDeniedException"
 FOR_EVERY_CALLER = {"anabranch:ListPipes", "anabranch:ListPodStatus", "anabranch:ListStreamStatus", "sts:GetCallerIdentity"}
 #: The operations that need another action than their own.
 ACTIONS = {
+    "anabranch:DescribeReplay": "anabranch:UpdatePipe",
     "anabranch:DescribeShardStatus": "kinesis:DescribeStreamSummary",
     "anabranch:DescribeStreamHistory": "kinesis:DescribeStreamSummary",
     "anabranch:DescribeStreamStatus": "kinesis:DescribeStreamSummary",
+    "anabranch:DiscardDeadLetters": "anabranch:UpdatePipe",
     "anabranch:ListConsumers": "kinesis:ListStreamConsumers",
+    "anabranch:ListDeadLetters": "kinesis:GetRecords",
+    "anabranch:ReplayDeadLetters": "anabranch:UpdatePipe",
     "anabranch:ResetConsumer": "dynamodb:BatchWriteItem",
     "anabranch:SearchRecords": "kinesis:GetRecords",
 }

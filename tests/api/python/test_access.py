@@ -153,6 +153,7 @@ def test_every_change_leaves_an_audit_line(server, teams):
     reads = r":(Describe|Get|List|BatchGet|TransactGet|Query|Scan|Subscribe|Receive)"
     of_records = r":(PutRecord|PutMetricData|AcknowledgeQueueRecords|Update\w*QueueRecordsVisibility)"
     expected = {it for it in operations() if not re.search(f"{reads}|{of_records}", it) or it == "anabranch:GetPipes"}
+    expected.add("anabranch:ListDeadLetters")
     audited = client(server, AUDITED)
     for operation in operations():
         call = calls(teams, operation, teams.shop)[0]

@@ -232,6 +232,14 @@ def test_restore_all_restores_every_dead_letter(server, strict):
     assert data(strict.take(25)) == values
 
 
+def test_dead_letters_are_replayed_and_discarded_with_the_verbs_of_pipes(server, strict):
+    add_dead_letters(strict, 3)
+    [[handle, value]] = columns(output(server, "queue", "dead", strict.name, "-n", "1"))
+    assert run(server, "queue", "replay", strict.name, "-", stdin=handle).stderr == "1 replayed\n"
+    assert run(server, "queue", "discard", strict.name, "--all").stderr == "2 discarded\n"
+    assert data(strict.take(1)) == [value.encode()]
+
+
 def test_restore_all_ends_while_workers_fail_and_producers_write(server, strict):
     add_dead_letters(strict, 25)
     stop = threading.Event()

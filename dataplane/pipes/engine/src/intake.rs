@@ -45,13 +45,8 @@ impl Intake {
     }
 
     /// Adds the user records that pass the filter to `found`. Returns how many the filter cannot read. As in AWS Lambda, those
-    /// do not pass.
-    pub(crate) fn split(&self, shard: &Text, record: Record, found: &mut Vec<Decoded>) -> u64 {
-        self.split_noting(shard, record, found, |_, _| ())
-    }
-
-    /// Like [`Self::split`], and passes the other user records to `skipped`, unless records stay whole.
-    pub(crate) fn split_noting(
+    /// do not pass. Gives those that do not pass to `skipped`, unless records stay whole.
+    pub(crate) fn split(
         &self,
         shard: &Text,
         record: Record,

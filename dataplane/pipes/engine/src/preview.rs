@@ -272,7 +272,7 @@ impl PipePreview {
         let mut skipped = Vec::new();
         let note = |document, verdict| skipped.push((document, verdict));
         self.intake
-            .split_noting(&Text::from(shard), record, &mut found, note);
+            .split(&Text::from(shard), record, &mut found, note);
         if self.intake.keeps_whole() {
             return self.show_whole(&data, found.pop(), show_next).await;
         }

@@ -153,8 +153,7 @@ impl ShardTask {
             let intake = &self.run.intake;
             let before = found.len();
             let mut filtered = 0;
-            let unreadable =
-                intake.split_noting(&self.shard.id, record, found, |_, _| filtered += 1);
+            let unreadable = intake.split(&self.shard.id, record, found, |_, _| filtered += 1);
             filtered += u64::from(intake.keeps_whole() && found.len() == before);
             self.run.report.filtered(filtered);
             skipped.unreadable.add(unreadable);

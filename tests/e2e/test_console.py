@@ -7,6 +7,7 @@ import http.client
 import json
 import os
 import subprocess
+import tarfile
 from pathlib import Path
 
 import pytest
@@ -107,3 +108,12 @@ def test_the_load_of_a_shard_is_known_although_its_leader_changes(installation: 
     # The operator returns the leadership to the pod a few seconds after its start. A busy machine can miss these seconds.
     installation.until("another replica leads", lambda: leader_after_deleting(first) not in (first, None))
     installation.until("both loads are known", lambda: written() > before)
+
+
+@pytest.mark.nightly
+def test_a_support_bundle_has_the_status_the_logs_and_the_objects(plugin, tmp_path: Path):
+    plugin("support-bundle", "--file", str(tmp_path / "bundle.tar.gz"))
+    with tarfile.open(tmp_path / "bundle.tar.gz") as archive:
+        sizes = {member.name.removeprefix("anabranch-support/"): member.size for member in archive}
+    assert {"status/streams.json", "objects/pods.json", "objects/shardpools.json", "events.json"} <= set(sizes)
+    assert any(name.startswith("logs/") and "gateway" in name and size > 100 for name, size in sizes.items()), sizes

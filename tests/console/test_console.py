@@ -178,9 +178,9 @@ def test_a_phone_needs_no_sideways_scrolling(page, console, clicks):
 
 
 def test_pods_are_shown_with_their_disks_and_their_shards(page, console):
-    page.goto(f"{console}/")
-    page.get_by_role("link", name="Pods").click()
+    page.goto(f"{console}/pods")
     expect(page.get_by_text("A single server has none")).to_be_visible()
+    expect(page.get_by_role("link", name="Pods")).to_have_count(0)
 
     # An answer of a cluster, as tests/health checks it.
     down = {"PodName": "shared-shards-1", "Level": "Error", "State": "Unreachable", "UsedBytes": None, "FreeBytes": None}

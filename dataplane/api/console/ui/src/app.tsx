@@ -7,6 +7,7 @@ import { Heading } from './components/heading';
 import { AllConsumersPage } from './consumers/all-consumers-page';
 import { AllPipesPage } from './consumers/all-pipes-page';
 import { ConsumersPage } from './consumers/consumers-page';
+import { TaskDialog, TaskReport } from './manage/task-dialog';
 import { PodsPage } from './pods/pods-page';
 import { QueuesPage } from './queues/queues-page';
 import { RecordsPage } from './records/records-page';
@@ -36,7 +37,19 @@ export function App() {
       <div role="status">
         {isUnreachable.value && <p class="connection">The server does not answer. This page continues as soon as it does.</p>}
       </div>
-      {session.value && <main>{isAllowed ? <Screen /> : <SignInPage session={session.value} />}</main>}
+      {session.value && (
+        <main>
+          {isAllowed ? (
+            <>
+              <TaskReport />
+              <Screen />
+              <TaskDialog />
+            </>
+          ) : (
+            <SignInPage session={session.value} />
+          )}
+        </main>
+      )}
     </>
   );
 }

@@ -7,6 +7,7 @@ import './styles/river.css';
 import './styles/stream.css';
 import './styles/consumers.css';
 import './styles/records.css';
+import './styles/manage.css';
 import { render } from 'preact';
 import { App } from './app';
 

@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import { signOut } from './api/client';
+import { isCluster, signOut } from './api/client';
 import { usePolled } from './api/poll';
 import type { Session } from './api/types';
 import { LevelMark } from './components/level';
@@ -32,9 +32,11 @@ export function TopBar({ session }: { session: Session }) {
         <a href={to('pipes')} aria-current={current('pipes')}>
           Pipes <PipesInTrouble />
         </a>
-        <a href={to('pods')} aria-current={current('pods')}>
-          Pods
-        </a>
+        {isCluster() && (
+          <a href={to('pods')} aria-current={current('pods')}>
+            Pods
+          </a>
+        )}
       </nav>
       <div class="user">
         <span class="account" title={`Anabranch ${session.Version}`}>

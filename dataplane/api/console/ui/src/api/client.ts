@@ -1,6 +1,7 @@
 /** Calls the server, and knows whether it answers and who is signed in. */
 
 import { signal } from '@preact/signals';
+import { adminKey, sign } from './admin-key';
 import type { Operations, Session } from './types';
 
 export class ApiError extends Error {
@@ -31,12 +32,23 @@ export const now = (): number => Date.now() + clockDifference;
 
 export const isSignedIn = (it: Session): boolean => it.IsAnonymous || it.User !== null;
 
-async function send(path: string, method: string, body?: unknown, cancel?: AbortSignal): Promise<Response> {
+/** Only the gateways of a cluster accept Kubernetes tokens. */
+export const isCluster = (): boolean => session.value?.AcceptsTokens ?? false;
+
+async function send(
+  path: string,
+  method: string,
+  input?: unknown,
+  cancel?: AbortSignal,
+  key?: CryptoKey | null,
+): Promise<Response> {
+  const body = input === undefined ? null : JSON.stringify(input);
+  const signature = key && { 'x-console-admin': await sign(key, Math.round(now()), path, body ?? '') };
   try {
     const response = await fetch(`/console/api/${path}`, {
       method,
-      headers: { 'content-type': 'application/json', 'x-console': '1' },
-      body: body === undefined ? null : JSON.stringify(body),
+      headers: { 'content-type': 'application/json', 'x-console': '1', ...signature },
+      body,
       signal: cancel ?? null,
     });
     // A proxy in front of a server that restarts answers with these. The server's own errors are JSON.
@@ -58,12 +70,14 @@ async function errorOf(response: Response): Promise<ApiError> {
   return new ApiError(response.status, type, body.message ?? body.Message ?? standard);
 }
 
+/** With `key`, the call has the permissions of the admin key. */
 export async function call<Name extends keyof Operations>(
   operation: Name,
   input: Operations[Name][0],
   cancel?: AbortSignal,
+  key?: CryptoKey | null,
 ): Promise<Operations[Name][1]> {
-  const response = await send(operation, 'POST', input, cancel);
+  const response = await send(operation, 'POST', input, cancel, key);
   if (response.ok) {
     // Some operations of Kinesis return nothing.
     const output = JSON.parse((await response.text()) || '{}');
@@ -77,6 +91,7 @@ export async function call<Name extends keyof Operations>(
 export async function loadSession(): Promise<void> {
   const response = await send('session', 'GET');
   if (!response.ok && response.status !== 401) throw await errorOf(response);
+  if (response.status === 401) adminKey.value = null;
   session.value = await response.json();
 }
 

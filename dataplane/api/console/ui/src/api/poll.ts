@@ -13,6 +13,11 @@ export type Polled<Output> = {
 
 const MAX_SHARE_OF_TIME = 0.2;
 
+const CHANGE = 'anabranch-change';
+
+/** Makes everything on the page ask again, after a change that may concern any of it. */
+export const refreshAll = (): void => void document.dispatchEvent(new Event(CHANGE));
+
 const same = <T>(input: T): T => input;
 
 /**
@@ -70,11 +75,13 @@ export function usePolled<Name extends keyof Operations>(
 
     refresh.current = () => void ask();
     document.addEventListener('visibilitychange', askIfVisible);
+    document.addEventListener(CHANGE, askIfVisible);
     void ask();
     return () => {
       cancel.abort();
       window.clearTimeout(timer);
       document.removeEventListener('visibilitychange', askIfVisible);
+      document.removeEventListener(CHANGE, askIfVisible);
     };
   }, [operation, key, seconds, prepare]);
 

@@ -1,5 +1,7 @@
 /** The shapes of the console's API. Times are milliseconds since 1970, rates are per second, hash keys are decimal numbers. */
 
+import type { ManifestOperations } from './manifests';
+
 export type Level = 'Ok' | 'Warning' | 'Error';
 
 export type Session = {
@@ -295,7 +297,7 @@ export type PodList = {
 export type Backup = { AgeSeconds: number | null; CheckAgeSeconds: number | null; Error: string | null };
 
 /** The operations that the console calls: what each takes and returns. */
-export type Operations = {
+export type Operations = ManifestOperations & {
   ListStreamStatus: [Record<string, never>, { Now: number; Streams: StreamStatus[]; Backup?: Backup }];
   DescribeStreamStatus: [{ StreamName: string }, StreamDetails];
   DescribeStreamHistory: [{ StreamName: string; Start?: number; End?: number }, StreamHistory];

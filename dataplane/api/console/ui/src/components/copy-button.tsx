@@ -26,7 +26,8 @@ export function CopyButton({ text, label, obstacle = null }: Props) {
 /** Browsers offer the clipboard only to pages with TLS or on localhost. */
 async function copy(text: string): Promise<void> {
   if (navigator.clipboard) return navigator.clipboard.writeText(text);
-  const area = document.body.appendChild(document.createElement('textarea'));
+  // Nothing outside of an open dialog can be selected.
+  const area = (document.querySelector('dialog[open]') ?? document.body).appendChild(document.createElement('textarea'));
   area.value = text;
   area.select();
   document.execCommand('copy');

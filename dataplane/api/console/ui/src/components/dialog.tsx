@@ -4,16 +4,23 @@ import type { ComponentChildren } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { Message } from './message';
 
+/** `onConfirm` returns this if the dialog has more to ask. */
+export const STAY_OPEN = Symbol('stay open');
+
 type Props = {
   title: string;
   /** What the button does, as a verb: "Split". */
-  action: string;
-  onConfirm: () => Promise<unknown>;
+  action?: string;
+  /** Without it, the dialog only informs. */
+  onConfirm?: () => Promise<unknown>;
+  isDisabled?: boolean;
+  isDestructive?: boolean;
+  isWide?: boolean;
   onClose: () => void;
   children: ComponentChildren;
 };
 
-export function Dialog({ title, action, onConfirm, onClose, children }: Props) {
+export function Dialog({ title, action, onConfirm, isDisabled, isDestructive, isWide, onClose, children }: Props) {
   const dialog = useRef<HTMLDialogElement>(null);
   const [failure, setFailure] = useState<string | null>(null);
   const [isBusy, setBusy] = useState(false);
@@ -21,28 +28,38 @@ export function Dialog({ title, action, onConfirm, onClose, children }: Props) {
 
   const confirm = async (event: Event) => {
     event.preventDefault();
+    if (!onConfirm || isBusy) return;
     setBusy(true);
+    setFailure(null);
     try {
-      await onConfirm();
-      dialog.current?.close();
+      if ((await onConfirm()) === STAY_OPEN) setBusy(false);
+      else dialog.current?.close();
     } catch (error) {
       setFailure(error instanceof Error ? error.message : String(error));
       setBusy(false);
     }
   };
   return (
-    <dialog ref={dialog} onClose={onClose} aria-labelledby="dialog-title">
+    <dialog ref={dialog} class={isWide ? 'wide' : undefined} onClose={onClose} aria-labelledby="dialog-title">
       <form onSubmit={confirm}>
         <h2 id="dialog-title">{title}</h2>
         {children}
         {failure && <Failure message={failure} />}
         <div class="row">
           <button type="button" class="button" onClick={() => dialog.current?.close()}>
-            Cancel
+            {onConfirm ? 'Cancel' : 'Close'}
           </button>
-          <button type="submit" class="button primary" disabled={isBusy}>
-            {action}
-          </button>
+          {/* A disabled button would lose the focus while the server answers. */}
+          {onConfirm && (
+            <button
+              type="submit"
+              class={`button primary ${isDestructive ? 'destructive' : ''}`}
+              disabled={isDisabled}
+              aria-disabled={isBusy || isDisabled}
+            >
+              {action}
+            </button>
+          )}
         </div>
       </form>
     </dialog>

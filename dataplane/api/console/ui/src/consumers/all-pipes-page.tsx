@@ -7,6 +7,7 @@ import type { Level, Pipe } from '../api/types';
 import { ErrorNotice } from '../components/error-notice';
 import { Heading } from '../components/heading';
 import { count } from '../format';
+import { CreateButton } from '../manage/buttons';
 import { may } from '../stream/stream-frame';
 import { PipeCard } from './pipe-card';
 
@@ -23,7 +24,11 @@ export function AllPipesPage() {
   );
   return (
     <>
-      <Heading title="Pipes" />
+      <Heading title="Pipes">
+        <span class="end">
+          <CreateButton kind="Pipe" />
+        </span>
+      </Heading>
       {error && <ErrorNotice error={error} />}
       {data?.Pipes.length === 0 && (
         <p class="empty">

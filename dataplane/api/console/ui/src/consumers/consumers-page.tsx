@@ -1,6 +1,7 @@
 /** Who reads a stream, slowest first. */
 
 import type { Consumer, Pipe, StreamDetails } from '../api/types';
+import { CreateButton } from '../manage/buttons';
 import { StreamFrame, may } from '../stream/stream-frame';
 import { ConsumerCard } from './consumer-card';
 import { PipeCard } from './pipe-card';
@@ -8,7 +9,14 @@ import { PipeCard } from './pipe-card';
 export function ConsumersPage({ stream }: { stream: string }) {
   return (
     <StreamFrame name={stream} screen="consumers">
-      {(details, refresh) => <Consumers stream={details} onChange={refresh} />}
+      {(details, refresh) => (
+        <>
+          <div class="tab-action">
+            <CreateButton kind="Pipe" stream={stream} />
+          </div>
+          <Consumers stream={details} onChange={refresh} />
+        </>
+      )}
     </StreamFrame>
   );
 }

@@ -5,6 +5,7 @@ import { Message } from '../components/message';
 import { DeadLetters } from '../dead-letters/dead-letters';
 import { pipeSource } from '../dead-letters/pipe-source';
 import { shorten } from '../format';
+import { ManageButtons } from '../manage/buttons';
 import { to } from '../router';
 import { BlockedRecord } from './blocked-record';
 import { PipeControls, SkipRecord } from './pipe-controls';
@@ -45,7 +46,14 @@ export function PipeCard({ pipe, shards = [], mayRead, mayUpdate, isWithStream =
       stream={pipe.StreamName}
       shards={shards}
       isOpen={false}
-      actions={mayUpdate && <PipeControls pipe={pipe} onChange={onChange} />}
+      actions={
+        mayUpdate && (
+          <>
+            <PipeControls pipe={pipe} onChange={onChange} />
+            <ManageButtons kind="Pipe" name={pipe.PipeName} />
+          </>
+        )
+      }
     >
       <div class="body">
         {pipe.Counts && <PipeCounts counts={pipe.Counts} />}

@@ -8,15 +8,23 @@ import { useScrollTarget } from '../components/scroll-target';
 import { DeadLetters } from '../dead-letters/dead-letters';
 import { queueSource } from '../dead-letters/queue-source';
 import { count, duration, shorten } from '../format';
+import { CreateButton, ManageButtons } from '../manage/buttons';
 import { StreamFrame } from '../stream/stream-frame';
 
 export function QueuesPage({ stream }: { stream: string }) {
   return (
     <StreamFrame name={stream} screen="queues">
-      {({ Queues: queues, Problems: problems }, refresh) =>
-        queues.length === 0 ? (
-          <p class="empty">This stream has no queue that you may see.</p>
-        ) : (
+      {({ Queues: queues, Problems: problems }, refresh) => (
+        <>
+          <div class="tab-action">
+            <CreateButton kind="Queue" stream={stream} />
+          </div>
+          {queues.length === 0 && (
+            <p class="empty">
+              This stream has no queue{session.value?.IsLimited && ' that you may see'}. A queue delivers the records to any
+              number of workers, which acknowledge each record.
+            </p>
+          )}
           <div class="column">
             {queues.map((queue) => (
               <QueueCard
@@ -27,8 +35,8 @@ export function QueuesPage({ stream }: { stream: string }) {
               />
             ))}
           </div>
-        )
-      }
+        </>
+      )}
     </StreamFrame>
   );
 }
@@ -59,6 +67,9 @@ function QueueCard({ queue, problems, onChange }: { queue: Queue; problems: Prob
           {(backlog || queue.Level !== 'Ok') && <LevelMark level={queue.Level} />} {queue.QueueName}
         </h2>
         {queue.Status === 'CREATING' && <small>creating</small>}
+        <span class="end">
+          <ManageButtons kind="Queue" name={queue.QueueName} />
+        </span>
       </header>
       <div class="body">
         <dl class="facts">

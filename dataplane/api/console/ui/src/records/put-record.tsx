@@ -1,16 +1,34 @@
 import { useState } from 'preact/hooks';
 import { call } from '../api/client';
+import { CopyButton } from '../components/copy-button';
 import { Dialog } from '../components/dialog';
 import { encode } from './content';
 
-export function PutRecord({ stream, onDone }: { stream: string; onDone: () => void }) {
+type Props = { stream: string; onDone: () => void };
+
+/** The next step in an empty stream. */
+export function FirstRecord({ stream, onDone }: Props) {
+  const command = `anabranch put ${stream} hello`;
+  return (
+    <div class="empty">
+      <div class="first">
+        <PutRecord stream={stream} onDone={onDone} isFirst />
+      </div>
+      <p>
+        In a terminal: <code>{command}</code> <CopyButton text={() => command} label="Copy" />
+      </p>
+    </div>
+  );
+}
+
+export function PutRecord({ stream, onDone, isFirst = false }: Props & { isFirst?: boolean }) {
   const [isOpen, setOpen] = useState(false);
   const [key, setKey] = useState('');
   const [data, setData] = useState('');
   return (
     <>
-      <button type="button" class="button put-record" onClick={() => setOpen(true)}>
-        Put a record
+      <button type="button" class={`button ${isFirst ? 'primary' : ''}`} onClick={() => setOpen(true)}>
+        {isFirst ? 'Put the first record' : 'Put a record'}
       </button>
       {isOpen && (
         <Dialog

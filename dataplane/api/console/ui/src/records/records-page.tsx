@@ -7,7 +7,7 @@ import { Time } from '../components/time';
 import { count, plural } from '../format';
 import { StreamFrame, may } from '../stream/stream-frame';
 import { type Criteria, hasFilter, readCriteria, writeCriteria } from './criteria';
-import { PutRecord } from './put-record';
+import { FirstRecord, PutRecord } from './put-record';
 import { RecordTable } from './record-table';
 import type { Progress } from './search';
 import { SearchForm } from './search-form';
@@ -20,7 +20,7 @@ export function RecordsPage({ stream }: { stream: string }) {
     <StreamFrame name={stream} screen="records">
       {(details) => (
         <>
-          {may(details, 'PutRecord') && <PutRecord stream={stream} onDone={again} />}
+          <div class="tab-action">{may(details, 'PutRecord') && <PutRecord stream={stream} onDone={again} />}</div>
           {may(details, 'GetRecords') ? (
             <Records stream={details} attempt={attempt} onSearch={again} />
           ) : (
@@ -41,6 +41,8 @@ function Records({ stream, attempt, onSearch }: { stream: StreamDetails; attempt
     attempt,
   );
   const { records } = search.progress;
+  const isEmpty =
+    criteria.start === 'newest' && !hasFilter(criteria) && !search.isRunning && !search.failure && records.length === 0;
   return (
     <>
       <SearchForm
@@ -52,6 +54,7 @@ function Records({ stream, attempt, onSearch }: { stream: StreamDetails; attempt
         }}
       />
       <Status search={search} criteria={criteria} />
+      {isEmpty && may(stream, 'PutRecord') && <FirstRecord stream={stream.StreamName} onDone={onSearch} />}
       {records.length > 0 && <RecordTable stream={stream.StreamName} records={records} isComplete={!search.isRunning} />}
       {records.length > 0 && <GoOn search={search} criteria={criteria} />}
     </>
@@ -86,7 +89,10 @@ function Status({ search, criteria }: { search: RunningSearch; criteria: Criteri
           </>
         )}
         {progress.incomplete > 0 && (
-          <span class="text-Warning"> · {plural(progress.incomplete, 'record')} searched only in part: too large when decoded</span>
+          <span class="text-Warning">
+            {' '}
+            · {plural(progress.incomplete, 'record')} searched only in part: too large when decoded
+          </span>
         )}
         {progress.misrouted > 0 && <> · {plural(progress.misrouted, 'aggregate')} left out: resent by the KPL</>}
       </div>

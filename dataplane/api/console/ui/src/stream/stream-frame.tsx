@@ -9,6 +9,7 @@ import { Heading } from '../components/heading';
 import { LevelMark } from '../components/level';
 import { Message } from '../components/message';
 import { duration, shorten } from '../format';
+import { ManageButtons } from '../manage/buttons';
 import { to } from '../router';
 
 const CHANGES: Action[] = ['PutRecord', 'SplitShard', 'MergeShards', 'UpdatePipe', 'ResetConsumer'];
@@ -35,7 +36,7 @@ function hasTab(screen: Screen, stream: StreamDetails | null): boolean {
     case 'consumers':
       return stream !== null && may(stream, 'ListStreamConsumers');
     case 'queues':
-      return stream !== null && stream.Queues.length > 0;
+      return stream !== null && (stream.Queues.length > 0 || !session.value?.IsReadOnly);
     default:
       return true;
   }
@@ -65,6 +66,7 @@ export function StreamFrame({ name, screen, children }: Props) {
           </span>
         )}
         {stream && <Settings stream={stream} />}
+        {stream && <ManageButtons kind="DataStream" name={name} />}
       </Heading>
       <nav class="tabs" aria-label={name}>
         {screens.map((it) => (

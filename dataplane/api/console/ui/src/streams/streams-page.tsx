@@ -6,6 +6,7 @@ import type { StreamStatus } from '../api/types';
 import { ErrorNotice } from '../components/error-notice';
 import { Heading } from '../components/heading';
 import { count } from '../format';
+import { CreateButton } from '../manage/buttons';
 import { query, setQuery } from '../router';
 import { NoStreams } from './no-streams';
 import { type Column, type Order, healthRank, sortStreams } from './order';
@@ -25,6 +26,8 @@ export function StreamsPage() {
   const search = query.value.get('search') ?? '';
   const sort = query.value.get('sort');
   const streams = useSteadyOrder(data?.Streams ?? [], search, sort, data?.Now ?? 0);
+  // The empty page has a button of its own.
+  const isFirstUse = data === null || data.Streams.length === 0;
 
   const changeOrder = (column: Column) => {
     const order = orderOf(sort);
@@ -34,6 +37,7 @@ export function StreamsPage() {
     <>
       <Heading title="Streams">
         <SearchBox value={search} />
+        {!isFirstUse && <CreateButton kind="DataStream" />}
       </Heading>
       {error && <ErrorNotice error={error} />}
       {data && <Totals streams={data.Streams} backup={data.Backup} />}

@@ -1,0 +1,28 @@
+/** Calls the operations on manifests. */
+
+import { adminKey } from '../api/admin-key';
+import { ApiError, call } from '../api/client';
+import type { Kind, ManifestOperations, StoredObject } from '../api/manifests';
+import type { Operations } from '../api/types';
+
+/** Only calls about pipes are signed with the admin key. All others have the permissions of the user. */
+export async function callFor<Name extends keyof ManifestOperations>(
+  kind: Kind,
+  operation: Name,
+  input: Operations[Name][0],
+): Promise<Operations[Name][1]> {
+  const key = kind === 'Pipe' ? adminKey.value : null;
+  try {
+    return await call(operation, input, undefined, key);
+  } catch (failure) {
+    // The server has a new key.
+    if (key && failure instanceof ApiError && failure.type === 'AccessDeniedException') adminKey.value = null;
+    throw failure;
+  }
+}
+
+export async function getObject(kind: Kind, name: string): Promise<StoredObject> {
+  const { Objects: objects } = await callFor(kind, 'GetManifests', { Kind: kind, Name: name });
+  if (!objects[0]) throw new Error(`${name} does not exist any more.`);
+  return objects[0];
+}

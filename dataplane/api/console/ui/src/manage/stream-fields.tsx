@@ -1,0 +1,38 @@
+import { useContext } from 'preact/hooks';
+import { Checkbox, ChoiceField, DraftContext, TextField } from './fields';
+import { valueAt, withValue } from './manifest';
+
+export function StreamFields() {
+  const { manifest, stored, change } = useContext(DraftContext);
+  const isAutoscaled = valueAt(manifest, 'spec.autoscaling') !== undefined;
+  const autoscaling = (stored && valueAt(stored, 'spec.autoscaling')) ?? { minShards: 1, maxShards: 16 };
+  return (
+    <>
+      <div class="pair">
+        <ChoiceField path="spec.mode" label="Capacity mode" options={{ Provisioned: 'Provisioned', OnDemand: 'On-demand' }} />
+        <TextField path="spec.shards" type="number" label="Shards" placeholder={stored ? 'unchanged' : 'default'} />
+      </div>
+      <div class="pair">
+        <TextField
+          path="spec.retention"
+          label="Retention"
+          placeholder="24h"
+          hint={stored ? 'A shorter time deletes the older records.' : 'From 24h to 365d.'}
+        />
+        <TextField path="spec.maxRecordSize" label="Largest record" placeholder="1Mi" hint="From 1Mi to 10Mi." />
+      </div>
+      <Checkbox
+        label="Autoscaling"
+        hint="Splits and merges shards by their load."
+        isOn={isAutoscaled}
+        onToggle={(isOn) => change(withValue(manifest, 'spec.autoscaling', isOn ? autoscaling : undefined))}
+      />
+      {isAutoscaled && (
+        <div class="pair">
+          <TextField path="spec.autoscaling.minShards" type="number" label="Minimum shards" required />
+          <TextField path="spec.autoscaling.maxShards" type="number" label="Maximum shards" required />
+        </div>
+      )}
+    </>
+  );
+}

@@ -2,20 +2,25 @@
 //!
 //! kubectl starts a plugin by its name, so this program behaves as one if it is called `kubectl-anabranch`. It forwards a port
 //! to a gateway, reads an access key from its Secret, and starts itself again with both in the environment. Everything that
-//! needs the cluster is done by kubectl, with the permissions of the user.
+//! needs the cluster is done by kubectl, with the permissions of the user. That includes the manifests that a gateway does not take.
 
 use std::ffi::{OsStr, OsString};
-use std::io::{BufRead as _, BufReader};
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command, ExitStatus, Stdio};
 
 use anabranch_client::command::{Failure, Outcome};
-use serde_json::Value;
+use anyhow::Context as _;
+use serde_json::{Value, json};
 
 /// The name under which kubectl finds a plugin.
 const PLUGIN: &str = "kubectl-anabranch";
 /// Options that kubectl needs too. Each has a value.
 const KUBECTL_OPTIONS: [&str; 4] = ["--namespace", "-n", "--context", "--kubeconfig"];
+/// The variable in which the plugin passes these options to the command, one a line.
+const OPTIONS_VARIABLE: &str = "ANABRANCH_KUBECTL_OPTIONS";
+/// The variable in which the plugin passes the namespace of the gateway.
+const NAMESPACE_VARIABLE: &str = "ANABRANCH_KUBECTL_NAMESPACE";
 /// The label selector of the gateways.
 const GATEWAYS: &str = "app.kubernetes.io/name=anabranch,app.kubernetes.io/component=gateway";
 /// The only port of the Service of an installation with `tls.only`.
@@ -47,6 +52,8 @@ pub fn run(arguments: &[OsString]) -> Result<Outcome, Failure> {
             "no gateway in this namespace: choose another one with -n, or install the chart"
         ))
     })?;
+    let namespace = service["metadata"]["namespace"].as_str();
+    program.env(NAMESPACE_VARIABLE, namespace.unwrap_or_default());
     let port = &service["spec"]["ports"][0];
     let mut forward = if port["name"] == TLS_PORT {
         // The certificate is not for 127.0.0.1. Kubernetes encrypts the tunnel, and it ends inside of the pod.
@@ -58,17 +65,26 @@ pub fn run(arguments: &[OsString]) -> Result<Outcome, Failure> {
 
     let endpoint = forward.endpoint()?;
     program.env("ANABRANCH_ENDPOINT", endpoint);
+    program.env(OPTIONS_VARIABLE, kubectl.0.join(OsStr::new("\n")));
     if std::env::var_os("AWS_ACCESS_KEY_ID").is_none()
         && let Some(secret) = kubectl.first("secret", CREDENTIALS)?
     {
         program.env("AWS_ACCESS_KEY_ID", entry(&secret, "accessKeyId")?);
         program.env("AWS_SECRET_ACCESS_KEY", entry(&secret, "secretAccessKey")?);
     }
-    finish(program.status()?)
+    let status = program.status()?;
+    // `finish` may exit without running destructors.
+    drop(forward);
+    finish(status)
+}
+
+/// The namespace of the gateway, if the plugin has started this process.
+pub(crate) fn gateway_namespace() -> Option<String> {
+    std::env::var(NAMESPACE_VARIABLE).ok()
 }
 
 /// Passes on the exit code of the command.
-fn finish(status: std::process::ExitStatus) -> Result<Outcome, Failure> {
+fn finish(status: ExitStatus) -> Result<Outcome, Failure> {
     match status.code() {
         Some(0) => Ok(Outcome::Done),
         Some(3) => Ok(Outcome::Partly),
@@ -114,12 +130,39 @@ fn split(arguments: &[OsString]) -> SplitArguments {
 }
 
 /// kubectl with the options of the user.
-struct Kubectl(Vec<OsString>);
+pub(crate) struct Kubectl(Vec<OsString>);
 
 /// A forwarded port. It is closed when the value is dropped.
 struct Forward(Child);
 
 impl Kubectl {
+    /// The kubectl of the plugin, if the plugin has started this process.
+    pub(crate) fn of_plugin() -> Option<Self> {
+        let options = std::env::var(OPTIONS_VARIABLE).ok()?;
+        Some(Self(options.lines().map(OsString::from).collect()))
+    }
+
+    /// Runs `kubectl ARGUMENTS --filename -` on the documents. kubectl prints its own output.
+    pub(crate) fn send(
+        &self,
+        arguments: &[&str],
+        documents: &[Value],
+    ) -> anyhow::Result<ExitStatus> {
+        let mut child = self
+            .command()
+            .args(arguments)
+            .args(["--filename", "-"])
+            .stdin(Stdio::piped())
+            .spawn()
+            .context("run kubectl")?;
+        let list = json!({ "apiVersion": "v1", "kind": "List", "items": documents });
+        if let Some(mut input) = child.stdin.take() {
+            // The write fails only if kubectl has ended, and then its status tells why.
+            let _ = input.write_all(list.to_string().as_bytes());
+        }
+        child.wait().context("wait for kubectl")
+    }
+
     fn command(&self) -> Command {
         let mut command = Command::new("kubectl");
         command.args(&self.0);

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 import time
 
@@ -23,6 +24,14 @@ def overview(site: Site) -> str:
 
 def metric(site: Site, name: str) -> float:
     return float(re.findall(rf"(?m)^anabranch_backup_{name} (.*)$", site.server.metrics())[0])
+
+
+def test_the_restore_points_are_listed(site: Site) -> None:
+    site.start()
+    point = site.back_up()["time"]
+    times = [it["time"] for it in json.loads(site.run("backup", "list", site.url, "-o", "json").stdout)]
+    assert point in times and times == sorted(times)
+    assert f"\n{point} (" in site.run("backup", "list", site.url).stdout
 
 
 def test_the_status_has_the_age_of_the_newest_point_and_of_the_last_check(site: Site) -> None:

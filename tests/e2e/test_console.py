@@ -59,6 +59,21 @@ def test_the_plugin_shows_and_changes_the_streams_of_a_namespace(installation: I
     installation.until("the gateway knows them", lambda: "2 shards" in plugin("status", "shown"))
 
 
+@pytest.mark.nightly
+def test_the_plugin_applies_and_deletes_manifests(installation: Installation, plugin, tmp_path: Path) -> None:
+    plugin("streams", "create", "source", "--retention", "2d")
+    common = {"apiVersion": "anabranch.dev/v1alpha1", "metadata": {"name": "applied"}}
+    queue = common | {"kind": "Queue", "spec": {"stream": "source"}}
+    pipe = common | {"kind": "Pipe", "spec": {"stream": "source", "paused": True, "to": {"stream": {"name": "copy"}}}}
+    file = tmp_path / "all.yaml"
+    file.write_text("\n---\n".join([plugin("streams", "get", "source"), json.dumps(queue), json.dumps(pipe)]))
+    applied = plugin("apply", "-f", str(file)).splitlines()
+    assert applied == ["datastream/source unchanged", "queue/applied created", "pipe.anabranch.dev/applied created"]
+    assert installation.get("pipe", "applied")["spec"]["paused"]
+    assert "queue/applied deleted" in plugin("delete", "-f", str(file))
+    assert "source" not in plugin("streams")
+
+
 def test_a_kubernetes_token_allows_what_its_roles_allow(installation: Installation) -> None:
     installation.stream("viewed", 2)
     installation.kubectl("create", "serviceaccount", "viewer")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import json
+import subprocess
 from collections.abc import Iterator
 from pipes.channels import ROLE, Channel, role, server_with
 from pipes.programs import Store
@@ -11,7 +12,7 @@ from pipes.programs import Store
 import pytest
 
 from harness import kinesis as k
-from harness.server import Server
+from harness.server import Server, binary
 
 SCHEMA = json.dumps({"properties": {"at": {"type": "string", "format": "date-time"}, "page": {"type": "string"}}})
 PAIR = {"access_key": "AKIAADMIN", "secret_key": "admin-secret"}
@@ -205,6 +206,13 @@ def test_channels_are_listed_in_pages_and_by_stream(kinesis, store):
     assert kinesis.list_channels(StreamFilter=[stream | {"StreamCreationTimestamp": 1}])["ChannelSummaries"] == []
     with k.refused("InvalidArgumentException"):
         kinesis.list_channels(NextToken="damaged")
+
+
+def test_a_command_lists_the_channels(server, channel):
+    channel.create()
+    env = {"AWS_ACCESS_KEY_ID": PAIR["access_key"], "AWS_SECRET_ACCESS_KEY": PAIR["secret_key"]}
+    table = subprocess.check_output([binary(), "channels", "--endpoint-url", server.endpoint], env=env, text=True, timeout=60)
+    assert [channel.name, channel.stream, "s3", "active"] in [line.split()[:4] for line in table.splitlines()]
 
 
 def test_a_channel_has_tags(kinesis, channel):

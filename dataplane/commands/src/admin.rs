@@ -30,7 +30,7 @@ pub(crate) struct ServerArgs {
     #[arg(long, value_name = "FILE", env = "ANABRANCH_ADMIN_KEY_FILE")]
     admin_key: Option<PathBuf>,
     #[command(flatten)]
-    client: ClientArgs,
+    pub(crate) client: ClientArgs,
 }
 
 impl ServerArgs {

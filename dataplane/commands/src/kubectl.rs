@@ -9,6 +9,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
+use anabranch_client::Credentials;
 use anabranch_client::command::{Failure, Outcome};
 use anyhow::Context as _;
 use serde_json::{Value, json};
@@ -46,35 +47,22 @@ pub fn run(arguments: &[OsString]) -> Result<Outcome, Failure> {
         return finish(program.status()?);
     }
 
-    let kubectl = Kubectl(options);
-    let service = kubectl.first("service", GATEWAYS)?.ok_or_else(|| {
-        Failure::Other(anyhow::anyhow!(
-            "no gateway in this namespace: choose another one with -n, or install the chart"
-        ))
-    })?;
-    let namespace = service["metadata"]["namespace"].as_str();
-    program.env(NAMESPACE_VARIABLE, namespace.unwrap_or_default());
-    let port = &service["spec"]["ports"][0];
-    let mut forward = if port["name"] == TLS_PORT {
-        // The certificate is not for 127.0.0.1. Kubernetes encrypts the tunnel, and it ends inside of the pod.
-        let gateways = kubectl.first("deployment", GATEWAYS)?.unwrap_or(service);
-        kubectl.forward("deployment", &gateways, &LOOPBACK_PORT.into())?
-    } else {
-        kubectl.forward("service", &service, &port["port"])?
-    };
+    // A bundle is needed most when no gateway runs, so the command forwards the port itself.
+    if command.first().is_some_and(|word| word == "support-bundle") {
+        return finish(program.args(options).arg("--cluster").status()?);
+    }
 
-    let endpoint = forward.endpoint()?;
-    program.env("ANABRANCH_ENDPOINT", endpoint);
+    let kubectl = Kubectl(options);
+    let gateway = kubectl.gateway()?;
+    program.env("ANABRANCH_ENDPOINT", &gateway.endpoint);
     program.env(OPTIONS_VARIABLE, kubectl.0.join(OsStr::new("\n")));
-    if std::env::var_os("AWS_ACCESS_KEY_ID").is_none()
-        && let Some(secret) = kubectl.first("secret", CREDENTIALS)?
-    {
-        program.env("AWS_ACCESS_KEY_ID", entry(&secret, "accessKeyId")?);
-        program.env("AWS_SECRET_ACCESS_KEY", entry(&secret, "secretAccessKey")?);
+    if let Some(credentials) = &gateway.credentials {
+        program.env("AWS_ACCESS_KEY_ID", &credentials.access_key_id);
+        program.env("AWS_SECRET_ACCESS_KEY", &credentials.secret_access_key);
     }
     let status = program.status()?;
     // `finish` may exit without running destructors.
-    drop(forward);
+    drop(gateway);
     finish(status)
 }
 
@@ -130,10 +118,18 @@ fn split(arguments: &[OsString]) -> SplitArguments {
 }
 
 /// kubectl with the options of the user.
-pub(crate) struct Kubectl(Vec<OsString>);
+pub(crate) struct Kubectl(pub(crate) Vec<OsString>);
 
-/// A forwarded port. It is closed when the value is dropped.
-struct Forward(Child);
+/// A running kubectl. It is ended when the value is dropped.
+pub(crate) struct Process(pub(crate) Child);
+
+/// A forwarded port of a gateway. It is closed when the value is dropped.
+pub(crate) struct Gateway {
+    pub(crate) endpoint: String,
+    /// The access key of a Secret, unless the environment has one.
+    pub(crate) credentials: Option<Credentials>,
+    _forward: Process,
+}
 
 impl Kubectl {
     /// The kubectl of the plugin, if the plugin has started this process.
@@ -163,7 +159,42 @@ impl Kubectl {
         child.wait().context("wait for kubectl")
     }
 
-    fn command(&self) -> Command {
+    pub(crate) fn gateway(&self) -> Result<Gateway, Failure> {
+        let service = self.first("service", GATEWAYS)?.ok_or_else(|| {
+            Failure::Other(anyhow::anyhow!(
+                "no gateway in this namespace: choose another one with -n, or install the chart"
+            ))
+        })?;
+        let namespace = service["metadata"]["namespace"].as_str();
+        program.env(NAMESPACE_VARIABLE, namespace.unwrap_or_default());
+        let port = &service["spec"]["ports"][0];
+        let mut forward = if port["name"] == TLS_PORT {
+            // The certificate is not for 127.0.0.1. Kubernetes encrypts the tunnel, and it ends inside of the pod.
+            let gateways = self.first("deployment", GATEWAYS)?.unwrap_or(service);
+            self.forward("deployment", &gateways, &LOOPBACK_PORT.into())?
+        } else {
+            self.forward("service", &service, &port["port"])?
+        };
+
+        let endpoint = forward.endpoint()?;
+        let mut credentials = None;
+        if std::env::var_os("AWS_ACCESS_KEY_ID").is_none()
+            && let Some(secret) = self.first("secret", CREDENTIALS)?
+        {
+            credentials = Some(Credentials {
+                access_key_id: entry(&secret, "accessKeyId")?,
+                secret_access_key: entry(&secret, "secretAccessKey")?,
+                session_token: None,
+            });
+        }
+        Ok(Gateway {
+            endpoint,
+            credentials,
+            _forward: forward,
+        })
+    }
+
+    pub(crate) fn command(&self) -> Command {
         let mut command = Command::new("kubectl");
         command.args(&self.0);
         command
@@ -185,7 +216,7 @@ impl Kubectl {
         Ok(list["items"].get(0).cloned())
     }
 
-    fn forward(&self, kind: &str, object: &Value, port: &Value) -> Result<Forward, Failure> {
+    fn forward(&self, kind: &str, object: &Value, port: &Value) -> Result<Process, Failure> {
         let name = object["metadata"]["name"].as_str().unwrap_or_default();
         let child = self
             .command()
@@ -194,11 +225,11 @@ impl Kubectl {
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
             .spawn()?;
-        Ok(Forward(child))
+        Ok(Process(child))
     }
 }
 
-impl Forward {
+impl Process {
     /// Waits until the port is open. kubectl prints `Forwarding from 127.0.0.1:40213 -> 4567`.
     fn endpoint(&mut self) -> Result<String, Failure> {
         let output = self.0.stdout.take();
@@ -220,7 +251,7 @@ impl Forward {
     }
 }
 
-impl Drop for Forward {
+impl Drop for Process {
     fn drop(&mut self) {
         // kubectl may have ended by itself.
         let _ = self.0.kill();

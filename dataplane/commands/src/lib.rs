@@ -23,5 +23,6 @@ pub mod reshard;
 pub mod shards;
 pub mod status;
 pub mod streams;
+pub mod support_bundle;
 mod table;
 pub mod tail;

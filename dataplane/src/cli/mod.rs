@@ -13,7 +13,7 @@ use std::process::ExitCode;
 use anabranch_client::command::{Failure, Outcome, block_on};
 use anabranch_commands::{
     bench, channels, completions, consumers, get, kubectl, pipe, put, queue, records, reshard,
-    shards, status, streams, tail,
+    shards, status, streams, support_bundle, tail,
 };
 use anabranch_server::maintenance::{backup, check, restore};
 use anabranch_server::{cluster, runtime, standalone};
@@ -98,6 +98,7 @@ enum Command {
     Shards(shards::ShardsArgs),
     Reshard(reshard::ReshardArgs),
     Bench(bench::BenchArgs),
+    SupportBundle(Box<support_bundle::SupportBundleArgs>),
     Completions(completions::CompletionsArgs),
     Standalone(Box<standalone::StandaloneOptions>),
     Check(check::CheckArgs),
@@ -184,6 +185,7 @@ fn run(command: Command) -> Result<Outcome, Failure> {
         Command::Check(args) => check::run(&args),
         Command::Backup(args) => block_on(backup::run(*args)),
         Command::Restore(args) => restore::run(&args),
+        Command::SupportBundle(args) => block_on(support_bundle::run(*args)),
         Command::Status(args) => block_on(status::run(args)),
         Command::Put(args) => block_on(put::run(args)),
         Command::Tail(args) => block_on(tail::run(args)),

@@ -68,9 +68,12 @@ def tab_to(target: Locator) -> None:
 
 
 def press(scope: Page | Locator, name: str, role="button") -> None:
+    if isinstance(scope, Page):
+        # A dialog that closes moves the focus.
+        expect(scope.locator("dialog")).to_have_count(0)
     target = scope.get_by_role(role, name=name, exact=True)
     tab_to(target)
-    target.page.keyboard.press("Enter")
+    target.press("Enter")
 
 
 def enter(dialog: Locator, values: dict[str, str]) -> None:
@@ -146,7 +149,7 @@ def test_an_edit_of_a_stream_keeps_other_fields_and_the_changes_of_others(page, 
     page.keyboard.press("Escape")
     expect(page.get_by_role("button", name="Edit the stream clicks")).to_be_focused()
 
-    page.keyboard.press("Enter")
+    press(page, "Edit the stream clicks")
     enter(dialog, {"Retention": "3d"})
     press(dialog, "Save")
     expect(page.get_by_text(re.compile(r"kept for 3\sd"))).to_be_visible()

@@ -62,13 +62,17 @@ export function PipeFields({ entries, onEntries }: Secret) {
           type="number"
           label="Retries of a rejected record"
           placeholder="no limit"
-          hint="Without a limit, it blocks its shard."
+          hint="Without a limit, the record blocks its shard."
         />
         <TextField
           path="spec.onFailure.stream"
           label="Dead-letter stream"
           list={STREAMS}
-          hint={valueAt(manifest, 'spec.onFailure.s3') ? 'Dead letters go to a bucket.' : 'Without one, it is then discarded.'}
+          hint={
+            valueAt(manifest, 'spec.onFailure.s3')
+              ? 'Dead letters go to a bucket.'
+              : 'Without one, the record is discarded at the limit.'
+          }
         />
       </div>
       <datalist id={STREAMS}>

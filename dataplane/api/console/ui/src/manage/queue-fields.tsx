@@ -18,7 +18,7 @@ export function QueueFields() {
         path="spec.visibilityTimeout"
         label="Visibility timeout"
         placeholder="30s"
-        hint="The queue delivers a record again if no worker acknowledges it within this time."
+        hint="An unacknowledged record is delivered again after this time."
       />
       <Checkbox
         label="Dead letters"

@@ -199,7 +199,7 @@ fn problems(name: &str, observed: &Observed, retention: Duration) -> Vec<Problem
             (Level::Warning, format!("Queue {name} has {letters}."))
         };
         let advice = format!(
-            "`anabranch queue dead {name}` prints them. Restore or acknowledge them before they expire with the stream's records."
+            "`anabranch queue dead {name}` prints them. Replay or discard them before they expire with the stream's records."
         );
         problems.push(problem(level, text, &advice));
     }

@@ -90,7 +90,7 @@ export function shorten(text: string): string {
     .slice(0, end)
     .replace(/shardId-\d{12}/g, shortShardId)
     .replace(/\b\d{50,}\b/g, shortSequenceNumber)
-    .replace(/\b\d+(?= records\b)/g, (number) => count(Number(number)))
+    .replace(/\b\d+(?= (records|dead letters)\b)/g, (number) => count(Number(number)))
     .replace(/\b\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d+)?Z/g, (time) => moment(Date.parse(time)));
   return own.replace(/(^|; )…/g, '$1Shard …') + text.slice(end);
 }

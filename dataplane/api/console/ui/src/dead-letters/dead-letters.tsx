@@ -63,7 +63,7 @@ function List({ source, onChange }: Props) {
       {source.verbs.length === 0 ? (
         <p class="muted">You may not replay or discard these dead letters.</p>
       ) : (
-        <div class="row">
+        <div class="row verbs">
           {source.verbs.map((verb) => ask(verb, `${verb} selected`, selected))}
           {selected.length > 0 && <span class="muted">{count(selected.length)} selected</span>}
           <span class="row end">{source.verbs.map((verb) => ask(verb, `${verb} all`, 'all'))}</span>
@@ -103,6 +103,7 @@ function List({ source, onChange }: Props) {
         >
           <p>{source.consequences[question.verb]}</p>
           {question.choice === 'all' && <p>This includes the dead letters that the list does not show.</p>}
+          {question.choice === 'all' && source.isStoppable && <p>This page does the work, so keep it open. You can stop it.</p>}
           {question.verb === 'Replay' && source.replayWarning && <p class="text-Warning">{source.replayWarning}</p>}
         </Dialog>
       )}

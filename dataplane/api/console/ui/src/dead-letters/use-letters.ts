@@ -4,6 +4,8 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Choice, Letter, Reading, Source, Verb } from './source';
 
 const PAGE = 50;
+/** Each report draws the list again, which takes longer than a batch of a queue. */
+const PROGRESS_INTERVAL_MS = 500;
 
 type State = {
   letters: Letter[];
@@ -53,8 +55,13 @@ class Letters {
     this.task = new AbortController();
     this.set({ activity: verb, report: verb === 'Replay' ? 'Replaying…' : 'Discarding…', failure: null });
     let left: Letter[] = [];
+    let reportedAt = -Infinity;
+    const onProgress = (report: string) => {
+      if (performance.now() - reportedAt < PROGRESS_INTERVAL_MS) return;
+      reportedAt = performance.now();
+      this.set({ report });
+    };
     try {
-      const onProgress = (report: string) => this.set({ report });
       const { text, isComplete } = await this.reading.perform({ verb, choice, cancel: this.task.signal, onProgress });
       this.set({ report: text });
       if (isComplete && choice !== 'all') left = this.state.letters.filter((letter) => !choice.includes(letter.id));

@@ -8,6 +8,8 @@
 //! Release 0.2 read only `.yaml` and `.yml` files, and no lists. A directory that this release accepted must stay valid. So in a
 //! directory, the items of lists and then the other files are read last, and their errors become [`Manifests::invalid`].
 
+mod object;
+
 use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::path::{Path, PathBuf};
@@ -21,6 +23,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+pub use self::object::ObjectParser;
 use crate::schedule::InvalidWindow;
 use crate::spelling::ambiguous_sizes;
 use crate::unknown_field::{self, UnknownField};
@@ -408,6 +411,8 @@ impl Reader {
                 self.read_item(item.clone(), location)?;
             }
         } else if kind == DataStream::kind(&()) {
+            // In a cluster, a default that is written out asks for more than one that is left out.
+            let written = to_json(document.value());
             let object: DataStream = parse(document, location.clone(), &mut self.schemas)?;
             let stream = DesiredStream::of(&object).map_err(invalid)?;
             if let Err(reason) = stream.check_schedule() {
@@ -415,7 +420,7 @@ impl Reader {
                 return Err(ManifestError::Schedule { location, reason });
             }
             self.define("stream", "spec.streamName", &stream.stream_name, location)?;
-            self.manifests.documents.extend(to_json(&object));
+            self.manifests.documents.extend(written);
             if let Some(object_name) = object.metadata.name {
                 self.stream_names
                     .insert(object_name, stream.stream_name.clone());

@@ -2,6 +2,7 @@
 
 mod cached;
 mod operator_lease;
+mod origin;
 mod scaling;
 mod shard_limits;
 
@@ -9,13 +10,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_catalog::autoscaler::ScalingReport;
+use anabranch_catalog::manifests::Origin;
+use anabranch_catalog::manifests::api::ObjectName;
 use anabranch_catalog::{
     BackupReport, Catalog, CatalogError, RecoveryNeeded, StatusSource, effective_limits,
 };
 use anabranch_crds::condition::{ConditionStatus, ConditionType, Reason, find};
-use anabranch_domain::PodName;
 use anabranch_domain::catalog::{Account, Change, Snapshot, Stream};
 use anabranch_domain::quota::{Limits, ShardLimits};
+use anabranch_domain::{PodName, StreamName};
 use anabranch_process::Clock;
 use arc_swap::ArcSwapOption;
 use futures_util::future::BoxFuture;
@@ -125,6 +128,14 @@ impl StatusSource for KubernetesCatalog {
         let status = view.object_of(&stream.name)?.status.as_ref()?;
         let valid = find(&status.conditions, ConditionType::Valid)?;
         (valid.status == ConditionStatus::False).then(|| valid.message.clone())
+    }
+
+    fn origin(&self, object: &ObjectName) -> Origin {
+        origin::origin(&self.shared.view(), &self.shared.config.new_streams, object)
+    }
+
+    fn stream_of_object(&self, object: &str) -> Option<StreamName> {
+        self.shared.view().name_of.get(object).cloned()
     }
 
     fn recovery_needed(&self, stream: &Stream) -> Option<RecoveryNeeded> {

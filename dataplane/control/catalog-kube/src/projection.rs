@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use anabranch_catalog::manifests::StreamSettings;
 use anabranch_crds::data_stream::{
     CapacityMode, ReadFrom as RequestedSource, RecordDistribution as RequestedDistribution,
     StreamPhase,
@@ -105,6 +106,7 @@ pub(crate) fn stream_of(objects: &Objects, object: &DataStream) -> Result<Stream
             CapacityMode::Provisioned => StreamMode::Provisioned,
             CapacityMode::OnDemand => StreamMode::OnDemand,
         },
+        manifest_settings: StreamSettings::desired(&spec).encode(),
         retention_hours: spec.retention_hours,
         encryption: match &spec.encryption_key {
             None => None,

@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use anabranch_crds::Time;
+use anabranch_catalog::manifests::StreamSettings;
 use anabranch_crds::shard::HashKeyRange;
+use anabranch_crds::{Time, labels};
 use anabranch_domain::catalog::{
     Account, Consumer, Queue, QueueStart, RecentUses, RecordDistribution, Reshard, ReshardKind,
     ReshardStatus, Shard, ShardStatus, Stream, StreamMode, StreamStatus,
@@ -13,7 +14,7 @@ use anabranch_domain::tiering::Archive;
 use anabranch_domain::{HashKey, PodName, ShardId, StreamName, StreamUid, Timestamp};
 use serde_json::{Value, json};
 
-/// The fields of `DataStream.spec` that the Kinesis API can change.
+/// The fields of `DataStream.spec` that the catalog has.
 pub(crate) fn spec(stream: &Stream) -> Value {
     let policy = policy_json(stream.resource_policy.as_deref());
     let metrics: BTreeSet<_> = stream
@@ -50,7 +51,19 @@ pub(crate) fn spec(stream: &Stream) -> Value {
         "warmThroughputMiBps",
         stream.warm_throughput_mibps.map(Value::from),
     );
+    for (field, value) in StreamSettings::stored(stream).spec_fields() {
+        spec[field] = value;
+    }
     spec
+}
+
+/// The annotations of a `DataStream` that the catalog has.
+pub(crate) fn annotations(stream: &Stream) -> Value {
+    if StreamSettings::stored(stream).is_autoscaling_paused {
+        json!({ labels::AUTOSCALING_PAUSED: "true" })
+    } else {
+        json!({})
+    }
 }
 
 /// The fields of `DataStream.status` that belong to the catalog.

@@ -6,6 +6,7 @@
 
 use std::collections::HashMap;
 
+use anabranch_catalog::manifests::StreamSettings;
 use anabranch_domain::catalog::{
     Consumer, ConsumerStatus, ObjectKey, Queue, Reshard, ReshardId, ReshardKind, ReshardStatus,
     Shard, ShardStatus, Snapshot, Stream, StreamStatus,
@@ -208,7 +209,10 @@ impl<'a> Planner<'a> {
                 let object = object_name(name.as_str());
                 let mut spec = rendering::spec(new);
                 spec["streamName"] = Value::from(name.as_str());
-                spec["shards"] = Value::from(new.shards.len());
+                let settings = StreamSettings::stored(new);
+                if u32::try_from(new.shards.len()).is_ok_and(|it| settings.allows_shards(it)) {
+                    spec["shards"] = Value::from(new.shards.len());
+                }
                 // The Kinesis API has no parameter for replication.
                 spec["replication"] = json!({ "factor": defaults.replication_factor });
                 // Clients can delete the streams that they create.
@@ -216,8 +220,11 @@ impl<'a> Planner<'a> {
                 if let Some(pool) = &defaults.pool {
                     spec["pool"] = Value::from(pool.as_str());
                 }
-                let verb = Verb::Create(json!({ "spec": spec }));
-                self.push(Kind::Stream, object.clone(), &object, verb);
+                let mut body = json!({ "spec": spec });
+                if settings.is_autoscaling_paused {
+                    body["metadata"]["annotations"] = rendering::annotations(new);
+                }
+                self.push(Kind::Stream, object.clone(), &object, Verb::Create(body));
             }
             (Some(old), Some(new)) => {
                 let object = self.names.stream(name);
@@ -229,8 +236,9 @@ impl<'a> Planner<'a> {
                     self.push(Kind::Stream, object.clone(), &object, Verb::Delete);
                     return;
                 }
-                let spec = merge_patch(&rendering::spec(old), &rendering::spec(new));
-                self.patch(Kind::Stream, &object, &object, spec);
+                if let Some(patch) = stream_patch(old, new) {
+                    self.push(Kind::Stream, object.clone(), &object, Verb::Patch(patch));
+                }
                 let uses = merge_patch(&rendering::recent_uses(old), &rendering::recent_uses(new));
                 self.patch_status(Kind::Stream, &object, &object, uses);
                 self.write_queues(&object, old, new);
@@ -436,6 +444,20 @@ impl<'a> Planner<'a> {
         });
         self.patch_status(Kind::Consumer, &object, &stream, Some(status));
     }
+}
+
+/// The merge patch of a `DataStream` whose settings change.
+fn stream_patch(old: &Stream, new: &Stream) -> Option<Value> {
+    let object = |stream: &Stream| {
+        let annotations = rendering::annotations(stream);
+        json!({ "metadata": { "annotations": annotations }, "spec": rendering::spec(stream) })
+    };
+    let mut patch = merge_patch(&object(old), &object(new))?;
+    // The API server rejects a `spec.shards` outside of the new bounds. Without the field, the stream keeps its shards.
+    if patch["spec"]["autoscaling"].is_object() {
+        patch["spec"]["shards"] = Value::Null;
+    }
+    Some(patch)
 }
 
 fn is_deleting(consumer: &Consumer) -> bool {

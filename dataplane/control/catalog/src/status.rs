@@ -5,14 +5,16 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use anabranch_domain::StreamUid;
 use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_domain::quota::ShardLimits;
-use arc_swap::ArcSwapOption;
+use anabranch_domain::{StreamName, StreamUid};
+use arc_swap::{ArcSwap, ArcSwapOption};
 use parking_lot::Mutex;
 
 use crate::BackupReport;
 use crate::autoscaler::ScalingReport;
+use crate::manifests::api::ObjectName;
+use crate::manifests::{FileObjects, Origin};
 
 /// What `anabranch status` and the console show beyond the snapshot. Gateways also read it before they accept a put or
 /// complete a handover.
@@ -25,6 +27,12 @@ pub trait StatusSource: Send + Sync + 'static {
 
     /// Why the manifest of the stream is not applied, if the operator has rejected it.
     fn rejection(&self, stream: &Stream) -> Option<String>;
+
+    /// Where the manifest of a stream, a consumer or a queue comes from.
+    fn origin(&self, object: &ObjectName) -> Origin;
+
+    /// The stream of the `DataStream` object with this name.
+    fn stream_of_object(&self, object: &str) -> Option<StreamName>;
 
     /// What the operator reports about records on the volumes that the stream does not serve.
     fn recovery_needed(&self, stream: &Stream) -> Option<RecoveryNeeded>;
@@ -52,9 +60,19 @@ pub struct RecoveryNeeded {
 pub struct LocalStatus {
     scaling: Mutex<HashMap<StreamUid, ScalingReport>>,
     backup: ArcSwapOption<BackupReport>,
+    files: ArcSwap<FileObjects>,
 }
 
 impl LocalStatus {
+    /// Notes the objects of the manifest directory, before the server answers requests.
+    pub fn set_files(&self, files: FileObjects) {
+        self.files.store(Arc::new(files));
+    }
+
+    pub fn files(&self) -> Arc<FileObjects> {
+        self.files.load_full()
+    }
+
     pub fn report_backup(&self, report: BackupReport) {
         self.backup.store(Some(Arc::new(report)));
     }
@@ -93,6 +111,15 @@ impl StatusSource for LocalStatus {
 
     /// A single server does not start with an invalid manifest.
     fn rejection(&self, _stream: &Stream) -> Option<String> {
+        None
+    }
+
+    fn origin(&self, object: &ObjectName) -> Origin {
+        self.files().origin(object)
+    }
+
+    /// A single server knows its streams only by their names in the Kinesis API.
+    fn stream_of_object(&self, _object: &str) -> Option<StreamName> {
         None
     }
 

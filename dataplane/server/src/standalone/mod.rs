@@ -112,6 +112,9 @@ async fn start(options: &StandaloneOptions) -> anyhow::Result<Started> {
     };
     replacement.replace_outdated_shards().await?;
     if let Some(manifests) = &manifests {
+        components
+            .status
+            .set_files(manifests::FileObjects::of(manifests));
         let adding = components.pipes.add_files(manifests);
         adding.await.context("add the pipes of the manifests")?;
     }
@@ -123,13 +126,10 @@ async fn start(options: &StandaloneOptions) -> anyhow::Result<Started> {
     if !drill::is_drill(&storage.data_dir) {
         server.run_pipes(options, &components).await?;
     }
-    let desired_streams = manifests.unwrap_or_default().streams;
     if !options.autoscaling.no_autoscaling {
-        server.autoscale(options, &components, desired_streams.clone())?;
+        server.autoscale(options, &components)?;
     }
-    if !desired_streams.is_empty() {
-        server.apply_shard_settings(&components, desired_streams);
-    }
+    server.apply_shard_settings(&components);
 
     server.log_ready(options);
     Ok(Started {

@@ -9,7 +9,6 @@ use anabranch_catalog::autoscaler::{ConsumerLags, ScalingMetrics};
 use anabranch_catalog::{Autoscaler, Executor, Reconciler, manifests};
 use anabranch_client::{Credentials, Endpoint, Kinesis};
 use anabranch_consumers::{ConsumerLag, ConsumerMonitor, known_lags};
-use anabranch_crds::DesiredStream;
 use anabranch_gateway::{AdminKey, Authenticator, Gateway, admin_key_file};
 use anabranch_net::{CertificateMetrics, Connections};
 use anabranch_pipes::local::LocalFunctions;
@@ -182,7 +181,6 @@ impl RunningServer {
         &self,
         options: &StandaloneOptions,
         components: &Components,
-        desired_streams: Vec<DesiredStream>,
     ) -> anyhow::Result<()> {
         let services = &components.services;
         let shards = Arc::clone(&components.shards.registry);
@@ -191,7 +189,6 @@ impl RunningServer {
             Arc::clone(&components.status),
             Arc::clone(&components.shards.served) as Arc<dyn ShardTuning>,
             Arc::clone(&services.clock),
-            desired_streams,
             options.storage.state_cache(),
             ScalingMetrics::register(&components.metrics)?,
         )
@@ -228,16 +225,12 @@ impl RunningServer {
     }
 
     /// Applies the shard settings of the manifests, also to shards that are created later.
-    pub(super) fn apply_shard_settings(
-        &self,
-        components: &Components,
-        desired_streams: Vec<DesiredStream>,
-    ) {
+    pub(super) fn apply_shard_settings(&self, components: &Components) {
         let catalog = Arc::clone(&components.services.catalog);
         let applying = manifests::apply_shard_settings(
             catalog,
             Arc::clone(&components.shards.served) as Arc<dyn ShardTuning>,
-            desired_streams,
+            components.status.files(),
         );
         self.process.background.spawn("shard settings", applying);
     }

@@ -78,6 +78,16 @@ impl<'a> Access<'a> {
         decided.map_err(|denial| denied(denial.to_string()))
     }
 
+    /// Fails unless the caller has the admin key of a single server.
+    pub(crate) fn require_admin_key(&self) -> Result<(), ApiError> {
+        self.meet(&Need::AdminKey)
+    }
+
+    /// The version of the catalog whose policies decide.
+    pub(crate) fn snapshot(&self) -> &Snapshot {
+        &self.snapshot
+    }
+
     pub(crate) fn may(&self, action: &str, target: &Target<'_>) -> bool {
         self.require(action, target).is_ok()
     }

@@ -7,7 +7,7 @@
 use anabranch_access::{Owner, Resource, StreamPart};
 use anabranch_channels::Channel;
 use anabranch_domain::catalog::{Consumer, Queue, Stream};
-use anabranch_domain::{ConsumerArn, StreamArn};
+use anabranch_domain::{ConsumerArn, ConsumerName, StreamArn, StreamName};
 
 use super::Access;
 use crate::request::addressing::{self, ConsumerAddress, StreamAddress};
@@ -133,6 +133,20 @@ impl Access<'_> {
         registered.filter(is_named).unwrap_or(target)
     }
 
+    pub(crate) fn consumer_named(
+        &self,
+        stream: &StreamName,
+        name: &ConsumerName,
+        created_secs: u64,
+    ) -> Target<'_> {
+        let arn = ConsumerArn {
+            stream_arn: self.snapshot.account.stream_arn(stream),
+            name: name.clone(),
+            created_secs,
+        };
+        self.consumer_with_arn(&arn.to_string())
+    }
+
     fn registered_consumer(&self, stream_arn: &StreamArn, name: &str) -> Option<Target<'_>> {
         let consumer: &Consumer = self.find_stream(stream_arn)?.consumers.get(name)?;
         let arn = ConsumerArn {
@@ -144,12 +158,16 @@ impl Access<'_> {
         Some(Target::new(Resource::Consumer(arn), policy))
     }
 
-    /// A missing queue has no stream. A key that is limited to streams must still see that its queue is deleted.
     pub(super) fn queue_with_arn(&self, arn: &str) -> Target<'_> {
         match addressing::queue(&self.snapshot, arn) {
             Ok(found) => self.queue(found.stream, found.queue),
-            Err(_) => Target::new(Resource::Queue(self.part(arn, Owner::Unknown)), None),
+            Err(_) => self.missing_queue(arn),
         }
+    }
+
+    /// A missing queue has no stream. A key that is limited to streams must still see that its queue is deleted.
+    pub(crate) fn missing_queue(&self, name: &str) -> Target<'_> {
+        Target::new(Resource::Queue(self.part(name, Owner::Unknown)), None)
     }
 
     /// The policy of a stream does not cover its queues, as on AWS.
@@ -161,7 +179,7 @@ impl Access<'_> {
     }
 
     /// The queue has no ID yet, so its ARN ends with `queue/*`.
-    pub(super) fn new_queue<'s>(&self, stream: Target<'s>) -> Target<'s> {
+    pub(crate) fn new_queue<'s>(&self, stream: Target<'s>) -> Target<'s> {
         let region = &self.snapshot.account.region;
         let account = self.snapshot.account.id;
         let partition = region.partition();

@@ -1,7 +1,5 @@
 //! `CreateQueue`: creates a queue on an on-demand stream.
 
-use std::sync::Arc;
-
 use anabranch_access::Caller;
 use anabranch_domain::catalog::{
     CreateQueue, DeadLetters, QueueAttributes, QueueStart, StreamMode,
@@ -9,8 +7,6 @@ use anabranch_domain::catalog::{
 use anabranch_domain::{QueueId, QueueName, QueueUid, Timestamp};
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{CreateQueueInput, CreateQueueOutput, QueueStartingPosition};
-use tokio::time::timeout;
-use tracing::debug;
 
 use crate::request::addressing::StreamAddress;
 use crate::request::{addressing, change, errors, queues};
@@ -112,15 +108,6 @@ pub(crate) async fn execute(
     let not_found = || errors::queue_not_found(after.account.queue_arn(id));
     let (stream, queue) = after.queue(id).ok_or_else(not_found)?;
     let queue_description = queues::describe(&after.account, stream, queue, None);
-    let all = Arc::clone(&services.queues);
-    let stream = Arc::clone(stream);
-    let queue = queue.clone();
-    let opening = tokio::spawn(async move {
-        if let Err(failure) = all.open(&stream, &queue).await {
-            debug!(queue = %queue.name, %failure, "queue not opened yet");
-        }
-    });
-    // Neither a timeout nor a failure is an error: the queue stays CREATING, and `Queues::run` opens it.
-    let _ = timeout(queues::STATE_WAIT_MAX, opening).await;
+    queues::open_new(services, stream, queue).await;
     Ok(CreateQueueOutput { queue_description })
 }

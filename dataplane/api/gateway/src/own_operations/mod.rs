@@ -5,6 +5,7 @@
 mod consumer_reset;
 mod consumers;
 mod dead_letters;
+mod manifests;
 mod pipe_catalog;
 mod pipe_write;
 mod pipes;
@@ -28,6 +29,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use pipe_catalog::CatalogOperation;
 pub(crate) use pipes::reports as pipe_reports;
 
+use self::manifests::ManifestRequest;
 use self::pipe_write::PipeWrite;
 use crate::access::{Access, Admitted, Audit, Authorized, Declaration};
 use crate::request::addressing;
@@ -61,11 +63,14 @@ macro_rules! operations {
 }
 
 operations! {
+    ApplyManifests,
+    DeleteManifests,
     DescribeReplay,
     DescribeShardStatus,
     DescribeStreamHistory,
     DescribeStreamStatus,
     DiscardDeadLetters,
+    GetManifests,
     ListConsumers,
     ListDeadLetters,
     ListPipes,
@@ -84,7 +89,9 @@ impl OwnOperation {
     pub(crate) const fn is_read_only(self) -> bool {
         !matches!(
             self,
-            Self::DiscardDeadLetters
+            Self::ApplyManifests
+                | Self::DeleteManifests
+                | Self::DiscardDeadLetters
                 | Self::ReplayDeadLetters
                 | Self::ResetConsumer
                 | Self::UpdatePipe
@@ -116,6 +123,7 @@ enum OwnRequest {
     ListPipeState,
     ListPodStatus,
     ListStreamStatus,
+    Manifests(ManifestRequest),
     ReplayDeadLetters(HandleDeadLettersInput),
     ResetConsumer(consumer_reset::Input),
     SearchRecords(SearchInput),
@@ -139,11 +147,14 @@ pub(crate) async fn execute(
 impl OwnRequest {
     fn parse(operation: OwnOperation, body: &[u8]) -> Result<Self, ApiError> {
         Ok(match operation {
+            OwnOperation::ApplyManifests => Self::Manifests(ManifestRequest::parse_apply(body)?),
+            OwnOperation::DeleteManifests => Self::Manifests(ManifestRequest::parse_delete(body)?),
             OwnOperation::DescribeReplay => Self::DescribeReplay(parse(body)?),
             OwnOperation::DescribeShardStatus => Self::DescribeShardStatus(parse(body)?),
             OwnOperation::DescribeStreamHistory => Self::DescribeStreamHistory(parse(body)?),
             OwnOperation::DescribeStreamStatus => Self::DescribeStreamStatus(parse(body)?),
             OwnOperation::DiscardDeadLetters => Self::DiscardDeadLetters(parse(body)?),
+            OwnOperation::GetManifests => Self::Manifests(ManifestRequest::Get(parse(body)?)),
             OwnOperation::ListConsumers => Self::ListConsumers(parse(body)?),
             OwnOperation::ListDeadLetters => Self::ListDeadLetters(parse(body)?),
             OwnOperation::ListPipes => Self::ListPipes,
@@ -200,6 +211,7 @@ impl OwnRequest {
                 Declaration::for_every_caller(name, Audit::Never)
             }
             Self::ListPipeState => Declaration::new(name, Audit::Never, name, access.all_streams()),
+            Self::Manifests(request) => request.declare(access, name),
             Self::ResetConsumer(input) => {
                 let action = TableOperation::BatchWriteItem.permission();
                 Declaration::new(name, audited(), action, access.table(&input.consumer_name))
@@ -250,6 +262,7 @@ impl OwnRequest {
             Self::ListPipeState => output(&pipes::list_state(services, access, body).await?),
             Self::ListPodStatus => output(&status::pods(services, access).await),
             Self::ListStreamStatus => output(&status::list(services, access).await?),
+            Self::Manifests(request) => Box::pin(request.run(services, access)).await,
             Self::ResetConsumer(input) => {
                 output(&consumer_reset::reset(services, access, input).await?)
             }

@@ -7,6 +7,7 @@ use anabranch_access::Caller;
 use anabranch_domain::catalog::{Change, Snapshot, StreamStatus};
 use anabranch_domain::{StreamName, StreamUid};
 use anabranch_wire::ApiError;
+use tokio::time::{Instant, timeout_at};
 
 use super::errors;
 use crate::request::errors::ErrorContext;
@@ -49,6 +50,16 @@ pub(crate) async fn wait_until_active(services: &Services, stream: &StreamName, 
 /// Waits until `is_complete` accepts the newest snapshot, for at most [`COMPLETION_WAIT_MAX`]. The client polls for the
 /// rest.
 pub(crate) async fn wait_until(services: &Services, is_complete: impl Fn(&Snapshot) -> bool) {
+    // A timeout is not an error: the change was accepted and continues.
+    wait_before(services, Instant::now() + COMPLETION_WAIT_MAX, is_complete).await;
+}
+
+/// Waits until `is_complete` accepts the newest snapshot, or until `deadline`.
+pub(crate) async fn wait_before(
+    services: &Services,
+    deadline: Instant,
+    is_complete: impl Fn(&Snapshot) -> bool,
+) {
     let mut versions = services.catalog.subscribe();
     let completed = async {
         while !is_complete(&services.snapshot()) {
@@ -57,8 +68,7 @@ pub(crate) async fn wait_until(services: &Services, is_complete: impl Fn(&Snapsh
             }
         }
     };
-    // A timeout is not an error: the change was accepted and continues.
-    let _ = tokio::time::timeout(COMPLETION_WAIT_MAX, completed).await;
+    let _ = timeout_at(deadline, completed).await;
 }
 
 /// The reason that the catalog stores with a reshard: the operation and its caller.

@@ -1,5 +1,6 @@
 //! Shared steps of the operations of queues: attributes, descriptions, and AWS's errors for failures of their state.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::Timestamp;
@@ -10,14 +11,44 @@ use anabranch_wire::shapes::{
     QueueStreamConfiguration,
 };
 use anabranch_wire::{ApiError, ErrorKind};
-use tracing::{error, warn};
+use tokio::time::timeout;
+use tracing::{debug, error, warn};
 
 use super::{errors, parse, render};
+use crate::services::Services;
 
 /// How long a call waits for the state of a queue to be opened or removed. The work continues afterwards.
 pub(crate) const STATE_WAIT_MAX: Duration = Duration::from_secs(2);
 
 const BUILT_IN: &str = "BUILT_IN";
+
+/// Opens the state of a queue that was just created.
+pub(crate) async fn open_new(services: &Services, stream: &Arc<Stream>, queue: &Queue) {
+    let all = Arc::clone(&services.queues);
+    let stream = Arc::clone(stream);
+    let queue = queue.clone();
+    let opening = tokio::spawn(async move {
+        if let Err(failure) = all.open(&stream, &queue).await {
+            debug!(queue = %queue.name, %failure, "queue not opened yet");
+        }
+    });
+    // Neither a timeout nor a failure is an error: the queue stays CREATING, and `Queues::run` opens it.
+    let _ = timeout(STATE_WAIT_MAX, opening).await;
+}
+
+/// Removes the state of a queue that was just deleted.
+pub(crate) async fn remove_state(services: &Services, stream: &Arc<Stream>, queue: &Queue) {
+    let all = Arc::clone(&services.queues);
+    let stream = Arc::clone(stream);
+    let queue = queue.clone();
+    let removing = tokio::spawn(async move {
+        if let Err(failure) = all.remove(&stream, &queue).await {
+            warn!(queue = %queue.name, %failure, "state of a deleted queue not removed yet");
+        }
+    });
+    // Neither a timeout nor a failure is an error: the queue is deleted, and `QueueMonitor` removes orphaned state.
+    let _ = timeout(STATE_WAIT_MAX, removing).await;
+}
 
 /// The attributes that a request sets.
 #[derive(Debug, Default)]

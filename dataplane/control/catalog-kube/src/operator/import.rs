@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anabranch_catalog::CatalogError;
+use anabranch_catalog::manifests::StreamSettings;
 use anabranch_crds::{DataStream, labels};
 use anabranch_domain::catalog::{
     Consumer, ConsumerStatus, ObjectKey, Queue, Shard, Snapshot, Stream, StreamStatus,
@@ -58,7 +59,9 @@ impl Import {
             creation.retain(|_| view.object_of(&stream.name).is_none());
             for write in &mut creation {
                 if let Verb::Create(object) = &mut write.verb {
-                    object["spec"]["shards"] = json!(stream.open_shard_count());
+                    let shards = stream.open_shard_count();
+                    let is_allowed = StreamSettings::stored(&stream).allows_shards(shards);
+                    object["spec"]["shards"] = json!(is_allowed.then_some(shards));
                 }
             }
             Planned::on(&view.objects, creation)

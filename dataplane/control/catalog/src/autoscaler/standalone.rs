@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_autoscale::{Overloaded, PersistedHistory, Plan, Reading, WriteLimits};
-use anabranch_crds::DesiredStream;
 use anabranch_domain::catalog::{SetShardBoundaries, Shard, Snapshot, Stream};
 use anabranch_domain::health::OVERLOADED_AFTER;
 use anabranch_domain::load_meter::LoadReport;
@@ -23,6 +22,7 @@ use super::{
     ConsumerLags, PersistSchedule, ScalingAction, ScalingDecision, ScalingMetrics, ScalingReport,
     ScalingSettings, ScalingTarget, StreamAutoscaler, headroom,
 };
+use crate::manifests::StreamSettings;
 use crate::shard_limits::effective_limits;
 use crate::{Catalog, LocalStatus, StatusSource as _};
 
@@ -35,11 +35,9 @@ const HISTORY_FILE: &str = "autoscaling.json";
 /// Scales the streams of a standalone server.
 pub struct Autoscaler {
     catalog: Arc<dyn Catalog>,
-    /// Takes the reports for users.
+    /// Takes the reports for users, and has the manifest directory.
     status: Arc<LocalStatus>,
     clock: Arc<dyn Clock>,
-    /// Streams of the manifests, by stream name.
-    desired_streams: HashMap<String, DesiredStream>,
     state_cache: StateCache,
     persist_schedule: PersistSchedule,
     shards: Arc<dyn ShardTuning>,
@@ -69,7 +67,6 @@ impl Autoscaler {
         status: Arc<LocalStatus>,
         shards: Arc<dyn ShardTuning>,
         clock: Arc<dyn Clock>,
-        desired_streams: Vec<DesiredStream>,
         state_cache: StateCache,
         metrics: ScalingMetrics,
     ) -> Self {
@@ -79,14 +76,10 @@ impl Autoscaler {
         let streams = persisted.into_iter().filter_map(|(stream, persisted)| {
             Some((stream.parse().ok()?, StreamAutoscaler::resume(persisted)))
         });
-        let by_name = desired_streams
-            .into_iter()
-            .map(|desired| (desired.stream_name.clone(), desired));
         Self {
             catalog,
             status,
             clock,
-            desired_streams: by_name.collect(),
             state_cache,
             persist_schedule: PersistSchedule::new(PERSIST_INTERVAL, now),
             shards,
@@ -163,7 +156,8 @@ impl Autoscaler {
                 .show(target.stream.name.as_str(), &decision.plan);
             self.log_hot_keys(target.stream, &decision.plan);
             let before = self.status.scaling(target.stream);
-            let windows = self.settings(target.stream).windows(now);
+            let stored = self.status.files().settings(target.stream);
+            let windows = self.settings(target.stream, &stored).windows(now);
             let report = ScalingReport::of(target, &decision, windows, before.as_ref(), now);
             self.status
                 .report_scaling(&self.catalog.snapshot(), target.stream, report);
@@ -214,13 +208,12 @@ impl Autoscaler {
         autoscaler.decide(target, observation, &sketches, now)
     }
 
-    fn settings(&self, stream: &Stream) -> ScalingSettings<'_> {
-        let desired = self.desired_streams.get(stream.name.as_str());
-        desired.map_or_else(ScalingSettings::default, |desired| ScalingSettings {
-            autoscaling: desired.autoscaling.as_ref(),
-            is_paused: desired.is_autoscaling_paused,
-            warm_throughput_mibps: desired.warm_throughput_mibps,
-        })
+    fn settings<'a>(&self, stream: &Stream, stored: &'a StreamSettings) -> ScalingSettings<'a> {
+        ScalingSettings {
+            autoscaling: stored.autoscaling.as_ref(),
+            is_paused: stored.is_autoscaling_paused,
+            warm_throughput_mibps: self.status.files().warm_throughput_mibps(stream),
+        }
     }
 
     /// `None` for a stream that is not autoscaled. This also clears its report.
@@ -230,12 +223,10 @@ impl Autoscaler {
         stream: &'a Stream,
         account: u32,
     ) -> Option<ScalingTarget<'a>> {
-        let desired = self.desired_streams.get(stream.name.as_str());
+        let stored = self.status.files().settings(stream);
         let defaults = self.shards.default_limits();
-        let limits = WriteLimits::of(&desired.map_or(defaults, |desired| {
-            effective_limits(desired.shard_limits, defaults)
-        }));
-        let settings = self.settings(stream);
+        let limits = WriteLimits::of(&effective_limits(stored.shard_limits, defaults));
+        let settings = self.settings(stream, &stored);
         let Some(policy) = settings.policy(stream, &limits, self.clock.now()) else {
             self.status.clear_scaling(stream);
             return None;

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use anabranch_access::{InvalidPolicy, ResourcePolicy};
 use anabranch_crds::DesiredStream;
-use anabranch_domain::catalog::{CreateStream, Snapshot, Stream, StreamStatus, Tags, check_tag};
-use anabranch_domain::{KeyId, ShardUid, StreamName, StreamUid};
+use anabranch_domain::catalog::{Snapshot, Stream, StreamStatus, Tags, check_tag};
+use anabranch_domain::{KeyId, StreamName};
 use anabranch_process::Entropy;
 use anabranch_shard_api::KeyFile;
 use tracing::info;
@@ -57,7 +57,10 @@ pub async fn apply(
     desired_streams: &[DesiredStream],
 ) -> Result<(), ApplyError> {
     for desired in desired_streams {
-        validate(applier, desired)?;
+        check_stream(desired, applier.keys).map_err(|reason| ApplyError::Invalid {
+            stream: desired.stream_name.clone(),
+            reason,
+        })?;
     }
     for desired in desired_streams {
         apply_stream(applier, desired).await?;
@@ -66,25 +69,24 @@ pub async fn apply(
 }
 
 /// Validates the fields that the catalog does not validate, or whose errors from the catalog would not name the field.
-fn validate(applier: &Applier<'_>, desired: &DesiredStream) -> Result<(), ApplyError> {
-    let invalid = |reason: String| ApplyError::Invalid {
-        stream: desired.stream_name.clone(),
-        reason,
+pub(super) fn check_stream(desired: &DesiredStream, keys: &KeyFile) -> Result<(), String> {
+    check_tags_and_policy(&desired.tags, desired.resource_policy.as_deref())?;
+    let Some(key) = &desired.encryption_key else {
+        return Ok(());
     };
-    check_tags_and_policy(&desired.tags, desired.resource_policy.as_deref()).map_err(invalid)?;
-    if let Some(key) = &desired.encryption_key {
-        let is_known = key
-            .parse::<KeyId>()
-            .is_ok_and(|key| applier.keys.encryption_key(&key).is_some());
-        if !is_known {
-            return Err(invalid(format!(
-                "spec.encryption.keyId: {key} is not in the key file"
-            )));
-        }
+    let is_known = key
+        .parse::<KeyId>()
+        .is_ok_and(|key| keys.encryption_key(&key).is_some());
+    if is_known {
+        Ok(())
+    } else {
+        Err(format!(
+            "spec.encryption.keyId: {key} is not in the key file"
+        ))
     }
-    Ok(())
 }
 
+/// Validates `spec.tags` and `spec.resourcePolicy` of any kind.
 pub(super) fn check_tags_and_policy(tags: &Tags, policy: Option<&str>) -> Result<(), String> {
     for (key, value) in tags {
         check_tag(key, value).map_err(|error| {
@@ -108,16 +110,22 @@ async fn apply_stream(applier: &Applier<'_>, desired: &DesiredStream) -> Result<
     let name = plan::stream_name(desired).map_err(invalid)?;
     for _ in 0..ROUNDS_MAX {
         let snapshot = wait_changeable(applier, &name).await?;
-        let Some(stream) = snapshot.stream(name.as_str()) else {
-            create(applier, desired, &name).await?;
-            continue;
+        let stream = snapshot.stream(name.as_str());
+        // The settings of a file are not stored, so that they end with its removal.
+        let changes = if let Some(stream) = stream {
+            plan::changes(desired, stream, None).map_err(invalid)?
+        } else {
+            info!(stream = %name, shards = desired.shards_at_creation(), "creating the stream of a manifest");
+            let creation = plan::creation(desired, applier.entropy).map_err(invalid)?;
+            vec![creation.into()]
         };
-        let changes = plan::changes(desired, stream).map_err(invalid)?;
         if changes.is_empty() {
             return Ok(());
         }
         for change in changes {
-            info!(stream = %name, change = ?change, "applying a change of the manifest");
+            if stream.is_some() {
+                info!(stream = %name, change = ?change, "applying a change of the manifest");
+            }
             applier
                 .catalog
                 .commit(change)
@@ -128,33 +136,6 @@ async fn apply_stream(applier: &Applier<'_>, desired: &DesiredStream) -> Result<
     Err(ApplyError::Timeout {
         stream: name.to_string(),
     })
-}
-
-async fn create(
-    applier: &Applier<'_>,
-    desired: &DesiredStream,
-    name: &StreamName,
-) -> Result<(), ApplyError> {
-    let uid = || applier.entropy.random_u128();
-    let change = CreateStream {
-        name: name.clone(),
-        uid: StreamUid::from_bits(uid()),
-        mode: plan::mode(desired),
-        shard_uids: (0..desired.shards_at_creation())
-            .map(|_| ShardUid::from_bits(uid()))
-            .collect(),
-        tags: desired.tags.clone(),
-        max_record_size_kib: Some(desired.max_record_size_kib),
-        warm_throughput_mibps: None,
-        record_distribution: None,
-    };
-    info!(stream = %name, shards = desired.shards_at_creation(), "creating the stream of a manifest");
-    applier
-        .catalog
-        .commit(change.into())
-        .await
-        .map_err(|source| failed(name, source))?;
-    Ok(())
 }
 
 fn failed(stream: &StreamName, source: CatalogError) -> ApplyError {

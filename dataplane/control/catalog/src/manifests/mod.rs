@@ -1,17 +1,26 @@
-//! Applies the manifests of a standalone server, like `kubectl apply`.
+//! Turns manifests into changes of the catalog, like `kubectl apply`, and objects of the catalog into manifests.
 //!
-//! [`plan`] compares a manifest with the existing stream and returns the missing changes, which are the same as those
-//! of the API. [`apply()`] commits them. Manifests never delete a stream or a queue. After all changes are applied, a new
-//! plan is empty.
+//! A plan compares a manifest with the existing object and returns the missing changes, which are those of the API. After all
+//! changes are applied, a new plan is empty. [`apply()`] commits the plans for the manifest directory of a single server, which
+//! never deletes a stream or a queue. Gateways commit those for the operations in [`api`] (ADR 36).
 
+pub mod api;
 mod apply;
+mod consumers;
+mod documents;
+mod origin;
 mod plan;
 mod queues;
+pub mod render;
+mod settings;
 mod shard_settings;
 
 #[cfg(test)]
 mod plan_test;
 
 pub use apply::{Applier, ApplyError, apply};
+pub use documents::{Document, Documents};
+pub use origin::{FileObjects, MANIFEST_DIRECTORY, Origin, PLACEMENT_FIELDS, owning_tool};
 pub use queues::{apply_queues, queue_of};
+pub use settings::StreamSettings;
 pub use shard_settings::apply_shard_settings;

@@ -5,13 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use anabranch_crds::DesiredStream;
 use anabranch_crds::data_stream::{CapacityMode, RecordDistribution as RequestedDistribution};
 use anabranch_domain::catalog::{
-    AddTags, Change, DecreaseRetention, DeleteResourcePolicy, DisableEnhancedMonitoring,
-    EnableEnhancedMonitoring, IncreaseRetention, PutResourcePolicy, RecordDistribution, RemoveTags,
-    Resource, ScaleStream, ShardLevelMetric, StartStreamEncryption, StopStreamEncryption, Stream,
-    StreamMode, Tags, UpdateMaxRecordSize, UpdateStreamMode, UpdateStreamRecordDistribution,
+    AddTags, Change, CreateConfiguredStream, CreateStream, DecreaseRetention, DeleteResourcePolicy,
+    DisableEnhancedMonitoring, EnableEnhancedMonitoring, IncreaseRetention, PutResourcePolicy,
+    RecordDistribution, RemoveTags, ReshardKind, Resource, ScaleStream, SetManifestSettings,
+    ShardLevelMetric, StartStreamEncryption, StopStreamEncryption, Stream, StreamMode,
+    StreamStatus, Tags, UpdateMaxRecordSize, UpdateStreamMode, UpdateStreamRecordDistribution,
+    UpdateStreamWarmThroughput,
 };
-use anabranch_domain::{KeyId, StreamName};
+use anabranch_domain::{KeyId, ShardUid, StreamName, StreamUid};
+use anabranch_process::Entropy;
+use serde_json::Value;
 
+use super::settings::StreamSettings;
+
+/// A field of a manifest that the catalog cannot take.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum PlanError {
     #[error("{0:?} is not a valid stream name")]
@@ -34,9 +41,67 @@ pub(crate) const fn mode(desired: &DesiredStream) -> StreamMode {
     }
 }
 
-/// The changes that an existing stream needs. The shard count comes last, because a stream accepts no other change
-/// during a reshard.
-pub(crate) fn changes(desired: &DesiredStream, stream: &Stream) -> Result<Vec<Change>, PlanError> {
+/// The changes that a running installation needs for a manifest. `stream` is `None` if there is none yet.
+pub(crate) fn stream_changes(
+    desired: &DesiredStream,
+    stream: Option<&Stream>,
+    entropy: &dyn Entropy,
+) -> Result<Vec<Change>, PlanError> {
+    let settings = StreamSettings::desired(desired).encode();
+    let warm_mibps = desired.warm_throughput_mibps.filter(|it| *it > 0);
+    let Some(stream) = stream else {
+        let mut creation = creation(desired, entropy)?;
+        creation.manifest_settings = settings;
+        creation.stream.warm_throughput_mibps = warm_mibps;
+        return Ok(vec![creation.into()]);
+    };
+    let mut changes = changes(desired, stream, settings)?;
+    let current_mibps = stream.warm_throughput_mibps.filter(|it| *it > 0);
+    if desired.mode == CapacityMode::OnDemand && warm_mibps != current_mibps {
+        let update = UpdateStreamWarmThroughput {
+            stream: stream.name.clone(),
+            mibps: warm_mibps.unwrap_or(0),
+        };
+        let has_reshard = matches!(changes.last(), Some(Change::ScaleStream(_)));
+        changes.insert(changes.len() - usize::from(has_reshard), update.into());
+    }
+    Ok(changes)
+}
+
+/// The change that creates the stream, without what [`stream_changes`] adds.
+pub(crate) fn creation(
+    desired: &DesiredStream,
+    entropy: &dyn Entropy,
+) -> Result<CreateConfiguredStream, PlanError> {
+    let stream = CreateStream {
+        name: stream_name(desired)?,
+        uid: StreamUid::from_bits(entropy.random_u128()),
+        mode: mode(desired),
+        shard_uids: (0..desired.shards_at_creation())
+            .map(|_| ShardUid::from_bits(entropy.random_u128()))
+            .collect(),
+        tags: desired.tags.clone(),
+        max_record_size_kib: Some(desired.max_record_size_kib),
+        warm_throughput_mibps: None,
+        record_distribution: Some(distribution(desired)),
+    };
+    Ok(CreateConfiguredStream {
+        stream,
+        retention_hours: desired.retention_hours,
+        shard_level_metrics: metrics(desired),
+        encryption: encryption_key(desired)?,
+        resource_policy: desired.resource_policy.clone(),
+        manifest_settings: None,
+    })
+}
+
+/// The changes that an existing stream needs, if it is to store `manifest_settings`. The shard count comes last, because a
+/// stream accepts no other change during a reshard.
+pub(crate) fn changes(
+    desired: &DesiredStream,
+    stream: &Stream,
+    manifest_settings: Option<Value>,
+) -> Result<Vec<Change>, PlanError> {
     let settings = [
         mode_change(desired, stream),
         retention_change(desired, stream),
@@ -54,6 +119,7 @@ pub(crate) fn changes(desired: &DesiredStream, stream: &Stream) -> Result<Vec<Ch
         desired.resource_policy.clone(),
         current,
     ));
+    changes.extend(settings_change(manifest_settings, stream));
     changes.extend(shard_change(desired, stream));
     Ok(changes)
 }
@@ -99,12 +165,25 @@ fn record_size_change(desired: &DesiredStream, stream: &Stream) -> Option<Change
     (kib != stream.max_record_size_kib).then(|| change().into())
 }
 
-/// Only on-demand streams support `Auto`. The manifest parser refuses it for other streams.
-fn distribution_change(desired: &DesiredStream, stream: &Stream) -> Option<Change> {
-    let distribution = match desired.record_distribution {
+fn settings_change(settings: Option<Value>, stream: &Stream) -> Option<Change> {
+    let differs = StreamSettings::decode(settings.as_ref()) != StreamSettings::stored(stream);
+    let change = SetManifestSettings {
+        stream: stream.name.clone(),
+        settings,
+    };
+    differs.then(|| change.into())
+}
+
+const fn distribution(desired: &DesiredStream) -> RecordDistribution {
+    match desired.record_distribution {
         RequestedDistribution::UserPartitionKey => RecordDistribution::UserPartitionKey,
         RequestedDistribution::Auto => RecordDistribution::Auto,
-    };
+    }
+}
+
+/// Only on-demand streams support `Auto`. The manifest parser refuses it for other streams.
+fn distribution_change(desired: &DesiredStream, stream: &Stream) -> Option<Change> {
+    let distribution = distribution(desired);
     let change = || UpdateStreamRecordDistribution {
         stream: stream.name.clone(),
         distribution,
@@ -113,13 +192,17 @@ fn distribution_change(desired: &DesiredStream, stream: &Stream) -> Option<Chang
     (differs && desired.mode == CapacityMode::OnDemand).then(|| change().into())
 }
 
-/// A manifest lists all shard-level metrics. Others are disabled.
-fn monitoring_changes(desired: &DesiredStream, stream: &Stream) -> Vec<Change> {
-    let requested: BTreeSet<ShardLevelMetric> = desired
+fn metrics(desired: &DesiredStream) -> BTreeSet<ShardLevelMetric> {
+    desired
         .shard_level_metrics
         .iter()
         .filter_map(|metric| metric.as_str().parse().ok())
-        .collect();
+        .collect()
+}
+
+/// A manifest lists all shard-level metrics. Others are disabled.
+fn monitoring_changes(desired: &DesiredStream, stream: &Stream) -> Vec<Change> {
+    let requested = metrics(desired);
     let enabled = &stream.shard_level_metrics;
     let added: BTreeSet<_> = requested.difference(enabled).copied().collect();
     let removed: BTreeSet<_> = enabled.difference(&requested).copied().collect();
@@ -177,19 +260,21 @@ pub(super) fn tag_changes(resource: &Resource, requested: &Tags, current: &Tags)
     changes
 }
 
+fn encryption_key(desired: &DesiredStream) -> Result<Option<KeyId>, PlanError> {
+    let parse = |key: &String| key.parse().map_err(|_| PlanError::KeyId(key.clone()));
+    desired.encryption_key.as_ref().map(parse).transpose()
+}
+
 fn encryption_change(
     desired: &DesiredStream,
     stream: &Stream,
 ) -> Result<Option<Change>, PlanError> {
-    let Some(requested) = &desired.encryption_key else {
+    let Some(key) = encryption_key(desired)? else {
         let stop = || StopStreamEncryption {
             stream: stream.name.clone(),
         };
         return Ok(stream.encryption.as_ref().map(|_| stop().into()));
     };
-    let key: KeyId = requested
-        .parse()
-        .map_err(|_| PlanError::KeyId(requested.clone()))?;
     if stream.encryption.as_ref() == Some(&key) {
         return Ok(None);
     }
@@ -202,21 +287,38 @@ fn encryption_change(
     ))
 }
 
+/// A spec has a resource policy as an object, and the catalog has it as text.
+pub(super) fn policy_json(policy: Option<&str>) -> Option<Value> {
+    serde_json::from_str(policy?).ok()
+}
+
 pub(super) fn policy_change(
     resource: Resource,
     requested: Option<String>,
     current: Option<&str>,
 ) -> Option<Change> {
-    (requested.as_deref() != current).then(|| match requested {
+    (policy_json(requested.as_deref()) != policy_json(current)).then(|| match requested {
         None => DeleteResourcePolicy { resource }.into(),
         Some(policy) => PutResourcePolicy { resource, policy }.into(),
     })
 }
 
+/// The number of open shards, once the stream is created or has reached the count of its reshard.
+pub(super) fn shard_count(stream: &Stream) -> u32 {
+    match stream.running_reshard().map(|it| &it.kind) {
+        Some(ReshardKind::Uniform { target }) => *target,
+        _ if stream.status == StreamStatus::Creating => {
+            let open = stream.shards.values().filter(|it| !it.status.is_closed());
+            u32::try_from(open.count()).unwrap_or(u32::MAX)
+        }
+        _ => stream.open_shard_count(),
+    }
+}
+
 /// A stream keeps its shard count if the manifest sets none. With autoscaling or on demand, the manifest's number applies
 /// only to the creation of the stream. Later only the minimum and the maximum apply, unless the autoscaler must not act.
 fn shard_change(desired: &DesiredStream, stream: &Stream) -> Option<Change> {
-    let open = stream.open_shard_count();
+    let open = shard_count(stream);
     let requested = match &desired.autoscaling {
         Some(bounds) if bounds.dry_run || desired.is_autoscaling_paused => None,
         Some(bounds) => Some(open.clamp(bounds.min_shards, bounds.max_shards)),

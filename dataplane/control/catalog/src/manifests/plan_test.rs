@@ -58,7 +58,7 @@ fn orders(snapshot: &Snapshot) -> &Stream {
 }
 
 fn planned(spec: &Value, snapshot: &Snapshot) -> Vec<Change> {
-    plan::changes(&desired(spec), orders(snapshot)).expect("planned")
+    plan::changes(&desired(spec), orders(snapshot), None).expect("planned")
 }
 
 #[test]

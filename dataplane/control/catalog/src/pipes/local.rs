@@ -19,7 +19,9 @@ use tracing::warn;
 use super::channel_store::channel_id;
 use super::objects::{NewPipeContext, Objects, SCOPE};
 use super::stored::{decode_pipe, decode_secret, encode_pipe, encode_secret};
-use super::{Answer, Applied, PipeCatalog, PipeCatalogError, PipeObject, PipeObserver, backup};
+use super::{
+    Answer, Applied, PipeCatalog, PipeCatalogError, PipeObject, PipeObserver, Preview, backup,
+};
 
 /// The functions of `--manifests` take the ports from `--runtime-api` on. The ports of applied pipes begin this much higher.
 const APPLIED_PORTS_OFFSET: u16 = 100;
@@ -210,6 +212,27 @@ impl PipeCatalog for LocalPipeCatalog {
 
     fn apply(&self, pipes: Vec<Pipe>, secrets: Secrets) -> Answer<'_, Vec<Applied>> {
         self.change_with_context(move |objects, context| objects.apply(&pipes, secrets, context))
+    }
+
+    fn preview(&self, pipes: &[Pipe], secrets: Secrets) -> Result<Preview, PipeCatalogError> {
+        let context = NewPipeContext {
+            random: &|| 0,
+            now: 0,
+            first_port: self.first_port,
+        };
+        let mut objects = Objects::clone(&self.newest());
+        let applied = objects.apply(pipes, secrets, &context)?;
+        Ok(Preview {
+            applied,
+            pipes: objects.list(),
+            secrets: objects.secrets.keys().cloned().collect(),
+            file_pipes: objects
+                .file_pipes
+                .iter()
+                .map(|it| it.name.clone())
+                .collect(),
+            file_secrets: objects.file_secrets.keys().cloned().collect(),
+        })
     }
 
     fn delete(&self, name: String) -> Answer<'_, ()> {

@@ -13,6 +13,7 @@ mod local_test;
 mod objects;
 mod stored;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anabranch_crds::{DesiredPipe, Pipe, PipeStatus, Secrets};
@@ -40,10 +41,29 @@ pub trait PipeCatalog: Send + Sync + 'static {
     /// Creates or replaces pipes and Secrets. A replaced pipe keeps its UID.
     fn apply(&self, pipes: Vec<Pipe>, secrets: Secrets) -> Answer<'_, Vec<Applied>>;
 
+    /// What [`Self::apply`] would do. Changes nothing.
+    fn preview(&self, _pipes: &[Pipe], _secrets: Secrets) -> Result<Preview, PipeCatalogError> {
+        let advice = "this catalog has no dry run: use `kubectl diff`";
+        Err(PipeCatalogError::Rejected(advice.to_owned()))
+    }
+
     fn delete(&self, name: String) -> Answer<'_, ()>;
 
     /// The [scope](anabranch_crds::desired_pipe::uid_scope) of all UIDs in this catalog. `None` if its pipes have none.
     fn uid_scope(&self) -> Answer<'_, Option<String>>;
+}
+
+/// A catalog after a dry run of [`PipeCatalog::apply`].
+#[derive(Debug)]
+pub struct Preview {
+    pub applied: Vec<Applied>,
+    pub pipes: Vec<PipeObject>,
+    /// The names of the stored Secrets.
+    pub secrets: BTreeSet<String>,
+    /// The names of the pipes of `--manifests`.
+    pub file_pipes: BTreeSet<String>,
+    /// The names of the Secrets of `--manifests`.
+    pub file_secrets: BTreeSet<String>,
 }
 
 /// A pipe in a catalog.

@@ -127,6 +127,9 @@ pub struct Stream {
     pub warm_throughput_mibps: Option<u32>,
     #[serde(default)]
     pub record_distribution: RecordDistribution,
+    /// The settings of an applied manifest that the Kinesis API lacks, such as autoscaling. The crate `catalog` reads them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub manifest_settings: Option<serde_json::Value>,
     /// The replicas that serve enhanced fan-out. Only the catalog of a cluster sets this, so it is not stored here.
     #[serde(skip)]
     pub fan_out_source: FanOutSource,

@@ -274,6 +274,12 @@ impl Report {
             .extend(missing_secrets.map(|name| format!("the Secret {name}, which a pipe needs")));
         missing.extend(found.missing(time_text));
 
+        // The catalog of release 0.3 lacks them.
+        let has_settings = found
+            .snapshot
+            .streams
+            .values()
+            .any(|it| it.manifest_settings.is_some());
         let notes = [
             (
                 !pipes.is_empty(),
@@ -288,7 +294,7 @@ impl Report {
                 "Keys for encryption at rest are missing. Only records that were encrypted need them",
             ),
             (
-                !other_manifests.is_empty(),
+                !other_manifests.is_empty() && !has_settings,
                 "Settings that only manifests have, such as autoscaling, need --manifests",
             ),
         ];

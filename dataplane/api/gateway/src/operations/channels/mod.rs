@@ -156,7 +156,7 @@ pub(super) fn count(services: &Services, stream: Option<&Stream>) -> usize {
 }
 
 /// Refuses a change that a stream with channels does not allow.
-pub(super) async fn check_none(services: &Services, stream: &Stream) -> Result<(), ApiError> {
+pub(crate) async fn check_none(services: &Services, stream: &Stream) -> Result<(), ApiError> {
     let Some(channels) = &services.channels else {
         return Ok(());
     };

@@ -55,6 +55,17 @@ impl CreateStream {
     }
 
     pub(super) fn apply(&self, edit: &mut CatalogEdit, now: Timestamp) -> Result<(), ChangeError> {
+        let stream = self.create(edit, now)?;
+        edit.put_stream(stream);
+        Ok(())
+    }
+
+    /// Adds the shards, and returns their stream for the caller to add.
+    pub(super) fn create(
+        &self,
+        edit: &mut CatalogEdit,
+        now: Timestamp,
+    ) -> Result<Stream, ChangeError> {
         if edit.snapshot.streams.contains_key(&self.name) {
             return Err(ChangeError::StreamExists {
                 stream: self.name.clone(),
@@ -73,8 +84,7 @@ impl CreateStream {
             edit.put_shard(&mut stream, shard);
         }
         stream.rebuild_open_shards()?;
-        edit.put_stream(stream);
-        Ok(())
+        Ok(stream)
     }
 
     fn check_settings(&self, edit: &CatalogEdit, now: Timestamp) -> Result<(), ChangeError> {
@@ -154,6 +164,7 @@ impl CreateStream {
                 .unwrap_or(quota::RECORD_SIZE_KIB_MAX),
             warm_throughput_mibps: self.warm_throughput_mibps,
             record_distribution: self.record_distribution.unwrap_or_default(),
+            manifest_settings: None,
             fan_out_source: FanOutSource::default(),
             next_shard: ShardId::FIRST,
             lost_shards: Vec::new(),

@@ -8,6 +8,7 @@ mod create_stream;
 mod delete_stream;
 mod encryption;
 mod handover;
+mod manifest;
 mod merge_shards;
 mod monitoring;
 mod queues;
@@ -31,6 +32,7 @@ pub use create_stream::{CreateStream, StreamBecameActive};
 pub use delete_stream::{DeleteStream, StreamDeleted};
 pub use encryption::{StartStreamEncryption, StopStreamEncryption};
 pub use handover::Handover;
+pub use manifest::{CreateConfiguredStream, SetManifestSettings};
 pub use merge_shards::MergeShards;
 pub use monitoring::{DisableEnhancedMonitoring, EnableEnhancedMonitoring};
 pub use queues::{CreateQueue, DeadLetters, DeleteQueue, UpdateQueue};
@@ -92,6 +94,8 @@ macro_rules! changes {
 
 changes! {
     CreateStream,
+    CreateConfiguredStream,
+    SetManifestSettings,
     /// All shards of a new stream are ready.
     StreamBecameActive,
     DeleteStream,

@@ -1,0 +1,63 @@
+//! Parses single manifests that arrive as JSON, with the rules for those of a file.
+
+use std::path::PathBuf;
+
+use anabranch_user_files::{Document, YamlError};
+use k8s_openapi::api::core::v1::Secret;
+use kube::{CustomResourceExt, Resource};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use super::{DocumentLocation, Reader, parse};
+use crate::Secrets;
+
+/// Keeps the schemas that it has generated. An error names the field and the correction.
+#[derive(Default)]
+pub struct ObjectParser {
+    reader: Reader,
+}
+
+impl ObjectParser {
+    /// Parses an object of a kind of Anabranch. The caller validates its spec.
+    pub fn parse<K>(&mut self, manifest: &Value) -> Result<K, String>
+    where
+        K: Resource<DynamicType = ()> + CustomResourceExt + DeserializeOwned,
+    {
+        parse(document(manifest)?, nowhere(), &mut self.reader.schemas)
+            .map_err(|error| without_location(&error.to_string()))
+    }
+
+    /// Adds a Secret to those of [`Self::into_secrets`]. The error quotes no value.
+    pub fn add_secret(&mut self, manifest: &Value) -> Result<(), String> {
+        let secret: Secret = document(manifest)?
+            .parse()
+            .map_err(|error| YamlError::redacted(error).to_string())?;
+        self.reader
+            .add_secret(secret, nowhere())
+            .map_err(|error| without_location(&error.to_string()))
+    }
+
+    /// The entries of the added Secrets.
+    pub fn into_secrets(self) -> Secrets {
+        self.reader.manifests.secrets
+    }
+}
+
+fn document(manifest: &Value) -> Result<Document<'static>, String> {
+    serde_yaml::to_value(manifest)
+        .map(Document::part)
+        .map_err(|error| error.to_string())
+}
+
+fn nowhere() -> DocumentLocation {
+    DocumentLocation {
+        file: PathBuf::new(),
+        document: 1,
+        item: None,
+    }
+}
+
+fn without_location(error: &str) -> String {
+    let location = format!("{}: ", nowhere());
+    error.strip_prefix(&location).unwrap_or(error).to_owned()
+}

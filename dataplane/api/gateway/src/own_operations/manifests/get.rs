@@ -1,0 +1,91 @@
+//! `GetManifests`: the manifests of one kind, with their owners.
+
+use anabranch_catalog::manifests::api::{
+    GetManifestsInput, GetManifestsOutput, ObjectName, StoredObject,
+};
+use anabranch_wire::{ApiError, ErrorKind};
+
+use super::OBJECTS_MAX;
+use super::found::{Found, describing, missing_target};
+use super::pipes::{Pipes, is_of_pipes};
+use crate::access::Access;
+use crate::services::Services;
+
+pub(super) fn get(
+    services: &Services,
+    access: &Access<'_>,
+    input: &GetManifestsInput,
+) -> Result<GetManifestsOutput, ApiError> {
+    let kind = input.kind;
+    let pipes = is_of_pipes(kind)
+        .then(|| Pipes::open(services, access, "get"))
+        .transpose()?;
+    if let Some(name) = &input.name {
+        let object = ObjectName::new(kind, name);
+        let found = match &pipes {
+            Some(pipes) => pipes.find(&object),
+            None => one(services, access, &object)?,
+        };
+        let missing = || {
+            let message = format!("{object} does not exist.");
+            ApiError::new(ErrorKind::ResourceNotFoundException, message)
+        };
+        return Ok(page([found.ok_or_else(missing)?].into_iter()));
+    }
+
+    // The token is the last name of the page before, which the caller has seen.
+    let after = input.next_token.as_deref().unwrap_or_default();
+    if let Some(pipes) = pipes {
+        let names = pipes.names(kind).into_iter();
+        let later = names.filter(|name| name.as_str() > after);
+        return Ok(page(
+            later.filter_map(|name| pipes.find(&ObjectName::new(kind, name))),
+        ));
+    }
+    let streams = access.snapshot().streams.values();
+    let mut all: Vec<_> = streams
+        .filter(|stream| !stream.name.is_internal())
+        .flat_map(|stream| Found::parts(stream, kind))
+        .filter(|found| found.name().name.as_str() > after)
+        .collect();
+    all.sort_by_cached_key(|found| found.name());
+    let visible = all
+        .into_iter()
+        .filter(|found| access.may(describing(kind).permission(), &found.target(access)));
+    Ok(page(visible.map(|found| stored(services, access, found))))
+}
+
+fn one(
+    services: &Services,
+    access: &Access<'_>,
+    object: &ObjectName,
+) -> Result<Option<StoredObject>, ApiError> {
+    let Some(found) = Found::named(access.snapshot(), object) else {
+        let action = describing(object.kind).permission();
+        access.require(action, &missing_target(access, object))?;
+        return Ok(None);
+    };
+    found.require_reading(access)?;
+    Ok(Some(stored(services, access, found)))
+}
+
+fn stored(services: &Services, access: &Access<'_>, found: Found<'_>) -> StoredObject {
+    let object = found.name();
+    let denial = found.require_reading(access).err();
+    StoredObject {
+        owner: services.status.origin(&object).owner,
+        manifest: denial.is_none().then(|| found.manifest(services)),
+        error: denial.and_then(|it| it.message),
+        kind: object.kind,
+        name: object.name,
+    }
+}
+
+fn page(mut all: impl Iterator<Item = StoredObject>) -> GetManifestsOutput {
+    let objects: Vec<_> = all.by_ref().take(OBJECTS_MAX).collect();
+    let last = all.next().and(objects.last());
+    GetManifestsOutput {
+        next_token: last.map(|it| it.name.clone()),
+        objects,
+    }
+}

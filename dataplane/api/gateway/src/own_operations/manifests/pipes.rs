@@ -1,0 +1,162 @@
+//! The pipes and Secrets among the manifests. They need the admin key of a single server, and `kubectl` in a cluster (ADR 24).
+
+use std::collections::BTreeMap;
+
+use anabranch_catalog::manifests::api::{AppliedObject, Kind, ObjectName, StoredObject};
+use anabranch_catalog::manifests::{Documents, MANIFEST_DIRECTORY};
+use anabranch_catalog::pipes::api::{PipeManifest, portable};
+use anabranch_catalog::pipes::{Applied, ApplyOutcome, PipeCatalog, Preview};
+use anabranch_wire::ApiError;
+use serde_json::json;
+
+use super::{about, check_no_owner};
+use crate::access::Access;
+use crate::own_operations::pipe_catalog::api_error;
+use crate::request::errors::validation;
+use crate::services::Services;
+
+/// The pipes and Secrets of a single server before a call, for a caller with the admin key.
+pub(super) struct Pipes<'a> {
+    pub catalog: &'a dyn PipeCatalog,
+    pub before: Preview,
+}
+
+pub(super) const fn is_of_pipes(kind: Kind) -> bool {
+    matches!(kind, Kind::Pipe | Kind::Secret)
+}
+
+impl<'a> Pipes<'a> {
+    /// `command` is that of `kubectl` for the same purpose.
+    pub(super) fn open(
+        services: &'a Services,
+        access: &Access<'_>,
+        command: &str,
+    ) -> Result<Self, ApiError> {
+        let catalog = services.pipes.as_deref().ok_or_else(|| {
+            validation(format!(
+                "in a cluster, pipes and Secrets need your own Kubernetes permissions: use `kubectl {command}`"
+            ))
+        })?;
+        access.require_admin_key()?;
+        let before = catalog.preview(&[], BTreeMap::new()).map_err(api_error)?;
+        Ok(Self { catalog, before })
+    }
+
+    /// Opens the pipes if one of `objects` is a pipe or a Secret.
+    pub(super) fn open_for(
+        services: &'a Services,
+        access: &Access<'_>,
+        objects: &[ObjectName],
+        command: &str,
+    ) -> Result<Option<Self>, ApiError> {
+        let Some(first) = objects.iter().find(|it| is_of_pipes(it.kind)) else {
+            return Ok(None);
+        };
+        let opened = Self::open(services, access, command);
+        opened.map(Some).map_err(|error| about(first, error))
+    }
+
+    /// The names of all objects of one kind, sorted.
+    pub(super) fn names(&self, kind: Kind) -> Vec<&String> {
+        let mut names: Vec<_> = if kind == Kind::Pipe {
+            self.before.pipes.iter().map(|it| &it.name).collect()
+        } else {
+            self.before
+                .secrets
+                .union(&self.before.file_secrets)
+                .collect()
+        };
+        names.sort_unstable();
+        names
+    }
+
+    pub(super) fn find(&self, object: &ObjectName) -> Option<StoredObject> {
+        find(&self.before, object)
+    }
+
+    /// What applying the pipes and Secrets of `documents` would do. Removes the pipes that must stay as they are.
+    pub(super) fn preview(
+        &self,
+        documents: &mut Documents,
+    ) -> Result<Vec<AppliedObject>, ApiError> {
+        let mut objects = Vec::new();
+        for pipe in std::mem::take(&mut documents.pipes) {
+            let name = ObjectName::new(
+                Kind::Pipe,
+                pipe.metadata.name.as_deref().unwrap_or_default(),
+            );
+            let Some(owned) = self.find(&name).filter(|it| it.owner.is_some()) else {
+                documents.pipes.push(pipe);
+                continue;
+            };
+            if owned.manifest != Some(json!(portable(&pipe))) {
+                check_no_owner(owned.owner.as_deref()).map_err(|error| about(&name, error))?;
+            }
+            let unchanged = Applied::new("pipe", &name.name, ApplyOutcome::Unchanged);
+            objects.push(self.applied(&unchanged, &self.before));
+        }
+        let after = self
+            .catalog
+            .preview(&documents.pipes, documents.secrets.clone())
+            .map_err(api_error)?;
+        objects.extend(after.applied.iter().map(|it| self.applied(it, &after)));
+        Ok(objects)
+    }
+
+    fn applied(&self, applied: &Applied, after: &Preview) -> AppliedObject {
+        let kind = kind_of(applied);
+        let name = ObjectName::new(kind, &applied.name);
+        AppliedObject {
+            kind,
+            outcome: applied.outcome,
+            current: self.find(&name).and_then(|it| it.manifest),
+            manifest: find(after, &name).and_then(|it| it.manifest),
+            warnings: Vec::new(),
+            runtime_api_port: applied.runtime_api_port,
+            name: name.name,
+        }
+    }
+}
+
+pub(super) fn kind_of(applied: &Applied) -> Kind {
+    if applied.kind == "pipe" {
+        Kind::Pipe
+    } else {
+        Kind::Secret
+    }
+}
+
+/// The result has no value of a Secret.
+fn find(pipes: &Preview, object: &ObjectName) -> Option<StoredObject> {
+    let name = &object.name;
+    let mut stored = StoredObject {
+        kind: object.kind,
+        name: name.clone(),
+        manifest: None,
+        owner: None,
+        error: None,
+    };
+    if object.kind == Kind::Secret {
+        let is_in_file = pipes.file_secrets.contains(name);
+        stored.owner = is_in_file.then(|| MANIFEST_DIRECTORY.to_owned());
+        return (is_in_file || pipes.secrets.contains(name)).then_some(stored);
+    }
+    let pipe = pipes.pipes.iter().find(|it| it.name == *name)?;
+    if pipes.file_pipes.contains(name) {
+        stored.owner = Some(MANIFEST_DIRECTORY.to_owned());
+    } else if pipe
+        .desired
+        .as_ref()
+        .is_ok_and(|it| it.channel_revision.is_some())
+    {
+        stored.owner = Some("a channel (UpdateChannel and DeleteChannel)".to_owned());
+    }
+    let PipeManifest {
+        manifest, error, ..
+    } = pipe.into();
+    Some(StoredObject {
+        manifest,
+        error,
+        ..stored
+    })
+}

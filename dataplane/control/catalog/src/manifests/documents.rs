@@ -1,0 +1,295 @@
+//! The documents of one `ApplyManifests`: validates them, and plans the changes of each.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anabranch_access::ResourcePolicy;
+use anabranch_crds::manifest::ObjectParser;
+use anabranch_crds::{
+    DataStream, DesiredPipe, DesiredQueue, DesiredStream, Pipe, Queue, Secrets, StreamConsumer,
+    StreamConsumerSpec, labels,
+};
+use anabranch_domain::catalog::{Change, Snapshot, Stream, StreamStatus};
+use anabranch_domain::names::INTERNAL_PREFIX;
+use anabranch_domain::{ConsumerName, QueueUid, Timestamp};
+use serde_json::{Map, Value, json};
+
+use super::api::{Kind, ObjectName};
+use super::apply::{Applier, check_stream, check_tags_and_policy};
+use super::origin::{Origin, PLACEMENT_FIELDS};
+use super::settings::StreamSettings;
+use super::{consumers, plan, queues};
+use crate::StatusSource;
+
+/// Valid documents. Has no `Debug`, because it contains passwords.
+#[derive(Default)]
+pub struct Documents {
+    /// The names of all documents, in their order.
+    pub names: Vec<ObjectName>,
+    /// The streams, and then their consumers and queues.
+    pub resources: Vec<Document>,
+    pub pipes: Vec<Pipe>,
+    pub secrets: Secrets,
+}
+
+/// The manifest of a stream, a consumer or a queue.
+#[derive(Debug)]
+pub struct Document {
+    pub name: ObjectName,
+    /// The name in the Kinesis API of the stream, or of the stream that the object reads.
+    pub stream: String,
+    metadata: Value,
+    /// The [`PLACEMENT_FIELDS`] that the author has written.
+    placement: Map<String, Value>,
+    spec: Spec,
+}
+
+#[derive(Debug)]
+enum Spec {
+    Stream(Box<DesiredStream>),
+    Consumer {
+        name: ConsumerName,
+        spec: Box<StreamConsumerSpec>,
+    },
+    Queue(Box<DesiredQueue>),
+}
+
+impl Documents {
+    /// The error names the document, the field and the correction.
+    pub fn parse(manifests: &[Value], status: &dyn StatusSource) -> Result<Self, String> {
+        let streams = stream_names(manifests);
+        // `spec.stream` names a `DataStream` object. Without such an object, it is the name in the Kinesis API.
+        let resolve = |object: &str| {
+            let known = streams.get(object).cloned();
+            known
+                .or_else(|| status.stream_of_object(object).map(|it| it.to_string()))
+                .unwrap_or_else(|| object.to_owned())
+        };
+        let mut parser = ObjectParser::default();
+        let mut documents = Self::default();
+        let mut seen = BTreeSet::new();
+        for (number, manifest) in (1..).zip(manifests) {
+            let written =
+                ObjectName::of(manifest).map_err(|error| format!("document {number}: {error}"))?;
+            let name = documents
+                .add(manifest, &written, &mut parser, &resolve)
+                .map_err(|error| format!("{written}: {error}"))?;
+            if !seen.insert(name.clone()) {
+                return Err(format!("{name}: two documents define it: remove one"));
+            }
+            documents.names.push(name);
+        }
+        documents.resources.sort_by_key(|it| it.name.kind);
+        documents.secrets = parser.into_secrets();
+        Ok(documents)
+    }
+
+    fn add(
+        &mut self,
+        manifest: &Value,
+        written: &ObjectName,
+        parser: &mut ObjectParser,
+        resolve: &dyn Fn(&str) -> String,
+    ) -> Result<ObjectName, String> {
+        let mut name = written.clone();
+        let mut placement = Map::new();
+        let stream = match name.kind {
+            Kind::DataStream => name.name.clone(),
+            _ => resolve(manifest["spec"]["stream"].as_str().unwrap_or_default()),
+        };
+        let spec = match name.kind {
+            Kind::Secret => return parser.add_secret(manifest).map(|()| name),
+            Kind::Pipe => {
+                let pipe: Pipe = parser.parse(manifest)?;
+                DesiredPipe::of(&pipe).map_err(|error| error.to_string())?;
+                self.pipes.push(pipe);
+                return Ok(name);
+            }
+            Kind::DataStream => {
+                let object: DataStream = parser.parse(manifest)?;
+                let desired = DesiredStream::of(&object).map_err(|error| error.to_string())?;
+                desired
+                    .check_schedule()
+                    .map_err(|error| error.to_string())?;
+                let normalized = json!(object.spec);
+                for field in PLACEMENT_FIELDS {
+                    if !manifest["spec"][field].is_null() {
+                        placement.insert(field.to_owned(), normalized[field].clone());
+                    }
+                }
+                Spec::Stream(Box::new(desired))
+            }
+            Kind::Queue => {
+                let desired = desired_queue(&parser.parse(manifest)?)?;
+                let stream = stream.clone();
+                Spec::Queue(Box::new(DesiredQueue { stream, ..desired }))
+            }
+            Kind::StreamConsumer => {
+                let object: StreamConsumer = parser.parse(manifest)?;
+                let consumer = consumer_name(&object)?;
+                name.name = format!("{stream}/{consumer}");
+                Spec::Consumer {
+                    name: consumer,
+                    spec: Box::new(object.spec),
+                }
+            }
+        };
+        if stream.starts_with(INTERNAL_PREFIX) {
+            return Err(format!(
+                "stream names that begin with {INTERNAL_PREFIX} are reserved for Anabranch"
+            ));
+        }
+        self.resources.push(Document {
+            name: name.clone(),
+            stream,
+            metadata: manifest["metadata"].clone(),
+            placement,
+            spec,
+        });
+        Ok(name)
+    }
+}
+
+impl Document {
+    /// The changes that `snapshot` needs at `now`. The catalog may still refuse them.
+    pub fn changes(
+        &self,
+        applier: &Applier<'_>,
+        snapshot: &Snapshot,
+        origin: &Origin,
+        now: Timestamp,
+    ) -> Result<Vec<Change>, String> {
+        let name = &self.stream;
+        let stream = snapshot.stream(name);
+        if stream.is_some_and(|it| it.status == StreamStatus::Deleting) {
+            return Err(format!(
+                "the stream {name} is being deleted: apply the manifest when it is gone"
+            ));
+        }
+        match &self.spec {
+            Spec::Stream(desired) => {
+                check_stream(desired, applier.keys)?;
+                let complete = stream.map(|it| origin.complete(it));
+                plan::stream_changes(desired, complete.as_ref(), applier.entropy)
+                    .map_err(|error| error.to_string())
+            }
+            Spec::Queue(desired) => {
+                let uid = QueueUid::from_bits(applier.entropy.random_u128());
+                queues::changes(desired, snapshot, uid)
+            }
+            Spec::Consumer {
+                name: consumer,
+                spec,
+            } => {
+                let stream = stream.ok_or_else(|| {
+                    format!("spec.stream: there is no stream {name}: add its DataStream to the manifests")
+                })?;
+                Ok(consumers::changes(spec, consumer, stream, now))
+            }
+        }
+    }
+
+    /// A field that the manifest changes, although no operation of the Kinesis API could.
+    pub fn privileged_field(&self, snapshot: &Snapshot, origin: &Origin) -> Option<&'static str> {
+        match &self.spec {
+            Spec::Stream(desired) => {
+                let wanted = StreamSettings::desired(desired);
+                let current = snapshot
+                    .stream(&self.stream)
+                    .map(|it| StreamSettings::stored(&origin.complete(it)))
+                    .unwrap_or_default();
+                let is_moved = |field: &&str| {
+                    let written = self.placement.get(*field);
+                    origin.is_in_cluster()
+                        && written.is_some()
+                        && written != origin.placement.get(*field)
+                };
+                if wanted.shard_limits != current.shard_limits {
+                    Some("shardLimits")
+                } else if wanted.durability != current.durability {
+                    Some("durability")
+                } else if wanted.local_retention_secs != current.local_retention_secs {
+                    Some("localRetention")
+                } else {
+                    PLACEMENT_FIELDS.into_iter().find(is_moved)
+                }
+            }
+            // An ID of one's choice could match the rules and policies that were written for another queue.
+            Spec::Queue(desired) => {
+                let mut queues = snapshot.queues();
+                let is_new = !queues.any(|(_, it)| it.name.as_str() == desired.queue_name);
+                (is_new && desired.queue_id.is_some()).then_some("queueId")
+            }
+            Spec::Consumer { .. } => None,
+        }
+    }
+
+    /// What the author should know before the changes are applied. `before` is the stream as it is.
+    pub fn warnings(&self, before: Option<&Stream>, origin: &Origin) -> Vec<String> {
+        let mut warnings = Vec::new();
+        let mut marks = ["labels", "annotations"]
+            .into_iter()
+            .filter_map(|it| self.metadata[it].as_object())
+            .flat_map(Map::keys);
+        if marks.any(|key| key != labels::AUTOSCALING_PAUSED) {
+            warnings.push("Labels and annotations are not stored. Use spec.tags.".to_owned());
+        }
+        let Spec::Stream(desired) = &self.spec else {
+            return warnings;
+        };
+        if !origin.is_in_cluster() {
+            let unused = |field: &String| format!("spec.{field} has no effect on a single server.");
+            warnings.extend(self.placement.keys().map(unused));
+        }
+        if let Some(object) = &origin.object_name
+            && self.metadata["name"] != *object
+        {
+            warnings.push(format!("In Kubernetes, its name is {object}."));
+        }
+        let hours = desired.retention_hours;
+        if before.is_some_and(|it| it.retention_hours > hours) {
+            warnings.push(format!(
+                "The shorter retention deletes the records that are older than {hours} hours."
+            ));
+        }
+        warnings
+    }
+}
+
+/// The name in the Kinesis API of each `DataStream` object among `manifests`.
+fn stream_names(manifests: &[Value]) -> BTreeMap<&str, String> {
+    let mut names = BTreeMap::new();
+    for manifest in manifests {
+        if let Ok(stream) = ObjectName::of(manifest)
+            && stream.kind == Kind::DataStream
+            && let Some(object) = manifest["metadata"]["name"].as_str()
+        {
+            names.insert(object, stream.name);
+        }
+    }
+    names
+}
+
+fn desired_queue(object: &Queue) -> Result<DesiredQueue, String> {
+    object.check_policy().map_err(|error| error.to_string())?;
+    let desired = DesiredQueue::of(object).map_err(|error| error.to_string())?;
+    if let Some(policy) = &desired.resource_policy {
+        ResourcePolicy::parse(policy)
+            .and_then(|it| it.check_for_queue())
+            .map_err(|error| format!("spec.resourcePolicy: {error}"))?;
+    }
+    Ok(desired)
+}
+
+/// Validates the spec too.
+fn consumer_name(object: &StreamConsumer) -> Result<ConsumerName, String> {
+    let spec = &object.spec;
+    let policy = spec.resource_policy.as_ref().map(ToString::to_string);
+    check_tags_and_policy(&spec.tags, policy.as_deref())?;
+    let name = spec
+        .consumer_name
+        .as_ref()
+        .or(object.metadata.name.as_ref());
+    name.and_then(|it| it.parse().ok()).ok_or_else(|| {
+        "spec.consumerName must have 1 to 128 of the characters a-z A-Z 0-9 _ . -".to_owned()
+    })
+}

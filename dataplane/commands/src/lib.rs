@@ -1,7 +1,7 @@
 //! The client commands of the `anabranch` binary. Each has a module with its arguments and a function `run`.
 //!
-//! Most commands use only the Kinesis API, so they work with AWS and every compatible server. `status`, `consumers`, `records` and
-//! `pipe` are the exceptions: AWS has no such operations.
+//! Most commands use only the Kinesis API, so they work with AWS and every compatible server. `status`, `consumers`, `records`,
+//! `pipe` and the commands for manifests are the exceptions: AWS has no such operations.
 
 // clap prints the doc comments of arguments as `--help`, and a terminal does not render backticks.
 #![allow(clippy::doc_markdown)]
@@ -14,6 +14,8 @@ pub mod consumers;
 mod documents;
 pub mod get;
 pub mod kubectl;
+pub mod manifests;
+mod objects;
 pub mod pipe;
 pub mod put;
 pub mod queue;

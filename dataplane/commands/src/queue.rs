@@ -1,4 +1,4 @@
-//! `anabranch queue`: lists queues, receives and acknowledges their records, and shows, replays and discards dead letters.
+//! `anabranch queue`: manages queues, receives and acknowledges their records, and shows, replays and discards dead letters.
 
 mod api;
 mod dead_letters;
@@ -6,8 +6,10 @@ mod handle_syntax;
 mod handles;
 mod receive;
 mod record;
+mod settings;
 mod tally;
 
+use anabranch_catalog::manifests::api::Kind;
 use anabranch_client::command::{
     ClientArgs, Failure, Outcome, Output, OutputArgs, print_json, print_line,
 };
@@ -17,9 +19,10 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
 use self::api::{Queue, Settlement, list_queues};
+use crate::objects;
 use crate::table::table;
 
-/// Receive and acknowledge the records of a queue, and handle its dead letters
+/// Manage queues, receive their records, and handle their dead letters
 ///
 /// `anabranch status` shows how many records each queue has.
 #[derive(Debug, Args)]
@@ -35,7 +38,8 @@ pub struct QueueArgs {
 
 const EXAMPLES: &str = "\
 Examples:
-  List all queues:
+  Create a queue, and list all queues:
+    anabranch queue create jobs --stream orders --from trim-horizon
     anabranch queue
 
   Print up to ten records, each after its receipt handle, and acknowledge one:
@@ -60,6 +64,20 @@ enum QueueCommand {
         client: ClientArgs,
         #[command(flatten)]
         output: OutputArgs,
+    },
+    Create(settings::CreateArgs),
+    Update(settings::UpdateArgs),
+    /// Print the manifest of a queue, for `anabranch apply`
+    Get {
+        /// Name of the queue [default: all]
+        queue: Option<String>,
+        #[command(flatten)]
+        client: ClientArgs,
+    },
+    /// Delete a queue with its progress and its dead letters. The records stay in the stream
+    Delete {
+        #[command(flatten)]
+        target: Target,
     },
     Receive(receive::ReceiveArgs),
     /// Acknowledge records, so that the queue does not deliver them again
@@ -106,6 +124,12 @@ pub async fn run(args: QueueArgs) -> Result<Outcome, Failure> {
             client,
             output,
         }) => list(stream.as_deref(), &client, &output).await,
+        Some(QueueCommand::Create(args)) => settings::create(&args).await,
+        Some(QueueCommand::Update(args)) => settings::update(&args).await,
+        Some(QueueCommand::Get { queue, client }) => {
+            objects::print(&client.connect()?, Kind::Queue, queue.as_deref()).await
+        }
+        Some(QueueCommand::Delete { target }) => settings::delete(&target).await,
         Some(QueueCommand::Receive(args)) => receive::run(&args).await,
         Some(QueueCommand::Ack {
             target,

@@ -1,10 +1,13 @@
-//! `anabranch streams`: lists, creates, describes and deletes streams.
+//! `anabranch streams`: lists, creates, describes, changes and deletes streams.
+
+mod settings;
 
 use std::time::{Duration, Instant};
 
+use anabranch_catalog::manifests::api::Kind;
 use anabranch_client::command::{
     ClientArgs, Failure, Outcome, Output, OutputArgs, align_columns, parse_duration, print_json,
-    print_line,
+    print_line, print_message,
 };
 use anabranch_client::{STATUS_POLL_INTERVAL, rfc3339, stream_summary, wait_until_active};
 use anabranch_wire::Action;
@@ -12,12 +15,14 @@ use anabranch_wire::shapes::{
     CreateStreamInput, DeleteStreamInput, ListStreamsInput, ListStreamsOutput,
     StreamDescriptionSummary, StreamModeDetails, StreamSummary,
 };
-use clap::{Args, Subcommand};
+use clap::{ArgGroup, Args, Subcommand};
 use serde_json::{Value, json};
 
+use self::settings::{AutoscalingArgs, ON_DEMAND, PROVISIONED, parse_retention};
 use crate::table::table;
+use crate::{objects, reshard};
 
-/// List, create, describe and delete streams
+/// List, create, change and delete streams
 #[derive(Debug, Args)]
 #[command(after_long_help = EXAMPLES, args_conflicts_with_subcommands = true)]
 pub struct StreamsArgs {
@@ -29,9 +34,11 @@ pub struct StreamsArgs {
 
 const EXAMPLES: &str = "\
 Examples:
-  anabranch streams                          list all streams
-  anabranch streams create orders --shards 4
+  anabranch streams
+  anabranch streams create orders --shards 4 --retention 7d
   anabranch streams create clicks --on-demand
+  anabranch streams update orders --min-shards 2 --max-shards 16
+  anabranch streams get orders > orders.yaml
   anabranch streams describe orders --output json
   anabranch streams delete orders";
 
@@ -51,31 +58,17 @@ enum StreamsCommand {
         common: CommonArgs,
     },
     /// Create a stream and wait until it is ACTIVE
-    Create {
-        /// Name of the stream: at most 128 letters, digits, `_`, `.` and `-`
-        name: String,
-        /// Initial number of open shards
-        #[arg(
-            long,
-            value_name = "COUNT",
-            conflicts_with = "on_demand",
-            default_value_t = 1
-        )]
-        shards: i32,
-        /// Create an on-demand stream: the service adapts the number of shards to the load
-        #[arg(long)]
-        on_demand: bool,
-        /// Maximum record size in KiB, 1024 to 10240
-        #[arg(long, value_name = "KIB")]
-        max_record_kib: Option<i32>,
-        /// Do not wait until the stream is ACTIVE
-        #[arg(long)]
-        no_wait: bool,
-        /// Maximum time to wait
-        #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
-        wait: Duration,
+    Create(CreateArgs),
+    /// Change the settings of a stream and wait until it is ACTIVE
+    ///
+    /// The changes take place one after the other. After an error, the earlier ones stay.
+    Update(UpdateArgs),
+    /// Print the manifest of a stream, for `anabranch apply`
+    Get {
+        /// Name of the stream [default: all]
+        stream: Option<String>,
         #[command(flatten)]
-        common: CommonArgs,
+        client: ClientArgs,
     },
     /// Show the details of a stream
     Describe {
@@ -102,31 +95,77 @@ enum StreamsCommand {
     },
 }
 
+#[derive(Debug, Args)]
+struct CreateArgs {
+    /// Name of the stream: at most 128 letters, digits, `_`, `.` and `-`
+    name: String,
+    /// Initial number of open shards [default: 1, or --min-shards]
+    #[arg(long, value_name = "COUNT", conflicts_with = "on_demand")]
+    shards: Option<i32>,
+    /// Create an on-demand stream: the service adapts the number of shards to the load
+    #[arg(long)]
+    on_demand: bool,
+    /// How long records are kept, 24h to 365d [default: 24h]
+    #[arg(long, value_name = "TIME", value_parser = parse_retention)]
+    retention: Option<i32>,
+    #[command(flatten)]
+    autoscaling: AutoscalingArgs,
+    /// Maximum record size in KiB, 1024 to 10240
+    #[arg(long, value_name = "KIB")]
+    max_record_kib: Option<i32>,
+    /// Do not wait until the stream is ACTIVE
+    #[arg(long, conflicts_with_all = ["retention", "min_shards", "max_shards"])]
+    no_wait: bool,
+    /// Maximum time to wait
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = parse_duration)]
+    wait: Duration,
+    #[command(flatten)]
+    common: CommonArgs,
+}
+
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("change").required(true).multiple(true).args([
+    "shards", "on_demand", "provisioned", "retention", "min_shards", "max_shards", "no_autoscaling", "max_record_kib",
+]))]
+struct UpdateArgs {
+    /// Name of the stream
+    stream: String,
+    /// Number of open shards, as with `anabranch reshard --to`
+    #[arg(long, value_name = "COUNT", conflicts_with = "on_demand")]
+    shards: Option<i32>,
+    /// Switch to on-demand mode: the service adapts the number of shards to the load
+    #[arg(long, conflicts_with = "provisioned")]
+    on_demand: bool,
+    /// Switch to provisioned mode
+    #[arg(long)]
+    provisioned: bool,
+    /// How long records are kept, 24h to 365d. A shorter time deletes the older records
+    #[arg(long, value_name = "TIME", value_parser = parse_retention)]
+    retention: Option<i32>,
+    #[command(flatten)]
+    autoscaling: AutoscalingArgs,
+    /// Remove the settings of the autoscaler. A provisioned stream then keeps its shards
+    #[arg(long, conflicts_with_all = ["min_shards", "max_shards"])]
+    no_autoscaling: bool,
+    /// Maximum record size in KiB, 1024 to 10240
+    #[arg(long, value_name = "KIB")]
+    max_record_kib: Option<i32>,
+    /// Maximum time to wait for each change
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_duration)]
+    wait: Duration,
+    #[command(flatten)]
+    common: CommonArgs,
+}
+
 pub async fn run(args: StreamsArgs) -> Result<Outcome, Failure> {
     match args.command {
         None => list(&args.common).await?,
         Some(StreamsCommand::List { common }) => list(&common).await?,
         Some(StreamsCommand::Describe { name, common }) => describe(&name, &common).await?,
-        Some(StreamsCommand::Create {
-            name,
-            shards,
-            on_demand,
-            max_record_kib,
-            no_wait,
-            wait,
-            common,
-        }) => {
-            let input = CreateStreamInput {
-                stream_name: name,
-                shard_count: (!on_demand).then_some(shards),
-                // Omitted for provisioned streams, the default, because older servers refuse this member.
-                stream_mode_details: on_demand.then(|| StreamModeDetails {
-                    stream_mode: "ON_DEMAND".to_owned(),
-                }),
-                max_record_size_in_kib: max_record_kib,
-                ..CreateStreamInput::default()
-            };
-            create(&input, (!no_wait).then_some(wait), &common).await?;
+        Some(StreamsCommand::Create(args)) => create(&args).await?,
+        Some(StreamsCommand::Update(args)) => update(&args).await?,
+        Some(StreamsCommand::Get { stream, client }) => {
+            return objects::print(&client.connect()?, Kind::DataStream, stream.as_deref()).await;
         }
         Some(StreamsCommand::Delete {
             name,
@@ -215,25 +254,86 @@ fn mode(details: Option<&StreamModeDetails>) -> &str {
     details.map_or("", |details| details.stream_mode.as_str())
 }
 
-async fn create(
-    input: &CreateStreamInput,
-    wait: Option<Duration>,
-    common: &CommonArgs,
-) -> Result<(), Failure> {
-    let kinesis = common.client.connect()?;
-    kinesis
-        .call_without_output(Action::CreateStream, input)
-        .await?;
-    match wait {
-        None => common
-            .output
-            .print_status(&format!("{} is being created", input.stream_name)),
-        Some(wait) => {
-            let stream = wait_until_active(&kinesis, &input.stream_name, wait).await?;
-            show(&stream, common)?;
-        }
+async fn create(args: &CreateArgs) -> Result<(), Failure> {
+    let name = &args.name;
+    let bounds = &args.autoscaling;
+    if bounds.is_set() {
+        // Wrong bounds must not leave a stream behind.
+        bounds.merged_into(&Value::Null)?;
     }
-    Ok(())
+    let input = CreateStreamInput {
+        stream_name: name.clone(),
+        shard_count: (!args.on_demand).then_some(args.shards.or(bounds.min_shards).unwrap_or(1)),
+        // Omitted for provisioned streams, the default, because older servers refuse this member.
+        stream_mode_details: args.on_demand.then(|| StreamModeDetails {
+            stream_mode: ON_DEMAND.to_owned(),
+        }),
+        max_record_size_in_kib: args.max_record_kib,
+        ..CreateStreamInput::default()
+    };
+    let kinesis = args.common.client.connect()?;
+    kinesis
+        .call_without_output(Action::CreateStream, &input)
+        .await?;
+    if args.no_wait {
+        args.common
+            .output
+            .print_status(&format!("{name} is being created"));
+        return Ok(());
+    }
+
+    let active = || wait_until_active(&kinesis, name, args.wait);
+    let mut stream = active().await?;
+    let warn = || {
+        print_message(&format!(
+            "warning: {name} was created, but lacks some settings"
+        ))
+    };
+    if let Some(hours) = args.retention {
+        let changed = settings::set_retention(&kinesis, &stream, hours).await;
+        changed.inspect_err(|_| warn())?;
+        stream = active().await?;
+    }
+    if bounds.is_set() {
+        let changed = settings::set_autoscaling(&kinesis, name, bounds).await;
+        changed.inspect_err(|_| warn())?;
+        stream = active().await?;
+    }
+    show(&stream, &args.common)
+}
+
+async fn update(args: &UpdateArgs) -> Result<(), Failure> {
+    let name = &args.stream;
+    let kinesis = args.common.client.connect()?;
+    objects::check_unowned(&kinesis, Kind::DataStream, name).await?;
+
+    // Kinesis takes a change only while the stream is ACTIVE.
+    let active = || wait_until_active(&kinesis, name, args.wait);
+    if args.on_demand || args.provisioned {
+        let mode = if args.on_demand {
+            ON_DEMAND
+        } else {
+            PROVISIONED
+        };
+        settings::set_mode(&kinesis, &active().await?, mode).await?;
+    }
+    if args.autoscaling.is_set() || args.no_autoscaling {
+        active().await?;
+        settings::set_autoscaling(&kinesis, name, &args.autoscaling).await?;
+    }
+    if let Some(kib) = args.max_record_kib {
+        settings::set_max_record_size(&kinesis, &active().await?, kib).await?;
+    }
+    if let Some(count) = args.shards
+        && active().await?.open_shard_count != count
+    {
+        reshard::scale(&kinesis, name, count, args.wait, &args.common.output).await?;
+    }
+    // This comes last, because a shorter retention cannot be undone.
+    if let Some(hours) = args.retention {
+        settings::set_retention(&kinesis, &active().await?, hours).await?;
+    }
+    show(&active().await?, &args.common)
 }
 
 async fn describe(name: &str, common: &CommonArgs) -> Result<(), Failure> {

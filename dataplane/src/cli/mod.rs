@@ -12,8 +12,8 @@ use std::process::ExitCode;
 
 use anabranch_client::command::{Failure, Outcome, block_on};
 use anabranch_commands::{
-    bench, channels, completions, consumers, get, kubectl, pipe, put, queue, records, reshard,
-    shards, status, streams, support_bundle, tail,
+    bench, channels, completions, consumers, get, kubectl, manifests, pipe, put, queue, records,
+    reshard, shards, status, streams, support_bundle, tail,
 };
 use anabranch_server::maintenance::{backup, check, restore};
 use anabranch_server::{cluster, runtime, standalone};
@@ -91,6 +91,9 @@ enum Command {
     Tail(tail::TailArgs),
     Get(get::GetArgs),
     Records(records::RecordsArgs),
+    Apply(manifests::ApplyArgs),
+    Diff(manifests::DiffArgs),
+    Delete(manifests::DeleteArgs),
     Pipe(Box<pipe::PipeArgs>),
     Queue(Box<queue::QueueArgs>),
     Channels(channels::ChannelsArgs),
@@ -191,6 +194,9 @@ fn run(command: Command) -> Result<Outcome, Failure> {
         Command::Tail(args) => block_on(tail::run(args)),
         Command::Get(args) => block_on(get::run(args)),
         Command::Records(args) => block_on(records::run(args)),
+        Command::Apply(args) => block_on(manifests::apply(args)),
+        Command::Diff(args) => block_on(manifests::diff(args)),
+        Command::Delete(args) => block_on(manifests::delete(args)),
         Command::Streams(args) => block_on(streams::run(args)),
         Command::Shards(args) => block_on(shards::run(args)),
         Command::Channels(args) => block_on(channels::run(args)),

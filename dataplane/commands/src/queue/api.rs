@@ -64,6 +64,10 @@ impl Queue {
         Ok(Self { kinesis, arn })
     }
 
+    pub(super) fn arn(&self) -> &str {
+        &self.arn
+    }
+
     /// Makes one call of `action`, which is one of the two receives. It may wait for a shorter time than `wait`.
     pub(super) async fn receive(
         &self,

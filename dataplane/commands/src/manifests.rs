@@ -1,0 +1,344 @@
+//! `anabranch apply`, `diff` and `delete`: the verbs for manifests of every kind.
+//!
+//! The server takes all manifests of a command in one call, and checks them all before it changes anything. A cluster's gateway
+//! takes only streams, queues and consumers, so `kubectl anabranch` then passes the other documents to kubectl.
+
+mod unified_diff;
+
+use std::time::{Duration, Instant};
+
+use anabranch_catalog::manifests::api::{
+    AppliedObject, ApplyManifestsInput, DeleteManifestsInput, DeleteManifestsOutput, DeleteOutcome,
+    DeletedObject, Kind, ObjectName,
+};
+use anabranch_catalog::pipes::{Applied, ApplyOutcome};
+use anabranch_client::command::{Failure, Outcome, print_line, print_message};
+use anabranch_client::{Kinesis, Operation};
+use anyhow::anyhow;
+use clap::Args;
+use serde_json::Value;
+
+use self::unified_diff::unified_diff;
+use crate::admin::{ServerArgs, wait_until_removed};
+use crate::documents::{FileArgs, applied_line, title};
+use crate::kubectl::{Kubectl, gateway_namespace};
+use crate::objects;
+
+/// How long `delete` waits until streams, queues and consumers are gone.
+const DELETE_TIMEOUT: Duration = Duration::from_mins(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Create or change streams, queues and pipes from manifests
+///
+/// Takes the kinds DataStream, Queue, StreamConsumer, Pipe and Secret. A field that a manifest leaves out returns to its default,
+/// so run `anabranch diff` first. On a single server, pipes and Secrets need the file admin-key of its data directory. For a
+/// cluster, use `kubectl anabranch apply`. Exits with 3 if it has skipped a document of another kind.
+#[derive(Debug, Args)]
+#[command(after_long_help = APPLY_EXAMPLES)]
+pub struct ApplyArgs {
+    #[command(flatten)]
+    files: FileArgs,
+    /// Check the manifests on the server, but change nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    server: ServerArgs,
+}
+
+const APPLY_EXAMPLES: &str = "\
+Examples:
+  anabranch apply -f orders.yaml
+  anabranch apply -f manifests/ -f secrets.yaml
+
+  Start from an existing stream:
+    anabranch streams get orders > orders.yaml";
+
+/// Show what `apply` would change
+///
+/// Exits with 0 if nothing would change, with 1 if something would, and with 2 after an error. The values of Secrets are not shown.
+#[derive(Debug, Args)]
+pub struct DiffArgs {
+    #[command(flatten)]
+    files: FileArgs,
+    #[command(flatten)]
+    server: ServerArgs,
+}
+
+/// Delete the streams, queues and pipes that manifests name
+///
+/// A stream loses its records, a queue its progress and its dead letters, and a pipe its position. Waits until the objects are gone.
+#[derive(Debug, Args)]
+pub struct DeleteArgs {
+    #[command(flatten)]
+    files: FileArgs,
+    /// Show what would be lost, but delete nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Succeed also if an object does not exist
+    #[arg(long)]
+    ignore_not_found: bool,
+    #[command(flatten)]
+    server: ServerArgs,
+}
+
+/// The documents of a command, divided by who takes them.
+struct Documents {
+    for_server: Vec<Value>,
+    others: Vec<Value>,
+    /// Takes the other documents. Without it, they are skipped.
+    kubectl: Option<Kubectl>,
+}
+
+impl Documents {
+    fn divide(documents: Vec<Value>) -> Result<Self, Failure> {
+        if documents.is_empty() {
+            return Err(anyhow!("the files have no manifest").into());
+        }
+        documents.iter().try_for_each(check_namespace)?;
+        let kubectl = Kubectl::of_plugin();
+        let (for_server, others): (Vec<_>, Vec<_>) = documents.into_iter().partition(|document| {
+            match object_of(document).map(|object| object.kind) {
+                Ok(Kind::Pipe | Kind::Secret) => kubectl.is_none(),
+                kind => kind.is_ok(),
+            }
+        });
+        if kubectl.is_none() {
+            for document in &others {
+                if let Err(reason) = object_of(document) {
+                    print_message(&format!("warning: {} skipped: {reason}", title(document)));
+                }
+            }
+            if for_server.is_empty() {
+                return Err(anyhow!("the files have no manifest that the server takes").into());
+            }
+        }
+        Ok(Self {
+            for_server,
+            others,
+            kubectl,
+        })
+    }
+
+    /// Passes the other documents to `kubectl ARGUMENTS`. Returns `Partly` if they are skipped, and `Failed` if kubectl exits with 1.
+    fn pass_others_on(&self, arguments: &[&str]) -> Result<Outcome, Failure> {
+        if self.others.is_empty() {
+            return Ok(Outcome::Done);
+        }
+        let Some(kubectl) = &self.kubectl else {
+            return Ok(Outcome::Partly);
+        };
+        let status = kubectl.send(arguments, &self.others)?;
+        match status.code() {
+            Some(0) => Ok(Outcome::Done),
+            Some(1) => Ok(Outcome::Failed),
+            _ => Err(anyhow!("kubectl failed with {status}").into()),
+        }
+    }
+}
+
+/// The object of a document, or why a server does not take the document. Other projects have a kind `Queue` too.
+fn object_of(document: &Value) -> Result<ObjectName, String> {
+    let object = ObjectName::of(document)?;
+    let version = document["apiVersion"].as_str().unwrap_or_default();
+    if object.kind != Kind::Secret && !version.starts_with("anabranch.dev/") {
+        return Err("its apiVersion is not of the group anabranch.dev".to_owned());
+    }
+    Ok(object)
+}
+
+/// A gateway acts in its own namespace, where another object may have the same name.
+fn check_namespace(document: &Value) -> anyhow::Result<()> {
+    match (
+        document["metadata"]["namespace"].as_str(),
+        gateway_namespace(),
+    ) {
+        (Some(named), Some(current)) if named != current => Err(anyhow!(
+            "{} belongs to the namespace {named}, not to {current}: add --namespace {named}",
+            title(document)
+        )),
+        _ => Ok(()),
+    }
+}
+
+/// The name of an object in the output, such as `queue/billing`.
+fn path(kind: Kind, name: &str) -> String {
+    format!("{}/{name}", kind.to_string().to_lowercase())
+}
+
+pub async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
+    let documents = Documents::divide(args.files.read_checked()?.documents)?;
+    let input = ApplyManifestsInput {
+        manifests: documents.for_server.clone(),
+        dry_run: args.dry_run,
+        ..ApplyManifestsInput::default()
+    };
+    let note = if args.dry_run { " (dry run)" } else { "" };
+    for object in send(&args.server, &input).await? {
+        let applied = Applied {
+            kind: object.kind.to_string().to_lowercase(),
+            name: object.name,
+            outcome: object.outcome,
+            runtime_api_port: object.runtime_api_port,
+        };
+        print_line(&format!("{}{note}", applied_line(&applied)))?;
+    }
+
+    let mut arguments = vec!["apply"];
+    arguments.extend(args.dry_run.then_some("--dry-run=server"));
+    documents.pass_others_on(&arguments)
+}
+
+async fn send(
+    server: &ServerArgs,
+    input: &ApplyManifestsInput,
+) -> Result<Vec<AppliedObject>, Failure> {
+    if input.manifests.is_empty() {
+        return Ok(Vec::new());
+    }
+    objects::apply(&server.connect().await?, input).await
+}
+
+pub async fn diff(args: DiffArgs) -> Result<Outcome, Failure> {
+    // The exit code 1 means that there are differences, so each error gets the exit code 2.
+    print_differences(&args)
+        .await
+        .map_err(|failure| match failure {
+            Failure::Call(error) => Failure::usage(match error.hint() {
+                Some(hint) => format!("{error}\n hint: {hint}"),
+                None => error.to_string(),
+            }),
+            Failure::Io(error) => Failure::usage(error.to_string()),
+            Failure::Other(error) => Failure::usage(format!("{error:#}")),
+            Failure::CommandLine(_) | Failure::Usage(_) => failure,
+        })
+}
+
+async fn print_differences(args: &DiffArgs) -> Result<Outcome, Failure> {
+    let documents = Documents::divide(args.files.read_checked()?.documents)?;
+    let input = ApplyManifestsInput {
+        manifests: documents.for_server.clone(),
+        dry_run: true,
+        ..ApplyManifestsInput::default()
+    };
+    let mut changed = send(&args.server, &input).await?;
+    changed.retain(|object| {
+        matches!(
+            object.outcome,
+            ApplyOutcome::Created | ApplyOutcome::Changed
+        )
+    });
+    for object in &changed {
+        let name = path(object.kind, &object.name);
+        print_line(&format!("--- live/{name}\n+++ applied/{name}"))?;
+        if object.kind == Kind::Secret {
+            print_line("The values differ, and are not shown.")?;
+        } else {
+            let before = yaml(object.current.as_ref())?;
+            let after = yaml(object.manifest.as_ref())?;
+            print_line(&unified_diff(&before, &after))?;
+        }
+    }
+
+    let others_differ = documents.pass_others_on(&["diff"])? == Outcome::Failed;
+    if changed.is_empty() && !others_differ {
+        Ok(Outcome::Done)
+    } else {
+        Ok(Outcome::Failed)
+    }
+}
+
+/// A missing object has no lines.
+fn yaml(manifest: Option<&Value>) -> anyhow::Result<String> {
+    Ok(manifest
+        .map(serde_yaml::to_string)
+        .transpose()?
+        .unwrap_or_default())
+}
+
+pub async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {
+    let documents = Documents::divide(args.files.read()?.documents)?;
+    let names = documents.for_server.iter().flat_map(ObjectName::of);
+    let input = DeleteManifestsInput {
+        objects: names.collect(),
+        dry_run: args.dry_run,
+    };
+    let mut outcome = Outcome::Done;
+    if !input.objects.is_empty() {
+        let kinesis = args.server.connect().await?;
+        let deleted = call_delete(&kinesis, &input).await?;
+        for object in &deleted {
+            let name = path(object.kind, &object.name);
+            match object.outcome {
+                DeleteOutcome::Deleted if args.dry_run => {
+                    print_line(&format!("{name} deleted (dry run)"))?;
+                    for loss in &object.losses {
+                        print_line(&format!("  {loss}"))?;
+                    }
+                }
+                DeleteOutcome::Deleted => print_line(&format!("{name} deleted"))?,
+                DeleteOutcome::NotFound if args.ignore_not_found => {}
+                DeleteOutcome::NotFound => {
+                    print_message(&format!("error: {name} not found"));
+                    outcome = Outcome::Failed;
+                }
+            }
+        }
+        if !args.dry_run {
+            wait_until_gone(&kinesis, deleted).await?;
+        }
+    }
+
+    let mut arguments = vec!["delete"];
+    arguments.extend(args.dry_run.then_some("--dry-run=server"));
+    arguments.extend(args.ignore_not_found.then_some("--ignore-not-found"));
+    let of_others = documents.pass_others_on(&arguments)?;
+    Ok(if outcome == Outcome::Done {
+        of_others
+    } else {
+        outcome
+    })
+}
+
+async fn call_delete(
+    kinesis: &Kinesis,
+    input: &DeleteManifestsInput,
+) -> Result<Vec<DeletedObject>, Failure> {
+    let output: DeleteManifestsOutput = kinesis
+        .call(Operation::DELETE_MANIFESTS, input)
+        .await
+        .map_err(objects::explain)?;
+    Ok(output.objects)
+}
+
+/// Waits until the names can be used again. A dry run finds the objects that remain, and needs no further permission.
+async fn wait_until_gone(
+    kinesis: &Kinesis,
+    mut remaining: Vec<DeletedObject>,
+) -> Result<(), Failure> {
+    remaining.retain(|object| matches!(object.outcome, DeleteOutcome::Deleted));
+    for pipe in remaining.iter().filter(|object| object.kind == Kind::Pipe) {
+        wait_until_removed(kinesis, &pipe.name).await?;
+    }
+    remaining.retain(|object| !matches!(object.kind, Kind::Pipe | Kind::Secret));
+
+    let deadline = Instant::now() + DELETE_TIMEOUT;
+    while let Some(first) = remaining.first() {
+        if Instant::now() > deadline {
+            let name = path(first.kind, &first.name);
+            let seconds = DELETE_TIMEOUT.as_secs();
+            return Err(anyhow!("{name} is still being deleted after {seconds} s").into());
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+        let names = remaining.into_iter().map(|object| ObjectName {
+            kind: object.kind,
+            name: object.name,
+        });
+        let input = DeleteManifestsInput {
+            objects: names.collect(),
+            dry_run: true,
+        };
+        remaining = call_delete(kinesis, &input).await?;
+        remaining.retain(|object| matches!(object.outcome, DeleteOutcome::Deleted));
+    }
+    Ok(())
+}

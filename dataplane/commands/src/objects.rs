@@ -1,0 +1,109 @@
+//! The calls with which the commands read and write the manifests of a server's objects.
+
+use anabranch_catalog::manifests::api::{
+    AppliedObject, ApplyManifestsInput, ApplyManifestsOutput, GetManifestsInput,
+    GetManifestsOutput, Kind,
+};
+use anabranch_client::command::{Failure, Outcome, print_message};
+use anabranch_client::{CallError, Kinesis, Operation};
+use anyhow::anyhow;
+use serde_json::Value;
+
+use crate::documents::print_manifest;
+
+/// Explains the error of an endpoint that has no operations for manifests.
+pub(crate) fn explain(error: CallError) -> Failure {
+    if error.kind() == Some("UnknownOperationException") {
+        return anyhow!("this needs a server of Anabranch 0.4 or later: {error}").into();
+    }
+    error.into()
+}
+
+/// Calls `ApplyManifests`, and prints its warnings.
+pub(crate) async fn apply(
+    kinesis: &Kinesis,
+    input: &ApplyManifestsInput,
+) -> Result<Vec<AppliedObject>, Failure> {
+    let output: ApplyManifestsOutput = kinesis
+        .call(Operation::APPLY_MANIFESTS, input)
+        .await
+        .map_err(explain)?;
+    for object in &output.objects {
+        for warning in &object.warnings {
+            print_message(&format!(
+                "warning: {} {}: {warning}",
+                object.kind, object.name
+            ));
+        }
+    }
+    Ok(output.objects)
+}
+
+fn query(kind: Kind, name: Option<&str>) -> GetManifestsInput {
+    GetManifestsInput {
+        kind,
+        name: name.map(str::to_owned),
+        next_token: None,
+    }
+}
+
+pub(crate) async fn manifest_of(
+    kinesis: &Kinesis,
+    kind: Kind,
+    name: &str,
+) -> Result<Value, Failure> {
+    let output: GetManifestsOutput = kinesis
+        .call(Operation::GET_MANIFESTS, &query(kind, Some(name)))
+        .await
+        .map_err(explain)?;
+    let manifest = output
+        .objects
+        .into_iter()
+        .find_map(|object| object.manifest);
+    manifest.ok_or_else(|| anyhow!("the server cannot read the manifest of {kind} {name}").into())
+}
+
+/// Fails if the object has an owner, which would undo a change. An endpoint that does not tell, such as AWS, names no owner.
+pub(crate) async fn check_unowned(
+    kinesis: &Kinesis,
+    kind: Kind,
+    name: &str,
+) -> Result<(), Failure> {
+    let found: Result<GetManifestsOutput, _> = kinesis
+        .call_once(Operation::GET_MANIFESTS, &query(kind, Some(name)))
+        .await;
+    let mut objects = found.into_iter().flat_map(|output| output.objects);
+    match objects.find_map(|object| object.owner) {
+        Some(owner) => Err(anyhow!("{kind} {name} is managed by {owner}: change it there").into()),
+        None => Ok(()),
+    }
+}
+
+/// Prints the manifest of one object, or of all objects of the kind.
+pub(crate) async fn print(
+    kinesis: &Kinesis,
+    kind: Kind,
+    name: Option<&str>,
+) -> Result<Outcome, Failure> {
+    let mut outcome = Outcome::Done;
+    let mut input = query(kind, name);
+    loop {
+        let page: GetManifestsOutput = kinesis
+            .call(Operation::GET_MANIFESTS, &input)
+            .await
+            .map_err(explain)?;
+        for object in page.objects {
+            if let Some(error) = &object.error {
+                print_message(&format!("{}: {error}", object.name));
+                outcome = Outcome::Partly;
+            }
+            if let Some(manifest) = &object.manifest {
+                print_manifest(manifest, object.owner.as_deref())?;
+            }
+        }
+        if page.next_token.is_none() {
+            return Ok(outcome);
+        }
+        input.next_token = page.next_token;
+    }
+}

@@ -1,0 +1,188 @@
+"""`apply`, `diff` and `delete`, and the commands that manage streams and queues with flags."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import yaml
+
+from harness import kinesis as k
+from harness.credentials import OWNER, READER, Key, write
+from harness.server import Server, binary
+
+#: Stands in for kubectl in the namespace `shop`. It forwards to the test's server, and prints its other commands.
+KUBECTL = f"""#!{sys.executable}
+import json, os, signal, sys
+if "get" in sys.argv:
+    service = dict(metadata=dict(name="anabranch", namespace="shop"), spec=dict(ports=[dict(name="kinesis", port=80)]))
+    print(json.dumps(dict(items=[service])))
+elif "port-forward" in sys.argv:
+    print("Forwarding from", os.environ["SERVER"], "-> 4567", flush=True)
+    signal.alarm(60)
+    signal.pause()
+else:
+    print("kubectl", *sys.argv[1:], *(item["kind"] for item in json.load(sys.stdin)["items"]))
+    sys.exit("diff" in sys.argv)
+"""
+
+
+def run(server: Server, *arguments: object, text: str = "", code: int = 0, key: Key = OWNER, admin: bool = False):
+    env = {"ANABRANCH_ENDPOINT": server.endpoint, "AWS_ACCESS_KEY_ID": key.access_key, "AWS_SECRET_ACCESS_KEY": key.secret_key}
+    env["ANABRANCH_DATA_DIR"] = str(server.data_dir if admin else server.scratch / "none")
+    done = subprocess.run([binary(), *map(str, arguments)], input=text, env=env, capture_output=True, text=True, timeout=90)
+    assert done.returncode == code, done.stdout + done.stderr
+    return done
+
+
+def manifest(kind: str, name: str, **spec: object) -> str:
+    document = {"apiVersion": "anabranch.dev/v1alpha1", "kind": kind, "metadata": {"name": name}, "spec": spec}
+    return yaml.safe_dump(document, explicit_start=True)
+
+
+def spec_of(server: Server, command: str, name: str) -> dict:
+    return yaml.safe_load(run(server, command, "get", name).stdout)["spec"]
+
+
+@pytest.fixture(scope="module")
+def server(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("manifests")
+    (folder / "owned.yaml").write_text(manifest("DataStream", "owned") + manifest("Queue", "owned", stream="owned"))
+    credentials = write(tmp_path_factory.mktemp("keys") / "credentials.yaml")
+    with Server("--manifests", str(folder), "--credentials", str(credentials), anonymous=False) as running:
+        yield running
+
+
+def test_manifests_of_every_kind_are_compared_applied_and_deleted(server, tmp_path):
+    folder = tmp_path / "streams"
+    folder.mkdir()
+    (folder / "a.yaml").write_text(manifest("DataStream", "orders", retention="36h"))
+    (folder / "b.yml").write_text(manifest("DataStream", "copy") + manifest("Queue", "billing", stream="orders"))
+    (folder / "notes.txt").write_text("no manifest")
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "hook"}, "stringData": {"url": "http://127.0.0.1:1/hidden"}}
+    pipe = manifest("Pipe", "hook", stream="orders", to={"webhook": {"urlFrom": {"name": "hook", "key": "url"}}})
+    text = f"{pipe}---\n{json.dumps(secret)}"
+    names = ["datastream/orders", "datastream/copy", "queue/billing", "pipe/hook", "secret/hook"]
+
+    def verb(*words: str, code: int = 0):
+        return run(server, *words, "-f", folder, "-f", "-", text=text, code=code, admin=True)
+
+    assert verb("apply", "--dry-run").stdout.splitlines() == [f"{name} created (dry run)" for name in names]
+    new = verb("diff", code=1).stdout
+    assert "+  retention: 36h\n" in new and "secret/hook" in new and "hidden" not in new
+    assert verb("apply").stdout.splitlines() == [f"{name} created" for name in names]
+    run(server, "put", "copy", "the stream takes records at once")
+    assert verb("diff").stdout == ""
+
+    (folder / "a.yaml").write_text(manifest("DataStream", "orders", retention="60h"))
+    assert "-  retention: 36h\n+  retention: 60h\n" in verb("diff", code=1).stdout
+    assert verb("apply").stdout.splitlines()[:2] == ["datastream/orders changed", "datastream/copy unchanged"]
+
+    assert "datastream/orders deleted (dry run)\n  " in verb("delete", "--dry-run").stdout
+    assert {f"{name} deleted" for name in names[:4]} <= set(verb("delete").stdout.splitlines())
+    assert "copy" not in run(server, "streams").stdout and "hook" not in run(server, "pipe", "list").stdout
+    assert "error: queue/billing not found" in verb("delete", code=1).stderr
+    assert verb("delete", "--ignore-not-found").stdout == ""
+
+
+def test_a_refused_file_changes_nothing(server):
+    good = manifest("DataStream", "refused")
+    pipe = manifest("Pipe", "refused", stream="refused", to={"stream": {"name": "owned"}})
+    for text, key, error in [
+        (good + manifest("DataStream", "other", retension="2d"), OWNER, "retention"),
+        (good + manifest("DataStream", "owned", shards=2), OWNER, "manifest directory"),
+        (good + pipe, OWNER, "admin-key"),
+        (good, READER, "AccessDeniedException"),
+        ("# nothing\n", OWNER, "no manifest"),
+    ]:
+        assert error in run(server, "apply", "-f", "-", text=text, key=key, code=1).stderr
+        assert error in run(server, "diff", "-f", "-", text=text, key=key, code=2).stderr
+    assert "refused" not in run(server, "streams").stdout
+
+
+def test_documents_of_other_kinds_are_named_and_left_alone(server):
+    ours = manifest("DataStream", "mixed") + manifest("Queue", "mixed", stream="mixed")
+    foreign = "---\n{apiVersion: rabbitmq.com/v1beta1, kind: Queue, metadata: {name: mixed}}\n"
+    assert "warning: Queue mixed skipped" in run(server, "apply", "-f", "-", text=ours + foreign, code=3).stderr
+    run(server, "delete", "-f", "-", text=foreign, code=1)
+    assert "mixed" in run(server, "queue").stdout
+
+    pipe = manifest("Pipe", "mixed", stream="mixed", to={"stream": {"name": "owned"}})
+    done = run(server, "pipe", "apply", "-f", "-", text=manifest("DataStream", "mixed", retention="7d") + pipe, admin=True)
+    assert done.stdout == "pipe/mixed created\n"
+    assert "DataStream mixed skipped" in done.stderr and "anabranch apply -f" in done.stderr
+    assert "retention" not in spec_of(server, "streams", "mixed")
+
+
+def test_flags_create_and_change_a_stream(server):
+    def change(*words: str) -> dict:
+        return json.loads(run(server, "streams", *words, "flags", "-o", "json").stdout)
+
+    created = change("create", "--retention", "7d", "--min-shards", "2", "--max-shards", "4")
+    assert (created["retentionHours"], created["openShards"]) == (168, 2)
+    change("update", "--max-shards", "8")
+    assert spec_of(server, "streams", "flags") == {"retention": "7d", "autoscaling": {"minShards": 2, "maxShards": 8}}
+    change("update", "--no-autoscaling", "--shards", "3", "--retention", "36h", "--max-record-kib", "2048")
+    assert spec_of(server, "streams", "flags") == {"retention": "36h", "shards": 3, "maxRecordSize": "2Mi"}
+    assert change("update", "--on-demand")["mode"] == "ON_DEMAND"
+    printed = run(server, "streams", "get", "flags").stdout
+    assert run(server, "apply", "-f", "-", text=printed).stdout == "datastream/flags unchanged\n"
+
+    assert "AccessDeniedException" in run(server, "streams", "update", "flags", "--provisioned", key=READER, code=1).stderr
+    run(server, "streams", "update", "flags", code=2)
+    for wrong in (("--retention", "90m"), ("--min-shards", "2"), ("--min-shards", "3", "--max-shards", "2")):
+        run(server, "streams", "create", "wrong", *wrong, code=2)
+    assert "wrong" not in run(server, "streams").stdout
+
+
+@pytest.mark.parametrize("mode", [(), ("--on-demand",)], ids=["provisioned", "on demand"])
+def test_flags_create_change_and_delete_a_queue(server, mode):
+    stream = k.unique_name()
+    queue = f"Of_{stream}"
+    run(server, "streams", "create", stream, *mode)
+    run(server, "put", stream, "early")
+    create = ("queue", "create", queue, "--stream", stream, "--from", "1h", "--max-receive-count", "2")
+    assert "AccessDeniedException" in run(server, *create, key=READER, code=1).stderr
+    assert json.loads(run(server, *create, "-o", "json").stdout)["maxReceiveCount"] == 2
+    assert "ResourceInUseException" in run(server, *create, code=1).stderr
+    assert "early" in run(server, "queue", "receive", queue, "--wait", "20s").stdout
+
+    run(server, "queue", "update", queue, "--visibility-timeout", "2m")
+    spec = spec_of(server, "queue", queue)
+    assert (spec["visibilityTimeout"], spec["deadLetters"]) == ("2m", {"maxReceiveCount": 2})
+    run(server, "queue", "update", queue, "--no-dead-letters")
+    assert spec_of(server, "queue", queue) == spec | {"deadLetters": {"enabled": False}}
+    run(server, "queue", "delete", queue)
+    run(server, "streams", "delete", stream)
+
+
+def test_an_owned_object_names_its_owner_and_is_not_changed(server):
+    assert "# Managed by the manifest directory" in run(server, "streams", "get", "owned").stdout
+    for command in ("streams update owned --retention 7d", "queue update owned --no-dead-letters", "queue delete owned"):
+        assert "managed by the manifest directory" in run(server, *command.split(), code=1).stderr
+
+
+def test_the_plugin_passes_to_kubectl_what_a_gateway_does_not_take(server, tmp_path: Path):
+    (tmp_path / "kubectl").write_text(KUBECTL)
+    (tmp_path / "kubectl").chmod(0o700)
+    (tmp_path / "kubectl-anabranch").symlink_to(binary())
+    env = {"PATH": f"{tmp_path}:{os.defpath}", "SERVER": f"127.0.0.1:{server.port}"}
+    env |= {"AWS_ACCESS_KEY_ID": OWNER.access_key, "AWS_SECRET_ACCESS_KEY": OWNER.secret_key}
+    stream = manifest("DataStream", "plugin")
+    text = stream + manifest("Pipe", "plugin", stream="plugin", to={"stream": {"name": "owned"}}) + manifest("ShardPool", "fast")
+
+    def plugin(verb: str, text: str, code: int) -> str:
+        command = [tmp_path / "kubectl-anabranch", verb, "-f", "-", "-n", "shop"]
+        done = subprocess.run(command, input=text, env=env, cwd=tmp_path, capture_output=True, text=True, timeout=30)
+        assert done.returncode == code, done.stderr
+        return done.stdout + done.stderr
+
+    assert plugin("apply", text, 0) == "datastream/plugin created\nkubectl -n shop apply --filename - Pipe ShardPool\n"
+    assert plugin("diff", text, 1) == "kubectl -n shop diff --filename - Pipe ShardPool\n"
+    elsewhere = stream.replace("name: plugin", "name: plugin\n  namespace: staging")
+    assert "belongs to the namespace staging" in plugin("delete", elsewhere, 1)
+    assert plugin("delete", text, 0) == "datastream/plugin deleted\nkubectl -n shop delete --filename - Pipe ShardPool\n"

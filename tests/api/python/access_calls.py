@@ -24,6 +24,8 @@ DATAPLANE = Path(__file__).parents[3] / "dataplane"
 DENIED = "AccessDeniedException"
 #: These answer every caller, with only what it may see.
 FOR_EVERY_CALLER = {"anabranch:ListPipes", "anabranch:ListPodStatus", "anabranch:ListStreamStatus", "sts:GetCallerIdentity"}
+#: These need permissions for each of their objects, and `test_manifest_operations.py` calls them with objects.
+FOR_EVERY_CALLER |= {"anabranch:ApplyManifests", "anabranch:DeleteManifests", "anabranch:GetManifests"}
 #: The operations that need another action than their own.
 ACTIONS = {
     "anabranch:DescribeReplay": "anabranch:UpdatePipe",
@@ -60,6 +62,9 @@ OPTIONS = {
     "kinesis:SubscribeToShard": {"DryRun": True},
     "kinesis:ReceiveQueueRecords": RECEIVE,
     "kinesis:ReceiveDeadLetterQueueRecords": RECEIVE,
+    "anabranch:ApplyManifests": {"Manifests": []},
+    "anabranch:DeleteManifests": {"Objects": []},
+    "anabranch:GetManifests": {"Kind": "DataStream"},
     "anabranch:ApplyPipes": {"Pipes": [], "Secrets": {}},
     "anabranch:DescribeShardStatus": {"ShardId": SHARD},
     "anabranch:ListPipeState": {"Prefixes": VALUES["Prefixes"]},

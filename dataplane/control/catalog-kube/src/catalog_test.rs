@@ -625,6 +625,9 @@ async fn a_deletion_that_was_interrupted_between_two_shards_ends() {
 #[path = "import_test.rs"]
 mod import;
 
+#[path = "manifests_test.rs"]
+mod manifests;
+
 #[path = "queues_test.rs"]
 mod queues;
 

@@ -11,10 +11,12 @@ use anabranch_crds::{
 use anabranch_domain::catalog::{Change, Snapshot, Stream, StreamStatus};
 use anabranch_domain::names::INTERNAL_PREFIX;
 use anabranch_domain::{ConsumerName, QueueUid, Timestamp};
+use anabranch_process::Entropy;
+use anabranch_shard_api::KeyFile;
 use serde_json::{Map, Value, json};
 
 use super::api::{Kind, ObjectName};
-use super::apply::{Applier, check_stream, check_tags_and_policy};
+use super::apply::{check_stream, check_tags_and_policy};
 use super::origin::{Origin, PLACEMENT_FIELDS};
 use super::settings::StreamSettings;
 use super::{consumers, plan, queues};
@@ -150,10 +152,18 @@ impl Documents {
 }
 
 impl Document {
+    /// Validates the tags, the policy and the encryption key of a stream.
+    pub fn check(&self, keys: &KeyFile) -> Result<(), String> {
+        match &self.spec {
+            Spec::Stream(desired) => check_stream(desired, keys),
+            Spec::Consumer { .. } | Spec::Queue(_) => Ok(()),
+        }
+    }
+
     /// The changes that `snapshot` needs at `now`. The catalog may still refuse them.
     pub fn changes(
         &self,
-        applier: &Applier<'_>,
+        entropy: &dyn Entropy,
         snapshot: &Snapshot,
         origin: &Origin,
         now: Timestamp,
@@ -167,13 +177,12 @@ impl Document {
         }
         match &self.spec {
             Spec::Stream(desired) => {
-                check_stream(desired, applier.keys)?;
                 let complete = stream.map(|it| origin.complete(it));
-                plan::stream_changes(desired, complete.as_ref(), applier.entropy)
+                plan::stream_changes(desired, complete.as_ref(), entropy)
                     .map_err(|error| error.to_string())
             }
             Spec::Queue(desired) => {
-                let uid = QueueUid::from_bits(applier.entropy.random_u128());
+                let uid = QueueUid::from_bits(entropy.random_u128());
                 queues::changes(desired, snapshot, uid)
             }
             Spec::Consumer {

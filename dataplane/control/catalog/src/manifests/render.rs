@@ -28,7 +28,7 @@ pub fn stream(stream: &Stream, origin: &Origin) -> Value {
         "mode": is_on_demand.then_some("OnDemand"),
         "shards": Some(shard_count(stream)).filter(|count| has_fixed_shards && *count > 0),
         "retention": match stream.retention_hours {
-            24 => "24h".to_owned(),
+            hours @ ..=72 => format!("{hours}h"),
             hours => duration(u64::from(hours) * 3600),
         },
         "maxRecordSize": match stream.max_record_size_kib {

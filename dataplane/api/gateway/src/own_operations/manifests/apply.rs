@@ -3,7 +3,7 @@
 use anabranch_catalog::manifests::api::{
     AppliedObject, ApplyManifestsInput, ApplyManifestsOutput, Kind, ObjectName,
 };
-use anabranch_catalog::manifests::{Applier, Document, Documents};
+use anabranch_catalog::manifests::{Document, Documents};
 use anabranch_catalog::pipes::ApplyOutcome;
 use anabranch_domain::Timestamp;
 use anabranch_wire::{Action, ApiError};
@@ -107,13 +107,9 @@ async fn plan_document<'a>(
         check_no_owner(origin.owner.as_deref())?;
         require_privilege(services, access, field)?;
     }
-    let applier = Applier {
-        catalog: &*services.catalog,
-        keys: &services.keys,
-        entropy: &*services.entropy,
-    };
+    document.check(&services.keys).map_err(validation)?;
     let changes = document
-        .changes(&applier, &plan.snapshot, &origin, plan.now)
+        .changes(&*services.entropy, &plan.snapshot, &origin, plan.now)
         .map_err(validation)?;
     let mut outcome = ApplyOutcome::Unchanged;
     let mut warnings = Vec::new();

@@ -312,14 +312,13 @@ fn next_order(
     ))
 }
 
-/// Whether `new` asks for the rest of a replay that has `ended` with an error.
+/// Whether `new` asks for the rest of a replay that has `ended` with an error, or whose rows the target has lost. After an error, the
+/// gateway continues a replay of chosen dead letters.
 fn continues(ended: &ReplayOrder, new: &ReplayOrder) -> bool {
     ended.from == new.from
-        && ended.letters.is_none()
-        && ended
-            .result
-            .as_ref()
-            .is_some_and(|result| result.can_continue)
+        && ended.result.as_ref().is_some_and(|result| {
+            result.can_continue && (ended.letters.is_none() || result.error.is_none())
+        })
 }
 
 /// `--from` for this time, in milliseconds since 1970.

@@ -27,16 +27,8 @@ const GROUP: &str = "anabranch.dev";
 
 /// The permissions for a resource and a verb.
 const PERMISSIONS: [(&str, &str, &[&str]); 14] = [
-    (
-        "datastreams",
-        "get",
-        &["kinesis:Describe*", "kinesis:List*"],
-    ),
-    (
-        "datastreams",
-        "list",
-        &["kinesis:Describe*", "kinesis:List*"],
-    ),
+    ("datastreams", "get", VIEWS),
+    ("datastreams", "list", VIEWS),
     ("datastreams", "patch", CHANGES),
     ("datastreams", "update", CHANGES),
     ("datastreams", "create", &["kinesis:CreateStream"]),
@@ -57,6 +49,13 @@ const PERMISSIONS: [(&str, &str, &[&str]); 14] = [
     ("queues", "patch", &["kinesis:UpdateQueue"]),
     ("queues", "update", &["kinesis:UpdateQueue"]),
     ("queues", "delete", &["kinesis:DeleteQueue"]),
+];
+
+/// The resource policy is a part of the manifest.
+const VIEWS: &[&str] = &[
+    "kinesis:Describe*",
+    "kinesis:List*",
+    "kinesis:GetResourcePolicy",
 ];
 
 const CHANGES: &[&str] = &[

@@ -19,7 +19,7 @@ const NEGATIVE_INFINITE_TIMES: [i64; 2] = [i64::MIN, -9_223_372_036_832_400_000]
 pub(super) enum Temporal {
     /// Days since 1970.
     Date,
-    /// The time since midnight. PostgreSQL allows `24:00:00`, and MySQL also more and less.
+    /// The time since midnight. PostgreSQL allows `24:00:00`, and other databases allow any duration.
     TimeOfDay(EpochUnit),
     /// The time since 1970, in UTC.
     Timestamp(EpochUnit),

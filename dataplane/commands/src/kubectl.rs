@@ -55,6 +55,7 @@ pub fn run(arguments: &[OsString]) -> Result<Outcome, Failure> {
     let kubectl = Kubectl(options);
     let gateway = kubectl.gateway()?;
     program.env("ANABRANCH_ENDPOINT", &gateway.endpoint);
+    program.env(NAMESPACE_VARIABLE, &gateway.namespace);
     program.env(OPTIONS_VARIABLE, kubectl.0.join(OsStr::new("\n")));
     if let Some(credentials) = &gateway.credentials {
         program.env("AWS_ACCESS_KEY_ID", &credentials.access_key_id);
@@ -126,6 +127,7 @@ pub(crate) struct Process(pub(crate) Child);
 /// A forwarded port of a gateway. It is closed when the value is dropped.
 pub(crate) struct Gateway {
     pub(crate) endpoint: String,
+    namespace: String,
     /// The access key of a Secret, unless the environment has one.
     pub(crate) credentials: Option<Credentials>,
     _forward: Process,
@@ -165,8 +167,10 @@ impl Kubectl {
                 "no gateway in this namespace: choose another one with -n, or install the chart"
             ))
         })?;
-        let namespace = service["metadata"]["namespace"].as_str();
-        program.env(NAMESPACE_VARIABLE, namespace.unwrap_or_default());
+        let namespace = service["metadata"]["namespace"]
+            .as_str()
+            .unwrap_or_default()
+            .to_owned();
         let port = &service["spec"]["ports"][0];
         let mut forward = if port["name"] == TLS_PORT {
             // The certificate is not for 127.0.0.1. Kubernetes encrypts the tunnel, and it ends inside of the pod.
@@ -189,6 +193,7 @@ impl Kubectl {
         }
         Ok(Gateway {
             endpoint,
+            namespace,
             credentials,
             _forward: forward,
         })

@@ -150,6 +150,18 @@ async fn apply_manifests(found: &Manifests, components: &Components) -> anyhow::
     for error in &found.invalid {
         warn!(%error, "manifest skipped");
     }
+    for problem in &found.warnings {
+        warn!(problem, "doubtful manifest");
+    }
+    for stream in &found.streams {
+        let policy = stream.resource_policy.as_deref().unwrap_or_default();
+        for problem in anabranch_gateway::policy_warnings(policy) {
+            warn!(
+                stream = stream.stream_name,
+                problem, "doubtful resource policy"
+            );
+        }
+    }
 
     let applier = manifests::Applier {
         catalog: &*components.services.catalog,

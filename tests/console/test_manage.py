@@ -258,6 +258,7 @@ def test_a_reader_gets_the_manifest_but_changes_nothing(page, shop):
         press(dialog, action)
         expect(dialog.get_by_role("alert")).to_contain_text("not authorized")
         page.keyboard.press("Escape")
+    audited(shop, "user/reader", "stream/orders", "denied")
     press(page, "Delete the stream orders")
     expect(dialog.get_by_role("alert")).to_contain_text("kinesis:DeleteStream")
     expect(dialog.get_by_role("button")).to_have_text(["Close"])

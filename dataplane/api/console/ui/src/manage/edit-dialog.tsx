@@ -9,7 +9,7 @@ import { Message } from '../components/message';
 import { to } from '../router';
 import { DraftContext, Input } from './fields';
 import { isObject, nameOf, newManifest, textAt, withName, withoutSecrets } from './manifest';
-import { callFor, getObject } from './operations';
+import { callFor, getObject, isDenial } from './operations';
 import { PipeFields } from './pipe-fields';
 import { type SecretEntries, withSecret } from './pipe-secret';
 import { QueueFields } from './queue-fields';
@@ -45,7 +45,9 @@ export function EditDialog({ kind, stored, stream }: Props) {
       });
       return output.Objects;
     };
-    const found = (await apply({ DryRun: true })).flatMap((object) => object.Warnings);
+    // A dry run has no audit line, so the change itself has to meet a denial.
+    const trial = await apply({ DryRun: true }).catch((failure: unknown) => (isDenial(failure) ? [] : Promise.reject(failure)));
+    const found = trial.flatMap((object) => object.Warnings);
     setWarnings(found);
     if (found.some((warning) => !warnings.includes(warning))) return STAY_OPEN;
     const applied = (await apply({ DryRun: false })).find((object) => object.Kind === kind);

@@ -5,6 +5,8 @@ import { ApiError, call } from '../api/client';
 import type { Kind, ManifestOperations, StoredObject } from '../api/manifests';
 import type { Operations } from '../api/types';
 
+export const isDenial = (failure: unknown): boolean => failure instanceof ApiError && failure.type === 'AccessDeniedException';
+
 /** Only calls about pipes are signed with the admin key. All others have the permissions of the user. */
 export async function callFor<Name extends keyof ManifestOperations>(
   kind: Kind,
@@ -16,7 +18,7 @@ export async function callFor<Name extends keyof ManifestOperations>(
     return await call(operation, input, undefined, key);
   } catch (failure) {
     // The server has a new key.
-    if (key && failure instanceof ApiError && failure.type === 'AccessDeniedException') adminKey.value = null;
+    if (key && isDenial(failure)) adminKey.value = null;
     throw failure;
   }
 }

@@ -287,7 +287,7 @@ async fn create(args: &CreateArgs) -> Result<(), Failure> {
     let warn = || {
         print_message(&format!(
             "warning: {name} was created, but lacks some settings"
-        ))
+        ));
     };
     if let Some(hours) = args.retention {
         let changed = settings::set_retention(&kinesis, &stream, hours).await;

@@ -157,7 +157,15 @@ def test_an_edit_of_a_stream_keeps_other_fields_and_the_changes_of_others(page, 
         "team": "web",
         "cost": "17",
     }
-    audited(shop, "user/owner", "stream/clicks", "succeeded", "ApplyManifests")
+    audited(shop, "user/owner", "clicks", "ApplyManifests", "succeeded")
+
+    press(page, "Edit the stream clicks")
+    enter(dialog, {"Retention": "2d"})
+    press(dialog, "Save")
+    expect(dialog.get_by_role("alert")).to_contain_text("deletes the records that are older than 48 hours")
+    assert kinesis.describe_stream_summary(StreamName="clicks")["StreamDescriptionSummary"]["RetentionPeriodHours"] == 72
+    press(dialog, "Save anyway")
+    expect(page.get_by_text(re.compile(r"kept for 2\sd"))).to_be_visible()
 
     delete(page, "stream", "clicks", loss="records")
     expect(page.get_by_role("heading", name="Streams")).to_be_focused()

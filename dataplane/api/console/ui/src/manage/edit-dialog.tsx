@@ -3,12 +3,13 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { call, isCluster } from '../api/client';
 import type { AppliedObject, Json, JsonObject, Kind } from '../api/manifests';
+import { usePolled } from '../api/poll';
 import { CopyButton } from '../components/copy-button';
 import { Dialog, STAY_OPEN } from '../components/dialog';
 import { Message } from '../components/message';
 import { to } from '../router';
 import { DraftContext, Input } from './fields';
-import { isObject, nameOf, newManifest, textAt, withName, withoutSecrets } from './manifest';
+import { isObject, nameOf, newManifest, textAt, withName, withValue, withoutSecrets } from './manifest';
 import { callFor, getObject, isDenial } from './operations';
 import { PipeFields } from './pipe-fields';
 import { type SecretEntries, withSecret } from './pipe-secret';
@@ -31,7 +32,10 @@ export function EditDialog({ kind, stored, stream }: Props) {
   /** Replaces the form once the user edits the manifest itself. */
   const [yaml, setYaml] = useState<string | null>(null);
   const [warnings, setWarnings] = useState<string[]>([]);
-  const { manifest, secrets } = withSecret(draft, entries);
+  // A queue names the object of its stream. In a cluster, that name can differ from the name in the Kinesis API.
+  const { data: source } = usePolled('GetManifests', kind === 'Queue' && stream ? { Kind: 'DataStream', Name: stream } : null, 0);
+  const sourceObject = textAt(source?.Objects[0]?.Manifest ?? null, 'metadata.name');
+  const { manifest, secrets } = withSecret(sourceObject ? withValue(draft, 'spec.stream', sourceObject) : draft, entries);
   const needsKubectl = kind === 'Pipe' && isCluster();
 
   const save = async () => {

@@ -305,7 +305,9 @@ fn pipes(pipes: &[Pipe], problems: &[Problem]) -> String {
     let rows = pipes.iter().map(|pipe| {
         let is_shown = problems.iter().any(|problem| {
             problem.name.as_ref() == Some(&pipe.pipe_name)
-                && problem.text.contains(pipe.state.trim_end_matches('.'))
+                && problem
+                    .text
+                    .contains(pipe.state.trim_end_matches(['.', ':', ' ']))
         });
         let state = if is_shown && pipe.level == Level::Error {
             "see above"

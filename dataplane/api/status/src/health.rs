@@ -196,7 +196,7 @@ fn lifecycle(status: StreamStatus) -> Option<Problem> {
 
 fn pipe(pipe: &Pipe) -> Option<Problem> {
     let name = &pipe.pipe_name;
-    let state = pipe.state.trim_end_matches('.');
+    let state = pipe.state.trim_end_matches(['.', ':', ' ']);
     let (text, advice) = if pipe.blocked.is_some() {
         (
             format!("Pipe {name} is blocked by a record that its target rejects."),

@@ -95,7 +95,11 @@ fn from_text(line: &str) -> Option<Line<'_>> {
     });
     let (message, fields) = text.split_at(first_field);
     // Values have no quotes, so all that follows the first removed field may be a part of its value.
-    let kept = fields.split_whitespace().take_while(|field| {
+    // The user, with which an audit line begins, has no spaces.
+    let without_user = fields
+        .split_whitespace()
+        .skip_while(|field| field.starts_with("user="));
+    let kept = without_user.take_while(|field| {
         let name = field.split_once('=').map(|(name, _)| name);
         name.is_some_and(|name| KEPT_FIELDS.contains(&name))
     });

@@ -24,6 +24,7 @@ from harness.server import Server, binary
 from harness.waiting import eventually
 
 KEYS = {"AWS_ACCESS_KEY_ID": "access", "AWS_SECRET_ACCESS_KEY": "secret"}
+SECRET = "secret-of-each-key"
 RULES = {
     "source": {"actions": ["kinesis:GetRecords"], "streams": ["guarded"]},
     "letters": {"actions": ["kinesis:GetRecords"], "streams": ["guarded-failed"]},
@@ -54,16 +55,17 @@ def endpoint() -> Iterator[Endpoint]:
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory) -> Iterator[Server]:
-    keys = [{"accessKeyId": name, "secretAccessKey": "secret", "allow": [rule]} for name, rule in RULES.items()]
+    keys = [{"accessKeyId": name, "secretAccessKey": SECRET, "allow": [rule]} for name, rule in RULES.items()]
     file = tmp_path_factory.mktemp("letters") / "keys.json"
-    file.write_text(json.dumps([*keys, {"accessKeyId": "access", "secretAccessKey": "secret"}]))
+    file.write_text(json.dumps([*keys, {"accessKeyId": "access", "secretAccessKey": SECRET}]))
     with Server("--credentials", str(file), anonymous=False) as running:
         yield running
 
 
 def run(server: Server, *arguments: str, text: str = "", key: str = "access") -> subprocess.CompletedProcess:
     command = [binary(), *arguments, "--endpoint-url", server.endpoint]
-    return subprocess.run(command, input=text, env=KEYS | {"AWS_ACCESS_KEY_ID": key}, capture_output=True, text=True, timeout=90)
+    env = {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": SECRET}
+    return subprocess.run(command, input=text, env=env, capture_output=True, text=True, timeout=90)
 
 
 def output(server: Server, *arguments: str, **settings) -> str:

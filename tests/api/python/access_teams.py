@@ -43,8 +43,9 @@ class Response:
 class Client:
     """Sends signed requests as they are, without the checks of an SDK."""
 
-    def __init__(self, endpoint: str, credentials: Credentials):
+    def __init__(self, endpoint: str, credentials: Credentials, region: str = REGION):
         self.endpoint = endpoint
+        self.region = region
         self.credentials = credentials
         self.connection = http.client.HTTPConnection(urllib.parse.urlsplit(endpoint).netloc, timeout=30)
 
@@ -67,7 +68,7 @@ class Client:
             headers = {"Content-Type": "application/x-www-form-urlencoded"}
             data = urllib.parse.urlencode({"Action": name, "Version": "2011-06-15"} | body)
         request = AWSRequest("POST", f"{self.endpoint}/", headers, data.encode())
-        SigV4Auth(self.credentials, SIGNING_NAMES.get(service, service), REGION).add_auth(request)
+        SigV4Auth(self.credentials, SIGNING_NAMES.get(service, service), self.region).add_auth(request)
         self.connection.request("POST", "/", request.data, dict(request.headers))
         response = self.connection.getresponse()
         return Response(response.status, response.read().decode())

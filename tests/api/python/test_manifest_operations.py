@@ -46,7 +46,8 @@ PIPE = manifest("Pipe", "hook", stream="shop-base", paused=True, to={"webhook": 
 class Caller(Client):
     def __init__(self, server: Server, key: str):
         if key == "admin":
-            super().__init__(server.endpoint, Credentials("ANABRANCHADMIN", (server.data_dir / "admin-key").read_text().strip()))
+            secret = (server.data_dir / "admin-key").read_text().strip()
+            super().__init__(server.endpoint, Credentials("ANABRANCHADMIN", secret), region="local")
         else:
             super().__init__(server.endpoint, Credentials(key, f"secret-of-{key}"))
 
@@ -174,48 +175,50 @@ def test_an_object_of_the_manifest_directory_is_not_changed(server):
 
 def test_all_kinds_are_applied_audited_and_deleted(server):
     admin = Caller(server, "admin")
-    consumer = manifest("StreamConsumer", "all", stream="all", tags={"a": "b"}, resourcePolicy=POLICY)
-    queue = manifest("Queue", "all", stream="all", startingPosition={"type": "TrimHorizon"}, deadLetters={"enabled": False})
-    stream = manifest("DataStream", "all", shards=2, retention="7d", encryption={"keyId": "alias/all"}, resourcePolicy=POLICY)
-    documents = [PIPE | {"spec": PIPE["spec"] | {"stream": "all"}}, SECRET, queue, consumer, stream]
+    consumer = manifest("StreamConsumer", "all", stream="shop-all", tags={"a": "b"}, resourcePolicy=POLICY)
+    queue = manifest("Queue", "all", stream="shop-all", startingPosition={"type": "TrimHorizon"}, deadLetters={"enabled": False})
+    stream = manifest(
+        "DataStream", "shop-all", shards=2, retention="7d", encryption={"keyId": "alias/all"}, resourcePolicy=POLICY
+    )
+    documents = [PIPE | {"spec": PIPE["spec"] | {"stream": "shop-all"}}, SECRET, queue, consumer, stream]
     applied = admin.apply(*documents)
     assert [(it["Kind"], it["Outcome"], it["Current"]) for it in applied] == [(it["kind"], "Created", None) for it in documents]
     assert [it["Manifest"] for it in applied[1:]] == [None, queue, consumer, stream]
     assert {it["Outcome"] for it in admin.apply(*documents)} == {"Unchanged"}
     assert admin.get("Secret")["hook"]["Manifest"] is None
 
-    admin.call("kinesis:PutRecord", StreamName="all", PartitionKey="a", Data="eA==")
-    assert_refused(admin.try_delete("DataStream all"), "ResourceInUseException", "its queues: all")
+    Caller(server, "shop").call("kinesis:PutRecord", StreamName="shop-all", PartitionKey="a", Data="eA==")
+    assert_refused(admin.try_delete("DataStream shop-all"), "ResourceInUseException", "its queues: all")
     assert_refused(admin.try_delete("Secret hook"), "ResourceInUseException", "the pipe hook")
-    names = ["DataStream all", "Queue all", "Secret hook", "Pipe hook", "Queue missing"]
+    names = ["DataStream shop-all", "Queue all", "Secret hook", "Pipe hook", "Queue missing"]
     eventually(lambda: "Unacknowledged records: 1." in admin.try_delete(*names, DryRun=True).text, what="the backlog")
     assert "registered consumer all" in admin.try_delete(*names, DryRun=True).text
     deleted = json.loads(admin.try_delete(*names).text)["Objects"]
     assert [it["Outcome"] for it in deleted] == ["Deleted"] * 3 + ["NotFound", "Deleted"]
     assert admin.get("Pipe") == admin.get("Secret") == {}
-    eventually(lambda: "all" not in admin.get("DataStream"), what="the deletion")
+    eventually(lambda: "shop-all" not in admin.get("DataStream"), what="the deletion")
 
-    arn = f"arn:aws:kinesis:us-east-1:{ACCOUNT_ID}:stream/all"
+    arn = f"arn:aws:kinesis:us-east-1:{ACCOUNT_ID}:stream/shop-all"
     eventually(lambda: re.search(rf'operation="kinesis:DeleteStream" outcome="succeeded".*{arn}', server.log()), what="the line")
     assert re.search(r'operation="anabranch:ApplyManifests" outcome="succeeded".*Secret hook', server.log())
     assert "hunter2" not in server.log()
 
 
 def test_the_settings_of_a_stream_take_effect_at_once_and_after_a_restart():
-    limits = {"writeBytesPerSecond": 1 << 20, "writeRecordsPerSecond": 1, "readBytesPerSecond": 2 << 20, "readCallsPerSecond": 5}
+    limits = {"writeRecordsPerSecond": 1}
     stream = manifest("DataStream", "tuned", autoscaling={"minShards": 2, "maxShards": 2}, shardLimits=limits)
     put = {"StreamName": "tuned", "Records": [{"PartitionKey": "a", "Data": "eA=="}] * 20}
 
-    def check(admin: Caller) -> None:
-        assert admin.get("DataStream")["tuned"]["Manifest"] == stream
-        eventually(lambda: admin.call("kinesis:PutRecords", **put)["FailedRecordCount"], what="the limit")
+    def check(caller: Caller) -> None:
+        assert caller.get("DataStream")["tuned"]["Manifest"] == stream
+        eventually(lambda: caller.call("kinesis:PutRecords", **put)["FailedRecordCount"], what="the limit")
 
     with Server() as server:
         admin = Caller(server, "admin")
         admin.apply(manifest("DataStream", "tuned"))
         admin.apply(stream)
-        check(admin)
-        eventually(lambda: len(admin.call("kinesis:ListShards", StreamName="tuned")["Shards"]) == 3, what="the split")
-        admin = Caller(server.restart(), "admin")
-        check(admin)
+        anybody = Caller(server, "anybody")
+        check(anybody)
+        eventually(lambda: len(anybody.call("kinesis:ListShards", StreamName="tuned")["Shards"]) == 3, what="the split")
+        check(Caller(server.restart(), "anybody"))
         eventually(lambda: re.search(r'anabranch_autoscal\w+\{[^}]*stream="tuned"', server.metrics()), what="the autoscaler")

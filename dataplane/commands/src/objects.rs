@@ -11,12 +11,16 @@ use serde_json::Value;
 
 use crate::documents::print_manifest;
 
-/// Explains the error of an endpoint that has no operations for manifests.
+/// Explains an error of an operation for manifests or queues, where the usual hints do not fit.
 pub(crate) fn explain(error: CallError) -> Failure {
-    if error.kind() == Some("UnknownOperationException") {
-        return anyhow!("this needs a server of Anabranch 0.4 or later: {error}").into();
+    match error.kind() {
+        Some("UnknownOperationException") => {
+            anyhow!("this endpoint lacks an operation that Anabranch 0.4 has: {error}").into()
+        }
+        // The message says what is in use. The usual hints speak of a stream.
+        Some("ResourceInUseException") => anyhow!("{error}").into(),
+        _ => error.into(),
     }
-    error.into()
 }
 
 /// Calls `ApplyManifests`, and prints its warnings.

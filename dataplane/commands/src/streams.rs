@@ -260,6 +260,12 @@ async fn create(args: &CreateArgs) -> Result<(), Failure> {
     if bounds.is_set() {
         // Wrong bounds must not leave a stream behind.
         bounds.merged_into(&Value::Null)?;
+        let allowed = bounds.min_shards.unwrap_or(1)..=bounds.max_shards.unwrap_or(i32::MAX);
+        if args.shards.is_some_and(|count| !allowed.contains(&count)) {
+            return Err(Failure::usage(
+                "--shards must be between --min-shards and --max-shards",
+            ));
+        }
     }
     let input = CreateStreamInput {
         stream_name: name.clone(),

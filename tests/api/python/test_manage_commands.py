@@ -134,8 +134,8 @@ def test_flags_create_and_change_a_stream(server):
 
     assert "AccessDeniedException" in run(server, "streams", "update", "flags", "--provisioned", key=READER, code=1).stderr
     run(server, "streams", "update", "flags", code=2)
-    for wrong in (("--retention", "90m"), ("--min-shards", "2"), ("--min-shards", "3", "--max-shards", "2")):
-        run(server, "streams", "create", "wrong", *wrong, code=2)
+    for wrong in ("--retention 90m", "--min-shards 2", "--min-shards 3 --max-shards 2", "--shards 9 --max-shards 4"):
+        run(server, "streams", "create", "wrong", *wrong.split(), code=2)
     assert "wrong" not in run(server, "streams").stdout
 
 

@@ -139,7 +139,10 @@ pub(super) async fn create(args: &CreateArgs) -> Result<Outcome, Failure> {
             queue_attributes: Some(args.settings.attributes()),
             tags: None,
         };
-        let output: CreateQueueOutput = kinesis.call(Action::CreateQueue, &input).await?;
+        let output: CreateQueueOutput = kinesis
+            .call(Action::CreateQueue, &input)
+            .await
+            .map_err(objects::explain)?;
         output.queue_description.queue_arn
     } else {
         create_from_manifest(&kinesis, args, &start).await?

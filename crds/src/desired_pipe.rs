@@ -695,7 +695,7 @@ mod tests {
             (json!({ "stream": "a b", "to": http }), refusal::PIPE_STREAM),
             (json!({ "stream": "s", "to": {} }), refusal::PIPE_TARGET),
             (
-                json!({ "stream": "s", "to": http, "from": "now" }),
+                json!({ "stream": "s", "to": http, "from": "1h" }),
                 refusal::PIPE_FROM,
             ),
             (

@@ -180,17 +180,22 @@ class Store(Service):
         return duckdb.sql(text.replace("FILES", str(files))).fetchall() if files else []
 
 
+def java_command(source: Path, scratch: Path) -> list[str]:
+    """Runs a source file with the libraries of the `pom.xml` beside it."""
+    classpath = scratch / "classpath"
+    maven = ["mvn", "--quiet", "--batch-mode", "--no-transfer-progress", "dependency:build-classpath"]
+    env = {**os.environ, "MAVEN_OPTS": " ".join(SHORT_LIVED_JVM)}
+    subprocess.run([*maven, f"-Dmdep.outputFile={classpath}"], cwd=source.parent, env=env, check=True)
+    return ["java", *SHORT_LIVED_JVM, "-Xmx512m", "-cp", classpath.read_text(), str(source)]
+
+
 class JavaService(Service):
-    """Runs `Server.java` of a folder with the libraries of its `pom.xml`."""
+    """Runs `Server.java` of a folder."""
 
     ready_seconds = 300.0
 
     def java(self, project: str, *arguments: str) -> list[str]:
-        folder, classpath = TESTS / "pipes" / project, self.scratch / "classpath"
-        maven = ["mvn", "--quiet", "--batch-mode", "--no-transfer-progress", "dependency:build-classpath"]
-        env = {**os.environ, "MAVEN_OPTS": " ".join(SHORT_LIVED_JVM)}
-        subprocess.run([*maven, f"-Dmdep.outputFile={classpath}"], cwd=folder, env=env, check=True)
-        return ["java", *SHORT_LIVED_JVM, "-Xmx512m", "-cp", classpath.read_text(), str(folder / "Server.java"), *arguments]
+        return [*java_command(TESTS / "pipes" / project / "Server.java", self.scratch), *arguments]
 
 
 class OpenSearch(JavaService):

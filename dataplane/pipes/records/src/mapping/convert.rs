@@ -16,6 +16,8 @@ use crate::record_error::RecordError;
 
 /// The most dimensions of an array in PostgreSQL.
 const DIMENSIONS_MAX: usize = 6;
+/// A time of day that PostgreSQL has, and `jiff` has not.
+const END_OF_DAY: &str = "24:00:00";
 
 /// Who reads the values. A database knows more spellings, so text that is not understood here is passed on to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -206,6 +208,7 @@ impl<'a> Converter<'a> {
                 let loses_time = time::has_time_of_day(&text) && !notation.rounds;
                 !is_number() && time::parse(&text, notation.unit).is_none() && !loses_time
             }
+            (Reader::Postgres, DataType::Time) if text == END_OF_DAY => true,
             (_, DataType::Time) => notation.unit.is_none() && !time::may_have_zone(&text),
             (_, DataType::Boolean | DataType::Binary) => true,
             (_, DataType::VarChar(_) | DataType::VarBytes(_)) | (Reader::Redshift, _) => false,

@@ -180,7 +180,7 @@ fn summary_of(pipe: &Pipe) -> Result<&DeadLetterSummary, ApiError> {
                 "Pipe {name} keeps no dead letters: it has no `onFailure`, or one without payloads."
             )
         } else {
-            format!("No worker of this release has run pipe {name} yet.")
+            format!("Pipe {name} has not started yet, or its worker has an earlier release.")
         })
     })
 }

@@ -135,6 +135,7 @@ def test_an_empty_installation_leads_to_a_stream_and_a_record_and_a_read_only_co
             assert "read-only" in answer.text()
 
 
+@pytest.mark.nightly
 def test_an_edit_of_a_stream_keeps_other_fields_and_the_changes_of_others(page, shop):
     kinesis = owner(shop)
     kinesis.create_stream(StreamName="clicks", ShardCount=1, Tags={"team": "web"})
@@ -172,6 +173,7 @@ def test_an_edit_of_a_stream_keeps_other_fields_and_the_changes_of_others(page, 
     k.eventually(lambda: "clicks" not in kinesis.list_streams()["StreamNames"], what="the deletion")
 
 
+@pytest.mark.nightly
 def test_a_queue_is_created_edited_and_deleted(page, shop):
     visit(page, shop, "streams/orders/queues")
     dialog = page.get_by_role("dialog")
@@ -237,11 +239,12 @@ def test_a_pipe_needs_the_admin_key_and_is_edited_in_the_form_and_as_yaml(page, 
 
     delete(page, "pipe", "large", loss="position")
     expect(page.get_by_role("region", name="large")).to_have_count(0)
-    audited(shop, "admin-key", "pipe/large", "DeleteManifests", "succeeded")
+    audited(shop, "admin-key", "Pipe large", "DeleteManifests", "succeeded")
     assert "hunter2" not in shop.log()
     assert (shop.data_dir / "admin-key").read_text().strip() not in "".join(sent)
 
 
+@pytest.mark.nightly
 def test_objects_of_the_manifest_directory_say_so_and_offer_no_edit(page, shop):
     visit(page, shop, "streams/from-file/queues")
     expect(page.get_by_text("Managed by the manifest directory")).to_have_count(2)
@@ -266,7 +269,7 @@ def test_a_reader_gets_the_manifest_but_changes_nothing(page, shop):
         press(dialog, action)
         expect(dialog.get_by_role("alert")).to_contain_text("not authorized")
         page.keyboard.press("Escape")
-    audited(shop, "user/reader", "stream/orders", "denied")
+    audited(shop, "user/reader", "DataStream orders", "denied")
     press(page, "Delete the stream orders")
     expect(dialog.get_by_role("alert")).to_contain_text("kinesis:DeleteStream")
     expect(dialog.get_by_role("button")).to_have_text(["Close"])

@@ -18,16 +18,20 @@ export function RecordsPage({ stream }: { stream: string }) {
   const again = () => setAttempt((it) => it + 1);
   return (
     <StreamFrame name={stream} screen="records">
-      {(details) => (
-        <>
-          <div class="tab-action">{may(details, 'PutRecord') && <PutRecord stream={stream} onDone={again} />}</div>
-          {may(details, 'GetRecords') ? (
-            <Records stream={details} attempt={attempt} onSearch={again} />
-          ) : (
-            <p class="notice">You may not read the records of this stream.</p>
-          )}
-        </>
-      )}
+      {(details) =>
+        details.Status === 'CREATING' ? (
+          <p class="empty">The stream is being created.</p>
+        ) : (
+          <>
+            <div class="tab-action">{may(details, 'PutRecord') && <PutRecord stream={stream} onDone={again} />}</div>
+            {may(details, 'GetRecords') ? (
+              <Records stream={details} attempt={attempt} onSearch={again} />
+            ) : (
+              <p class="notice">You may not read the records of this stream.</p>
+            )}
+          </>
+        )
+      }
     </StreamFrame>
   );
 }

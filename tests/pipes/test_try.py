@@ -158,7 +158,7 @@ def test_an_endpoint_that_does_not_respond_fails_after_the_records(server, kines
     [("ResourceNotFoundException", 1, "far does not exist"), ("AccessDeniedException", 0, "far was not checked")],
 )
 def test_a_stream_on_another_server_is_only_described(server, make_stream, tmp_path, error, code, message):
-    with contextlib.closing(StandIn(lambda _: (400, {}, {"__type": error, "message": "no"}))) as other:
+    with contextlib.closing(StandIn(lambda _: (400, {"x-amzn-errortype": error}, ""))) as other:
         tried = run(server, tmp_path, make_stream(), f"{{stream: {{name: far, endpoint: '{other.url}', credentials: keys}}}}")
     assert (tried.returncode, message in tried.stderr) == (code, True), tried.stderr
     assert {it.headers["x-amz-target"] for it in other.requests} == {"Kinesis_20131202.DescribeStreamSummary"}

@@ -12,6 +12,7 @@ use std::time::Duration;
 use anabranch_crds::desired_pipe::Target as Spec;
 use anabranch_pipes_records::{Checkpoint, RunKind};
 use anabranch_wire::Text;
+use anabranch_wire::dead_letters::Selection;
 use anabranch_wire::pipe_state::PipeEntries;
 use futures_util::TryStreamExt as _;
 use futures_util::future::try_join_all;
@@ -195,10 +196,17 @@ impl Replayer<'_> {
             let time = self.order.times();
             let mut letters = self.letters.read(&self.run.source.pipe, time);
             *incomplete = 0;
+            let mut missing = match &self.order.letters {
+                Some(Selection::Only(ids)) => Some(ids.clone()),
+                _ => None,
+            };
             while let Some(letter) = letters.try_next().await.map_err(Stop::Problem)? {
                 if !self.order.selects(&letter.id) {
                     continue;
                 }
+                let is_last = missing
+                    .as_mut()
+                    .is_some_and(|ids| ids.remove(&letter.id) && ids.is_empty());
                 let mut numbers = letter.records.iter().map(|record| &record.sequence_number);
                 if letter.records.is_empty()
                     || numbers.any(|number| number.parse::<Checkpoint>().is_err())
@@ -207,7 +215,11 @@ impl Replayer<'_> {
                 } else {
                     window.add(decode(&self.run, letter, &mut unreadable));
                 }
+                if is_last {
+                    break;
+                }
             }
+            drop(letters);
             // Each window reads all dead letters, so only the first one counts the unreadable records.
             if std::mem::take(&mut is_first_read) {
                 self.run.report.skipped.unreadable.add(unreadable);

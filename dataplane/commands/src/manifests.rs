@@ -55,7 +55,7 @@ Examples:
 
 /// Show what `apply` would change
 ///
-/// Exits with 0 if nothing would change, with 1 if something would, and with 2 after an error. The values of Secrets are not shown.
+/// Exits with 0 if nothing would change, with 1 if something would, and with 2 after an error or a skipped document. The values of Secrets are not shown.
 #[derive(Debug, Args)]
 pub struct DiffArgs {
     #[command(flatten)]
@@ -239,11 +239,10 @@ async fn print_differences(args: &DiffArgs) -> Result<Outcome, Failure> {
         }
     }
 
-    let others_differ = documents.pass_others_on(&["diff"])? == Outcome::Failed;
-    if changed.is_empty() && !others_differ {
-        Ok(Outcome::Done)
-    } else {
-        Ok(Outcome::Failed)
+    match documents.pass_others_on(&["diff"])? {
+        Outcome::Partly => Err(anyhow!("the skipped documents were not compared").into()),
+        _ if !changed.is_empty() => Ok(Outcome::Failed),
+        of_others => Ok(of_others),
     }
 }
 
@@ -257,14 +256,13 @@ fn yaml(manifest: Option<&Value>) -> anyhow::Result<String> {
 
 pub async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {
     let documents = Documents::divide(args.files.read()?.documents)?;
-    let names = documents.for_server.iter().flat_map(ObjectName::of);
-    let input = DeleteManifestsInput {
-        objects: names.collect(),
-        dry_run: args.dry_run,
-    };
     let mut outcome = Outcome::Done;
-    if !input.objects.is_empty() {
+    if !documents.for_server.is_empty() {
         let kinesis = args.server.connect().await?;
+        let input = DeleteManifestsInput {
+            objects: names_in_api(&kinesis, &documents.for_server).await?,
+            dry_run: args.dry_run,
+        };
         let deleted = call_delete(&kinesis, &input).await?;
         for object in &deleted {
             let name = path(object.kind, &object.name);
@@ -297,6 +295,38 @@ pub async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {
     } else {
         outcome
     })
+}
+
+/// The objects of the documents. A consumer names a `DataStream` object, whose stream may have another name in the Kinesis API.
+async fn names_in_api(kinesis: &Kinesis, documents: &[Value]) -> Result<Vec<ObjectName>, Failure> {
+    let is_consumer = |document: &Value| document["kind"] == "StreamConsumer";
+    let mut streams = Vec::new();
+    if documents.iter().any(is_consumer) {
+        // As for `apply`, a stream in the files takes precedence over one on the server.
+        let in_files = documents
+            .iter()
+            .filter(|document| document["kind"] == "DataStream");
+        streams.extend(in_files.cloned());
+        let stored = objects::list(kinesis, Kind::DataStream, None).await?;
+        streams.extend(stored.into_iter().filter_map(|stream| stream.manifest));
+    }
+
+    let mut names = Vec::new();
+    for mut document in documents.iter().cloned() {
+        if is_consumer(&document)
+            && let Some(reference) = document.pointer_mut("/spec/stream")
+            && let Some(stream) = streams
+                .iter()
+                .find(|stream| stream["metadata"]["name"] == *reference)
+        {
+            *reference = ObjectName::of(stream)
+                .map_err(anyhow::Error::msg)?
+                .name
+                .into();
+        }
+        names.push(ObjectName::of(&document).map_err(anyhow::Error::msg)?);
+    }
+    Ok(names)
 }
 
 async fn call_delete(

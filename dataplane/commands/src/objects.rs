@@ -2,7 +2,7 @@
 
 use anabranch_catalog::manifests::api::{
     AppliedObject, ApplyManifestsInput, ApplyManifestsOutput, GetManifestsInput,
-    GetManifestsOutput, Kind,
+    GetManifestsOutput, Kind, StoredObject,
 };
 use anabranch_client::command::{Failure, Outcome, print_message};
 use anabranch_client::{CallError, Kinesis, Operation};
@@ -67,19 +67,44 @@ pub(crate) async fn manifest_of(
     manifest.ok_or_else(|| anyhow!("the server cannot read the manifest of {kind} {name}").into())
 }
 
-/// Fails if the object has an owner, which would undo a change. An endpoint that does not tell, such as AWS, names no owner.
+/// Who would undo a change of the object. An endpoint that does not tell, such as AWS, names no owner.
+pub(crate) async fn owner_of(kinesis: &Kinesis, kind: Kind, name: &str) -> Option<String> {
+    let found: GetManifestsOutput = kinesis
+        .call_once(Operation::GET_MANIFESTS, &query(kind, Some(name)))
+        .await
+        .ok()?;
+    found.objects.into_iter().find_map(|object| object.owner)
+}
+
 pub(crate) async fn check_unowned(
     kinesis: &Kinesis,
     kind: Kind,
     name: &str,
 ) -> Result<(), Failure> {
-    let found: Result<GetManifestsOutput, _> = kinesis
-        .call_once(Operation::GET_MANIFESTS, &query(kind, Some(name)))
-        .await;
-    let mut objects = found.into_iter().flat_map(|output| output.objects);
-    match objects.find_map(|object| object.owner) {
+    match owner_of(kinesis, kind, name).await {
         Some(owner) => Err(anyhow!("{kind} {name} is managed by {owner}: change it there").into()),
         None => Ok(()),
+    }
+}
+
+/// Calls `GetManifests` for every page. Without a name, it returns all objects of the kind that the caller may see.
+pub(crate) async fn list(
+    kinesis: &Kinesis,
+    kind: Kind,
+    name: Option<&str>,
+) -> Result<Vec<StoredObject>, Failure> {
+    let mut objects = Vec::new();
+    let mut input = query(kind, name);
+    loop {
+        let page: GetManifestsOutput = kinesis
+            .call(Operation::GET_MANIFESTS, &input)
+            .await
+            .map_err(explain)?;
+        objects.extend(page.objects);
+        if page.next_token.is_none() {
+            return Ok(objects);
+        }
+        input.next_token = page.next_token;
     }
 }
 
@@ -90,24 +115,14 @@ pub(crate) async fn print(
     name: Option<&str>,
 ) -> Result<Outcome, Failure> {
     let mut outcome = Outcome::Done;
-    let mut input = query(kind, name);
-    loop {
-        let page: GetManifestsOutput = kinesis
-            .call(Operation::GET_MANIFESTS, &input)
-            .await
-            .map_err(explain)?;
-        for object in page.objects {
-            if let Some(error) = &object.error {
-                print_message(&format!("{}: {error}", object.name));
-                outcome = Outcome::Partly;
-            }
-            if let Some(manifest) = &object.manifest {
-                print_manifest(manifest, object.owner.as_deref())?;
-            }
+    for object in list(kinesis, kind, name).await? {
+        if let Some(error) = &object.error {
+            print_message(&format!("{}: {error}", object.name));
+            outcome = Outcome::Partly;
         }
-        if page.next_token.is_none() {
-            return Ok(outcome);
+        if let Some(manifest) = &object.manifest {
+            print_manifest(manifest, object.owner.as_deref())?;
         }
-        input.next_token = page.next_token;
     }
+    Ok(outcome)
 }

@@ -354,6 +354,11 @@ async fn delete(
     common: &CommonArgs,
 ) -> Result<(), Failure> {
     let kinesis = common.client.connect()?;
+    if let Some(owner) = objects::owner_of(&kinesis, Kind::DataStream, name).await {
+        print_message(&format!(
+            "warning: {name} is managed by {owner}, which may create it again"
+        ));
+    }
     kinesis
         .call_without_output(Action::DeleteStream, input)
         .await?;

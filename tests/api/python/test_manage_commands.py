@@ -108,6 +108,7 @@ def test_documents_of_other_kinds_are_named_and_left_alone(server):
     ours = manifest("DataStream", "mixed") + manifest("Queue", "mixed", stream="mixed")
     foreign = "---\n{apiVersion: rabbitmq.com/v1beta1, kind: Queue, metadata: {name: mixed}}\n"
     assert "warning: Queue mixed skipped" in run(server, "apply", "-f", "-", text=ours + foreign, code=3).stderr
+    run(server, "diff", "-f", "-", text=ours + foreign, code=2)
     run(server, "delete", "-f", "-", text=foreign, code=1)
     assert "mixed" in run(server, "queue").stdout
 
@@ -116,6 +117,16 @@ def test_documents_of_other_kinds_are_named_and_left_alone(server):
     assert done.stdout == "pipe/mixed created\n"
     assert "DataStream mixed skipped" in done.stderr and "anabranch apply -f" in done.stderr
     assert "retention" not in spec_of(server, "streams", "mixed")
+
+
+def test_a_consumer_is_deleted_from_the_stream_that_its_object_names(server):
+    unrelated = manifest("DataStream", "sales") + manifest("StreamConsumer", "app", stream="sales")
+    renamed = manifest("DataStream", "sales", streamName="Sales_EU") + manifest("StreamConsumer", "app", stream="sales")
+    for text in (unrelated, renamed):
+        run(server, "apply", "-f", "-", text=text)
+    deleted = run(server, "delete", "-f", "-", text=renamed).stdout
+    assert deleted == "streamconsumer/Sales_EU/app deleted\ndatastream/Sales_EU deleted\n"
+    run(server, "diff", "-f", "-", text=unrelated)
 
 
 def test_flags_create_and_change_a_stream(server):
@@ -164,6 +175,8 @@ def test_an_owned_object_names_its_owner_and_is_not_changed(server):
     assert "# Managed by the manifest directory" in run(server, "streams", "get", "owned").stdout
     for command in ("streams update owned --retention 7d", "queue update owned --no-dead-letters", "queue delete owned"):
         assert "managed by the manifest directory" in run(server, *command.split(), code=1).stderr
+    # Only its queue keeps the stream.
+    assert "warning: owned is managed by the manifest directory" in run(server, "streams", "delete", "owned", code=1).stderr
 
 
 def test_the_plugin_passes_to_kubectl_what_a_gateway_does_not_take(server, tmp_path: Path):

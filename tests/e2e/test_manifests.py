@@ -25,7 +25,7 @@ def test_a_gateway_applies_and_deletes_only_what_kinesis_could(installation: Ins
     apply(stream, manifest("Queue", "applied", stream="applied"))
     assert installation.get("datastream", "applied")["spec"]["retention"] == "168h"
     assert installation.get("queue", "applied")["spec"]["stream"] == "applied"
-    apply(manifest("DataStream", "applied", autoscaling={"minShards": 2, "maxShards": 4}))
+    apply(manifest("DataStream", "applied", retention="7d", autoscaling={"minShards": 2, "maxShards": 4}))
     assert installation.get("datastream", "applied")["spec"]["autoscaling"]["maxShards"] == 4
     installation.until("the minimum applies", lambda: installation.has_shards("applied", 2))
 

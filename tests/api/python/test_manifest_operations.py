@@ -163,6 +163,24 @@ def test_one_bad_document_keeps_all_from_being_applied(server):
     assert "shop-first" not in admin.get("DataStream")
 
 
+def test_an_omitted_field_neither_deletes_records_nor_stops_their_encryption(server):
+    admin = Caller(server, "admin")
+    kept = {"retention": "7d", "encryption": {"keyId": "alias/kept"}}
+    admin.apply(manifest("DataStream", "kept", **kept, resourcePolicy=POLICY))
+    for omitted, written in zip(kept, reversed(kept), strict=True):
+        partial = manifest("DataStream", "kept", **{written: kept[written]})
+        assert_refused(admin.try_apply(partial), "ValidationException", f"spec.{omitted} is missing")
+
+    explicit = [manifest("DataStream", "kept", retention="24h", encryption=None), manifest("Queue", "kept", stream="kept")]
+    warnings = " ".join(admin.apply(*explicit, DryRun=True)[0]["Warnings"])
+    assert all(it in warnings for it in ("older than 24 hours", "unencrypted", "policy is removed")), warnings
+    start = len(server.log())
+    assert admin.apply(*explicit)[0]["Manifest"]["spec"] == {}
+    eventually(lambda: "DecreaseStreamRetentionPeriod" in server.log()[start:], what="the audit line")
+    changes = re.findall(r'operation="kinesis:(\w+)".*kept', server.log()[start:])
+    assert changes[-2:] == ["CreateQueue", "DecreaseStreamRetentionPeriod"]
+
+
 def test_an_object_of_the_manifest_directory_is_not_changed(server):
     admin = Caller(server, "admin")
     owned = admin.get("DataStream")["shop-owned"]

@@ -8,7 +8,7 @@ use anabranch_crds::{
     DataStream, DesiredPipe, DesiredQueue, DesiredStream, Pipe, Queue, Secrets, StreamConsumer,
     StreamConsumerSpec, labels,
 };
-use anabranch_domain::catalog::{Change, Snapshot, Stream, StreamStatus};
+use anabranch_domain::catalog::{Change, Snapshot, StreamStatus};
 use anabranch_domain::names::INTERNAL_PREFIX;
 use anabranch_domain::{ConsumerName, QueueUid, Timestamp};
 use anabranch_process::Entropy;
@@ -39,7 +39,8 @@ pub struct Document {
     pub name: ObjectName,
     /// The name in the Kinesis API of the stream, or of the stream that the object reads.
     pub stream: String,
-    metadata: Value,
+    /// The manifest as its author has written it.
+    written: Value,
     /// The [`PLACEMENT_FIELDS`] that the author has written.
     placement: Map<String, Value>,
     spec: Spec,
@@ -143,7 +144,7 @@ impl Documents {
         self.resources.push(Document {
             name: name.clone(),
             stream,
-            metadata: manifest["metadata"].clone(),
+            written: manifest.clone(),
             placement,
             spec,
         });
@@ -232,35 +233,60 @@ impl Document {
         }
     }
 
-    /// What the author should know before the changes are applied. `before` is the stream as it is.
-    pub fn warnings(&self, before: Option<&Stream>, origin: &Origin) -> Vec<String> {
-        let mut warnings = Vec::new();
+    /// Fails if a field that is merely left out would delete records, or store them unencrypted.
+    pub fn check_omissions(&self, changes: &[Change]) -> Result<(), String> {
+        let is_omitted = |field: &str| self.written["spec"].get(field).is_none();
+        for change in changes {
+            let advice = match change {
+                Change::DecreaseRetention(_) if is_omitted("retention") => {
+                    "spec.retention is missing, and the default of 24h would delete older records: write the retention that you want"
+                }
+                Change::StopStreamEncryption(_) if is_omitted("encryption") => {
+                    "spec.encryption is missing, but the stream is encrypted: write its key, or `encryption: null` to stop encrypting"
+                }
+                _ => continue,
+            };
+            return Err(advice.to_owned());
+        }
+        Ok(())
+    }
+
+    /// What the author should know before `changes` are applied.
+    pub fn warnings(&self, changes: &[Change], origin: &Origin) -> Vec<String> {
+        let mut warnings: Vec<_> = changes.iter().filter_map(consequence).collect();
         let mut marks = ["labels", "annotations"]
             .into_iter()
-            .filter_map(|it| self.metadata[it].as_object())
+            .filter_map(|it| self.written["metadata"][it].as_object())
             .flat_map(Map::keys);
         if marks.any(|key| key != labels::AUTOSCALING_PAUSED) {
             warnings.push("Labels and annotations are not stored. Use spec.tags.".to_owned());
         }
-        let Spec::Stream(desired) = &self.spec else {
-            return warnings;
-        };
         if !origin.is_in_cluster() {
             let unused = |field: &String| format!("spec.{field} has no effect on a single server.");
             warnings.extend(self.placement.keys().map(unused));
         }
-        if let Some(object) = &origin.object_name
-            && self.metadata["name"] != *object
+        if self.name.kind == Kind::DataStream
+            && let Some(object) = &origin.object_name
+            && self.written["metadata"]["name"] != *object
         {
             warnings.push(format!("In Kubernetes, its name is {object}."));
         }
-        let hours = desired.retention_hours;
-        if before.is_some_and(|it| it.retention_hours > hours) {
-            warnings.push(format!(
-                "The shorter retention deletes the records that are older than {hours} hours."
-            ));
-        }
         warnings
+    }
+}
+
+/// What `change` takes away.
+fn consequence(change: &Change) -> Option<String> {
+    match change {
+        Change::DecreaseRetention(decrease) => Some(format!(
+            "The shorter retention deletes the records that are older than {} hours.",
+            decrease.hours
+        )),
+        Change::StopStreamEncryption(_) => Some("New records are stored unencrypted.".to_owned()),
+        Change::DeleteResourcePolicy(_) => Some(
+            "The manifest has no spec.resourcePolicy, so the policy is removed, with all that it allows and denies.".to_owned(),
+        ),
+        _ => None,
     }
 }
 

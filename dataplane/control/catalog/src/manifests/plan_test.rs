@@ -111,7 +111,7 @@ fn each_difference_is_one_change() {
 }
 
 #[test]
-fn after_a_plan_is_applied_only_its_reshard_is_left() {
+fn after_a_plan_is_applied_nothing_is_left_although_its_reshard_still_runs() {
     let spec = json!({
         "retention": "48h", "mode": "OnDemand", "maxRecordSize": "4Mi", "tags": { "new": "1" },
         "recordDistribution": "Auto", "shardLevelMetrics": ["IncomingBytes", "OutgoingBytes"],
@@ -123,14 +123,8 @@ fn after_a_plan_is_applied_only_its_reshard_is_left() {
         .into_iter()
         .fold(before, |snapshot, change| apply(&snapshot, change));
     assert!(orders(&after).running_reshard().is_some());
-    let left: Vec<String> = planned(&spec, &after)
-        .iter()
-        .map(|change| format!("{change:?}"))
-        .collect();
-    assert!(
-        left.len() == 1 && left[0].starts_with("ScaleStream"),
-        "{left:?}"
-    );
+    let left = planned(&spec, &after);
+    assert!(left.is_empty(), "{left:?}");
 }
 
 /// Applies the manifest of the queue `work`, and checks that a second plan is empty.

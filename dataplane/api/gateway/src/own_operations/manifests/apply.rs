@@ -48,7 +48,7 @@ pub(super) async fn apply(
     }
 
     if !input.dry_run {
-        plan.commit().await?;
+        plan.commit_all_but_decreases().await?;
         if let Some(pipes) = pipes {
             let applying = pipes.catalog.apply(documents.pipes, documents.secrets);
             let applied = applying
@@ -64,6 +64,7 @@ pub(super) async fn apply(
                 }
             }
         }
+        plan.commit().await?;
     }
     let names = documents.names;
     objects.sort_by_cached_key(|object| {
@@ -115,8 +116,9 @@ async fn plan_document<'a>(
     let mut warnings = Vec::new();
     if !changes.is_empty() {
         check_no_owner(origin.owner.as_deref())?;
+        document.check_omissions(&changes).map_err(validation)?;
         outcome = found.map_or(ApplyOutcome::Created, |_| ApplyOutcome::Changed);
-        warnings = document.warnings(found.map(|it| &**it.stream), &origin);
+        warnings = document.warnings(&changes, &origin);
     }
 
     let subject = Subject {

@@ -45,6 +45,9 @@ pub(super) struct Plan<'a> {
     /// The catalog after all steps.
     pub snapshot: Snapshot,
     steps: Vec<Step<'a>>,
+    /// The stream of each committed step.
+    committed: Vec<String>,
+    deadline: Instant,
 }
 
 impl<'a> Plan<'a> {
@@ -55,6 +58,8 @@ impl<'a> Plan<'a> {
             now: services.now(),
             snapshot: access.snapshot().clone(),
             steps: Vec::new(),
+            committed: Vec::new(),
+            deadline: Instant::now() + COMMIT_TIME_LIMIT,
         }
     }
 
@@ -117,28 +122,49 @@ impl<'a> Plan<'a> {
         Ok(())
     }
 
-    /// Commits one change after the other, each with the audit line of its operation.
-    pub(super) async fn commit(self) -> Result<(), ApiError> {
-        let services = self.services;
-        let deadline = Instant::now() + COMMIT_TIME_LIMIT;
-        let mut streams = Vec::new();
-        for step in self.steps {
-            let Subject {
-                name,
-                stream,
-                target,
-            } = step.subject;
-            let audit = Audit::Always(format!("the manifest of {name}").into_bytes());
-            let declaration = Declaration::new(step.action, audit, step.action, target);
-            let admitted = self.access.admit(&declaration)?;
-            let committed = commit_change(services, step.change, &stream, deadline).await;
-            admitted
-                .finish(committed)
-                .map_err(|error| interrupted(about(&name, error), streams.len()))?;
-            streams.push(stream);
+    /// Leaves the shorter retentions to [`Self::commit`]. They delete records, so they wait until all else has succeeded.
+    pub(super) async fn commit_all_but_decreases(&mut self) -> Result<(), ApiError> {
+        for step in std::mem::take(&mut self.steps) {
+            if matches!(step.change, Change::DecreaseRetention(_)) {
+                self.steps.push(step);
+            } else {
+                self.commit_step(step).await?;
+            }
         }
+        Ok(())
+    }
+
+    /// Commits the remaining steps, and waits for their completion.
+    pub(super) async fn commit(mut self) -> Result<(), ApiError> {
+        for step in std::mem::take(&mut self.steps) {
+            self.commit_step(step).await?;
+        }
+        let streams = self.committed;
         let is_complete = |snapshot: &Snapshot| streams.iter().all(|it| is_settled(snapshot, it));
-        change::wait_before(services, Instant::now() + COMPLETION_WAIT_MAX, is_complete).await;
+        change::wait_before(
+            self.services,
+            Instant::now() + COMPLETION_WAIT_MAX,
+            is_complete,
+        )
+        .await;
+        Ok(())
+    }
+
+    /// Commits one change, with the audit line of its operation.
+    async fn commit_step(&mut self, step: Step<'a>) -> Result<(), ApiError> {
+        let Subject {
+            name,
+            stream,
+            target,
+        } = step.subject;
+        let audit = Audit::Always(format!("the manifest of {name}").into_bytes());
+        let declaration = Declaration::new(step.action, audit, step.action, target);
+        let admitted = self.access.admit(&declaration)?;
+        let result = commit_change(self.services, step.change, &stream, self.deadline).await;
+        admitted
+            .finish(result)
+            .map_err(|error| interrupted(about(&name, error), self.committed.len()))?;
+        self.committed.push(stream);
         Ok(())
     }
 }

@@ -55,7 +55,8 @@ Examples:
 
 /// Show what `apply` would change
 ///
-/// Exits with 0 if nothing would change, with 1 if something would, and with 2 after an error or a skipped document. The values of Secrets are not shown.
+/// Exits with 0 if nothing would change, with 1 if something would, and with 2 after an error or a skipped document.
+/// The values of Secrets are not shown.
 #[derive(Debug, Args)]
 pub struct DiffArgs {
     #[command(flatten)]

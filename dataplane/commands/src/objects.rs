@@ -17,8 +17,8 @@ pub(crate) fn explain(error: CallError) -> Failure {
         Some("UnknownOperationException") => {
             anyhow!("this endpoint lacks an operation that Anabranch 0.4 has: {error}").into()
         }
-        // The message says what is in use. The usual hints speak of a stream.
-        Some("ResourceInUseException") => anyhow!("{error}").into(),
+        // The message says what is in use or needed. The usual hints speak of a stream and of the credentials file.
+        Some("ResourceInUseException" | "AccessDeniedException") => anyhow!("{error}").into(),
         _ => error.into(),
     }
 }

@@ -99,9 +99,14 @@ enum StreamsCommand {
 struct CreateArgs {
     /// Name of the stream: at most 128 letters, digits, `_`, `.` and `-`
     name: String,
-    /// Initial number of open shards [default: 1, or --min-shards]
-    #[arg(long, value_name = "COUNT", conflicts_with = "on_demand")]
-    shards: Option<i32>,
+    /// Initial number of open shards. A higher --min-shards raises it
+    #[arg(
+        long,
+        value_name = "COUNT",
+        conflicts_with = "on_demand",
+        default_value_t = 1
+    )]
+    shards: i32,
     /// Create an on-demand stream: the service adapts the number of shards to the load
     #[arg(long)]
     on_demand: bool,
@@ -260,16 +265,16 @@ async fn create(args: &CreateArgs) -> Result<(), Failure> {
     if bounds.is_set() {
         // Wrong bounds must not leave a stream behind.
         bounds.merged_into(&Value::Null)?;
-        let allowed = bounds.min_shards.unwrap_or(1)..=bounds.max_shards.unwrap_or(i32::MAX);
-        if args.shards.is_some_and(|count| !allowed.contains(&count)) {
-            return Err(Failure::usage(
-                "--shards must be between --min-shards and --max-shards",
-            ));
+        if bounds.max_shards.is_some_and(|max| args.shards > max) {
+            return Err(Failure::usage("--shards must not be above --max-shards"));
         }
     }
+    let shards = bounds
+        .min_shards
+        .map_or(args.shards, |min| args.shards.max(min));
     let input = CreateStreamInput {
         stream_name: name.clone(),
-        shard_count: (!args.on_demand).then_some(args.shards.or(bounds.min_shards).unwrap_or(1)),
+        shard_count: (!args.on_demand).then_some(shards),
         // Omitted for provisioned streams, the default, because older servers refuse this member.
         stream_mode_details: args.on_demand.then(|| StreamModeDetails {
             stream_mode: ON_DEMAND.to_owned(),

@@ -113,6 +113,7 @@ def test_letters_leave_the_list_and_the_count_unless_they_fail_again(server, end
     assert "not wanted" in letter["error"] and letter["records"][0]["data"] == bad[0]
     assert bad[2] in output(server, "records", "orders-failed", "--contains", "bad-2")
 
+    output(server, "put", "orders-failed", "not a dead letter")
     assert output(server, "pipe", "discard", "orders", text=f"{first[bad[0]]}\tand the rest of its line\n") == "1 discarded\n"
     endpoint.rejected = {"bad-3"}
     assert output(server, "pipe", "replay", "orders", first[bad[1]]) == "1 delivered, 0 dead-lettered again\n"
@@ -150,6 +151,28 @@ def test_reading_needs_both_streams_and_a_wrong_id_changes_nothing(server, endpo
     assert dead(server, "guarded") == {}
     line = rf'user=\S+/operator operation="anabranch:DiscardDeadLetters" outcome="succeeded".*{letter}'
     eventually(lambda: re.search(line, server.log()), what="the audit line")
+
+
+@pytest.mark.nightly
+def test_a_letter_that_is_not_found_stays_and_a_new_pipe_has_no_letters_of_a_deleted_one(server, endpoint):
+    def use(failures: str) -> None:
+        apply(server, manifests({"moved": {"to": {"webhook": {"url": endpoint.url}}, **dead_letters_to(failures)}}))
+        eventually(lambda: (status(server, "moved")["DeadLetters"] or {}).get("Stream") == failures, what="the destination")
+
+    start(server, "moved", endpoint, "bad")
+    [letter] = dead(server, "moved", 1).values()
+    output(server, "streams", "create", "elsewhere", "--shards", "1")
+    use("elsewhere")
+    done = run(server, "pipe", "replay", "moved", letter)
+    assert done.returncode == 1 and "not found" in done.stderr and letter in done.stderr
+    use("moved-failed")
+    assert letter in output(server, "pipe", "dead", "moved")
+
+    output(server, "pipe", "delete", "moved", "--data-dir", str(server.data_dir))
+    endpoint.rejected = set()
+    use("moved-failed")
+    assert dead(server, "moved") == {}
+    assert output(server, "pipe", "replay", "moved", "--all") == "0 delivered, 0 dead-lettered again\n"
 
 
 @pytest.mark.nightly

@@ -236,7 +236,8 @@ def test_dead_letters_are_replayed_and_discarded_with_the_verbs_of_pipes(server,
     add_dead_letters(strict, 3)
     [[handle, value]] = columns(output(server, "queue", "dead", strict.name, "-n", "1"))
     assert run(server, "queue", "replay", strict.name, "-", stdin=handle).stderr == "1 replayed\n"
-    assert run(server, "queue", "discard", strict.name, "--all").stderr == "2 discarded\n"
+    wait_for_backlog(server, strict, DeadLetters=2)
+    assert run(server, "queue", "discard", strict.name, "--all").stderr.startswith("2 discarded\nstopped at the number")
     assert data(strict.take(1)) == [value.encode()]
 
 

@@ -7,7 +7,7 @@ use anabranch_consumers::{ConsumerLag, Kind};
 use anabranch_domain::Timestamp;
 use anabranch_wire::dead_letters::Handled;
 use anabranch_wire::pipe_state::{
-    HANDLED, HEALTH, LEASES, PAUSED, PAUSED_STATE, PipeEntries, PipeLease, StoredDeadLetters,
+    HEALTH, LEASES, PAUSED, PAUSED_STATE, PipeEntries, PipeLease, StoredDeadLetters,
     StoredPipeHealth, WORKERS,
 };
 use anabranch_wire::versioned_json::{Unreadable, decode};
@@ -116,12 +116,11 @@ pub fn pipes(
                 state: NO_WORKER.to_owned(),
             },
         };
-        let dead_letters = health.dead_letters.as_ref().map(|stored| {
-            let handled = Handled::of(name, entries).unwrap_or_default();
-            dead_letters(stored, handled, &retention, now)
-        });
-        let are_handled = entries.contains_key(&format!("{HANDLED}{name}"))
-            && dead_letters.as_ref().is_some_and(|it| it.count == 0);
+        let handled = Handled::of(name, entries).unwrap_or_default();
+        let has_marks = handled.has_marks();
+        let stored = health.dead_letters.as_ref();
+        let dead_letters = stored.map(|stored| dead_letters(stored, handled, &retention, now));
+        let are_handled = has_marks && dead_letters.as_ref().is_some_and(|it| it.count == 0);
         let rejections = rejections(&health).filter(|_| level == Level::Ok && !are_handled);
         if let Some(rejections) = &rejections {
             level = Level::Warning;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anabranch_client::command::{
     ClientArgs, Destination, Failure, Outcome, Output, OutputArgs, group_digits, print_line,
+    print_message,
 };
 use anabranch_client::{Kinesis, Operation, rfc3339};
 use anabranch_wire::Timestamp;
@@ -224,13 +225,19 @@ pub(super) async fn replay(
     let counts = format!("{delivered} delivered, {rejected} dead-lettered again");
     if let Some(error) = status.error {
         let error = Destination::stderr().field(&error);
-        return Err(anyhow!("{error} ({counts}; the dead letters stay listed)").into());
+        return Err(anyhow!("{error} ({counts})").into());
     }
     // A closed output must not turn a partial replay into a success.
     let _ = print_line(&match status.incomplete {
         0 => counts,
         incomplete => format!("{counts}, {incomplete} skipped because they lack their records"),
     });
+    if input.all && started.is_continued {
+        print_message(
+            "warning: this has finished an earlier replay: repeat the command for newer dead letters",
+        );
+        return Ok(Outcome::Partly);
+    }
     Ok(match status.rejected + status.incomplete {
         0 => Outcome::Done,
         _ => Outcome::Partly,

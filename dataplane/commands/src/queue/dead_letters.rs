@@ -49,7 +49,8 @@ pub(super) struct SettleArgs {
     target: Target,
     /// Receipt handles [default, or with -: from standard input, one a line, or the output of `dead`]
     handles: Vec<String>,
-    /// Take each dead letter once. Leaves those that fail again meanwhile, and records that arrive meanwhile
+    /// Take each dead letter once. Leaves those that fail again meanwhile, and records that arrive meanwhile. `discard` stops at the
+    /// number that the status shows at its start
     #[arg(long, conflicts_with = "handles")]
     all: bool,
 }
@@ -183,7 +184,12 @@ async fn settle_all(target: &Target, settlement: Settlement) -> Result<Outcome, 
     let queue = target.find().await?;
     let mut in_flight = InFlight::new(&queue);
     let mut tally = Tally::new(settlement);
-    let result = until_interrupted(settle_each(&mut in_flight, &mut tally)).await;
+    // The API does not tell when a record has failed. Without a limit, a discard would take those that keep failing meanwhile.
+    let limit = match settlement {
+        Settlement::Discard => queue.count_dead_letters().await?,
+        _ => u64::MAX,
+    };
+    let result = until_interrupted(settle_each(&mut in_flight, &mut tally, limit)).await;
     let left = in_flight.handles.len() as u64;
     let result = in_flight.release(result).await;
     let reported = tally.report(&target.output);
@@ -194,6 +200,11 @@ async fn settle_all(target: &Target, settlement: Settlement) -> Result<Outcome, 
             group_digits(left)
         ));
     }
+    if tally.succeeded >= limit {
+        let status =
+            "stopped at the number that the queue had at the start; newer dead letters stay";
+        target.output.print_status(status);
+    }
     let outcome_of_entries = reported?;
     Ok(if outcome == Outcome::Done {
         outcome_of_entries
@@ -202,16 +213,21 @@ async fn settle_all(target: &Target, settlement: Settlement) -> Result<Outcome, 
     })
 }
 
-/// Replays or discards the dead letters batch by batch. It always ends, because it takes only records that have arrived before its start, and
-/// each of them only once.
-async fn settle_each(in_flight: &mut InFlight<'_>, tally: &mut Tally) -> Result<Outcome, Failure> {
+/// Replays or discards the dead letters batch by batch. It always ends, because it takes only records that have arrived before
+/// its start, and each of them only once.
+async fn settle_each(
+    in_flight: &mut InFlight<'_>,
+    tally: &mut Tally,
+    limit: u64,
+) -> Result<Outcome, Failure> {
     let started = timestamp(SystemTime::now());
     // Only hashes of the IDs are kept, because there may be millions. A collision leaves a dead letter, which is reported.
     let hasher = RandomState::new();
     let mut seen = HashSet::new();
     let mut last_progress = Instant::now();
-    while !tally.is_stopped {
-        let mut records = in_flight.receive(BATCH_MAX).await?;
+    while !tally.is_stopped && tally.succeeded < limit {
+        let wanted = usize::try_from(limit - tally.succeeded).unwrap_or(BATCH_MAX);
+        let mut records = in_flight.receive(wanted).await?;
         let received = records.len();
         records.retain(|record| {
             record.approximate_arrival_timestamp.0 <= started.0

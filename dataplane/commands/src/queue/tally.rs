@@ -11,7 +11,7 @@ use super::handle_syntax::{HANDLE_BYTES_MAX, HANDLE_MEMBER};
 /// The results of all entries of a command.
 pub(super) struct Tally {
     settlement: Settlement,
-    succeeded: u64,
+    pub(super) succeeded: u64,
     failed: Vec<FailedEntry>,
     /// After a call has failed as a whole, no further one is made.
     pub(super) is_stopped: bool,

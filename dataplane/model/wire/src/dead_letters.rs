@@ -41,6 +41,9 @@ pub struct HandleDeadLettersInput {
 #[serde(rename_all = "PascalCase")]
 pub struct ReplayDeadLettersOutput {
     pub replay_id: u64,
+    /// Whether the replay is the rest of a failed one. It leaves the dead letters that are newer than that one.
+    #[serde(default)]
+    pub is_continued: bool,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -72,13 +75,20 @@ impl From<ReplayOrder> for ReplayStatus {
     fn from(order: ReplayOrder) -> Self {
         let is_running = order.result.is_none();
         let result = order.result.unwrap_or_default();
+        let not_found = result.not_found.first().map(|id| {
+            let which = match result.not_found.len() - 1 {
+                0 => id.clone(),
+                more => format!("{id} and {more} more"),
+            };
+            format!("not found, because they have expired or `onFailure` has changed: {which}")
+        });
         Self {
             replay_id: order.id,
             is_running,
             delivered: result.delivered,
             rejected: result.rejected,
             incomplete: result.incomplete,
-            error: result.error,
+            error: result.error.or(not_found),
         }
     }
 }

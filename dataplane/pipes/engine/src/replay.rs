@@ -19,7 +19,7 @@ use futures_util::TryStreamExt as _;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use crate::dead_letters::{Arrived, DeadLetter, read_stream};
+use crate::dead_letters::{Arrived, DeadLetter, OtherRecords, read_stream};
 use crate::state::PipeState;
 use crate::stored::{ReplayOrder, ReplayResult};
 
@@ -72,7 +72,12 @@ pub async fn replay(
         _ => i64::MIN,
     };
     let read = |until: i64| {
-        let letters = read_stream(Arc::clone(kinesis), failures.to_owned(), from.clone());
+        let letters = read_stream(
+            Arc::clone(kinesis),
+            failures.to_owned(),
+            from.clone(),
+            OtherRecords::Fail,
+        );
         letters.try_filter(move |arrived| ready((start..until).contains(&arrived.time)))
     };
     let Some(until) = read(i64::MAX)

@@ -103,7 +103,7 @@ impl Replays {
 
         if result.error.is_none() {
             // After a crash behind this write, the order is still open, and its replay has nothing left to deliver.
-            self.mark_handled(order).await?;
+            self.mark_handled(order, &result).await?;
         }
 
         let answer = ReplayOrder {
@@ -120,7 +120,7 @@ impl Replays {
     }
 
     /// Takes the dead letters of a finished replay off the list. An entry of a later release stays as it is.
-    async fn mark_handled(&self, order: &ReplayOrder) -> Result<(), Stop> {
+    async fn mark_handled(&self, order: &ReplayOrder, result: &ReplayResult) -> Result<(), Stop> {
         let key = format!("{HANDLED}{}", self.builder.pipe);
         let marking = self.state.update(&key, |stored| {
             let handled = if stored.is_null() {
@@ -129,7 +129,7 @@ impl Replays {
                 decode(&key, stored)
             };
             let marked = handled.ok().map(|mut handled: Handled| {
-                order.mark(&mut handled);
+                order.mark(result, &mut handled);
                 json!(handled)
             });
             (marked, ())

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use anabranch_client::{CallError, Kinesis, Operation};
 use anabranch_pipes_targets::{DOCUMENTS, VERSIONS};
+use anabranch_wire::dead_letters::Handled;
 use anabranch_wire::pipe_state::{
     COLUMNS, FILES, HANDLED, HEALTH, IDENTITIES, LEASES, LETTER_PAGES, LETTER_QUERIES,
     ListPipeStateInput, ListPipeStateOutput, PAUSED, PIPE_POSITIONS, PipeEntries, PipeLease,
@@ -120,6 +121,8 @@ pub(crate) struct Takeover<'a> {
     pub layout: Option<Layout>,
     pub uid: Option<&'a str>,
     pub health: Value,
+    /// Milliseconds since 1970.
+    pub now: i64,
 }
 
 /// A lease, and the value that stores it.
@@ -266,6 +269,7 @@ impl PipeState {
             layout,
             uid,
             health,
+            now,
         } = takeover;
         let key = |prefix: &str| format!("{prefix}{pipe}");
         let mut expected = json!(before.map(|before| before.stored));
@@ -278,6 +282,10 @@ impl PipeState {
             };
             expected = free;
             entries = self.without_progress(pipe).await?;
+        }
+
+        if before.is_none() {
+            entries.insert(key(HANDLED), json!(Handled::of_new_pipe(now)));
         }
 
         let identity = uid.map(|uid| Identity {

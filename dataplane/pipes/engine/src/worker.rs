@@ -623,6 +623,7 @@ impl Worker {
             lease: &lease,
             uid: pipe.uid.as_deref(),
             health: report.stored(configured),
+            now,
         };
         let TakeOutcome::Taken(layout) = self.state.take(name, takeover).await? else {
             return Ok(());

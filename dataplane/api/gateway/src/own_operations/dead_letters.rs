@@ -81,6 +81,15 @@ pub(super) async fn replay(
             let message = format!("A replay of pipe {name} is running: wait for its end.");
             return Err(ApiError::new(ErrorKind::ResourceInUseException, message));
         }
+        if !input.all
+            && last
+                .as_ref()
+                .is_some_and(|last| last.is_half_done(&handled))
+        {
+            return Err(invalid_argument(format!(
+                "The last replay of all dead letters of pipe {name} has delivered some and failed: first replay or discard all."
+            )));
+        }
         // A dead letter can have the end of the last replay or discard as its time.
         let floor = handled.before.max(last.as_ref().map_or(0, |it| it.until));
         let mut order = ReplayOrder {
@@ -96,8 +105,10 @@ pub(super) async fn replay(
             order = order.continuing(last);
         }
         if entries::replace(services, stored, &key, json!(order)).await? {
-            let replay_id = order.id;
-            return Ok(ReplayDeadLettersOutput { replay_id });
+            return Ok(ReplayDeadLettersOutput {
+                replay_id: order.id,
+                is_continued: order.attempt > 0,
+            });
         }
     }
     Err(contended())

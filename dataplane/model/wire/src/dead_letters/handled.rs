@@ -49,9 +49,26 @@ pub struct Handled {
     pub before: i64,
     /// Single ones from that time on.
     pub ids: BTreeSet<String>,
+    /// When the pipe first ran. 0 if release 0.3 ran it.
+    #[serde(default)]
+    pub created: i64,
 }
 
 impl Handled {
+    /// The entry of a new pipe. Earlier dead letters with its name are those of a deleted pipe.
+    pub fn of_new_pipe(now: i64) -> Self {
+        Self {
+            before: now,
+            ids: BTreeSet::new(),
+            created: now,
+        }
+    }
+
+    /// Whether a user has replayed or discarded anything.
+    pub fn has_marks(&self) -> bool {
+        self.before > self.created || !self.ids.is_empty()
+    }
+
     /// Reads the entry of `pipe`. Without one, nothing is handled.
     pub fn of(pipe: &str, entries: &BTreeMap<String, Value>) -> Result<Self, Unreadable> {
         let key = format!("{HANDLED}{pipe}");

@@ -51,6 +51,9 @@ pub struct ReplayResult {
     pub can_continue: bool,
     /// Whether the counts can lack the last records before an interruption.
     pub was_interrupted: bool,
+    /// The chosen dead letters that the destination does not have.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub not_found: BTreeSet<String>,
 }
 
 impl ReplayOrder {
@@ -76,13 +79,23 @@ impl ReplayOrder {
     }
 
     /// Marks the dead letters of a replay that has ended without an error.
-    pub fn mark(&self, handled: &mut Handled) {
+    pub fn mark(&self, result: &ReplayResult, handled: &mut Handled) {
         match &self.letters {
-            Some(Selection::Only(ids)) => handled.add(ids),
+            Some(Selection::Only(ids)) => handled.add(&(ids - &result.not_found)),
             _ if self.from <= handled.before => handled.add_before(self.until),
             // Earlier dead letters are not handled, and one time cannot say so.
             _ => {}
         }
+    }
+
+    /// Whether this replay of all dead letters has failed after it had delivered some, which are not marked. Only its continuation
+    /// knows which ones.
+    pub fn is_half_done(&self, handled: &Handled) -> bool {
+        matches!(self.letters, Some(Selection::Except(_)))
+            && self.from == handled.before
+            && self.result.as_ref().is_some_and(|result| {
+                result.can_continue && (result.delivered > 0 || result.was_interrupted)
+            })
     }
 
     /// This order, or the rest of `last` if that has failed with the same dead letters. A new replay would deliver some of them twice.
@@ -126,14 +139,38 @@ mod tests {
     #[test]
     fn a_replay_marks_only_what_it_has_read() {
         let mut handled = Handled::default();
-        order(1, 5, None).mark(&mut handled);
+        let done = ReplayResult::default();
+        order(1, 5, None).mark(&done, &mut handled);
         assert_eq!(handled, Handled::default());
         let one = order(1, 0, Some(Selection::Only([id_at(7)].into())));
-        one.mark(&mut handled);
+        one.mark(&done, &mut handled);
         assert_eq!((one.times(), handled.before), (7..8, 0));
         assert!(handled.contains(&id_at(7)) && !one.selects(&id_at(8)));
-        order(1, 0, Some(Selection::Except(handled.ids.clone()))).mark(&mut handled);
+        order(1, 0, Some(Selection::Except(handled.ids.clone()))).mark(&done, &mut handled);
         assert_eq!((handled.before, handled.ids.len()), (20, 0));
+    }
+
+    #[test]
+    fn a_dead_letter_that_was_not_found_stays() {
+        let result = ReplayResult {
+            not_found: [id_at(8)].into(),
+            ..ReplayResult::default()
+        };
+        let mut handled = Handled::default();
+        order(1, 0, Some(Selection::Only([id_at(7), id_at(8)].into()))).mark(&result, &mut handled);
+        assert_eq!(handled.ids, [id_at(7)].into());
+    }
+
+    #[test]
+    fn a_replay_is_half_done_until_its_dead_letters_are_handled() {
+        let mut handled = Handled::default();
+        let mut failed = order(1, 0, Some(Selection::Except(BTreeSet::new())));
+        failed.result.get_or_insert_default().can_continue = true;
+        assert!(!failed.is_half_done(&handled));
+        failed.result.get_or_insert_default().delivered = 1;
+        assert!(failed.is_half_done(&handled));
+        handled.add_before(30);
+        assert!(!failed.is_half_done(&handled));
     }
 
     #[test]

@@ -123,9 +123,8 @@ impl DeadLetters for FailureBucket {
                 let document = async { store.get(&path).await?.bytes().await }
                     .await
                     .map_err(|error| format!("onFailure.s3: {error}"))?;
-                Reader::default()
-                    .read(&document)
-                    .map_err(|error| format!("{path} is not a failure record: {error}"))
+                // The folder can have other objects too.
+                Ok(Reader::default().read(&document).ok().flatten())
             }
         });
         letters.boxed()

@@ -20,7 +20,7 @@ use futures_util::stream::BoxStream;
 use crate::configured::ConfiguredPipe;
 pub(crate) use clock::LetterClock;
 pub(crate) use format::{DeadLetter, Failure, Stage};
-pub(crate) use stream::{Arrived, read_stream};
+pub(crate) use stream::{Arrived, OtherRecords, read_stream};
 
 /// Dead letters as they are read. The error says what to do.
 pub(crate) type Letters = BoxStream<'static, Result<DeadLetter, String>>;

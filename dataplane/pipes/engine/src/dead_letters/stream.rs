@@ -92,7 +92,12 @@ impl DeadLetters for FailureStream {
     fn read(&self, pipe: &str, time: Range<i64>) -> Letters {
         let pipe = pipe.to_owned();
         let from = Position::Time(Timestamp(time.start));
-        let letters = read_stream(Arc::clone(&self.kinesis), self.name.clone(), from);
+        let letters = read_stream(
+            Arc::clone(&self.kinesis),
+            self.name.clone(),
+            from,
+            OtherRecords::Skip,
+        );
         let is_wanted =
             move |letter: &DeadLetter| ready(letter.pipe == pipe && time.contains(&letter.time));
         letters
@@ -112,11 +117,21 @@ pub(crate) struct Arrived {
     pub number: Text,
 }
 
+/// What a read does with a record that is not a failure record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OtherRecords {
+    /// The manifest names the stream, and others may write to it too.
+    Skip,
+    /// A user has named the stream, and may have mistaken it.
+    Fail,
+}
+
 /// The dead letters of all pipes in a stream, from `from` to the newest one. If `from` is a time, also some earlier ones.
 pub(crate) fn read_stream(
     kinesis: Arc<Kinesis>,
     stream: String,
     from: Position,
+    other_records: OtherRecords,
 ) -> BoxStream<'static, Result<Arrived, String>> {
     let (from, start) = match from {
         Position::Time(Timestamp(start @ ..=MARGIN)) => (Position::TrimHorizon, start),
@@ -140,6 +155,7 @@ pub(crate) fn read_stream(
             records: VecDeque::new(),
             reader: Reader::default(),
             start,
+            other_records,
             newest: i64::MIN,
         };
         let letters = try_unfold(reading, |mut reading| async move {
@@ -159,6 +175,7 @@ struct Reading {
     reader: Reader,
     /// A record that has arrived before this time need not be a failure record.
     start: i64,
+    other_records: OtherRecords,
     /// The latest arrival time so far.
     newest: i64,
 }
@@ -181,7 +198,9 @@ impl Reading {
                             number,
                         }));
                     }
-                    Err(error) if time >= self.start => {
+                    Err(error)
+                        if time >= self.start && self.other_records == OtherRecords::Fail =>
+                    {
                         let stream = &self.stream;
                         return Err(format!(
                             "record {number} of {stream} is not a failure record: {error}"

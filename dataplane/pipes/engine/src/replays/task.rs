@@ -137,7 +137,7 @@ async fn attempt(
         bounds: BTreeMap::new(),
         carried: BTreeSet::new(),
     };
-    let sending = replayer.send(progress, &mut result.incomplete);
+    let sending = replayer.send(progress, result);
     let sent = tasks
         .unless_stopped(sending)
         .await
@@ -187,7 +187,11 @@ async fn store(run: &Run) -> Result<(), Stop> {
 }
 
 impl Replayer<'_> {
-    async fn send(&mut self, progress: StoredProgress, incomplete: &mut u64) -> Result<(), Stop> {
+    async fn send(
+        &mut self,
+        progress: StoredProgress,
+        result: &mut ReplayResult,
+    ) -> Result<(), Stop> {
         self.resume(progress).await?;
         let mut is_first_read = true;
         loop {
@@ -195,7 +199,7 @@ impl Replayer<'_> {
             let mut window = Window::new(&self.bounds, WINDOW_BYTES_MAX);
             let time = self.order.times();
             let mut letters = self.letters.read(&self.run.source.pipe, time);
-            *incomplete = 0;
+            result.incomplete = 0;
             let mut missing = match &self.order.letters {
                 Some(Selection::Only(ids)) => Some(ids.clone()),
                 _ => None,
@@ -211,7 +215,7 @@ impl Replayer<'_> {
                 if letter.records.is_empty()
                     || numbers.any(|number| number.parse::<Checkpoint>().is_err())
                 {
-                    *incomplete += 1;
+                    result.incomplete += 1;
                 } else {
                     window.add(decode(&self.run, letter, &mut unreadable));
                 }
@@ -220,6 +224,7 @@ impl Replayer<'_> {
                 }
             }
             drop(letters);
+            result.not_found = missing.unwrap_or_default();
             // Each window reads all dead letters, so only the first one counts the unreadable records.
             if std::mem::take(&mut is_first_read) {
                 self.run.report.skipped.unreadable.add(unreadable);

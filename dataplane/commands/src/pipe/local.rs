@@ -103,7 +103,7 @@ fn print_preview(record: PreviewedRecord) {
     let encodings = if content.encodings.is_empty() {
         String::new()
     } else {
-        format!("[{}] ", content.encodings.join(", "))
+        format!("[not decoded: {}] ", content.encodings.join(", "))
     };
     let more = if content.is_truncated { "…" } else { "" };
     let stdout = Destination::stdout();

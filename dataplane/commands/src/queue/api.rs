@@ -80,7 +80,11 @@ impl Queue {
             .kinesis
             .call(Operation::DESCRIBE_STREAM_STATUS, &input)
             .await?;
-        let status = details.queues.iter().find(|it| it.queue_arn == self.arn);
+        let status = details
+            .stream
+            .queues
+            .iter()
+            .find(|it| it.queue_arn == self.arn);
         let backlog = status.and_then(|status| status.backlog);
         let unknown = || {
             anyhow::anyhow!("the number of dead letters is not known: see `anabranch status`")

@@ -43,7 +43,7 @@ impl Averages {
     }
 }
 
-/// The weight of a value in an average `over` some time.
+/// The weight of a new value, `passed` after the previous one, in an exponential average with the time constant `over`.
 pub(crate) fn weight(passed: Duration, over: Duration) -> f64 {
     1.0 - (-passed.div_duration_f64(over)).exp()
 }

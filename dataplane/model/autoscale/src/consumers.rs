@@ -1,4 +1,4 @@
-//! What was observed of a stream's consumers: how much they read of one shard, and whether their lag grows.
+//! Tracks the consumers of a stream: how much of one shard they can read, and whether their lag grows.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +19,7 @@ const HELPED_FROM: f64 = 0.7;
 /// A lag counts as growing if it is higher than at any other time within this window. A comparison with the last value
 /// would not do, because the lag of every consumer rises between its checkpoints.
 const LAG_WINDOW: Duration = Duration::from_mins(5);
-/// A smaller lag is ordinary.
+/// A lag below this is normal, and never counts as growing.
 const LAG_MIN: Duration = Duration::from_secs(10);
 
 /// The result of the last split of a shard with a slow consumer.
@@ -37,7 +37,7 @@ pub(crate) struct Consumers {
     pub(crate) limit: Option<ConsumerLimit>,
     /// The lags in seconds, by consumer.
     lags: BTreeMap<String, WindowMax>,
-    /// A consumer whose last lag was its highest.
+    /// A consumer whose newest lag is its highest within `LAG_WINDOW`.
     pub(crate) lagging: Option<String>,
 }
 

@@ -1,4 +1,4 @@
-//! The observed history of a stream. It depends on the observed loads and lags only.
+//! Builds the history of a stream from its observed loads and lags. The autoscaler's own decisions are not an input.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -37,7 +37,7 @@ pub struct History {
     /// Recent throttled and offered writes of the stream, in seconds of a shard's limit.
     throttled: f64,
     offered: f64,
-    /// The minimum at the last observation.
+    /// The minimum shard count at the last observation.
     floor: Option<u32>,
     /// When the minimum last grew. A scheduled window at the first observation counts too.
     pub(crate) floor_raised_at: Option<Timestamp>,
@@ -50,7 +50,7 @@ pub struct History {
 pub(crate) struct Boundary {
     /// When the boundary was first observed.
     pub(crate) made_at: Timestamp,
-    /// Multiplies the stabilization window: 1, 2, 4, …, doubled each time the boundary has returned.
+    /// Multiplies the stabilization window: 1, 2, 4, … It doubles each time a split undoes a recent merge at this boundary.
     pub(crate) stabilization: u32,
 }
 
@@ -92,7 +92,7 @@ pub(crate) struct ChangedShards {
 impl History {
     /// Records the loads at `now`. Repeating a call changes nothing.
     pub fn observe(&mut self, policy: &Policy, loads: &StreamLoads, now: Timestamp) {
-        // After the clock went back, the recorded times would hold up splits and merges until they come again.
+        // Resets the history if the clock went back. Otherwise its future timestamps would delay splits and merges.
         if self
             .observed_at
             .is_some_and(|at| at > now.plus(RATE_WINDOW))

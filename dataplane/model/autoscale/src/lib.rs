@@ -150,7 +150,7 @@ pub fn decide(
         Strategy::AwsOnDemand => aws_on_demand::split(inputs, &mut room, &mut plan),
     }
     reserve::split(inputs, &mut room, &mut plan);
-    // Splits are urgent, and merges in the same reshard would delay the next ones.
+    // Merges are planned only if nothing else is. Splits are urgent, and merges in the same reshard would delay the next ones.
     if plan.is_empty() {
         merging::merge(inputs, &mut plan);
     }

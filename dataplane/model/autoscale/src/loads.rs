@@ -1,4 +1,4 @@
-//! The measured loads of a stream's shards.
+//! Defines the autoscaler's input: the open shards of a stream, their measured loads and their limits.
 
 use std::time::Duration;
 
@@ -7,7 +7,8 @@ use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::{HashKeyRange, ShardId, Timestamp};
 use thiserror::Error;
 
-/// Reports that are further apart may both contain the whole load, before and after a change of the leader.
+/// The rates of replicas are added only if their reports are this close in time. Reports from before and after a leader change
+/// may each contain the whole load.
 const SIMULTANEOUS: Duration = Duration::from_secs(1);
 
 /// The write limits of one shard, per second. `None`: no limit.
@@ -25,7 +26,7 @@ impl WriteLimits {
         }
     }
 
-    /// Without limits, the utilization of a shard is unknown.
+    /// Whether neither limit is set. The utilization of a shard is then unknown.
     pub const fn are_none(&self) -> bool {
         self.bytes_per_sec.is_none() && self.records_per_sec.is_none()
     }
@@ -138,7 +139,7 @@ impl StreamLoads {
     }
 }
 
-/// A number of shards or boundaries.
+/// Converts a number of shards or boundaries to `u32`, saturating.
 pub(crate) fn count(length: usize) -> u32 {
     u32::try_from(length).unwrap_or(u32::MAX)
 }

@@ -12,7 +12,7 @@ use crate::run::{Run, fits_one_shard, join_cheapest};
 use crate::shard_history::Usage;
 use crate::{aws_on_demand, reserve, room};
 
-/// A reshard is worth its cost if it removes one shard in this many. Smaller merges wait for a second window.
+/// Merges are due after one stabilization window if they remove at least one shard in this many. Smaller ones wait for two.
 const WORTHWHILE: u32 = 5;
 
 /// Adds the merges that are due to an empty plan.
@@ -64,7 +64,7 @@ pub(crate) fn merge(inputs: Inputs<'_>, plan: &mut Plan) {
     plan.merges = merges;
 }
 
-/// Boundaries that have moved to a load return to their even places when it has gone.
+/// Restores the even boundaries of the minimum shard count, once the load that displaced them has gone.
 fn restored_reserve(inputs: Inputs<'_>) -> Option<Move> {
     let width_max = reserve::width_max(inputs);
     let is_uneven = inputs
@@ -85,10 +85,11 @@ fn lagging_consumer(inputs: Inputs<'_>) -> Option<Hold> {
     (name.is_some() || inputs.has_slow_consumer()).then_some(Hold::LagGrows(name))
 }
 
-/// What the load allows to merge.
+/// The merges that the observed load allows.
 pub(crate) struct Proposal {
     merges: Vec<Merge>,
-    /// The even shards of the minimum, if the load allows them and the merges do not end there.
+    /// The alternative of replacing all shards by the minimum number of even ones, if the load allows it and `merges` do not lead
+    /// there.
     even: Option<Move>,
 }
 

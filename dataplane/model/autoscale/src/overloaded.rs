@@ -1,4 +1,4 @@
-//! Corrects a plan while the processes of a stream throttle puts because they are full.
+//! Corrects a plan while the processes of a stream throttle puts because they are overloaded.
 //!
 //! Such puts never reach the load meter of a shard, so they cause no split. But the measured load is then too low for a merge.
 

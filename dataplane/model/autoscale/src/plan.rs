@@ -1,4 +1,4 @@
-//! A plan: what to do now, with the reasons as numbers.
+//! Defines the autoscaler's output: the splits, merges and boundary moves to perform now, with the measurements behind them.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use anabranch_domain::{HashKey, PodName, ShardId, Timestamp};
 use crate::loads::{ShardLoad, count};
 use crate::policy::Minimum;
 
-/// What to do now.
+/// The result of one autoscaling decision: the shard changes to make now, or the reason for making none.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Plan {
     pub splits: Vec<Split>,
@@ -19,7 +19,7 @@ pub struct Plan {
     pub desired_shards: u32,
     /// The offered load without retries, in shards.
     pub load: f64,
-    /// The refused fraction of the load.
+    /// The throttled fraction of the load.
     pub refused_share: f64,
     /// The number of shards whose load is unknown.
     pub unmeasured: usize,
@@ -53,7 +53,7 @@ pub enum SplitReason {
         slow: f64,
         /// The load to plan for.
         demand: f64,
-        /// The refused fraction of the offered load.
+        /// The throttled fraction of the offered load.
         refused_share: f64,
         /// Whether the split points come from a load sketch.
         is_by_sketch: bool,
@@ -66,16 +66,16 @@ pub enum SplitReason {
     },
     /// A consumer is falling behind.
     Consumer {
-        /// The seconds of the shard that it reads in a second.
+        /// The consumer's speed: how many seconds of the shard's records it reads per second.
         pace: f64,
         /// The load of all polling consumers, as a fraction of the read limit.
         read: f64,
     },
-    /// The shard has more hash keys than the minimum allows.
+    /// The shard's hash key range is wider than its even share at the minimum shard count.
     Floor(Minimum),
 }
 
-/// Adjacent shards that get other boundaries.
+/// Moves the boundaries between adjacent shards.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Move {
     /// In the order of their hash keys.
@@ -136,11 +136,11 @@ pub enum Hold {
     Unmeasured,
     /// Merges are due, but the lag of a consumer grows. Its name is known if it stores its position.
     LagGrows(Option<String>),
-    /// A process is full, not the shards.
+    /// A server or shard pod is overloaded, so the throttling does not come from the shard limits.
     Overloaded(Overloaded),
 }
 
-/// The process that throttles puts because it is full.
+/// The process that throttles puts because it is overloaded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Overloaded {
     /// The single server. More shards would share the same machine.

@@ -14,7 +14,7 @@ pub struct Policy {
     pub max_shards: u32,
     /// The minimum number of shards for the stream's warm throughput. Applies in addition to `min_shards`.
     pub warm_shards: u32,
-    /// The window of the schedule that raises the minimum now.
+    /// The active time window of the schedule, with the minimum shard count that it sets.
     pub scheduled: Option<ScheduledMinimum>,
     /// The target load of a shard after a change, as a fraction of its limit.
     pub target: f64,
@@ -172,7 +172,7 @@ impl Policy {
         2 * self.merge_window_max()
     }
 
-    /// A shard above this load over 15 s will soon refuse records.
+    /// A shard above this load over 15 s will soon throttle writes.
     pub fn split_above_fast(&self) -> f64 {
         self.split_above_slow().max(0.95)
     }

@@ -1,4 +1,4 @@
-//! The reasons of a plan, as text for administrators.
+//! Formats the reasons for a plan as text for administrators.
 
 use std::fmt;
 

@@ -12,7 +12,7 @@ use crate::plan::{MergeReason, Move, MoveReason, Plan};
 use crate::room::Room;
 use crate::run::{Run, fits_one_shard, join_cheapest};
 
-/// A shard above this load throttles, or nearly.
+/// A shard above this fraction of its write limit is throttling, or is about to.
 pub(crate) const FULL: f64 = 0.95;
 /// Moved boundaries leave a shard with at most this load, if they can.
 pub(crate) const LOAD_MAX: f64 = 0.8;
@@ -21,7 +21,7 @@ pub(crate) const LOAD_MAX: f64 = 0.8;
 const IDLE_FOR: Duration = Duration::from_mins(5);
 /// The most shards among which one load is spread.
 const SPREAD_SHARDS_MAX: usize = 64;
-/// Boundaries stay for at least this long, so that the readings and sketches of their shards are reliable.
+/// A shard must be this old before its boundaries move, so that its readings and its sketch are reliable.
 const SPREAD_AGE_MIN: Duration = Duration::from_secs(15);
 /// Spreading must leave at most this fraction of the excess load, …
 const EXCESS_LEFT_MAX: f64 = 0.75;
@@ -197,7 +197,7 @@ impl<'a> Source<'a> {
             .get(&shard.id)
             .filter(|sketch| sketch.range() == shard.range);
         let is_old = inputs.now.saturating_since(shard.opened_at) >= SPREAD_AGE_MIN;
-        // No boundary spreads one key. Without a sketch, the load may be that of one key.
+        // Moving a boundary cannot divide the load of one key. Without a sketch, a full shard is assumed to have such a load.
         let is_divisible = load <= FULL
             || sketch
                 .is_some_and(|sketch| hot_key::saturating_key(shard.id, sketch, load).is_none());

@@ -1,5 +1,5 @@
-//! The minimum as a reserve: with a minimum of `n` shards, no shard has more than one `n`th of the hash keys. The stream
-//! then takes `n` shards' worth of evenly spread keys.
+//! Keeps the capacity of the minimum shard count in reserve. With a minimum of `n`, shards are split until none covers more than
+//! `1/n` of the hash keys. The stream then accepts `n` shards' worth of writes with evenly spread keys.
 
 use std::num::NonZeroU32;
 use std::time::Duration;
@@ -58,7 +58,7 @@ pub(crate) fn split(inputs: Inputs<'_>, room: &mut Room, plan: &mut Plan) {
     let will_fit = room.limit_for_minimum(more).is_none();
     let granted = share_out(&claims, room.for_minimum());
     for ((shard, claim), parts) in wide.iter().zip(&claims).zip(granted) {
-        // If the next plans add the rest, this one takes some of the final boundaries.
+        // If later plans can add the remaining shards, this plan uses a subset of the final boundaries.
         let final_parts = if will_fit { claim.parts } else { parts };
         let final_cuts = split_points::evenly(shard.range, final_parts);
         let at = evenly_selected(&final_cuts, parts as usize - 1);
@@ -74,7 +74,7 @@ pub(crate) fn split(inputs: Inputs<'_>, room: &mut Room, plan: &mut Plan) {
     plan.desired_shards = plan.desired_shards.max(plan.shards_after());
 }
 
-/// A claim for each shard, weighted by its width. `parts_for` gives the number of parts for a width.
+/// Creates a split request for each shard, weighted by its width. `parts_for` gives the number of parts for a width.
 fn claims_by_width(shards: &[&ShardLoad], parts_for: impl Fn(f64) -> u32) -> Vec<Claim> {
     let claim = |weight| Claim {
         weight,
@@ -95,7 +95,7 @@ fn instead_of_splits(
     more: u32,
 ) -> Option<Move> {
     let past = inputs.now.minus(inputs.policy.scale_down.stabilization);
-    // All load of a shard may be in any part of it.
+    // Assumes the worst case, in which any part of a shard gets all of its load.
     let usage = |shard: &ShardLoad, _| Some(inputs.measured(shard)?.usage_since(past));
     if (1..more).contains(&missing)
         && missing <= room.for_minimum()

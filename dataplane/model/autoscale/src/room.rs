@@ -1,4 +1,4 @@
-//! How many shards a plan may add and remove.
+//! Computes how many shards a plan may add and remove, and divides that budget among the shards that need a split.
 
 use anabranch_domain::quota::CHANGED_BOUNDARIES_MAX;
 
@@ -8,7 +8,7 @@ use crate::loads::count;
 use crate::plan::Limit;
 use crate::policy::{RatePolicy, RateUnit, ScalingRules, SelectPolicy};
 
-/// What a plan may still change.
+/// The remaining budget of a plan: how many more shards it may add, and how many boundaries it may change.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Room {
     /// Additional shards within the limits of the policy, stream, account and pool.
@@ -142,8 +142,8 @@ pub(crate) struct Claim {
     pub(crate) parts: u32,
 }
 
-/// Shares `room` additional shards among claims: each one goes to the claim with the highest weight per part. Returns the
-/// number of parts that each claim gets, at least 1.
+/// Divides `room` additional shards among split requests: each shard goes to the request with the highest weight per part.
+/// Returns the number of parts for each request, at least 1.
 pub(crate) fn share_out(claims: &[Claim], room: u32) -> Vec<u32> {
     let additional: u64 = claims.iter().map(|claim| u64::from(claim.parts - 1)).sum();
     if additional <= u64::from(room) {

@@ -1,4 +1,4 @@
-//! Runs of adjacent shards that could become one shard, and the test whether one shard takes their load.
+//! Groups adjacent shards into runs to be merged, and checks that the load of a run fits one shard.
 
 use anabranch_domain::{HashKey, ShardId};
 
@@ -84,7 +84,7 @@ pub(crate) fn join_cheapest(
     number: u32,
     is_allowed: impl Fn(Usage) -> bool,
 ) -> Vec<Run> {
-    // A shard of the mean width costs as much as a tenth of the write limit.
+    // Weighs width against load: a shard of the mean width adds as much cost as a load of a tenth of the write limit.
     let width_cost = 0.1 * f64::from(count(runs.len()));
     for _ in 0..number {
         let costs = runs.windows(2).enumerate().filter_map(|(index, pair)| {

@@ -1,4 +1,4 @@
-//! What was observed of one shard.
+//! Tracks the load of one shard over time: its averages, bursts, highest loads and slow consumers.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::loads::{Reading, ShardLoad};
 use crate::policy::Policy;
 use crate::window_max::WindowMax;
 
-/// A new shard first gets the puts that waited for it. They say nothing about its load.
+/// For this long after a shard opens, its traffic is not its real load: it includes the puts that waited for the reshard.
 const START: Duration = Duration::from_secs(2);
 /// The longest time that new shards get for the records that producers have held back.
 const BACKLOG_TIME_MAX: Duration = Duration::from_secs(45);
@@ -130,7 +130,8 @@ impl ShardHistory {
         new
     }
 
-    /// A merged shard has the past of its parents, so a rate limit does not make each merge wait for another window.
+    /// A merged shard inherits the load history of its parents. Otherwise each step of a rate-limited scale-down would wait for
+    /// another stabilization window.
     fn continue_merged(&mut self, parents: &[&Self]) {
         let known: Option<Vec<_>> = parents.iter().map(|parent| parent.known).collect();
         self.known = known.and_then(|periods| periods.into_iter().reduce(Period::intersection));
@@ -226,7 +227,7 @@ impl ShardHistory {
     fn observe_bursts(&mut self, report: &LoadReport, at: Timestamp) {
         let age = report.peak_age_secs.min(PEAK_WINDOW.as_secs_f64());
         let last_at = at.minus(Duration::from_secs_f64(age));
-        // The rates of a reading miss a burst between two scrapes.
+        // A later peak also counts as another burst, because the rates of a reading miss a burst between two scrapes.
         let is_later = |bursts: Bursts| last_at > bursts.last_at.plus(Duration::from_secs(1));
         let is_another = report.throttled > 0.0 || self.bursts.is_none_or(is_later);
         // A peak of exactly 1 may be a burst that no split divides.
@@ -249,7 +250,7 @@ impl ShardHistory {
     /// The write load that the shard's slowest consumer keeps up with. `None` unless one is falling behind.
     pub(crate) fn read_capacity(&self) -> Option<f64> {
         let pace = self.report().reader_pace;
-        // A consumer that is slow in old records gains nothing from a split of an idle shard.
+        // An idle shard is left out: a split does not help a consumer that is slow to read its old records.
         (pace < 1.0 && self.report().peak > 0.0).then_some(pace * self.averages.slow)
     }
 

@@ -30,7 +30,7 @@ const PEAK_AGE_MIN: Duration = Duration::from_millis(500);
 /// A split for a consumer assumes at least this pace, because the consumer may be slow for a moment only.
 const PACE_MIN: f64 = 0.25;
 
-/// A shard that needs more parts.
+/// An overloaded shard, with the cause and the load that a split must distribute.
 pub(crate) struct Overload<'a> {
     pub(crate) shard: &'a ShardLoad,
     history: &'a ShardHistory,
@@ -104,7 +104,7 @@ fn overload<'a>(
         return None;
     };
 
-    // Of a step that has just begun, only a part has arrived. The next reading shows its height.
+    // A sudden rise in load that has just begun is only partly measured, so the split waits for the next reading.
     let has_just_begun = history.bursts.is_some_and(|bursts| bursts.count <= 1)
         && report.peak_age_secs < PEAK_AGE_MIN.as_secs_f64()
         && report.peak > 2.0 * (report.load - history.averages.slow);

@@ -1,4 +1,4 @@
-//! The highest value of a series since any time, in little memory.
+//! Computes the maximum of a time series from any start time until now, in little memory.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! The text of an error for a status or a log. The text of a library's error leaves its causes out.
+//! Formats an error with its causes, for a status or a log. The `Display` of a library's error usually omits them.
 
 use std::error::Error;
 use std::fmt::Display;

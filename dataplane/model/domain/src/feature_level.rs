@@ -1,4 +1,4 @@
-//! Decides whether a stored kind or a message may be used while releases run side by side.
+//! Decides whether a stored format or a message may be used during a rolling upgrade, while pods run different releases.
 //!
 //! Each shard pod reports the level of its release. A feature may be used when every pod has reported at least its level.
 
@@ -7,7 +7,7 @@ use std::fmt;
 
 use crate::PodName;
 
-/// What a release understands. A release understands everything of the levels below its own.
+/// A number for the formats and messages that a release understands. Each level includes all lower ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FeatureLevel(pub u32);
 
@@ -64,7 +64,7 @@ pub fn require(needed: FeatureLevel, pods: &PodLevels) -> Result<(), LevelNotRea
 /// Like [`require`] for the pods of one pool, but does not wait for silent pods once another pod has reported the level. They
 /// have the same template, so the rollout replaces any that returns with an older release.
 ///
-/// Only for a feature that an older pod does not harm until then.
+/// Use this only for a feature that an older pod cannot damage before it is replaced.
 pub fn require_of_pool(needed: FeatureLevel, pods: &PodLevels) -> Result<(), LevelNotReached> {
     let mut reported = pods.clone();
     reported.retain(|_, level| level.is_some());

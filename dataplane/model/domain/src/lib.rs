@@ -2,12 +2,12 @@
 //!
 //! # Architecture invariants
 //!
-//! * **Pure.** No async, no IO, no clock, no random numbers: the caller passes `now` and unique IDs ([`ShardUid`],
+//! * **No I/O.** No async, no clock, no random numbers: the caller passes `now` and unique IDs ([`ShardUid`],
 //!   [`StreamUid`]) as arguments. `.clippy.toml` of this crate bans the rest by name.
 //! * **Deterministic replicas.** The result of [`ShardState::apply`] depends only on the command and the previous
 //!   state. The arrival time is part of the command.
 //! * **Parse, don't validate.** Names, hash keys, ranges, shard IDs and sequence numbers have private fields and are
-//!   checked on construction. The code behind never checks strings again.
+//!   checked on construction. Other code never checks strings again.
 //! * **Full coverage.** The hash key ranges of a stream's routable shards cover 0…2^128−1 without gaps and overlaps at
 //!   all times. A change that would break this is refused.
 //! * **Sequence numbers grow from parent to child.** A child shard is created at least one second after each of its
@@ -15,7 +15,7 @@
 //! * **No AWS texts.** Refusals are typed errors with facts in their fields. The gateway maps them to AWS's texts in
 //!   one table.
 //!
-//! Two crates build on this one, and are pure in the same way: `anabranch-access` decides who may do what, and
+//! Two crates build on this one, and do no I/O either: `anabranch-access` decides who may do what, and
 //! `anabranch-autoscale` decides which shards to split and merge.
 //!
 //! # Modules

@@ -137,7 +137,7 @@ impl LoadHistory {
     pub fn add(&mut self, time: Timestamp, counts: LoadCounts) {
         for (resolution, level) in Resolution::ALL.into_iter().zip(&mut self.levels) {
             let start = resolution.start_of(time);
-            // Periods from a clock that was ahead would collect all traffic until their time comes.
+            // Drops periods with a future time from a wrong clock. They would collect all traffic until that time.
             let is_ahead = |period: &LoadPeriod| period.start > time.plus(CLOCK_SKEW_MAX);
             if level.newest.as_ref().is_some_and(is_ahead) {
                 let past: Vec<_> = level.periods().filter(|period| !is_ahead(period)).collect();
@@ -180,7 +180,7 @@ impl Level {
         let Some(complete) = self.newest.replace(period) else {
             return;
         };
-        // Doubling would leave up to half of a full level unused.
+        // Grows in small steps, because doubling the capacity would leave up to half of it unused.
         if self.older.capacity() - self.older.len() < Self::PERIOD_BYTES_MAX {
             self.older.reserve_exact(4 * Self::PERIOD_BYTES_MAX);
         }

@@ -40,7 +40,7 @@ pub const RESHARD_HISTORY_MAX: usize = 32;
 pub const RESHARD_BATCH_OPERATIONS_MAX: usize = 32;
 /// Children of one split. Our own limit (ADR 18): AWS's splits have two.
 pub const SPLIT_CHILDREN_MAX: usize = 16;
-/// Children of such a batch. Puts to its parents wait while the children are activated.
+/// Children that one batch of splits and merges may create. Puts to its parents wait while the children are activated.
 pub const RESHARD_BATCH_CHILDREN_MAX: usize = 4 * SPLIT_CHILDREN_MAX;
 
 /// Open shards of a stream whatever [`Limits`] says, and of an account without a limit. Each shard needs memory. It is the

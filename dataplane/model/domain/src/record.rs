@@ -1,4 +1,4 @@
-//! A producer's record. It has this form from the API to the log.
+//! Defines a producer's record, in the form that it keeps from the API to the log.
 
 use bytes::Bytes;
 use bytestring::ByteString;

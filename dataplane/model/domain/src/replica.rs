@@ -19,7 +19,7 @@ impl ReplicaId {
         Self { node, pod }
     }
 
-    /// A disk gets such an ID with a probability of 2⁻⁵⁶.
+    /// Whether `node` is the ID of a placeholder. A real disk gets such an ID with a probability of 2⁻⁵⁶.
     pub fn is_placeholder(node: u64) -> bool {
         node >= u64::MAX - u64::from(u8::MAX)
     }

@@ -1,5 +1,5 @@
-//! The validity periods of the certificates that a process uses. They change when a renewed file is loaded, not when it
-//! is written: an invalid file leaves the old certificate in use.
+//! Exports the validity periods of the certificates in use as metrics. They change when a renewed file is loaded, not when it is
+//! written, because an invalid file leaves the old certificate in use.
 
 use prometheus::{IntGaugeVec, Opts, Registry};
 use rustls::pki_types::CertificateDer;

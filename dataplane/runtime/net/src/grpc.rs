@@ -5,7 +5,7 @@ use std::time::Duration;
 use tonic::Status;
 use tonic::transport::{Endpoint, Server};
 
-/// Pods are in the same cluster, so a slow connection attempt is repeated.
+/// The timeout is short, because pods are in the same cluster: retrying a slow attempt is faster than waiting for it.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Interval and timeout of HTTP/2 keep-alive pings. A client must notice a lost pod soon, because calls wait for it.
 const CLIENT_KEEP_ALIVE: Duration = Duration::from_secs(3);

@@ -1,4 +1,4 @@
-//! The time limit for the head of an HTTP/1.1 request.
+//! Enforces the time limit for the head (request line and headers) of an HTTP/1.1 request.
 //!
 //! hyper starts this limit as soon as the previous response is sent, so it would close a connection that waits in a
 //! client's pool. This timer starts it with the first byte of the next request. A connection that has waited for longer
@@ -35,7 +35,7 @@ pub(crate) struct HeadTimer {
     reads: Reads,
     /// The number of accepted connections that wait for a slot.
     waiting: watch::Receiver<usize>,
-    /// The first bytes of the first request were read to choose the protocol.
+    /// True for the first request, whose limit starts at once: its first bytes were already read to choose the protocol.
     is_first_request: AtomicBool,
 }
 

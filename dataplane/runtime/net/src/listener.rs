@@ -130,7 +130,7 @@ impl Connections {
         }
     }
 
-    /// While this waits, idle HTTP/1.1 connections make room.
+    /// Waits for a free connection slot. Meanwhile, idle HTTP/1.1 connections close to make room.
     async fn slot(&self) -> Option<OwnedSemaphorePermit> {
         if let Ok(slot) = Arc::clone(&self.slots).try_acquire_owned() {
             return Some(slot);

@@ -64,7 +64,7 @@ impl Stamp {
 impl<S: Source> WatchedFile<S> {
     /// Loads the value for the first time.
     pub fn open(source: S) -> Result<Self, S::Error> {
-        // Before the load: a change during the load is then detected by the next `refresh`.
+        // The files are examined before the load, so that the next `refresh` detects a change during the load.
         let last_stamps = stamps(&source);
         let value = source.load()?;
         Ok(Self {

@@ -1,4 +1,4 @@
-//! The admin port: `/healthz`, `/readyz`, `/metrics`.
+//! Serves the admin port: `/healthz`, `/readyz` and `/metrics`.
 //!
 //! It is separate from the API port, so probes and scrapes never compete with clients for connections, and exposing the
 //! API does not expose it. It holds no state of the node.
@@ -84,7 +84,7 @@ fn probe(result: Result<(), String>, success: &'static str) -> Response {
 }
 
 async fn metrics(State(admin): State<Admin>) -> Response {
-    // The series of thousands of shards take long enough to delay puts.
+    // Runs on a separate thread, because encoding the series of thousands of shards takes long enough to delay puts.
     let scraped = scrape_thread::run(move || scrape(&admin)).await;
     scraped.unwrap_or_else(|| StatusCode::INTERNAL_SERVER_ERROR.into_response())
 }

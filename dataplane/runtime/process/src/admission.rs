@@ -20,7 +20,7 @@ const FORGET_AFTER: Duration = Duration::from_secs(10);
 /// An overload ends after this long without a refusal.
 const OVERLOAD_GAP: Duration = Duration::from_secs(5);
 
-/// Why a process has no room.
+/// Why a process throttles new work.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Overload {
     Delay,
@@ -37,7 +37,7 @@ impl Overload {
     }
 }
 
-/// The unfinished work of one stage, in bytes.
+/// Admission control for one stage of processing: counts its unfinished work in bytes against an adaptive limit.
 #[derive(Debug)]
 pub struct Admission {
     bytes_max: usize,
@@ -170,7 +170,7 @@ impl Admission {
                 let within = finished as u128 * self.target.as_millis() / length.as_millis();
                 limit.min(usize::try_from(within).unwrap_or(limit))
             }
-            // One late period may be the end of a stall.
+            // Keeps the limit after a single late period, which may only be the end of a stall.
             (false, true) => limit,
             (_, false) => limit.saturating_add(limit / 4),
         };

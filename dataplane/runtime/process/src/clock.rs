@@ -15,7 +15,7 @@ pub use guard::ClockRules;
 pub use guarded::GuardedClock;
 pub use history::ClockHistory;
 
-/// A source of the current time, in milliseconds since the Unix epoch. Only [`GuardedClock`] doubts its own time.
+/// A source of the current time, in milliseconds since the Unix epoch. Only [`GuardedClock`] guards against a wrong system clock.
 pub trait Clock: Send + Sync + 'static {
     /// The current time. It may jump in either direction. Callers that need monotonic time must clamp it.
     fn now(&self) -> Timestamp;
@@ -25,7 +25,7 @@ pub trait Clock: Send + Sync + 'static {
         self.now().minus(age)
     }
 
-    /// The time that has certainly come, even if the clock is ahead. Anything that is due before this time may be deleted.
+    /// A lower bound of the real time, even if the clock is ahead. Anything that is due before this time may be deleted.
     fn earliest(&self) -> Timestamp {
         self.now()
     }
@@ -40,7 +40,7 @@ pub trait Clock: Send + Sync + 'static {
         None
     }
 
-    /// Why this clock does not follow the system clock in everything.
+    /// The suspected problem with the system clock, if this clock does not fully trust it.
     fn doubt(&self) -> Option<ClockDoubt> {
         None
     }

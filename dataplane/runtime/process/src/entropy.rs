@@ -64,7 +64,7 @@ impl SystemEntropy {
 
 impl fmt::Debug for SystemEntropy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // The pool holds secrets of future requests.
+        // Omits the buffer, whose bytes become the secrets of future requests.
         f.debug_struct("SystemEntropy").finish_non_exhaustive()
     }
 }

@@ -53,7 +53,8 @@ pub fn install(options: &LogOptions) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Escapes control characters. Fields quote keys and the errors of targets, which must neither forge a line nor control a terminal.
+/// Escapes control characters in log fields. Fields can quote keys and the errors of pipe targets, which must not be able to
+/// forge a log line or control a terminal.
 struct EscapedFields;
 
 impl<'writer> FormatFields<'writer> for EscapedFields {

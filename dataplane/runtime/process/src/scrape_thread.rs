@@ -1,4 +1,4 @@
-//! One thread for all scrapes of the process.
+//! Runs all Prometheus scrapes of the process on one thread, to bound their memory.
 //!
 //! A scrape needs memory for each series, and glibc keeps freed memory for the thread that used it. On changing threads, the
 //! process would keep that much for each of them.
@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot};
 
-/// Further callers wait for a place.
+/// The most scrapes that can be queued. Further callers wait until there is room.
 const QUEUED_MAX: usize = 16;
 /// Above the timeouts of scrapers. A scrape that hangs must not collect waiting callers.
 const WAIT_MAX: Duration = Duration::from_mins(1);
@@ -24,7 +24,7 @@ static JOBS: LazyLock<mpsc::Sender<Job>> = LazyLock::new(|| {
         .name("scrape".to_owned())
         .spawn(move || {
             while let Some(job) = queue.blocking_recv() {
-                // Its caller gets no result.
+                // A panic must not end the thread. The caller of that scrape gets no result.
                 let _ = catch_unwind(AssertUnwindSafe(job));
             }
         });

@@ -119,8 +119,8 @@ impl Tasks {
     }
 }
 
-/// For a task that belongs to no group, and without which callers would wait forever. The process would still look alive, so no
-/// other one would take over.
+/// Aborts the process if `task` panics. Use it for a task outside any group, without which callers would wait forever: the
+/// process would still look alive, so no other one would take over.
 pub fn abort_on_panic<T>(
     name: &'static str,
     task: impl Future<Output = T>,

@@ -1,4 +1,4 @@
-//! Finds the stream that an application reads, and its position in each shard. Pure.
+//! Finds the stream that an application reads, and its position in each shard. It does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,8 +26,8 @@ pub struct Application<'a> {
     /// The name of the table, the fan-out consumer or the pipe.
     pub name: &'a str,
     pub kind: Kind,
-    /// The streams that the leases fit. Usually there is one. A lease of the Kinesis Client Library names only the shard,
-    /// and streams that were created in the same second have equal shards.
+    /// The streams that the leases may belong to. Usually there is one. A lease of the Kinesis Client Library names only the
+    /// shard, and streams that were created in the same second have equal shards.
     pub streams: Vec<&'a Arc<Stream>>,
     pub leases: BTreeMap<ShardId, &'a Lease>,
     pipe_start: Option<&'a str>,

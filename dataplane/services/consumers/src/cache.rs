@@ -1,4 +1,4 @@
-//! Keeps the lag of all consumers for a moment, because every open page of the console asks for it.
+//! Caches the lag of all consumers briefly, because every open page of the console asks for it.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -47,9 +47,9 @@ pub struct ShardLag {
 pub struct ConsumerLag {
     pub consumer: String,
     pub kind: Kind,
-    /// `None` if several streams fit, or none.
+    /// `None` unless the consumer's leases match exactly one stream.
     pub stream: Option<StreamName>,
-    /// The streams that fit, if there are several.
+    /// The streams that the leases match, if there are several.
     pub possible_streams: Vec<StreamName>,
     /// All shards that the consumer has not finished. Without a known stream, all that it has leases for.
     pub shards: Vec<ShardLag>,
@@ -291,7 +291,7 @@ async fn lag(
             return None;
         }
     }
-    // A wrong clock has given the record its time, or has given `now`.
+    // The lag is unknown if the arrival time is in the future, because one of the two clocks is wrong.
     if (unread.oldest_arrival).is_some_and(|arrival| arrival > now.plus(SKEW_MAX)) {
         return None;
     }

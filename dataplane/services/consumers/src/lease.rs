@@ -1,4 +1,4 @@
-//! Leases: one item of a table for each shard that an application reads.
+//! Reads and parses leases. A lease is a table item with the checkpoint of one application in one shard.
 
 use std::fmt;
 

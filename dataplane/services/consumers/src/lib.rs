@@ -1,5 +1,5 @@
-//! How far each consumer is behind: from the leases that the Kinesis Client Library keeps in its table, and from the
-//! positions of enhanced fan-out consumers, which the gateways store in the same form.
+//! Measures the lag of each consumer: from the leases that the Kinesis Client Library keeps in its table, and from the positions
+//! of enhanced fan-out consumers, which the gateways store in the same form.
 //!
 //! ```text
 //! leases ─► application (stream, position in each shard) ─► leaders of the shards ─► ConsumerLag ─► metrics

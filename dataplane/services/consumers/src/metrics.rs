@@ -87,7 +87,7 @@ impl ConsumerMetrics {
         })
     }
 
-    /// Shows these lags, and removes the series of all others.
+    /// Exports these lags, and removes the series of all others.
     pub fn show(&self, lags: &[ConsumerLag], snapshot: &Snapshot) {
         let mut shown = Shown::default();
         let mut all = Vec::new();
@@ -131,7 +131,7 @@ impl ConsumerMetrics {
         }
         for labels in before.lags.difference(&shown.lags) {
             let values = labels.values();
-            // They exist, because only this function removes series.
+            // Removal cannot fail: the series exist, because only this function removes any.
             let _ = self.seconds.remove_label_values(&values);
             let _ = self.records.remove_label_values(&values);
             let _ = self.expiry.remove_label_values(&values);

@@ -1,4 +1,4 @@
-//! The commands on the records of an open queue.
+//! Executes the commands on the records of an open queue: take, settle, abandon, trim and rewind.
 
 use anabranch_queues::IN_FLIGHT_MAX;
 use anabranch_queues::protocol::{
@@ -33,7 +33,7 @@ pub(crate) enum Capacity {
 #[derive(Clone, Copy)]
 struct RedeliveryQuota {
     limit: u64,
-    /// Whether one record may have the whole receive.
+    /// Whether a record that must be delivered alone may use up this receive.
     may_take_alone: bool,
 }
 
@@ -125,7 +125,7 @@ fn extend_cursor(edit: &mut Edit<'_>, watermark: &Watermark) -> u64 {
     cursor.end.saturating_sub(cursor.next)
 }
 
-/// Whether a redelivered record gets a receive for itself at this attempt.
+/// Whether this attempt delivers the record alone, without other records in the same receive.
 ///
 /// A record that crashes its worker makes the rest of its batch return with it. Alone, each of these records succeeds or fails by
 /// itself.

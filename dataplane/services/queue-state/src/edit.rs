@@ -1,4 +1,4 @@
-//! The state of one queue, and the changes of one command to it.
+//! Holds the state of one queue, and stages the changes of a command so that they apply only if it succeeds.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -14,7 +14,7 @@ use crate::index::Index;
 use crate::page::{Page, PageId, Runs};
 use crate::stored::{Header, Key, QueueKey, decode_page};
 
-/// If the system clock goes back by less, the time of the queue stands still until it has caught up.
+/// If the system clock goes back by less than this, the queue's time pauses until the clock has caught up.
 const CLOCK_STEP_MAX_MS: u64 = 1000;
 
 /// The part of a queue that is kept decoded. Its pages are only in the stored values.

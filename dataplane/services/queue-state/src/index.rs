@@ -32,7 +32,7 @@ struct RecentReceive {
     page: PageId,
 }
 
-/// The records of one path.
+/// The index of one delivery path: either the ordinary records or the dead letters.
 #[derive(Default)]
 struct PathIndex {
     pages: BTreeSet<ScheduledPage>,

@@ -1,4 +1,4 @@
-//! The queues of one internal shard: opens and removes them, and passes each command to its queue.
+//! Manages the queues of one internal shard: opens and removes them, and passes each command to its queue.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! The records of 128 consecutive ordinals that are not acknowledged. A page is the unit that is stored.
+//! Stores unacknowledged records in pages. A page covers 128 consecutive ordinals of a shard, and is written as a whole.
 
 use std::ops::RangeInclusive;
 

@@ -1,4 +1,4 @@
-//! The keys and values of a queue. `docs/internals/formats.md` describes them.
+//! Defines the keys and values under which a queue's state is stored. `docs/internals/formats.md` describes them.
 
 use anabranch_queues::protocol::Identity;
 use anabranch_shard_api::StateError;
@@ -75,7 +75,7 @@ impl QueueKey {
 pub(crate) struct Header {
     #[prost(message, required, tag = 1)]
     pub(crate) identity: Identity,
-    /// The time in the stream at which the queue began.
+    /// The queue's starting position in the stream, as a time.
     #[prost(uint64, tag = 2)]
     pub(crate) began: u64,
     /// When the queue or its stream was created, whichever is later.

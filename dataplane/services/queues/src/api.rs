@@ -98,7 +98,7 @@ impl From<ReadError> for QueueError {
 /// The records of a queue that are not acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Backlog {
-    /// The time in the stream at which the queue began.
+    /// The queue's starting position in the stream, as a time.
     pub began: Timestamp,
     pub visible: u64,
     pub in_flight: u64,

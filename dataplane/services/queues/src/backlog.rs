@@ -108,7 +108,7 @@ impl Queues {
         };
 
         let now = self.clock.now();
-        // A time in the future comes from a wrong clock, and must not count as recent until it has come.
+        // Uses the absolute difference, so that a future time from a wrong clock does not count as recent all the while.
         let since = |millis| Duration::from_millis(now.as_millis().abs_diff(millis));
         let age = |arrival: Option<Timestamp>| now.saturating_since(arrival.unwrap_or(now));
         let retention = Duration::from_hours(stream.retention_hours.into());

@@ -1,6 +1,7 @@
-//! What one gateway knows about the visible records of a queue, and which of its receives asks for them.
+//! Tracks this gateway's estimate of the visible records of a queue, and decides which waiting receive asks for them.
 //!
-//! A receive claims records before it asks the state, so that one new record causes one request, however many receives wait.
+//! A receive first *claims* records, which reserves them within this process, and then asks the replicated state for them. So one
+//! new record causes one request, however many receives wait.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -19,7 +20,7 @@ pub(crate) const SHARD_BATCH_RECORDS: u64 = 512;
 /// Time between attempts while the queue is at a limit.
 const LIMIT_PAUSE: Duration = Duration::from_millis(500);
 
-/// Shared by the receives of one queue in this process, and by its watchers.
+/// The local view of one queue, shared by its receives in this process and by the watchers that keep it current.
 pub(crate) struct Feed {
     pub(crate) view: Mutex<View>,
     /// Wakes one waiting receive, which wakes the next when it has claimed records or leaves.
@@ -70,7 +71,7 @@ pub(crate) struct ShardView {
     pub(crate) cursor: Cursor,
     /// `None` while the watcher must ask the shard.
     watermark: Option<Watermark>,
-    /// The records for which a request to the state is running.
+    /// The number of records that receives have reserved, and are requesting from the state.
     claimed: u64,
     /// Whether the shard is in [`View::ready`].
     is_ready: bool,
@@ -128,14 +129,14 @@ impl Redeliveries {
     }
 }
 
-/// The permission to ask the state for records. It ends with [`View::finish`].
+/// A local reservation of records, which entitles one receive to ask the state for them. It ends with [`View::finish`].
 #[derive(Debug)]
 pub(crate) struct Claim {
     path: Path,
     parts: Vec<ClaimPart>,
 }
 
-/// The new records that a claim has in one shard.
+/// The new records that a `Claim` reserves in one shard.
 #[derive(Debug)]
 struct ClaimPart {
     watermark: Watermark,

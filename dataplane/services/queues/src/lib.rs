@@ -1,4 +1,4 @@
-//! Queues: the records of a stream, shared by many callers and acknowledged one by one.
+//! Implements queues, which share the records of a stream among many callers that acknowledge them one by one.
 //!
 //! ```text
 //! watchers ─ high watermarks ─► Feed ─ claims ─► state of the queue ─ ordinals ─► read from the shards ─► caller

@@ -106,7 +106,7 @@ impl QueueMetrics {
         })
     }
 
-    /// Shows these queues, and removes the series of all others.
+    /// Exports the metrics of these queues, and removes the series of all others.
     pub(crate) fn show(&self, all: &[Measured], snapshot: &Snapshot) {
         let mut shown = HashSet::new();
         for measured in all {

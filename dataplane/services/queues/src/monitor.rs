@@ -78,7 +78,7 @@ impl QueueMonitor {
             match self.queues.began(stream, queue).await {
                 Ok(Some(_)) => return true,
                 Ok(None) => {}
-                // Each further failure could delay the next round by a time limit.
+                // Stops at the first failure, because each further one could delay the next round by a timeout.
                 Err(_) => break,
             }
         }

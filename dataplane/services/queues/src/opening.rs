@@ -58,7 +58,7 @@ impl Start {
                     }
                 }
             }
-            // A queue that is not younger than its stream has all of its records.
+            // For a queue that was created no later than its stream, `LATEST` also means all records.
             QueueStart::Latest | QueueStart::TrimHorizon => Self {
                 from: ReadFrom::TrimHorizon,
                 began: earliest,
@@ -68,7 +68,8 @@ impl Start {
 }
 
 impl Queues {
-    /// A manifest can name a time in the future. A queue that opened before it would deliver earlier records.
+    /// Fails if the starting position is in the future, as a manifest allows. A queue that opened early would deliver records
+    /// from before that position.
     pub(crate) fn check_start_has_come(&self, queue: &Queue) -> Result<(), QueueError> {
         match queue.start {
             QueueStart::AtTimestamp(time) if time > self.clock.now() => Err(QueueError::NotOpen(

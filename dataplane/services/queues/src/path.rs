@@ -1,4 +1,4 @@
-//! A queue delivers on two separate paths: its ordinary records, and its dead letters.
+//! Distinguishes the two delivery paths of a queue: ordinary records and dead letters.
 
 use std::ops::{Index, IndexMut};
 

@@ -62,7 +62,7 @@ impl Identity {
     }
 }
 
-/// How far a queue has come in one shard. A shard without a cursor has the default.
+/// The delivery position of a queue in one shard. A shard without a stored cursor uses the default value.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Cursor {
     /// No record from this ordinal on has been delivered.
@@ -154,7 +154,7 @@ pub enum Detail {
 /// Creates the state of a queue, with its first cursors.
 #[derive(Clone, PartialEq, Message)]
 pub struct Open {
-    /// The time in the stream at which the queue begins.
+    /// The queue's starting position in the stream, as a time.
     #[prost(uint64, tag = 1)]
     pub began: u64,
     /// When the queue or its stream was created, whichever is later. It orders incarnations.

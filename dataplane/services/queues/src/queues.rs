@@ -1,4 +1,4 @@
-//! [`Queues`], the entry to this crate, and how it sends commands to the state of a queue.
+//! Defines [`Queues`], the entry point of this crate, which sends commands to the replicated state of each queue.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -35,7 +35,7 @@ const BACKOFF_MAX: Duration = Duration::from_millis(320);
 /// The most receives that may wait in one process.
 const CALLERS_MAX: usize = 20_000;
 
-/// The queues of an installation, as one process reaches them.
+/// This process's client for all queues of the installation.
 pub struct Queues {
     pub(crate) catalog: Arc<dyn Catalog>,
     pub(crate) shards: Arc<dyn ShardClient>,

@@ -1,4 +1,4 @@
-//! The content of a receipt handle.
+//! Encodes and decodes the content of a receipt handle.
 
 use anabranch_domain::QueueUid;
 use bytes::{Buf as _, BufMut as _};

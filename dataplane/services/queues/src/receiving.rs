@@ -1,4 +1,4 @@
-//! A receive: waits until its feed knows of visible records, takes them from the state, and reads them.
+//! Implements a receive: waits for visible records, puts them in flight in the queue's state, and reads them from the shards.
 //!
 //! Invariant: a record that is taken reaches the caller or is released. If the release fails too, the record returns when its
 //! visibility timeout ends.
@@ -214,7 +214,7 @@ impl Call {
         self.read(&response?.taken).await
     }
 
-    /// The settings may have changed while the receive waited.
+    /// Reads the queue's current settings, which may have changed while the receive waited.
     fn attributes(&self) -> QueueAttributes {
         let snapshot = self.queues.catalog.snapshot();
         let queue = snapshot
@@ -258,7 +258,7 @@ impl Call {
                     deliveries.push(delivery);
                 }
                 Err(error) => {
-                    // A missing key may concern one record only.
+                    // Other errors skip the whole shard. `Failed`, such as a missing encryption key, may concern one record only.
                     if !matches!(error, QueueError::Failed(_)) {
                         failed_shards.insert(shard);
                         self.feed.change(|view| view.clear_watermark(shard));
@@ -372,7 +372,7 @@ impl Call {
             partition_key: key.map(std::borrow::Cow::into_owned),
             data: record.data,
             arrival: record.arrival,
-            // The two times come from different clocks.
+            // The two times come from different clocks, so the first receive is clamped to the arrival time.
             first_receive: Timestamp::from_millis(handle.first_receive).max(record.arrival),
             receive_count: taken.receive_count,
         }

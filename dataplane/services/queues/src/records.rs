@@ -1,6 +1,6 @@
-//! Reads the records that the state has handed out.
+//! Reads and caches the data of the records that a queue has put in flight.
 //!
-//! A log entry has up to 500 records, and a receive takes ten. So a read goes ahead, and the following receives share it.
+//! A log entry holds up to 500 records, and a receive takes ten. So the cache reads ahead for the following receives.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Weak};
@@ -28,7 +28,7 @@ pub(crate) struct Record {
     pub(crate) arrival: Timestamp,
 }
 
-/// What a shard has at an ordinal.
+/// The result of looking up an ordinal in a shard.
 pub(crate) enum Found {
     Record(Record),
     /// The shard now begins with this ordinal.

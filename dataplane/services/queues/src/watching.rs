@@ -64,7 +64,8 @@ impl Queues {
 }
 
 impl Watchers {
-    /// After a panic, the next receive starts a new feed. The old feed would never show another record.
+    /// Runs the watchers. If they panic, removes the feed, which would get no more updates, so that the next receive starts a new
+    /// one.
     async fn run_until_panic(self: Arc<Self>) {
         let running = AssertUnwindSafe(Arc::clone(&self).run());
         if running.catch_unwind().await.is_err() {
@@ -274,7 +275,7 @@ impl Watchers {
     /// Waits until the view of a shard fulfils `holds`, or is removed.
     async fn until(&self, index: u32, changed: &Notify, holds: impl Fn(&ShardView) -> bool) {
         while self.with_shard(index, &holds) == Some(false) {
-            // Nobody wakes the watcher of a shard that has expired.
+            // The wait needs a timeout, because nothing wakes the watcher of an expired shard.
             let _ = timeout(IDLE_MAX, changed.notified()).await;
         }
     }

@@ -1,4 +1,4 @@
-//! Small state that is replicated by the log of an internal shard, such as lease tables.
+//! Replicates small key-value state, such as lease tables, through the log of an internal shard.
 //!
 //! ```text
 //! request ─► StateMachine (memory of the leader) ─► changes ─► log of the shard ─► response

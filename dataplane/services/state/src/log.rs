@@ -1,4 +1,4 @@
-//! The log of an internal shard, as this crate uses it.
+//! Defines the interface through which a replicated state reads and appends to the log of its internal shard.
 
 use std::sync::Arc;
 

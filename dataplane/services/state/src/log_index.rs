@@ -1,4 +1,4 @@
-//! Which records of the log are still needed: the newest of each key.
+//! Tracks which records of the log are still needed, the newest of each key, so that the log can be compacted.
 //!
 //! The log would grow forever if keys that never change kept their old records. When it is much larger than the state,
 //! the oldest needed records are appended again, so that the part before them can be trimmed.

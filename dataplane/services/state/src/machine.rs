@@ -1,4 +1,4 @@
-//! The state in the memory of the leader. Each kind of state implements these traits.
+//! Defines the traits of a state machine that runs in the leader's memory. Each kind of state implements them.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! The stored form of changes. Each record of the log holds one.
+//! Encodes and decodes the changes of a state. Each record of the log holds one.
 //!
 //! ```text
 //! 1 (u8)  key length (u32, little-endian)  key  value     set a key

@@ -65,7 +65,8 @@ impl<'a> Replay<'a> {
             }
             self.pending_bytes += data.len();
             self.pending.push(match Stored::decode(data) {
-                // The time refers to the old log. With another clock, it could let needed records be trimmed.
+                // Resets the trim marker, whose time refers to the old log. With another clock, it could let needed records be
+                // trimmed.
                 Ok(Stored::NeededSince(_)) => Stored::NeededSince(Timestamp::EPOCH).encode(),
                 Ok(Stored::Change(Change { key, .. })) if key.starts_with(&self.omitted) => {
                     Stored::Change(Change { key, value: None }).encode()

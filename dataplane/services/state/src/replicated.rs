@@ -22,12 +22,12 @@ use crate::record::Stored;
 
 /// The most bytes of changes in one append. A single request may be larger.
 const APPEND_BYTES_MAX: u64 = 4 << 20;
-/// An append writes as many bytes of old records again as it has new ones, within these bounds.
+/// For compaction, an append rewrites as many bytes of old records as it adds new ones, within these bounds.
 const REWRITE_BYTES_MIN: u64 = 64 << 10;
 const REWRITE_BYTES_MAX: u64 = 2 << 20;
 /// How often expired keys are removed.
 const EXPIRE_INTERVAL: Duration = Duration::from_mins(1);
-/// The state leaves the memory after this time without a request. The next request reads the log again.
+/// The state is dropped from memory after this time without a request. The next request reads the log again.
 const IDLE_MAX: Duration = Duration::from_mins(10);
 
 /// The state of one internal shard.

@@ -1,4 +1,4 @@
-//! The states of all internal shards of this process.
+//! Routes each request to the replicated state of its internal shard in this process.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! How far each enhanced fan-out consumer has read. The gateways store these positions, in the form of leases.
+//! Stores how far each enhanced fan-out consumer has read. The gateways send these positions in the form of leases.
 
 use std::time::Duration;
 
@@ -40,7 +40,7 @@ pub(crate) fn expire(values: &Values, now: Timestamp) -> impl Iterator<Item = Ch
         secs.is_some_and(|secs| Timestamp::from_secs(secs) < now.minus(POSITION_AGE_MAX))
     };
     stored_keys::with_prefix(values, stored_keys::positions())
-        // The tokens of transactions have the same prefix.
+        // Skips the tokens of transactions, whose keys have the same prefix.
         .filter(|(key, _)| stored_keys::parse(key) == Some(StoredKey::Position))
         .filter(move |(_, value)| is_outdated(value))
         .map(|(key, _)| Change {

@@ -1,4 +1,4 @@
-//! The operations that requests name.
+//! Parses the operation name of a request, and tells which operations are quick enough for an async thread.
 
 use anabranch_consumers::{LIST_LEASES, STORE_POSITIONS};
 use anabranch_wire::dynamodb::TableOperation;

@@ -22,7 +22,7 @@ use crate::operation::PipeOperation;
 use crate::output::{Output, rejected};
 use crate::stored_keys::{self, StoredKey};
 
-/// The error is the message for the client about its invalid request.
+/// The result of a request on the entries. The error is the message that tells the client why its request is invalid.
 type Outcome = Result<Output, String>;
 
 /// The prefix of the keys that a restore leaves out. A restore creates the pipes again, with other UIDs. A worker

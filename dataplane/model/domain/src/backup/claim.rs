@@ -1,13 +1,14 @@
 //! Decides which installation may write to a prefix of a bucket.
 //!
-//! Each installation stores a claim under the prefix. A restore adds a claim of the next generation, which supersedes the others.
+//! Each installation stores an ownership marker, called a *claim*, under the prefix. A restore adds a claim of the next
+//! generation, which supersedes the others.
 
 use std::fmt;
 use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// Identifies an installation. Its text sorts by generation.
+/// The ownership marker that identifies an installation in the bucket. Its text sorts by generation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Claim {

@@ -59,8 +59,8 @@ impl KeptPoints {
         &self.0[0]
     }
 
-    /// Whether a kept point has `shard`, so that a restore can bring the shard back. The caller must have checked that the kept
-    /// points [follow](Self::follow) the deletion of the shard.
+    /// Whether a kept point contains `shard`, so that a restore can bring the shard back. The caller must have checked that the
+    /// kept points [follow](Self::follow) the deletion of the shard.
     pub fn have(&self, shard: ShardUid) -> bool {
         self.0.iter().any(|point| point.shards.contains_key(&shard))
     }

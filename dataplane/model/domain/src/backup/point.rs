@@ -1,4 +1,4 @@
-//! A restore point is one consistent state of an installation. This file has the point, and the rules by which a round builds it.
+//! Defines the restore point, one consistent state of an installation, and the rules by which a backup round builds it.
 //!
 //! A round first notes the end of the internal shard, then takes the catalog, and then notes the ends of the other shards. So no
 //! checkpoint is ahead of the records, and each parent is complete if its child has a record. If a shard keeps an earlier span, the
@@ -22,7 +22,7 @@ pub struct TailRequest {
     pub shards: Vec<BackedUp>,
 }
 
-/// What the last restore point has of a shard. The shard's leader compares its log with this before it uploads.
+/// The part of a shard that the last restore point covers. The shard's leader compares its log with this before it uploads.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackedUp {
     pub uid: ShardUid,
@@ -30,7 +30,7 @@ pub struct BackedUp {
     pub is_internal: bool,
     /// An administrator has accepted the loss of the records that the log may lack.
     pub is_loss_accepted: bool,
-    /// The bucket has lost entries from this index on.
+    /// Set if the bucket has lost entries: the leader must upload again from this index.
     pub resend_from: Option<u64>,
 }
 
@@ -123,14 +123,14 @@ pub struct Point {
     pub behind: BTreeSet<ShardUid>,
     /// The time of the newest complete point of this generation, which may be this one.
     pub complete_at: Option<Timestamp>,
-    /// The time that had certainly come according to the clocks of the processes that hold the records. After a stop or a jump of
-    /// the clock, this time is before `name.time`.
+    /// A lower bound of the real time, according to the clocks of the processes that hold the records. After downtime or a clock
+    /// jump, it is before `name.time`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub earliest: Option<Timestamp>,
 }
 
 impl Point {
-    /// The records have aged until this time. A restore treats all later time as a stop (ADR 14).
+    /// The time up to which the records count as having aged. A restore treats all later time as downtime (ADR 14).
     pub fn stopped_at(&self) -> Timestamp {
         self.earliest.unwrap_or(self.name.time)
     }
@@ -317,7 +317,7 @@ impl RoundSpans {
         }
     }
 
-    /// Gives the internal shards their previous spans, whose checkpoints name only records that the previous point had.
+    /// Resets the internal shards to their previous spans, so that no consumer checkpoint is ahead of the backed-up records.
     fn hold_back_positions(&self, catalog: &Snapshot, spans: &mut BTreeMap<ShardUid, ShardEnd>) {
         let internal = backed_up_streams(catalog).filter(|stream| stream.name.is_internal());
         for shard in internal.flat_map(|stream| stream.shards.values()) {

@@ -1,4 +1,4 @@
-//! The status of the backup, as the process that writes restore points has observed it.
+//! Describes the status of the backup, as observed by the process that writes restore points.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -30,18 +30,18 @@ pub struct BackupStatus {
     pub newest_stream: Option<Timestamp>,
     /// Why the last round failed, or gave a partial point.
     pub last_error: Option<String>,
-    /// The installation must stop accepting puts. `last_error` says why.
+    /// Whether a restored installation has replaced this one, which must then stop accepting puts. `last_error` says why.
     pub is_superseded: bool,
-    /// What the bucket has lost of the newest point.
+    /// Describes the data of the newest restore point that is missing from the bucket.
     pub loss: Option<String>,
     pub full_check: Option<FullCheck>,
     /// Why the last checks for losses failed. A single failure does not count.
     pub check_error: Option<String>,
     /// Why the last deletion of old objects failed.
     pub collection_error: Option<String>,
-    /// What the newest point lacks because there is no recovery key.
+    /// Describes the secrets that the newest restore point omits because there is no recovery key.
     pub unsaved_secrets: Option<String>,
-    /// Which key of records in the bucket the installation lacks.
+    /// Names an encryption key that records in the bucket need, and that this installation lacks.
     pub missing_key: Option<String>,
     /// The streams whose logs have lost records that the backup has, until that loss is accepted.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]

@@ -1,5 +1,5 @@
-//! A whole catalog as one value, as a backup stores it. It does not name the pods of shards, so that a cluster and a single server
-//! can restore each other's backups.
+//! Converts the whole catalog to and from the single value that a backup stores. That value does not name the pods of shards, so
+//! that a cluster and a single server can restore each other's backups.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The errors of a round that has failed to upload the new entries of a shard.
+//! Defines the errors that a backup round reports when it fails to upload the new entries of a shard.
 
 use std::fmt;
 

@@ -1,4 +1,4 @@
-//! A draft of the next snapshot, with a list of the changed objects. It is dropped if a change is refused.
+//! Collects a change in a draft of the next snapshot, and lists the changed objects. The draft is dropped if the change fails.
 
 use std::sync::Arc;
 

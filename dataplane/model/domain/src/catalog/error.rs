@@ -1,4 +1,4 @@
-//! Why a change of the catalog is refused, with the facts for AWS's error message. The gateway owns the texts.
+//! Defines the errors of catalog changes. They carry the values for AWS's error messages, which the gateway formats.
 
 use thiserror::Error;
 

@@ -1,4 +1,5 @@
-//! The catalog: streams, shards, consumers, queues, reshards and the account, as an immutable [`Snapshot`] with pure changes.
+//! The catalog: streams, shards, consumers, queues, reshards and the account, as an immutable [`Snapshot`] with deterministic
+//! changes.
 //!
 //! ```text
 //! Snapshot ──apply(Change, now)──▶ Ok(next Snapshot, changed objects) | Err(ChangeError: facts, no text)

@@ -1,4 +1,4 @@
-//! The settings of a queue. Its delivery state is replicated state, and not in the catalog.
+//! Defines a queue as the catalog stores it: only its settings. An internal shard replicates its delivery state.
 
 use serde::{Deserialize, Serialize};
 
@@ -49,7 +49,7 @@ impl QueueStart {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueAttributes {
     pub visibility_timeout_secs: u32,
-    /// A record becomes a dead letter instead of being delivered more often. `None`: it never does.
+    /// After this many deliveries, a record is dead-lettered. `None` disables dead-lettering.
     pub max_receive_count: Option<u32>,
 }
 

@@ -1,4 +1,4 @@
-//! Past uses of operations that AWS allows only a number of times per day. The quota bounds the list.
+//! Counts recent calls of the operations that AWS limits per day. The quota bounds the number of stored calls.
 
 use std::time::Duration;
 
@@ -45,7 +45,8 @@ impl RecentUses {
         Self(uses)
     }
 
-    /// A use far in the future is from a wrong clock, and would count until that date.
+    /// Whether a use is within 24 hours of `now`, in either direction. Otherwise a future time from a wrong clock would count
+    /// until that date.
     fn is_recent(used: Timestamp, now: Timestamp) -> bool {
         now.saturating_since(used).max(used.saturating_since(now)) < Self::WINDOW
     }

@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::tiering::Archive;
 use crate::{HashKeyRange, PodName, SequenceNumber, ShardId, ShardUid, Timestamp};
 
-/// Marks the creation time of a child as final from the start. Sequence numbers have only its seconds. All formats store
-/// milliseconds, and earlier releases give children whole seconds (ADR 35).
+/// This millisecond is added to a child's creation time as a flag: the time will not change when the child opens. Sequence
+/// numbers contain only the seconds. All formats store milliseconds, and earlier releases give children whole seconds (ADR 35).
 pub(super) const FINAL_TIME_FRACTION: Duration = Duration::from_millis(1);
 
 /// Whether a shard accepts puts.

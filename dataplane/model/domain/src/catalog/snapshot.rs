@@ -49,8 +49,8 @@ impl Snapshot {
         }
     }
 
-    /// Adds or replaces a stream without any rule. For catalogs that mirror another source of truth, such as custom
-    /// resources. Fails if the hash key ranges of the stream's routable shards have gaps or overlaps.
+    /// Adds or replaces a stream without the checks of a `Change`. For catalogs that mirror another source of truth, such as
+    /// custom resources. Fails if the hash key ranges of the stream's routable shards have gaps or overlaps.
     pub fn with_stream(&self, mut stream: Stream) -> Result<Self, InvalidShardRanges> {
         stream.rebuild_open_shards()?;
         let mut next = self.clone();
@@ -59,7 +59,7 @@ impl Snapshot {
         Ok(next)
     }
 
-    /// Removes a stream without any rule.
+    /// Removes a stream without the checks of a `Change`.
     #[must_use]
     pub fn without_stream(&self, name: &StreamName) -> Self {
         let mut next = self.clone();
@@ -68,7 +68,7 @@ impl Snapshot {
         next
     }
 
-    /// Replaces the account without any rule.
+    /// Replaces the account without the checks of a `Change`.
     #[must_use]
     pub fn with_account(&self, account: Account) -> Self {
         let mut next = self.clone();
@@ -106,7 +106,7 @@ impl Snapshot {
     }
 
     pub(super) fn put_stream(&mut self, stream: Arc<Stream>) {
-        // In a cluster, the shards leave the catalog before their stream.
+        // A stream is remembered as soon as its deletion starts, because in a cluster its shards leave the catalog first.
         if stream.status == StreamStatus::Deleting {
             self.deleted.add(&stream);
         } else if !stream.shards.is_empty() {

@@ -197,7 +197,7 @@ impl Stream {
         self.open_shards.len()
     }
 
-    /// Whether a client can know this shard only from the time between a backup and its restore.
+    /// Whether `shard` may have been created after a backup, and lost when that backup was restored.
     pub fn has_lost(&self, shard: ShardId) -> bool {
         // An earlier restore of the same backup may have chosen greater IDs.
         let is_unused = shard >= self.next_shard;

@@ -7,7 +7,7 @@ use crate::{PodName, ShardUid};
 
 type Pods = BTreeMap<PodName, PodReport>;
 
-/// What the observer knows about a shard besides the reports.
+/// The shard to assess, with what the caller knows about it apart from the pods' reports.
 #[derive(Clone, Copy, Debug)]
 pub struct ShardQuestion<'a> {
     pub uid: ShardUid,
@@ -51,7 +51,7 @@ pub fn assess(shard: &ShardQuestion<'_>, pods: &Pods) -> ShardHealth {
     }
     voters.sort_unstable_by(|a, b| a.pod.cmp(&b.pod));
 
-    // A group starts with its first write. Before that, only its first member names a leader.
+    // A Raft group starts lazily, with its first write. Before that, only its first member reports a leader.
     let is_unused = usable.values().all(|replica| replica.next_ordinal == 0);
     let follows = |pod: &PodName, replica: &ReplicaReport, leader: &PodName| {
         let would_follow = is_unused && reaches(pods, pod, leader);
@@ -63,7 +63,7 @@ pub fn assess(shard: &ShardQuestion<'_>, pods: &Pods) -> ShardHealth {
         .values()
         .filter_map(|replica| replica.leader.as_ref());
     let leader = named.find(|leader| {
-        // Followers that hear a leader vouch for it, even if the observer cannot reach it.
+        // If the observer cannot reach the leader, the reports of its followers are enough.
         let agrees = match usable.get(leader) {
             Some(own) => own.leader.as_ref() == Some(*leader),
             None => !pods.contains_key(*leader),
@@ -142,7 +142,7 @@ fn replicas_of(shard: ShardUid, pods: &Pods) -> impl Iterator<Item = (&PodName, 
 /// A voter of a shard's Raft group.
 struct Member<'a> {
     pod: &'a PodName,
-    /// The disk that has the vote. `None` if no replica has reported the membership.
+    /// The Raft node ID of the voter, which identifies its disk. `None` if no replica has reported the membership.
     node: Option<u64>,
 }
 

@@ -1,4 +1,4 @@
-//! What a shard pod says about its disk and its replicas.
+//! Defines the report that a shard pod gives about its disk and its replicas, from which shard health is derived.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,12 +24,12 @@ pub struct PodReport {
     pub key_ids: Option<Vec<String>>,
 }
 
-/// A shard as one replica knows it.
+/// The state of a shard according to one of its replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReplicaReport {
     /// The ordinal after the last applied record.
     pub next_ordinal: u64,
-    /// A replica names another pod only while it receives that pod's messages.
+    /// The leader that this replica knows. It reports another pod only while it receives that pod's messages.
     pub leader: Option<PodName>,
     /// Empty while the replica is joining.
     pub voters: Vec<ReplicaId>,

@@ -1,4 +1,4 @@
-//! The health of one shard, and what follows from it for stopping a pod.
+//! Describes the health of one shard, and decides whether a pod can stop without costing the shard its quorum.
 
 use std::fmt;
 
@@ -21,7 +21,7 @@ pub struct ShardHealth {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Voter {
     pub pod: PodName,
-    /// The disk that has the vote. `None` if no replica answers.
+    /// The Raft node ID of the voter, which identifies its disk. `None` if no replica answers.
     pub node: Option<u64>,
     pub state: VoterState,
 }
@@ -143,7 +143,7 @@ impl fmt::Display for Voter {
     }
 }
 
-/// The rest of a sentence that begins with the voter.
+/// Formats the state as a predicate, to follow the name of the voter's pod.
 impl fmt::Display for VoterState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

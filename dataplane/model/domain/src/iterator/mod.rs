@@ -25,7 +25,7 @@ const VERSION_WITH_ISSUER: u8 = 2;
 /// The position of the next record to read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Position {
-    /// The first record with this sequence number or a greater one. Only earlier releases issue this kind and the next.
+    /// The first record with this sequence number or a greater one. Only earlier releases issue this variant and `AfterSequence`.
     AtSequence(SequenceNumber),
     /// The first record with a greater sequence number.
     AfterSequence(SequenceNumber),
@@ -44,12 +44,13 @@ pub enum Position {
     },
 }
 
-/// What a single server adds. Its next start may be on an older copy of the data directory, and with any clock.
+/// Extra fields in the iterators of a single server. They detect a restart on an older copy of the data directory, whatever the
+/// clock shows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Issuer {
     /// Identifies the run of the server.
     pub started_at: Timestamp,
-    /// On the copy, another shard can get the same ID.
+    /// The UID of the shard, because on an older copy of the data directory another shard can get the same shard ID.
     pub shard: ShardUid,
 }
 

@@ -50,8 +50,9 @@ pub struct LoadReport {
     pub peak_age_secs: f64,
     /// Bytes that `GetRecords` returned in about the last 30 s, as a fraction of the read limit.
     pub read: f64,
-    /// How many seconds of the shard the slowest reader reads in a second. 1 unless a reader is falling behind. A reader
-    /// that has stopped does not count. If the read limit is too low for all readers, it is the pace that each can have.
+    /// The speed of the slowest reader, in seconds of the shard's records per second. It is 1 unless a reader is falling behind.
+    /// A reader that has stopped does not count. If the read limit is too low for all readers, this is the speed that it allows
+    /// each.
     pub reader_pace: f64,
 }
 
@@ -136,7 +137,7 @@ impl LoadMeter {
 
     /// Whether the shard had no traffic within [`PEAK_WINDOW`]. The meter can then be dropped.
     pub fn is_idle(&self, now: Timestamp) -> bool {
-        // Traffic from the future has the time of a clock that was ahead.
+        // Ignores traffic with a future time, which comes from a clock that was ahead.
         let used_at = self.used_at.filter(|at| *at <= now.plus(RATE_WINDOW));
         used_at.is_none_or(|at| now.saturating_since(at) > PEAK_WINDOW)
     }

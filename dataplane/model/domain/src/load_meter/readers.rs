@@ -1,7 +1,7 @@
 //! Follows the readers of a shard, and finds those that fall behind.
 //!
-//! A read continues where the reader's last one ended, so the shard can follow any consumer without knowing its name. A
-//! consumer that has stopped, or that repeats one read, continues nothing.
+//! A read starts where the same reader's last read ended, so the shard can track any consumer without knowing its name. A
+//! consumer that has stopped, or that repeats one read, shows no such progress.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::Timestamp;
 const READERS_MAX: usize = 32;
 /// The time over which the read load is averaged. One read can use five seconds of the limit.
 const LOAD_SECS: f64 = 30.0;
-/// The positions of a reader are noted this far apart.
+/// The interval between two samples (marks) of a reader's position.
 const MARK_INTERVAL: Duration = Duration::from_secs(5);
 /// A reader falls behind if its lag has grown from each of this many marks to the next. A pause affects only two.
 const MARKS: usize = 4;
@@ -113,7 +113,7 @@ impl Readers {
         reader.next_ordinal = ordinal;
         reader.called_at = now;
         if self.readers.len() == READERS_MAX {
-            // Single reads must not push out a slow reader, which comes rarely.
+            // Evicts a reader with at most one mark first, so that one-off reads do not displace a slow reader that calls rarely.
             let single = self.readers.iter().position(|other| other.marks.len() <= 1);
             self.readers.remove(single.unwrap_or(0));
         }

@@ -1,7 +1,7 @@
 //! Recognises retries: a record with the key and data of one that was throttled.
 //!
-//! Some producers send equal records again and again, throttled or not. Accepted records show how often: they are never
-//! retried, so each of them that comes again is a repetition. As many matches of throttled records count as new.
+//! Some producers send identical records regardless of throttling. Accepted records are never retried, so their duplicates
+//! measure how often that happens. The same share of the duplicates of throttled records counts as new load.
 //!
 //! **Invariant:** a shard that has not throttled for two generations hashes nothing and keeps nothing.
 

@@ -13,7 +13,7 @@ const SLOT: Duration = Duration::from_millis(200);
 const BURST_MAX: Duration = Duration::from_secs(8);
 /// One peak is kept for each such period.
 const PEAK_PERIOD: Duration = Duration::from_secs(5);
-/// A later peak of this fraction of the highest gives the report its age.
+/// The age in a report is that of the last peak that reached this fraction of the highest one.
 const NEAR: f64 = 0.9;
 /// A burst of fewer records is a chance collision of large ones, which happens in any number of shards.
 const BURST_RECORDS_MIN: f64 = 5.5;
@@ -22,7 +22,7 @@ const BURST_KEYS_MIN: f64 = 1.5;
 /// The rate of a burst is taken over at least this many seconds, so that of a single batch is less than twice its peak.
 const RATE_SECS_MIN: f64 = 0.55;
 
-/// What records take of each write limit, in seconds.
+/// The share of each write limit that records use, in seconds of that limit.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Cost {
     pub(super) bytes: f64,

@@ -32,7 +32,7 @@ impl Decay {
 
     /// Advances the time to `now`. Returns a factor if all stored weights must be scaled.
     pub(super) fn advance(&mut self, now: Timestamp) -> Option<f64> {
-        // The clock was ahead. Nothing would decay until it reaches that time again.
+        // Restarts the decay if the clock has gone back. Otherwise nothing would decay until the clock caught up.
         if self.latest > now.plus(CLOCK_SKEW_MAX) {
             let factor = self.factor_at(self.latest);
             *self = Self::new(now);

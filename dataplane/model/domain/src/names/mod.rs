@@ -1,5 +1,5 @@
-//! Names, accounts, regions and ARNs. Each is validated on construction, so the code behind handles valid names only.
-//! This module does not know whether a resource exists: the catalog does.
+//! Names, accounts, regions and ARNs. Each is validated on construction, so other code handles valid names only. This module does
+//! not know whether a resource exists: the catalog does.
 
 mod account;
 mod arn;

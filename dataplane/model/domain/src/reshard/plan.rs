@@ -39,7 +39,7 @@ pub fn next_operations(stream: &Stream, reshard: &Reshard) -> Vec<Operation> {
             }
         }
         &ReshardKind::Uniform { target } => {
-            // Earlier releases stored any target. Such a reshard ends with its running operations.
+            // Earlier releases did not validate the target. If it is out of range, no further operation starts.
             let Some(target) =
                 NonZeroU32::new(target).filter(|target| target.get() <= OPEN_SHARDS_MAX)
             else {
@@ -69,7 +69,7 @@ pub fn next_batch(reshard: &Reshard) -> &[RunningOperation] {
     &reshard.running[..batch.count()]
 }
 
-/// The first operations whose parents are in no running one, within the limits on concurrent operations.
+/// The first operations that share no parent with a running operation, within the limits on concurrent operations.
 fn startable(
     stream: &Stream,
     reshard: &Reshard,

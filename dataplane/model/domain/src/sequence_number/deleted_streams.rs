@@ -1,7 +1,7 @@
 //! Keeps the sequence numbers of a new stream apart from those of a deleted stream with the same name.
 //!
-//! Only the creation time of the shard, in seconds, ties a number to its stream. So the shards of the new stream get a
-//! later one than all shards of the deleted stream. Time does that by itself after some seconds.
+//! Only the creation time of the shard, in seconds, ties a number to its stream. So the shards of the new stream get a later one
+//! than all shards of the deleted stream. A few seconds after the deletion, the current time is late enough anyway.
 
 use std::cmp::Reverse;
 use std::sync::Arc;

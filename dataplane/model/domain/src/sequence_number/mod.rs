@@ -44,7 +44,7 @@ pub struct SequenceNumber {
     shard: ShardId,
 }
 
-/// What a client's number means, given the record that has its ordinal.
+/// How a client's sequence number relates to the stored record with the same ordinal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Relation {
     /// It is the number of the record.

@@ -1,4 +1,4 @@
-//! How long a shard remembers its recent appends, and how much memory the appends of each age take.
+//! Defines how long a shard remembers recent appends to deduplicate retries, and counts their memory by age.
 
 use std::time::Duration;
 

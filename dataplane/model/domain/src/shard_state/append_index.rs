@@ -12,7 +12,7 @@ use std::time::Duration;
 use super::ages::{self, BytesByAge};
 use crate::Timestamp;
 
-/// A span ends after this many ticks, or when it covers `SPAN_MILLIS`. Its entries expire together.
+/// A span (a group of entries that expire together) ends after this many ticks, or when it covers `SPAN_MILLIS`.
 const SPAN_TICKS: u32 = 2;
 const SPAN_MILLIS: u16 = 3_000;
 const CAPACITY_MIN: usize = 8;

@@ -1,4 +1,4 @@
-//! Which records of recent API calls a shard has stored, so that the retry of an SDK stores only the others.
+//! Tracks which records of recent API calls a shard has stored, so that an SDK's retry stores only the missing ones.
 //!
 //! This is an index of the log. No command depends on it, so replicas may know different parts of it.
 

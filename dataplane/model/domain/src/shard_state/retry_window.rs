@@ -1,4 +1,4 @@
-//! Fits the tokens and calls of all shards of a process into one budget.
+//! Limits the memory for deduplicating retries: fits the append tokens and call IDs of all shards of a process into one budget.
 //!
 //! Invariant: nothing younger than [`RetryWindow::MIN`] is dropped. If that much does not fit, fewer appends are admitted.
 
@@ -7,11 +7,11 @@ use std::time::Duration;
 use super::RecentAppends;
 use super::ages::{AGE_MIN, BytesByAge};
 
-/// The appends of one second may take this part of the free budget. A larger part lets a burst use it up, and nothing is admitted
-/// until the burst expires.
+/// The appends of one second may use the free budget divided by this number. With a larger share, one burst could use up the
+/// budget, and nothing would be admitted until the burst expires.
 const FREE_PARTS: usize = 8;
 
-/// What a budget allows for the next second.
+/// The deduplication window and the number of appends that the memory budget allows for the next second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RetryWindow {
     /// How long calls may be kept, and tokens at most. The real window grows towards it by a second in each second.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::Timestamp;
 
-/// Refused. A retry after this time succeeds, unless other calls use the capacity first.
+/// The call was throttled. A retry after this time succeeds, unless other calls use the capacity first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("retry after {} ms", .0.as_millis())]
 pub struct RetryAfter(pub Duration);

@@ -65,7 +65,7 @@ struct LimiterKey {
 }
 
 impl CallThrottle {
-    /// Admits one call of `operation`. A refused call does not count.
+    /// Admits one call of `operation`. A throttled call does not count.
     pub fn admit(
         &mut self,
         operation: &'static str,

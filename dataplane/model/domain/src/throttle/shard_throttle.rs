@@ -34,7 +34,7 @@ impl WriteThrottle {
         Ok(())
     }
 
-    /// Uncounts admitted records that were not written and will be sent again.
+    /// Refunds admitted records that were not written and will be sent again.
     pub fn give_back(&mut self, records: u64, bytes: u64) {
         for (bucket, amount) in [(&mut self.records, records), (&mut self.bytes, bytes)] {
             if let Some(bucket) = bucket {
@@ -62,7 +62,7 @@ impl ReadThrottle {
         }
     }
 
-    /// Admits one `GetRecords`, unless earlier responses have left a debt. A refused call does not count.
+    /// Admits one `GetRecords`, unless earlier responses have left a debt. A throttled call does not count.
     pub fn admit_call(&mut self, now: Timestamp) -> Result<(), RetryAfter> {
         if let Some(bytes) = &mut self.bytes {
             bytes.check_debt(now)?;
@@ -73,7 +73,7 @@ impl ReadThrottle {
         }
     }
 
-    /// Uncounts an admitted call that was forwarded to another replica.
+    /// Refunds an admitted call that was forwarded to another replica.
     pub fn give_back_call(&mut self) {
         if let Some(calls) = &mut self.calls {
             calls.give_back(1);

@@ -1,4 +1,4 @@
-//! An archived shard: a closed one that has no replicas, because the bucket has all its records (ADR 31).
+//! Describes an archived shard: a closed shard without replicas, whose records are all in the bucket (ADR 31).
 
 use serde::{Deserialize, Serialize};
 

@@ -1,11 +1,11 @@
-//! The name of a chunk. Names are the index of the bucket: they sort by the end of their entries in the log.
+//! Encodes and parses the object names of chunks. Names sort by their last log index, so a bucket listing serves as an index.
 //!
 //! ```text
 //! shards/UID/END[0..9]/END[9..12]/END[12..16]-FIRST-FIRSTORDINAL-NEXTORDINAL-PREVIOUSTIME-LASTTIME-LASTCHECKSUM-BYTES-CHECKSUM
 //! ```
 //!
-//! Numbers are hexadecimal. The two folders keep directories small where a store has them. An object with the name of a chunk and
-//! `.lost` sets that chunk aside. It sorts right after the chunk.
+//! Numbers are hexadecimal. The two folders keep directories small where a store has them. A marker object with the name of a
+//! chunk plus `.lost` invalidates that chunk. The marker sorts right after the chunk.
 
 use std::fmt;
 use std::str::FromStr;
@@ -24,11 +24,12 @@ pub struct ChunkName {
     pub first_ordinal: u64,
     /// The ordinal after the last record.
     pub next_ordinal: u64,
-    /// No entry before the chunk arrived later. It shows that missing chunks have expired.
+    /// An upper bound for the arrival times before this chunk. It tells whether missing earlier chunks have expired.
     pub previous_time: Timestamp,
     /// The time of the last entry.
     pub last_time: Timestamp,
-    /// The checksum of the last entry's header. A log with the same header there is the log of the chunk.
+    /// The checksum of the last entry's header. It verifies that a log with an entry at that index is the one that the chunk came
+    /// from.
     pub last_checksum: u32,
     /// The size of the object.
     pub bytes: u32,

@@ -7,7 +7,7 @@ use crate::time::CLOCK_SKEW_MAX;
 
 /// A chunk is full at this size, before compression.
 pub const CHUNK_BYTES: u64 = 8 << 20;
-/// A new leader reads the tokens of retried puts from the last minute of its log.
+/// The minimum local retention, because a new leader reads the tokens of retried puts from the last minute of its log.
 pub const LOCAL_RETENTION_MIN: Duration = Duration::from_mins(1);
 /// No entry waits longer for its upload, so a shard with little traffic makes four chunks a day.
 const WAIT_MAX: Duration = Duration::from_hours(6);
@@ -20,7 +20,7 @@ pub enum Space {
 }
 
 impl Space {
-    /// Low if the store has 70 % of the bytes that it may use.
+    /// Returns `Low` once the store uses 70 % of the space that is available to it.
     pub fn of(used_bytes: u64, free_bytes: u64, reserve_bytes: u64) -> Self {
         let left = u128::from(free_bytes.saturating_sub(reserve_bytes));
         if left * 7 <= u128::from(used_bytes) * 3 {
@@ -31,7 +31,7 @@ impl Space {
     }
 }
 
-/// The entries of a shard that no chunk has.
+/// The entries of a shard that are not uploaded in a chunk yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Waiting {
     pub records: u64,

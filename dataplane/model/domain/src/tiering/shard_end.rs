@@ -21,7 +21,7 @@ pub struct ShardEnd {
     pub is_closed: bool,
     pub epoch: u64,
     pub children: Vec<ShardId>,
-    /// The checksum of the header before `end_index`. A log with that header there has all these entries.
+    /// The checksum of the last entry's header. A log with the same header at that index contains all these entries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_checksum: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -25,7 +25,7 @@ pub(super) enum PlainText {
     },
 }
 
-/// Has the word `strict` or `permissive`. A missing file means `strict`.
+/// The file that contains the word `strict` or `permissive`. A missing file means `strict`.
 pub(super) struct ModeFile(PathBuf);
 
 impl Source for ModeFile {

@@ -1,4 +1,4 @@
-//! The client side of a stream.
+//! The client side of a multiplexed gRPC stream: batches requests, matches responses to them, and reconnects.
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;

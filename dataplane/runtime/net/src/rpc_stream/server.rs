@@ -1,4 +1,4 @@
-//! The server side of a stream.
+//! The server side of a multiplexed gRPC stream: handles requests concurrently, and batches their responses.
 
 use futures_util::stream::{self, FuturesUnordered};
 use futures_util::{FutureExt as _, Stream, StreamExt as _};

@@ -1,16 +1,18 @@
-//! What is wrong with the system clock, in the words of the log and the status.
+//! Describes suspected problems with the system clock, for the log and the status.
 
 use std::fmt;
 use std::time::Duration;
 
-/// Why a [`GuardedClock`](super::GuardedClock) does not follow the system clock in everything.
+/// Why a [`GuardedClock`](super::GuardedClock) does not fully trust the system clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClockDoubt {
-    /// The process was stopped for this long, or started with a clock that is ahead. The stop counts after a wait.
+    /// The process was down for this long, or started with a clock that is ahead. After a wait, the time counts towards record
+    /// age.
     Stopped(Duration),
-    /// The same, but the stop does not count. Reported only during the wait.
+    /// Like `Stopped`, but the downtime never counts towards record age. Reported only during the wait.
     UncountedStop(Duration),
-    /// There is no history, and the newest record is this old. That time does not count. Reported only during the wait.
+    /// There is no clock history, and the newest record is this old. That time does not count towards record age. Reported only
+    /// during the wait.
     Idle(Duration),
     /// The clock has jumped ahead by this much. The jump does not count towards the age of records.
     Ahead(Duration),

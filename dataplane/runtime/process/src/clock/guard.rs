@@ -1,4 +1,4 @@
-//! Decides which jumps of the wall clock to follow, and which of them count as time that has passed. Pure.
+//! Decides which jumps of the wall clock to follow, and which of them count as time that has passed. It does no I/O.
 
 use std::time::Duration;
 
@@ -11,13 +11,13 @@ use super::{ClockDoubt, ClockHistory, TOLERANCE, agree, distance};
 /// How long a jump must last before it is followed. A shorter one leaves no trace in stored times. If the jump is right,
 /// arrival times are too early for this long.
 const SETTLING_TIME: Duration = Duration::from_secs(10);
-/// The same for a large jump back. Following a wrong one would make `AT_TIMESTAMP` miss earlier records.
+/// The settling time of a large jump back. Following a wrong jump would make `AT_TIMESTAMP` miss earlier records.
 const SETTLING_TIME_BACK: Duration = Duration::from_hours(24);
 
-/// When the time between a stop and the next start counts towards the age of records.
+/// The rules for counting the downtime of a process towards the age of records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ClockRules {
-    /// A longer stop does not count.
+    /// Longer downtime does not count.
     pub downtime_max: Duration,
     /// How long the process runs before a stop counts, so that time synchronisation can correct the clock.
     pub wait: Duration,
@@ -53,7 +53,7 @@ pub(super) struct Guard {
 }
 
 impl Guard {
-    /// Trusts `wall`.
+    /// Starts a new history at `wall`, which is assumed to be right.
     pub(super) const fn new(wall: Timestamp, rules: ClockRules) -> Self {
         Self {
             history: ClockHistory::starting_at(wall),
@@ -79,7 +79,8 @@ impl Guard {
     /// Continues after a run that left no history, only the newest time of each shard.
     pub(super) fn resume_after(&mut self, stored: &[Timestamp]) {
         let limit = self.wall.plus(CLOCK_SKEW_MAX);
-        // Either such a time or the clock is wrong. It must not become the history: everything else would expire.
+        // A stored time far in the future means that it or the clock is wrong. It must not enter the history, or all other
+        // records would expire.
         if stored.iter().any(|time| *time > limit) {
             self.unconfirmed_until = self.uptime + millis(SETTLING_TIME_BACK);
         }

@@ -1,4 +1,4 @@
-//! The clock for arrival times and for everything that deletes by age (ADR 14).
+//! Provides the clock for arrival times and for deletion by age. It keeps a clock jump from expiring records (ADR 14).
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -106,7 +106,7 @@ impl GuardedClock {
         state.is_resumed = true;
     }
 
-    /// Ends the doubt about jumps that are older than `age`, the longest retention period: what they held back has expired.
+    /// Forgets jumps that are older than `age`, the longest retention period. The records that they protected have expired.
     pub fn forget(&self, age: Duration) {
         self.read().guard.history.forget(age);
     }

@@ -1,4 +1,4 @@
-//! The times that a clock has shown, as spans without a jump. Pure.
+//! Records the times that a clock has shown, as a list of spans without a jump. It does no I/O.
 //!
 //! **Invariant:** [`ClockHistory::horizon`] of an age is not later than any time that the clock has shown within that
 //! age. This holds whichever side of a jump is the right one.
@@ -30,12 +30,12 @@ struct Span {
     millis: u64,
     /// The process did not run during the jump to `from`, so that time may really have passed.
     is_after_stop: bool,
-    /// The span before is only the time of the newest record, so the jump may also be time without writes.
+    /// The previous span was inferred from the newest record, so the gap may be a time without writes and not downtime.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_after_record: bool,
 }
 
-/// The lowest and the highest time that it can be now.
+/// The lower and upper bounds of the current time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Bounds {
     pub low: Timestamp,

@@ -1,4 +1,4 @@
-//! Chooses the time among the system clocks of several pods. Pure.
+//! Chooses the time among the system clocks of several pods. It does no I/O.
 
 use anabranch_domain::Timestamp;
 
@@ -10,7 +10,7 @@ pub(super) struct Vote {
     pub correction: Option<Timestamp>,
     /// More than half of the clocks show the chosen time.
     pub has_majority: bool,
-    /// Every other pod has told its time. One that has not may run a release whose arrival times never decrease.
+    /// Whether every other pod has reported its time. A silent pod may run a release whose arrival times never decrease.
     pub is_complete: bool,
 }
 

@@ -35,7 +35,7 @@ impl LeaseListing {
         let mut listed = Vec::new();
         for (key, value) in values {
             match stored_keys::parse(key) {
-                // Each form of a lease has a checkpoint. Other items need no parser.
+                // Every lease format contains `checkpoint` or `Checkpoint`, so other items are skipped without parsing.
                 Some(StoredKey::Item { table }) if memmem::find(value, b"heckpoint").is_some() => {
                     let item = serde_json::from_slice(value).ok();
                     of_tables.extend(item.and_then(|item| Lease::of_item(table, &item)));

@@ -1,4 +1,5 @@
-//! Checks what a condition would read before the library evaluates it: each mention of an attribute copies its values.
+//! Limits the work of a condition expression before dynoxide evaluates it, because each mention of an attribute copies its
+//! values.
 
 use std::collections::HashMap;
 
@@ -7,9 +8,10 @@ use anabranch_wire::dynamodb::expression::tokens;
 use super::error::Refusal;
 use super::item;
 
-/// The values that the conditions of a request read, each as often as its attribute is mentioned.
+/// The most values that the conditions of a request may read. A value counts once for each mention of its attribute.
 const READ_VALUES_MAX: usize = 1_000_000;
-/// An item is not decoded if its bytes, times the mentions, are fewer. A hundred actions stay near the limit.
+/// An item is not measured if its size times the number of mentions is below this. Even a hundred such actions stay near the
+/// limit.
 const MEASURED_BYTES_MIN: usize = 64 << 10;
 
 /// The words of a condition or filter that can name an attribute.

@@ -1,4 +1,4 @@
-//! The library's database in memory, and how stored values get into it.
+//! Wraps the in-memory database of dynoxide, the library that executes DynamoDB requests, and loads stored values into it.
 //!
 //! Definitions are written directly, and not as requests: `CreateTable` rejects some that `UpdateTable` can produce.
 
@@ -27,7 +27,7 @@ pub(crate) struct Database {
     pub vector_indexes: VectorIndexLifecycle,
 }
 
-/// Runs an action of the library. With `SQLite`, no action ever waits.
+/// Runs an async action of dynoxide synchronously. With `SQLite`, no action ever waits.
 pub(crate) fn run<T>(action: impl Future<Output = dynoxide::Result<T>>) -> Result<T, Refusal> {
     match pin!(action).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(output) => Ok(output?),
@@ -119,7 +119,7 @@ impl Database {
 
     /// Removes whatever exists of a table, also if it is protected.
     pub(crate) fn remove(&self, table: &str) -> Result<(), Refusal> {
-        // A request that panicked has left its transaction open. Otherwise there is none, and this fails.
+        // Rolls back a transaction that a panic has left open. Usually there is none, so the error is ignored.
         let _ = self.storage.rollback();
         if !self.storage.table_exists(table)? {
             return Ok(());
@@ -161,7 +161,7 @@ impl Database {
         Ok(())
     }
 
-    /// The library rejects an item that violates the key of an index, so it must not see those indexes meanwhile.
+    /// Imports items while `indexes` are hidden from dynoxide, which rejects an item that violates the key schema of an index.
     fn import_outside(
         &self,
         table: &str,

@@ -140,7 +140,7 @@ pub(crate) fn to_value(value: &impl Serialize) -> Result<Value, Refusal> {
     serde_json::to_value(value).map_err(|error| Refusal::Internal(error.to_string()))
 }
 
-/// Empty unless `list` is one.
+/// The elements of a JSON array. Empty if `list` is not an array.
 pub(crate) fn elements(list: &Value) -> std::slice::Iter<'_, Value> {
     list.as_array().map_or(&[][..], Vec::as_slice).iter()
 }

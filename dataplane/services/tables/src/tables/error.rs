@@ -7,7 +7,7 @@ use dynoxide::DynoxideError;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Why a request has no output.
+/// Why a request has failed.
 pub(crate) enum Refusal {
     /// The client receives this error.
     Client(Bytes),

@@ -51,7 +51,8 @@ use self::tokens::Tokens;
 use crate::output::{Output, rejected};
 use crate::stored_keys::{self, StoredKey};
 
-/// The library needs stack for each operator of an expression. A request with more gets a thread of its own.
+/// Dynoxide recurses for each operator of an expression. A request with more operators than this gets a thread with a large
+/// stack.
 const OPERATORS_ON_ANY_STACK: usize = 32;
 /// Enough for the 1,024 operators that fit into an expression, also without optimisation. Only the used part takes memory.
 const STACK_BYTES: usize = 32 << 20;
@@ -148,7 +149,7 @@ impl Tables {
             Ok(definition) => drop(self.definitions.insert(table.to_owned(), definition)),
             Err(error) => {
                 warn!(table, %error, "table not restored");
-                // A panic has left its transaction open, which would fail the writes to all tables.
+                // Rolls back any transaction that a panic has left open, which would fail the writes to all tables.
                 let _ = self.database.storage.rollback();
                 self.unreadable.insert(table.to_owned(), error);
             }

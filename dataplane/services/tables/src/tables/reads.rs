@@ -1,4 +1,4 @@
-//! Operations that read several items, and how much they read at a time.
+//! Executes the operations that read several items, and limits how much they read at a time.
 
 use std::collections::HashMap;
 
@@ -18,7 +18,7 @@ use crate::stored_keys;
 /// The stored items that a batch or transaction reads: 16 MiB of JSON, and the attribute values in it.
 const READ_BYTES_MAX: usize = 16 << 20;
 const READ_VALUES_MAX: usize = 500_000;
-/// The library fetches all rows up to the limit of a query or scan before it fills a page of 1 MB. This is the first guess.
+/// The size of the first fetch for a query or scan. Dynoxide fetches all rows up to the limit before it fills a page of 1 MB.
 const FETCH_BYTES: usize = 4 << 20;
 /// A page ends before its filter has handled more operands. The library copies each operand for each item.
 const PAGE_OPERANDS_MAX: usize = 2_000_000;
@@ -43,7 +43,8 @@ impl ReadItems {
         let is_first = self.bytes == 0;
         if let Some(item) = values.get(&key.stored) {
             self.bytes += item.len();
-            // A string has a backslash before each quotation mark.
+            // Counts attribute values by their opening `{"`. Strings hardly affect the count, because their quotation marks are
+            // escaped.
             self.values += memmem::find_iter(item, b"{\"").count();
         }
         is_first || (self.bytes <= READ_BYTES_MAX && self.values <= READ_VALUES_MAX)

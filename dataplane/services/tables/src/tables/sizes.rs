@@ -1,4 +1,4 @@
-//! The sizes of the tables, as stored. Every change of an item passes [`Sizes::add`].
+//! Tracks the stored size of each table. Every change of an item goes through [`Sizes::add`].
 
 use std::collections::{BTreeMap, BTreeSet};
 

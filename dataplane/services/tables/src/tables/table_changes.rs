@@ -18,7 +18,7 @@ use super::{item, throughput};
 use crate::output::Output;
 use crate::stored_keys;
 
-/// The region and account in the ARNs of the library.
+/// The placeholder region and account in the ARNs that dynoxide returns.
 const LIBRARY_ACCOUNT: &str = ":dynoxide:000000000000:";
 /// DynamoDB's default quotas.
 const TABLES_MAX: usize = 2500;
@@ -126,7 +126,7 @@ impl Tables {
         )))
     }
 
-    /// Rejects what the library would accept, or fail at, and no restart could restore.
+    /// Rejects settings that a restart could not restore, and that dynoxide would accept or fail on.
     fn check_settings(&self, table: &str, document: &Value) -> Result<(), Refusal> {
         let streams = &document["StreamSpecification"];
         if streams["StreamEnabled"] == true
@@ -179,8 +179,8 @@ impl Tables {
         }
     }
 
-    /// Takes the definition from the database after a change, and gives it back as a restart would. So a restart changes no
-    /// description.
+    /// Reads the definition from the database after a change, and writes it back as a restart would. So the description of the
+    /// table is the same after a restart.
     fn redefine(
         &mut self,
         operation: TableOperation,

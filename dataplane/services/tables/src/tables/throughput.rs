@@ -1,5 +1,5 @@
-//! The throughput settings that the library does not keep. They have no effect, but the AWS provider of Terraform compares them,
-//! and waits until `WarmThroughput` is active.
+//! Stores the throughput settings that dynoxide does not keep. They have no effect, but the AWS provider of Terraform compares
+//! them, and waits until `WarmThroughput` is active.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! The `ClientRequestToken` of each transaction of the last ten minutes. It is stored with the changes of its transaction, so a
-//! retry after a restart or a change of the leader repeats nothing.
+//! Makes transactions idempotent: keeps each `ClientRequestToken` for ten minutes. A token is stored with the changes of its
+//! transaction, so a retry after a restart or a leader change repeats nothing.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +25,7 @@ const TOKENS_MAX: usize = 500_000;
 struct StoredToken {
     /// Seconds since 1970.
     expires: u64,
-    /// Of the actions.
+    /// A hash of the transaction's actions, to detect a token that is reused for another transaction.
     digest: String,
     output: Value,
 }
@@ -49,7 +49,7 @@ impl Attempt {
     ) -> Result<Self, Refusal> {
         let mut digest = Md5::new();
         for action in actions {
-            // A `Value` orders its members by name.
+            // The digest does not depend on the order of members, because a `Value` sorts them by name.
             digest.update(to_value(action)?.to_string());
         }
         Ok(Self {

@@ -1,4 +1,4 @@
-//! Checks what an update would build before the library builds it: `list_append(a, list_append(a, …))` copies `a` 250 times.
+//! Limits the size of an update's result before dynoxide builds it: `list_append(a, list_append(a, …))` copies `a` 250 times.
 //!
 //! This check ignores syntax errors, which dynoxide reports afterwards.
 
@@ -103,7 +103,8 @@ impl<'a> Update<'a> {
                     continue;
                 };
                 written += operand.size(target.level);
-                // Appended lists lose their three bytes, and a sum is shorter than its numbers. An expression has more.
+                // The estimate can be too high: appended lists lose their three bytes of overhead, and a sum is shorter than its
+                // operands. The margin, which is the maximum length of an expression, covers both.
                 if written.bytes > ITEM_BYTES_MAX + 4096 {
                     return Err(Refusal::invalid(
                         "Item size to update has exceeded the maximum allowed size",

@@ -1,4 +1,4 @@
-//! Operations that write items, and their time to live.
+//! Executes the operations that write items, and deletes the items whose time to live has ended.
 
 use std::collections::HashMap;
 
@@ -28,10 +28,10 @@ use crate::stored_keys;
 
 /// The size of an item as JSON. Only numbers with many zeros, such as `1e125`, make 400 KB so large.
 const ITEM_JSON_BYTES_MAX: usize = 4 << 20;
-/// An item whose expiration time is longer ago was never meant to expire
+/// An item does not expire if its expiration time is further in the past than this
 /// (<https://docs.aws.amazon.com/amazondynamodb/latest/developerguide/howitworks-ttl.html>: five years).
 const EXPIRED_SECS_MAX: u64 = 5 * 365 * 24 * 60 * 60;
-/// The items that expire in one round, in all tables. Requests wait meanwhile.
+/// The most items that one round expires, in all tables. Requests wait meanwhile.
 const EXPIRED_ITEMS_MAX: usize = 20_000;
 
 impl Tables {

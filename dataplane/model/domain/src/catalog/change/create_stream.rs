@@ -72,7 +72,8 @@ impl CreateStream {
             });
         }
         self.check_settings(edit, now)?;
-        // Consumers need their lease tables most when the account is full.
+        // Internal streams are exempt from quotas, so that consumers can use their lease tables even if the account is at its
+        // limit.
         if !self.name.is_internal() {
             self.check_quotas(edit)?;
         }

@@ -45,7 +45,7 @@ impl StopStreamEncryption {
         {
             return Err(ChangeError::TooManyEncryptionChanges { uses, limit });
         }
-        // Also without a quota, the last stop tells a restore that records may need keys.
+        // A stop is recorded even without a quota, because its time tells a restore whether records may still be encrypted.
         if quota.is_some() || stream.encryption.is_some() {
             let uses_max = stored_uses_max(quota).max(1);
             stream.encryption_stops = stream.encryption_stops.with_use_at(now, uses_max);

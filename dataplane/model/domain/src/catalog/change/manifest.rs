@@ -1,4 +1,4 @@
-//! The changes that only a manifest asks for.
+//! Defines the catalog changes that only an applied manifest makes, and that the Kinesis API does not offer.
 
 use std::collections::BTreeSet;
 

@@ -24,7 +24,7 @@ const TWO: NonZeroU32 = NonZeroU32::new(2).expect("not zero");
 #[derive(Clone, Debug)]
 pub struct ReplaceShards {
     pub stream: StreamName,
-    /// The random ID of the restore. The change does nothing if the stream has seen it.
+    /// The random ID of the restore. The change does nothing if this is already the stream's last restore.
     pub restore: u64,
     /// Chooses the IDs of the new shards.
     pub random: u128,

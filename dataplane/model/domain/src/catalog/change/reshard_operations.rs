@@ -218,7 +218,7 @@ impl FinishOperations {
                 })?;
             let operation = reshard.running.remove(position);
             reshard.operations_done += 1;
-            // Gateways may have shown the end of the parents already, and know only their logs.
+            // With a handover, gateways may already have reported a closing time from the parents' logs, so `now` is not used.
             let mut children = (operation.children.iter()).filter_map(|id| stream.shards.get(id));
             let closed_at = if children.all(|child| child.has_final_creation_time()) {
                 finished.last_arrival

@@ -1,4 +1,4 @@
-//! Writes the state of a closed shard whose entries only the bucket has: a group of one voter with an empty, trimmed log.
+//! Writes the Raft state of a closed shard whose entries are only in the bucket: a group of one voter with an empty, trimmed log.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Reads what a lagging follower needs and memory no longer has: old entries, or the snapshot before them.
+//! Reads from disk what a lagging follower needs: entries that are no longer in memory, or the snapshot that precedes the log.
 
 use std::sync::Arc;
 

@@ -27,7 +27,7 @@ const PRE_VOTE_TIMEOUT: Duration = Duration::from_millis(300);
 const PRE_VOTE_BACKOFF: Duration = Duration::from_millis(100);
 const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How an election would end.
+/// The result of a pre-vote: how a real election would end.
 #[derive(Debug, PartialEq, Eq)]
 enum PreVote {
     Won,
@@ -88,7 +88,7 @@ impl Election<'_> {
             if Instant::now() >= deadline {
                 return not_leader(None);
             }
-            // Which pods are alive changes without a notice.
+            // No notification comes when a pod dies or returns, so the wait is bounded and the state is polled.
             let _ = timeout(ELECTION_POLL_INTERVAL, changed).await;
         }
     }

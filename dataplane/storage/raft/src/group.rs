@@ -1,5 +1,5 @@
-//! One shard's Raft group, as its shard uses it: start, propose, stop. Each other subject has its own type, which
-//! borrows the shared [`GroupState`].
+//! The public interface of one shard's Raft group: start, propose, stop. Elections, membership changes and other concerns are
+//! separate types, which borrow the shared [`GroupState`].
 
 use std::fmt;
 use std::sync::Arc;
@@ -100,13 +100,13 @@ impl Group {
         }
     }
 
-    /// Trims the log through entry `index`, which has expired. The cold range ends.
+    /// Trims the log through entry `index`, which has expired. This also drops the cold range (older entries in the bucket).
     pub async fn trim_through(&self, index: u64) -> Result<(), LogError> {
         trimming::trim_through(&self.0, index, Trim::Expired).await
     }
 
-    /// Moves the entries through `index` to the cold range. The caller has verified them in the bucket. `newest` is their
-    /// latest arrival time.
+    /// Moves the entries through `index` to the cold range, which the bucket serves. The caller has verified them in the bucket.
+    /// `newest` is their latest arrival time.
     pub async fn offload_through(&self, index: u64, newest: Timestamp) -> Result<(), LogError> {
         trimming::trim_through(&self.0, index, Trim::Offloaded { newest }).await
     }
@@ -130,7 +130,7 @@ impl Group {
         self.0.has_peers() && divergence::is_outvoted(&self.0, index).await
     }
 
-    /// Makes a group that never ran a closed shard whose entries only the bucket has. Idempotent.
+    /// Turns a group that never ran into a closed shard whose entries are only in the bucket. Idempotent.
     pub async fn adopt_archived(&self, end: &ShardEnd) -> Result<(), LogError> {
         archived::adopt(&self.0, end).await
     }

@@ -1,4 +1,4 @@
-//! What all Raft groups of a process share: its peers, its limits and its loops.
+//! The settings that all Raft groups of a process share: peers, limits and event loops.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::{Damage, FollowerThrottle, Peers};
 /// What all groups of a process share. Their logs are in one store.
 #[derive(Clone, Debug)]
 pub struct GroupSettings {
-    /// The node id of this process: the number of its disk.
+    /// The Raft node ID of this process, derived from the identity of its disk.
     pub node: u64,
     /// The processes that hold the other replicas. `None`: every group has one voter.
     pub peers: Option<Arc<Peers>>,

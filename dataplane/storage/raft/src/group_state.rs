@@ -1,5 +1,5 @@
 //! The state of one group that its parts share: [`Lifecycle`](crate::lifecycle::Lifecycle),
-//! [`Leadership`](crate::leadership::Leadership) and the others borrow it. It knows none of them.
+//! [`Leadership`](crate::leadership::Leadership) and the others borrow it. It depends on none of them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,7 +26,7 @@ pub(crate) struct GroupState {
     /// Whether the group stopped in this process with every write finished. Only then may it resume its leadership
     /// without an election.
     pub is_cleanly_stopped: AtomicBool,
-    /// Whether an earlier process had this replica. Its volume may then be from before the first entry.
+    /// Whether this replica existed in an earlier process. Its volume may then have been rolled back to before the first entry.
     pub may_have_run: AtomicBool,
     /// Whether the process is shutting down: the group does not start again.
     pub has_ended: AtomicBool,
@@ -46,7 +46,7 @@ pub(crate) struct LeaderWatch {
     pub is_asked_to_lead: bool,
     /// Since when this replica has had entries that it does not know to be committed.
     pub uncommitted_since: Option<Instant>,
-    /// Set once this replica has kept records that a leader lacks.
+    /// Set once this replica has refused to delete records that a leader lacks.
     pub refusal: Option<Refusal>,
 }
 

@@ -176,7 +176,8 @@ impl Journal {
         written.await.unwrap_or(Err(StoreError::Closed))
     }
 
-    /// How often this process has deleted applied entries. Each time, indexes from before may come to mean other entries.
+    /// How often this process has rewound the log, which deletes applied entries. After a rewind, an index may name another
+    /// entry.
     pub fn rewinds(&self) -> u64 {
         self.rewinds.load(Ordering::Acquire)
     }
@@ -307,7 +308,7 @@ impl Journal {
         });
     }
 
-    /// The first of the visible entries `indexes`, and a few megabytes of the next ones. None if the first is trimmed. Blocks.
+    /// The first of the visible entries `indexes`, and a few megabytes of the next ones. Empty if the first is trimmed. Blocks.
     pub fn first_entries(&self, indexes: Range<u64>) -> Result<Vec<Entry>, LogError> {
         let mut entries = Vec::new();
         let mut bytes = 0;
@@ -322,7 +323,7 @@ impl Journal {
         Ok(entries)
     }
 
-    /// Reads the first of `indexes` from disk, and as many of the next as one message takes. None if the first is trimmed. Blocks.
+    /// Reads the entries `indexes` from disk, as many as fit into one message. Empty if the first is trimmed. Blocks.
     pub(crate) fn read_message(&self, indexes: Range<u64>) -> Result<Vec<Entry>, LogError> {
         if indexes.is_empty() {
             return Ok(Vec::new());
@@ -350,7 +351,7 @@ impl Journal {
             .store
             .scan(Family::Log, &range, Order::Forward, &mut visit);
         if entries.is_empty() {
-            // What is wrong with a later entry shows when it is the first.
+            // Only an error in the first entry is returned. An error in a later entry surfaces in the read that starts there.
             scanned?;
             failure.map_or(Ok(()), Err)?;
             self.check_trimmed(indexes.start)?;

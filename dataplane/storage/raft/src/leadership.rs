@@ -1,5 +1,4 @@
-//! What this replica knows about the leadership of its group: the leader, the voters, and whether this replica should
-//! campaign.
+//! Tracks the leadership of a group as this replica sees it: the leader, the voters, and whether to campaign.
 //!
 //! Decides from the stored vote and from which pods are alive ([`Peers`](crate::Peers)). Sends no messages:
 //! [`Election`](crate::election::Election) does.
@@ -123,7 +122,8 @@ impl Leadership<'_> {
             .0
             .journal
             .with(|state| (state.is_joining, state.membership.members.has_voter(node)));
-        // A new voter may have the longest log before it has applied its promotion. Then no other can be elected.
+        // A new voter may have the longest log before it has applied its promotion. It must campaign, because no other replica
+        // can then win.
         let is_promoted = || Quorum::of_election(self.0).is_some_and(|it| it.has_voter(node));
         known.is_some_and(|(is_joining, is_voter)| !is_joining && (is_voter || is_promoted()))
     }

@@ -82,7 +82,7 @@ impl LeadershipTransfer<'_> {
         let _abort = AbortOnDrop(replica);
         let deadline = Instant::now() + TRANSFER_TIMEOUT;
         let request = transport::request(self.0.journal.shard(), target, transfer.to_proto());
-        // Only the vote request of the target shows that it has worked.
+        // The response is ignored: only the target's vote request shows that the transfer has worked.
         let _ = timeout_at(deadline, peers.link(&pod).call(request)).await;
         let has_ended = |replica: &Replica| replica.leadership().is_none().then_some(());
         replica.wait_for(deadline, has_ended).await.is_some()

@@ -31,10 +31,10 @@ use crate::replica::Replica;
 use crate::running::Running;
 use crate::{RepairAttempts, log_start};
 
-/// How long a process waits at its end for unfinished writes. A disk that hangs must not keep it.
+/// How long a shutdown waits for unfinished writes, so that a hung disk cannot block the exit.
 const LAST_WRITES_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What a leader starts with.
+/// The state of the shard from which a new leader continues.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderState {
     /// Where the next entry is placed.

@@ -1,4 +1,4 @@
-//! Reads what a group needs from its log before it runs: the entries that are not applied, and which leader appended which.
+//! Reads what a group needs from its log before it starts: the unapplied entries, and where each leader's entries begin.
 
 use anabranch_store::LogError;
 use anabranch_store::entry::Position;
@@ -62,7 +62,7 @@ pub(crate) async fn first_entries(group: &GroupState) -> Result<Vec<Position>, L
     }
 }
 
-/// Leaders never decrease in a log, so each is found by bisection. Blocks.
+/// Leader IDs never decrease along a log, so a binary search finds the first entry of each leader. Blocks.
 fn search(
     journal: &Journal,
     first: Option<Position>,
@@ -93,7 +93,8 @@ fn search(
     Ok(firsts)
 }
 
-/// An entry near the middle between `low` and `high`. So damage keeps a group from starting only where the leader changes.
+/// A readable entry near the middle between `low` and `high`. The search skips damaged entries, so damage prevents a start only
+/// near a change of leader.
 fn readable_between(
     low: u64,
     high: u64,

@@ -1,6 +1,6 @@
 //! One shard's log in memory: its first and last position, the applied state and the newest entries.
 //!
-//! Pure: it neither reads the disk nor waits. **Invariant:** `tail` is contiguous and ends at `last`. While the group
+//! It neither reads the disk nor waits. **Invariant:** `tail` is contiguous and ends at `last`. While the group
 //! runs, it contains every entry that is not applied yet or not on disk yet.
 
 use std::collections::VecDeque;
@@ -34,7 +34,7 @@ pub struct LogState {
     /// where every entry on disk is committed.
     pub committed: Option<Position>,
     /// The index after the last entry on disk. On a slow disk it may be lower than the commit index, because the
-    /// other replicas are a majority. Entries behind it can be read from memory only.
+    /// other replicas are a majority. Entries from this index on can be read from memory only.
     pub stored_end: u64,
     /// Size of all entries that were appended since the log was loaded.
     pub appended_bytes: u64,
@@ -260,7 +260,7 @@ impl LogState {
         {
             self.tail.pop_front();
         }
-        // The tail cache counts the entries, not the room that earlier ones needed.
+        // Shrink the queue, because the tail cache accounts for entries but not for unused capacity.
         if self.tail.len() * 4 <= self.tail.capacity() {
             self.tail.shrink_to(self.tail.len() * 2);
         }

@@ -1,4 +1,4 @@
-//! Asks the voters of a group a question until a majority agrees.
+//! Sends a request to the voters of a group, and waits until a majority grants it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -23,8 +23,8 @@ use crate::types::Vote;
 /// The most entries that a group writes at the same time. So a crash leaves gaps only among the last entries.
 pub const PIPELINE_ENTRIES_MAX: u64 = 16;
 
-/// Limits what a start reads of the last [`RetryWindow::MIN`], in which gateways and SDKs retry what a crash has interrupted. It is
-/// the most that a process has unfinished, and 12 times what a shard takes in that time at AWS's limits.
+/// Limits how much of the last [`RetryWindow::MIN`] of the log a start reads. Within that time, gateways and SDKs retry what a
+/// crash interrupted. The limit equals the most unfinished appends of a process, and 12 times a shard's intake at AWS's limits.
 const WINDOW_READ_MAX: Amount = Amount {
     entries: 262_144,
     bytes: 256 << 20,
@@ -314,7 +314,7 @@ impl StoredValues {
                 self.committed = Some(decode_position("committed position", key.shard, value)?);
             }
             RaftItem::Joining => self.is_joining = true,
-            // Written for diagnosis.
+            // This value is stored only for diagnosis, so recovery ignores it.
             RaftItem::InitialState => {}
         }
         Ok(())

@@ -91,7 +91,7 @@ pub struct LogRepair {
     journal: Arc<Journal>,
     peers: Option<Arc<Peers>>,
     damage: Arc<Damage>,
-    /// Several readers may find the same damage at the same time.
+    /// Serializes repairs, because several readers may find the same damage at the same time.
     one_at_a_time: Arc<tokio::sync::Mutex<()>>,
 }
 

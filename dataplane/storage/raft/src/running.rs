@@ -1,4 +1,4 @@
-//! A running group: its replica, and how it came to lead.
+//! The state of a running group: its replica, and the leadership under which it proposes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Applies committed entries. The state is a few integers.
+//! The Raft state machine of a shard: applies committed entries to a state of a few integers.
 //!
 //! A snapshot contains these integers at the *start* of the trimmed log, not at its end. The log is the data, so a
 //! replica that installs a snapshot still receives every record after it as log entries.

@@ -32,7 +32,7 @@ const COLD_SNAPSHOT_FORMAT: u8 = 2;
 pub enum InvalidValue {
     #[error("the {item} of shard {shard} is damaged")]
     Damaged { item: &'static str, shard: ShardUid },
-    /// The checksum is right.
+    /// The checksum matches, so this is not damage: another release wrote the value.
     #[error(
         "the {item} of shard {shard} has format {found}, which this release does not read: start the release that wrote it"
     )]
@@ -204,7 +204,7 @@ impl ShardSnapshot {
 
     pub fn decode(shard: ShardUid, bytes: &[u8]) -> Result<Self, InvalidValue> {
         let parsed = match verified_body("snapshot", shard, bytes) {
-            // The checksum is right.
+            // The checksum matches, so this is not damage: another release wrote the value.
             Err(InvalidValue::UnknownFormat {
                 found: COLD_SNAPSHOT_FORMAT,
                 ..

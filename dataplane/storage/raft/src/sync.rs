@@ -41,7 +41,7 @@ pub(crate) async fn here(journal: &Journal, end_index: u64) -> Result<(), LogErr
         while journal.with(|state| state.visible_end().min(state.stored_end)) < Some(end_index) {
             sleep(POLL_INTERVAL).await;
         }
-        // The store syncs all earlier writes with this one, which changes nothing.
+        // This write changes nothing. It only makes the store sync all earlier writes.
         let mut set = WriteSet::new();
         let absent = CatalogKey::Installation("sync".to_owned());
         set.delete(Family::Catalog, absent.encode());

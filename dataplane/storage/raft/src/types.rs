@@ -78,11 +78,11 @@ pub struct Outcome {
     pub applied: Applied,
 }
 
-/// Why entries leave the log.
+/// Why entries are trimmed from the local log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Trim {
-    /// They have expired, and so have all before them.
+    /// The entries have expired, and so have all before them.
     Expired,
-    /// The bucket has them. `newest` is their latest arrival time.
+    /// The entries were moved to the bucket. `newest` is their latest arrival time.
     Offloaded { newest: Timestamp },
 }

@@ -326,7 +326,8 @@ impl Actor {
         self.lookups.fail_all(failure);
     }
 
-    /// Only a leader knows all that is stored of a call, and only when no append of the call is pending.
+    /// Answers lookups of retried calls. Only a leader knows all stored records of a call, and only once none of its appends is
+    /// pending.
     fn answer_lookups(&mut self) {
         self.lookups.answer(|call| {
             let call = Some(call);

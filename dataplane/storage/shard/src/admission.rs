@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::pod_budget::PodBudget;
 
-/// Much longer than a write takes.
+/// A shard counts as stalled if no append finishes for this long, which is much longer than a write takes.
 const STALLED_AFTER: Duration = Duration::from_millis(250);
 
 /// Bytes of the unfinished appends of a shard, and their limit.
@@ -20,7 +20,7 @@ const STALLED_AFTER: Duration = Duration::from_millis(250);
 pub(crate) struct Budget {
     used: AtomicUsize,
     limit: usize,
-    /// When an append last finished, or found no other: [`PodBudget::millis_at`].
+    /// When an append last finished, or entered an empty queue, in the unit of [`PodBudget::millis_at`].
     progressed_at: AtomicU64,
 }
 

@@ -1,4 +1,5 @@
-//! What this disk has promised and accepted about the initial members of logs that it does not have yet.
+//! Stores this disk's promises and accepted proposals in the agreement on the initial members of a log that it has not created
+//! yet.
 //!
 //! ```text
 //! key     CatalogKey::Installation("agreed/" ‖ shard uid)

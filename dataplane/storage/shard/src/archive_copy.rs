@@ -1,4 +1,4 @@
-//! What a volume remembers of archived shards, which have no log from which they could be recovered (ADR 31).
+//! Stores the list of archived shards on the volume, because they have no log from which they could be recovered (ADR 31).
 //!
 //! ```text
 //! "archived/" ‖ stream uid ‖ "/" ‖ shard uid   anabranch.shard.v1.ArchivedShard

@@ -1,4 +1,4 @@
-//! Uploads the committed entries that no chunk has yet, for a restore point.
+//! Uploads the tail of each shard for a restore point: the committed entries that are not in a chunk yet.
 
 use std::sync::Arc;
 
@@ -11,10 +11,10 @@ use futures_util::stream::{self, StreamExt as _};
 
 use crate::{ShardHandle, ShardRegistry};
 
-/// Shards whose ends are confirmed at a time. Their messages to a peer are combined.
+/// How many shards confirm the end of their log concurrently. Their messages to a peer are batched.
 const CONCURRENT_ENDS: usize = 256;
 pub(crate) const READ_BYTES: usize = 4 << 20;
-/// If a shard has more bytes than this that no chunk has, its uploads are behind. A tail is not meant for such a backlog.
+/// The largest tail of one shard. More bytes than this outside of chunks mean that the chunk uploads are behind.
 const SHARD_BYTES_MAX: usize = 128 << 20;
 
 /// A shard whose end is confirmed, before its entries are uploaded.
@@ -142,7 +142,8 @@ async fn confirm(
     let from = from.min(end.end_index);
     // After a restore, looking up the checksum would take a listing for each closed shard.
     let is_restored = end.is_closed && from == end.end_index && known.span.end_index == 0;
-    // The point of a rewind can fail, and a log that is trimmed before the next one no longer shows that it was rewound.
+    // The restore point that records a rewind can fail. If the log is trimmed before the next point, it no longer shows the
+    // rewind.
     let is_same_log = rewind.is_none() && (!end.is_closed || known.is_unchanged(&end));
     end.last_checksum = if from == known.span.end_index && is_same_log {
         known.span.last_checksum

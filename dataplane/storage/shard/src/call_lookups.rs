@@ -13,9 +13,9 @@ use anabranch_shard_api::{AppendError, CallAttempt, CallPart};
 use crate::error::Failure;
 use crate::reply::Reply;
 
-/// Longer than a gateway tries to append.
+/// How long a fence lasts. It is longer than a gateway keeps trying an append.
 const FENCE_TIME: Duration = Duration::from_secs(15);
-/// The oldest fence is dropped above this. Its earlier attempt can then store records twice.
+/// Above this number of fences, the oldest is dropped. The attempt that it fenced can then store records twice.
 const FENCES_MAX: usize = 1_024;
 const WAITING_MAX: usize = 4_096;
 

@@ -1,4 +1,4 @@
-//! What a volume remembers of the catalog, so that its streams can be recovered without their custom resources (ADR 19).
+//! Stores a copy of the catalog on the volume, so that its streams can be recovered without their custom resources (ADR 19).
 //!
 //! ```text
 //! "catalog/" ‖ shard uid   anabranch.shard.v1.CatalogEntry
@@ -21,10 +21,10 @@ use tokio::sync::Mutex;
 
 const ENTRY_PREFIX: &str = "catalog/";
 const DELETED_PREFIX: &str = "deleted/";
-/// More than the replicas that one pod takes.
+/// How many deleted shards are remembered. It exceeds the number of replicas that one pod hosts.
 const DELETED_MAX: usize = 4_096;
 
-/// The locks are held until a write is durable.
+/// The volume's copy of the catalog. Its locks are held until a write is durable.
 pub struct CatalogCopy {
     store: Arc<dyn Store>,
     entries: Mutex<HashMap<ShardUid, CatalogEntry>>,
@@ -68,7 +68,8 @@ impl CatalogCopy {
     ) -> Result<(), StoreError> {
         let mut entries = self.entries.lock().await;
         for (uid, entry) in &mut current {
-            // Records have this time in their numbers. Only objects from a backup have another one.
+            // Keep the stored creation time, because sequence numbers contain it. Only objects restored from a backup carry
+            // another time.
             entry.created = entries.get(uid).map_or(entry.created, |it| it.created);
         }
         current.retain(|(uid, entry)| entries.get(uid) != Some(entry));

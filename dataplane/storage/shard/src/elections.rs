@@ -1,5 +1,5 @@
-//! Keeps the replicated shards of a pod led: starts elections for shards without a leader, and hands over the pod's
-//! leaderships before it shuts down.
+//! Starts elections for the replicated shards of a pod that have no leader, and transfers the pod's leaderships before it shuts
+//! down.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;

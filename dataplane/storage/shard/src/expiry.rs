@@ -16,7 +16,7 @@ use crate::shared::Shared;
 #[derive(Clone, Copy)]
 struct Hidden {
     term: u64,
-    /// As [`Journal::rewinds`] when the records were hidden.
+    /// The value of [`Journal::rewinds`] when the records were hidden.
     rewinds: u64,
     /// The first record that is not hidden.
     start: Resume,

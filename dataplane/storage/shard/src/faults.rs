@@ -1,4 +1,4 @@
-//! Remembers what has failed in the store and in single shards, for the status of their streams.
+//! Tracks the faults of the store and of individual shards, for the status of their streams.
 //!
 //! Only lasting causes count: damage and missing keys. A fault ends when its entry is trimmed or replaced. The store keeps the
 //! indexes of these entries, so that the next start reads them again.
@@ -23,7 +23,8 @@ use tracing::warn;
 
 pub(crate) use self::differences::Difference;
 
-/// Entries of one kind in a shard. The latest are kept, because they are trimmed last. The scrubber finds the others again.
+/// The most faulty entries tracked per kind and shard. The latest are kept, because they are trimmed last. The scrubber finds the
+/// others again.
 const ENTRIES_MAX: usize = 16;
 pub(crate) const SUPERSEDED: &str = "the backup of this installation was restored elsewhere";
 
@@ -239,12 +240,12 @@ impl ShardFault {
 }
 
 impl Faults {
-    /// Shows what the start has found in the status of all streams, until the process ends.
+    /// Reports a problem found at startup in the status of all streams, until the process ends.
     pub fn report_start(&self, problem: ServerProblem) {
         self.state.lock().of_start = Some(problem);
     }
 
-    /// Shows a doubt about the owner of the bucket in the status of all streams. `None` ends the doubt.
+    /// Reports in the status of all streams that the ownership of the bucket is in doubt. `None` clears the problem.
     pub fn report_owner(&self, problem: Option<ServerProblem>) {
         self.state.lock().of_owner = problem;
     }

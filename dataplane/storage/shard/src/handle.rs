@@ -49,7 +49,7 @@ pub struct ShardHandle {
     budget: Arc<Budget>,
     inbox: Mutex<VecDeque<Event>>,
     actor: Mutex<Actor>,
-    /// As [`Actor::is_batching`], without its lock.
+    /// A copy of [`Actor::is_batching`] that can be read without the actor's lock.
     is_batching: AtomicBool,
     has_load_failed: AtomicBool,
     expiry: Expiry,
@@ -348,7 +348,7 @@ impl ShardHandle {
         if self.journal().cold_range().is_some() {
             self.group.expire_cold(before).await?;
         }
-        // After a time from a wrong clock, the local entries decide.
+        // If a wrong clock dated the cold range after the newest entry, ignore the range and let the local entries be trimmed.
         let is_left = self.journal().with(|state| {
             state
                 .cold

@@ -10,7 +10,7 @@ pub struct ShardLimits {
     /// Unfinished appends of one shard, in bytes. Room for three of the largest entries: one being written, one being
     /// encoded, one being collected.
     pub shard_inflight_bytes_max: usize,
-    /// Unfinished appends of all shards together, in bytes. Each counts with 4 KiB more.
+    /// Unfinished appends of all shards together, in bytes. Each append counts with 4 KiB of overhead.
     pub total_inflight_bytes_max: usize,
     /// The tokens and calls of recent appends, in bytes over all shards.
     pub token_bytes_max: usize,

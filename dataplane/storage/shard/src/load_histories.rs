@@ -1,4 +1,4 @@
-//! The traffic of the shards that this process serves, over the last days. It survives a restart.
+//! Keeps the traffic history of the last days for each shard that this process serves. The history survives a restart.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;

@@ -42,7 +42,7 @@ impl Meter {
         self.load.report(now)
     }
 
-    /// Counts a record of a put, unless it stands for one that was postponed.
+    /// Counts a record of a put, unless it is taken to be the resend of a postponed record.
     pub(crate) fn offer(&mut self, record: &Record, is_admitted: bool, now: Timestamp) {
         if is_admitted && self.awaited(now) > 0 {
             self.postponed -= 1;

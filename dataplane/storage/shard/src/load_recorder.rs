@@ -50,7 +50,7 @@ async fn record(served: Arc<ServedShards>, state_cache: StateCache, stop: Cancel
                 saved = now;
                 let served = Arc::clone(&served);
                 let state_cache = state_cache.clone();
-                // Writing a large history takes a while. An error is in the log.
+                // Writing a large history takes a while, so it runs on a blocking thread. A failure is only logged.
                 drop(tokio::task::spawn_blocking(move || {
                     served.histories.save(&state_cache);
                 }));

@@ -1,4 +1,4 @@
-//! The shards of this process, with AWS's per-shard limits and metrics.
+//! Serves the shards of this process, and applies AWS's per-shard limits and metrics.
 //!
 //! Owns the order of these steps in a request: first the limits, then the log, then the counters. Knows no catalog.
 //! Used by standalone nodes and by the gRPC service of shard pods.

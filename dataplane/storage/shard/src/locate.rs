@@ -12,7 +12,7 @@ use anabranch_shard_api::{ReadError, ReadFrom, Resume, Unread};
 use anabranch_store::LogError;
 use anabranch_store::entry::Envelope;
 
-/// A search passes this many damaged entries in a row. More of them fail it, which bounds its reads.
+/// A search skips at most this many damaged entries in a row, and fails at more. This bounds its reads.
 const DAMAGED_RUN_MAX: usize = 16;
 
 /// `journal` must be loaded.

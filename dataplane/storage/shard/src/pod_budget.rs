@@ -1,4 +1,5 @@
-//! What all shards of a process share under overload: room for appends, for tokens and calls, and for reads.
+//! Limits the memory that all shards of a process share: for appends, for the tokens and calls that deduplicate retries, and for
+//! reads.
 //!
 //! Invariant: only the first attempt of an append is throttled here, before any of it is stored.
 
@@ -15,9 +16,9 @@ use tokio::time::Instant;
 
 use crate::ShardLimits;
 
-/// A third of the time after which a gateway sends an append again.
+/// The target for the queueing delay of appends: a third of the time after which a gateway resends an append.
 const DELAY_TARGET: Duration = Duration::from_millis(500);
-/// Five such reads a second keep up with a shard at its write limit.
+/// The smallest share of the read budget. Five reads of this size per second keep up with a shard at its write limit.
 const READ_BYTES_MIN: usize = 256 << 10;
 /// The value of the label `cause` if the memory for append tokens is full.
 const TOKENS: &str = "tokens";

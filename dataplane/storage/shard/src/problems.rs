@@ -6,7 +6,7 @@ use anabranch_store::Unwritable;
 use crate::ShardRegistry;
 use crate::faults::SUPERSEDED;
 
-/// What keeps the store from writing, and single shards from working.
+/// The problems that stop the store from writing, or individual shards from working.
 pub(crate) fn problems_of(registry: &ShardRegistry) -> Vec<ServerProblem> {
     let faults = registry.faults();
     let mut problems = Vec::new();

@@ -1,4 +1,4 @@
-//! The set of the shards that this process has opened, and of those that its disk has.
+//! The registry of the shards that this process has opened, and of those that are stored on its disk.
 //!
 //! The registry creates the handle of a shard at its first use, and removes the handle when the shard is deleted. Work on all
 //! shards has types of its own, such as [`Elections`](crate::Elections) and [`Tiering`](crate::Tiering).

@@ -6,7 +6,7 @@ use anabranch_domain::{Backoff, Timestamp};
 
 use crate::error::Failure;
 
-/// Short, so that a single failure costs little. Most faults that go away at all take longer.
+/// The first pause. It is short, so that a single failure costs little, although most transient faults last longer.
 const BACKOFF_MIN: Duration = Duration::from_millis(10);
 
 #[derive(Debug)]

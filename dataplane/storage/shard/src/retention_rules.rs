@@ -1,4 +1,4 @@
-//! What reads and trims need to know about retention. The retention task sets it from the catalog.
+//! Holds the retention settings that reads and trims need. The retention task sets them from the catalog.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Replicated state beside the records: implemented above this crate, and served by shard pods.
+//! The interface through which shard pods serve the replicated state of internal shards. A higher crate implements it.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The limits of each shard, and its rate limiters.
+//! Holds the throughput limits and the rate limiters of each shard.
 //!
 //! The arithmetic is in `anabranch_domain::throttle`. A restart fills all buckets, as AWS's own failover does.
 

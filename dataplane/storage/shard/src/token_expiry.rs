@@ -1,4 +1,5 @@
-//! Ages the append tokens and the calls that the shards remember for retries, and keeps them within the pod's budget.
+//! Expires the append tokens and calls that shards remember to deduplicate retries, and keeps them within the pod's memory
+//! budget.
 
 use std::sync::Arc;
 use std::time::Duration;

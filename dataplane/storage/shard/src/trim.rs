@@ -16,14 +16,14 @@ use anabranch_store::entry::{Envelope, HEADER_LEN};
 
 use crate::locate::{TimedEntry, first_after};
 
-/// The entries of one leap: the first length that fits.
+/// How many entries one leap skips. The lengths are tried in order, and the first that ends at an expired entry is used.
 const LEAPS: [u64; 2] = [256, 16];
 /// A trim leaps only after this many reads, so a small one counts its bytes exactly.
 const READS_BEFORE_LEAPS: u64 = 32;
 /// The longest time between the ends of a leap. A clock that went back in between must have stopped within this time.
 const LEAP_TIME_MAX: Duration = Duration::from_mins(1);
 
-/// What has expired.
+/// Defines which entries have expired.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Horizon {
     /// Entries older than this. One with exactly this time is never passed: replicated state names its oldest needed entry by it.

@@ -30,7 +30,7 @@ use crate::tuning::INDEX_BYTES_MAX;
 /// With async durability, a write is synced after at most this time.
 pub const ASYNC_SYNC_DELAY_MAX: Duration = Duration::from_millis(200);
 
-/// After this time without a write, the log gets a note that its last frame was synced.
+/// After this time without a write, a marker frame is appended to say that the last frame was synced.
 const NOTE_DELAY: Duration = Duration::from_millis(20);
 
 /// How often the thread looks whether a flush of the index is done.
@@ -131,7 +131,7 @@ impl Committer {
         }
     }
 
-    /// Leaves nothing to replay.
+    /// Syncs the log and flushes the index, so that the next start has nothing to replay.
     fn close(mut self) {
         let closed = failpoints::pass(failpoints::CLOSE_BEFORE_FLUSH)
             .and_then(|()| self.sync())
@@ -416,7 +416,7 @@ fn refuse(pending: impl IntoIterator<Item = Pending>, error: &StoreError) {
     }
 }
 
-/// Leaves in `group` the write sets that must not be refused.
+/// Fails the write sets that may be refused, and leaves the others in `group`.
 fn refuse_puts(group: &mut Vec<Pending>, error: &StoreError) {
     refuse(group.extract_if(.., |pending| pending.set.grows()), error);
 }

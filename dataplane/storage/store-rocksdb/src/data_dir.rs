@@ -1,4 +1,4 @@
-//! The data directory: its lock, format and identity.
+//! Manages the data directory: its lock, format and identity.
 //!
 //! ```text
 //! DIR/LOCK     advisory lock, shared by checks; contains the id of the last process that wrote
@@ -150,7 +150,7 @@ impl DataDir {
         })
     }
 
-    /// Names this process in the lock file. It is the first change of a start.
+    /// Writes this process's ID to the lock file. It is the first change that a start makes.
     pub(crate) fn claim(&self) -> Result<(), StoreError> {
         assert_eq!(self.access, Access::Write, "a check never opens the store");
         let text = format!("{}\n", std::process::id());

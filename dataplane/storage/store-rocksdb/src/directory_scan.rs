@@ -1,4 +1,4 @@
-//! Reads a directory of the current format as a start finds it: RocksDB's tables, and the log after them. Changes nothing.
+//! Scans a data directory of the current format for damage: RocksDB's tables, and the log written after them. Changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -174,7 +174,7 @@ impl DirectoryScan {
             );
         }
         let contents = self.replay.final_contents();
-        // The replay has read the later ones.
+        // Check only the segments before the flush position, because the replay has already read the later ones.
         let old = contents
             .run_ends()
             .filter(|(number, _)| *number < self.replay.flushed.segment);

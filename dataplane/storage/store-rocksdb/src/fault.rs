@@ -7,7 +7,7 @@ use anabranch_store::{DiskFault, Family, StoreError};
 use rocksdb::{Error, ErrorKind};
 use rustix::io::Errno;
 
-/// The process or the system lacks something other than disk space.
+/// The errors that mean a shortage of file descriptors or memory.
 const EXHAUSTED: [Errno; 3] = [Errno::MFILE, Errno::NFILE, Errno::NOMEM];
 
 /// Converts an `error` of RocksDB. `doing` names the failed operation.

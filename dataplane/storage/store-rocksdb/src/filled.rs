@@ -1,5 +1,5 @@
-//! Keeps the index entries of segments that a repair has filled with zeros. Their frames are gone, so a rebuild of the index
-//! takes the entries from here.
+//! Keeps the index entries of lost segments, which a repair has filled with zeros. Their frames are gone, so a rebuild of the
+//! index takes the entries from here.
 //!
 //! ```text
 //! DIR/filled/NUMBER   (key (24) ‖ length (1) ‖ value in the index), for each entry ‖ CRC-32C (4)

@@ -1,4 +1,4 @@
-//! Whether the commit thread writes, waits for a shortage to pass, or has failed.
+//! Tracks the health of the commit thread: writing, waiting for a shortage of resources to pass, or failed.
 
 use std::fs::{self, File};
 use std::io;
@@ -19,7 +19,7 @@ use crate::segments::platform::allocate;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// A shortage that lasts this long shows in the probes.
+/// A shortage that lasts this long is reported to the health probes.
 const LASTING: Duration = Duration::from_secs(5);
 
 /// More files than RocksDB opens when it starts.

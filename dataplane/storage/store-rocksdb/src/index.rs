@@ -1,4 +1,5 @@
-//! The index of the log in RocksDB: where each log entry is. The small values of the other families are in RocksDB itself.
+//! Maintains the index in RocksDB, which maps each log entry to its place in a segment. The small values of the other column
+//! families are stored in RocksDB itself.
 //!
 //! RocksDB writes no log of its own. It flushes all families together, with the position of the log up to which they have
 //! everything. A start replays the frames after it.
@@ -59,9 +60,9 @@ pub(crate) struct Index {
     pub(crate) unflushed_bytes: u64,
 }
 
-/// What the log has beyond RocksDB's tables.
+/// The part of the log that is not in RocksDB's tables yet, and must be replayed.
 pub(crate) struct Replay {
-    /// Up to where RocksDB has everything.
+    /// The log position up to which the index is flushed.
     pub(crate) flushed: LogPosition,
     /// As of `flushed`.
     contents: Contents,
@@ -199,12 +200,13 @@ impl Index {
         full.filter(|number| !self.contents.is_used(*number))
     }
 
-    /// Whether a flush would release much.
+    /// Whether a flush would release much disk space.
     pub(crate) fn has_much_garbage(&self, segments: &OpenSegments) -> bool {
         self.unused(segments).next().is_some() || self.contents.has_much_garbage(self.end.segment)
     }
 
-    /// Starts to write everything in memory to tables. The log must be synced. Returns what nothing needs when this is done.
+    /// Starts to flush the memtables. The log must be synced. Returns the segments with deleted entries, to release after the
+    /// flush.
     pub(crate) fn start_flush(
         &mut self,
         segments: &OpenSegments,
@@ -368,7 +370,7 @@ pub(crate) fn pointer_of(
     Ok(Some(pointer))
 }
 
-/// Up to where RocksDB has everything.
+/// The log position up to which the index is flushed.
 pub(crate) fn position(database: &Database) -> Result<LogPosition, StoreError> {
     stored_position(database, POSITION)
 }
@@ -403,7 +405,7 @@ fn contents(database: &Database, end: u64) -> Result<Contents, StoreError> {
     let mut contents = Contents::default();
     let mut failure = None;
     database.scan_default(&mut |key, runs| {
-        // This key has the length of a number.
+        // `POSITION` is 8 bytes long, so it would be mistaken for a segment number.
         if key != POSITION
             && let Ok(number) = key.try_into().map(u64::from_be_bytes)
             && number < end

@@ -52,7 +52,7 @@ pub(crate) fn rebuild(
 ) -> Result<Database, StoreError> {
     info!("building the index of the log again from its segments");
     let path = data_dir.rocks_path();
-    // After a crash, the next start begins again.
+    // Mark the index as damaged until the rebuild is complete, so that a start after a crash rebuilds it again.
     Database::mark(&path)?;
     let database = Database::open_without_index(&path, options)?;
     let mut unflushed_bytes = 0;
@@ -77,7 +77,7 @@ pub(crate) fn rebuild(
     let directory = data_dir.uid().to_bits();
     Filled::of(data_dir.path()).visit_log(segments, directory, position(&database)?, &mut add)?;
     if let Some(ranges) = ranges(&database)? {
-        // Released segments had some of the deletions.
+        // Repeat the deletions, because some of them were recorded in segments that are already released.
         let mut batch = WriteBatch::default();
         for others in ranges.others() {
             batch.delete_range_cf(database.family(Family::Log), others.start(), others.end());

@@ -15,7 +15,7 @@ use crate::manifest::Manifest;
 use crate::options::RocksOptions;
 use crate::tuning;
 
-/// Exists while the index of the log is damaged. The next start builds it again.
+/// A marker file that exists while the index of the log is damaged. The next start then rebuilds the index.
 const DAMAGED: &str = "INDEX_DAMAGED";
 
 /// When RocksDB finds a damaged table.

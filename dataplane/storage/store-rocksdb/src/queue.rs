@@ -25,7 +25,7 @@ pub(crate) struct Rejected {
 /// Takes the answer to a request.
 pub(crate) type Answer<T> = Box<dyn FnOnce(Result<T, StoreError>) + Send>;
 
-/// What the commit thread does beside writing sets.
+/// A task for the commit thread other than a write set.
 pub(crate) enum Request {
     /// Flush the index, which releases segments without entries. The answer has the segments with deleted entries.
     Release(Answer<Vec<Remains>>),

@@ -133,10 +133,10 @@ impl RocksStore {
     /// Releases segments without entries. Adds what is left in those with few to `sparse`.
     fn flush_index(&self, sparse: &mut BTreeMap<u64, Remains>) -> Result<(), StoreError> {
         let reserve = self.reserve.last();
-        // The flush needs space too.
+        // Delete spare segments first, because the flush needs disk space too.
         while self.files.delete_spare(reserve)? {}
         sparse.extend(self.ask(Request::Release)?.into_iter().map(by_segment));
-        // Not on the commit thread, where all writes would wait.
+        // Delete here and not on the commit thread, where the deletion would delay all writes.
         while self.files.delete_spare(reserve)? {}
         Ok(())
     }
@@ -155,7 +155,7 @@ impl RocksStore {
         };
         if segment.make_holes()? {
             segment.copy_remains(&mut |entries| self.copy(entries))?;
-            // Before the next copies need space.
+            // Flush now, to free space before the next copies need it.
             self.flush_index(sparse)?;
         }
         Ok(())

@@ -11,7 +11,7 @@ use crate::options::RocksOptions;
 /// The index is flushed when it has about this size in memory.
 pub(crate) const INDEX_BYTES_MAX: u64 = 16 << 20;
 
-/// More than a flush ever finds, so that RocksDB starts none by itself.
+/// Larger than the memtable ever grows between our flushes, so that RocksDB never flushes by itself.
 const MEMTABLE_BYTES: usize = 128 * MIB;
 
 const KIB: usize = 1024;
@@ -78,7 +78,7 @@ fn table(cache: &Cache) -> BlockBasedOptions {
     table
 }
 
-/// The log of the store replaces that of RocksDB.
+/// Write options without RocksDB's write-ahead log, which the store's own log replaces.
 pub(crate) fn write() -> WriteOptions {
     let mut options = WriteOptions::default();
     options.disable_wal(true);

@@ -1,4 +1,4 @@
-//! How an inspection receives the values of a data directory, whichever format the directory has.
+//! The types in which an inspection receives the values of a data directory, whatever its format.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

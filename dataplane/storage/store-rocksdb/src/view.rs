@@ -1,4 +1,5 @@
-//! A temporary folder with links to the files of RocksDB, so that it reads them without their incomplete ends and changes none.
+//! Creates a view: a temporary folder with links to RocksDB's files, and with shortened copies of those that end in a torn write.
+//! RocksDB can then read the database without changing the originals.
 
 use std::fs::{self, File};
 use std::io::{self, Read};

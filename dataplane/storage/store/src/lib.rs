@@ -1,4 +1,4 @@
-//! Ordered keys and values on disk: three column families behind the [`Store`] trait, with one group commit for all
+//! Defines the ordered key-value store on disk: three column families behind the [`Store`] trait, with one group commit for all
 //! writers.
 //!
 //! Defines everything that is persisted: keys ([`keys`]), log entries ([`entry`]) and the data directory. Knows nothing

@@ -1,4 +1,4 @@
-//! Files that only their owner may use.
+//! Restricts the permissions of files to their owner.
 
 use std::fs::{self, Permissions};
 use std::io;

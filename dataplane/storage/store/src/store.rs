@@ -16,7 +16,7 @@ pub enum Order {
     Backward,
 }
 
-/// Ordered keys and values that survive a crash.
+/// An ordered key-value store that survives a crash.
 pub trait Store: Send + Sync + 'static {
     /// Queues `set`. Calls `done` when the set is on stable storage, was refused, or failed.
     ///

@@ -1,4 +1,4 @@
-//! Disk usage.
+//! The types that describe the store's disk usage and its reserve of free space.
 
 /// Free space compared with the reserve.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

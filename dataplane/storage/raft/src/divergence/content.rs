@@ -1,4 +1,4 @@
-//! Compares an entry that a leader sends with the one that the log already has at its position.
+//! Detects divergence in content: compares an entry from the leader with the local entry at the same position.
 
 use std::sync::Arc;
 
@@ -6,8 +6,8 @@ use anabranch_store::entry::Envelope;
 
 use crate::Journal;
 
-/// Whether the log has another entry at the position of `sent`. A header includes the checksum of the payload. One that cannot be
-/// read shows nothing.
+/// Whether the log holds a different entry at the position of `sent`. Comparing headers is enough, because they include the
+/// checksum of the payload. An unreadable local header does not count as a difference.
 pub(crate) async fn has_other_content(journal: &Arc<Journal>, sent: Envelope) -> bool {
     let index = sent.position.index;
     let in_memory = journal.with(|state| state.in_tail(index).map(|entry| *entry.envelope()));

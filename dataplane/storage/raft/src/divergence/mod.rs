@@ -1,4 +1,4 @@
-//! A replica whose committed entries are not those of its leader.
+//! Detects and repairs divergence: a replica's committed entries differ from those of its leader.
 //!
 //! Raft rules this out only while no disk forgets a write. With asynchronous durability, a majority can lose committed entries in
 //! a power loss, and a volume that is rolled back to a snapshot forgets entries and votes. The others then elect a leader that

@@ -6,8 +6,8 @@ use crate::Journal;
 use crate::log_state::LogState;
 use crate::types::LeaderId;
 
-/// The circumstances in which a replica has kept its records. While they last, it refuses the leader's probes too. Otherwise the
-/// leader would read and send the same entries again and again.
+/// The circumstances in which a replica refused to delete its records. While they last, the replica also rejects the leader's
+/// probes. Otherwise the leader would read and send the same entries again and again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Refusal {
     leader: LeaderId,

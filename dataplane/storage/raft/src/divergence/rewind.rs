@@ -1,4 +1,4 @@
-//! Takes a diverged log back to the entries that it shares with its leader, which then sends the rest as to any follower.
+//! Rewinds a diverged log to the last entry that it shares with the leader, which then sends the rest as to any follower.
 //!
 //! This is Raft's deletion of conflicting entries, but the state machine goes back too. If the shared part is unknown, or its
 //! members are, the replica deletes the whole log and [joins](crate::membership::joining) again. It keeps its vote.
@@ -61,7 +61,7 @@ async fn rewind(
     Lifecycle(group).stop_locked().await;
     let set = journal
         .with(|state| {
-            // A later leader may have this log, and count on what the replica has confirmed to it.
+            // A later leader may share this log, and rely on the entries that this replica has acknowledged to it.
             let is_current =
                 state.vote == Some(Vote::for_leader(leader)) && state.divergence.is_some();
             is_current.then(|| suffix.deletion(journal, state))

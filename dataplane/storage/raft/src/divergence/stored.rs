@@ -18,7 +18,7 @@ fn key(shard: ShardUid) -> Vec<u8> {
 }
 
 impl Divergence {
-    /// Blocks.
+    /// Reads the stored divergence of `shard`, if any. Blocks on disk I/O.
     pub(crate) fn read(store: &dyn Store, shard: ShardUid) -> Result<Option<Self>, StoreError> {
         let value = store.get(Family::Catalog, &key(shard))?;
         Ok(value.map(|value| match <[u8; 8]>::try_from(&*value) {

@@ -61,7 +61,7 @@ impl TailCache {
                 evicted.push(oldest);
             }
         }
-        // After unlocking the queue, because each journal takes its own lock.
+        // Evict only after the queue is unlocked, because each journal takes its own lock.
         for oldest in evicted {
             if let Some(journal) = oldest.journal.upgrade() {
                 journal.evict_through(oldest.index);

@@ -1,5 +1,5 @@
-//! Makes this replica the only voter of a group whose majority is lost for good. This is outside of Raft: entries that
-//! only the lost replicas had are gone, although they were committed.
+//! Forces this replica to be the only voter of a group whose majority is permanently lost. This bypasses Raft: entries that
+//! existed only on the lost replicas are gone, although they were committed.
 //!
 //! **Invariant:** the new membership and the end of the shard are one write. So no record gets the ordinal of a lost one.
 

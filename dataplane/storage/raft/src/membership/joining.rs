@@ -1,4 +1,4 @@
-//! A replica that joins an existing group.
+//! Keeps a replica that joins an existing group out of elections until it has caught up.
 //!
 //! Its log is filled from the front, and it adopts each voter set that it finds there. One of these may
 //! contain this replica itself: a disk that had the shard before, was removed and comes back has the same node id. A

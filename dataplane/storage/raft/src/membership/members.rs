@@ -17,7 +17,7 @@ impl Host {
     }
 }
 
-/// Nodes are identified by the number of their disk. The default, without any, is that of an empty log.
+/// The voters and learners of a group, by node ID, which identifies a disk. The default is empty, as for a log without entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Membership {
     /// During a change, the old set and the new one. A decision needs a majority of each.

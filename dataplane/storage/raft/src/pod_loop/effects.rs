@@ -1,4 +1,5 @@
-//! Carries out what replicas ask for besides writes, and reports back to them. Holds no replica alive.
+//! Executes the effects that replicas request besides writes, such as messages to peers and timers, and reports the results back.
+//! It holds only weak references to replicas.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -26,7 +27,7 @@ use crate::types::{Vote, end_of};
 
 /// How long another replica may take to answer. Its disk may hang while its connection lives.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
-/// Between two attempts to reach an unreachable replica.
+/// The pause between two attempts to contact an unreachable replica.
 const UNREACHABLE_BACKOFF: Duration = Duration::from_millis(200);
 
 /// A new commit index is sent with the next entries, or alone after a delay. Sent at once, it would double the number of
@@ -58,7 +59,7 @@ impl Effects {
         let replica = Arc::downgrade(replica);
         match effect {
             Effect::Append(link, request, sent) => {
-                // Tokio's budget would interrupt the batch, and might change its order.
+                // Tokio's cooperative scheduling would interrupt the batch, and might reorder its requests.
                 let append = unconstrained(append(replica, link, request, sent));
                 self.appends.push(append.boxed());
             }
@@ -154,7 +155,8 @@ async fn send_snapshot(
     let catch_up = replica.upgrade()?.catch_up.clone();
     let shard = catch_up.journal.shard();
     let snapshot = catch_up.snapshot().await?;
-    // The operator's gate does not cover a pod that returns with an earlier release. That replica stays behind.
+    // A pod may come back with an earlier release that cannot install a cold range, despite the operator's version check. Such a
+    // replica gets no snapshot and stays behind.
     if snapshot.cold.is_some() && !link.knows_cold_ranges() {
         return None;
     }

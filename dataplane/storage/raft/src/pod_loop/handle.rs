@@ -61,7 +61,7 @@ impl ReplicaHandle {
         locked.is_queued |= needs_round;
         drop(locked);
         if needs_round {
-            // The loop ends only with its runtime.
+            // The send can fail only if the runtime is shutting down.
             let _ = self.inbox.send(Event::NeedsRound(self.clone()));
         }
         self.changed.notify_waiters();

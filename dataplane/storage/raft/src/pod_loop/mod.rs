@@ -1,4 +1,4 @@
-//! The loops of a process. Each serves many replicas, in rounds.
+//! The event loops that drive the Raft replicas of a process. Each loop serves many replicas, in rounds.
 //!
 //! ```text
 //!  proposals, requests ──► replicas ──► round: apply ── one write ── requests to the peers ── outcomes
@@ -35,7 +35,7 @@ const ROUND_EVENTS_MAX: usize = 4_096;
 /// The replicas in one write, each with its own number for it.
 type Writers = Vec<(Arc<ReplicaHandle>, u64)>;
 
-/// The queue of these is bounded: a replica is in it at most once, and waits for its writes.
+/// An input of the loop. The queue is bounded in practice: a replica is queued at most once, and waits for its writes.
 enum Event {
     NeedsRound(Arc<ReplicaHandle>),
     Written(Writers, Result<(), StoreError>),
@@ -134,7 +134,7 @@ impl Completion {
     fn report(&mut self, result: Result<(), StoreError>) {
         let writers = std::mem::take(&mut self.writers);
         if !writers.is_empty() {
-            // The loop ends only with its runtime.
+            // The send can fail only if the runtime is shutting down.
             let _ = self.inbox.send(Event::Written(writers, result));
         }
     }

@@ -11,7 +11,7 @@ use crate::types::{LeaderId, Vote};
 /// How a request relates to the committed entries.
 pub(super) enum Comparison {
     Agrees,
-    /// The logs differ before the entries of the request, at this index or earlier. The leader must go back to show where.
+    /// The logs differ before the entries of the request, at this index or earlier. The leader must probe further back.
     DiffersEarlier(u64),
     Differs(Difference),
 }
@@ -52,7 +52,7 @@ impl Replica {
         self.diverge(leader, Divergence::InContent)
     }
 
-    /// The log through `end` is that of the present leader, which may be this replica.
+    /// Notes that the log through `end` matches that of the current leader, which may be this replica.
     pub(super) fn agree_through(&mut self, end: u64) -> Result<(), LogError> {
         match self.divergence {
             Some(Divergence::At(index)) if index < end => self.set_divergence(None),

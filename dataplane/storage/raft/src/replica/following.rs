@@ -23,7 +23,7 @@ impl Replica {
         (own.leader > leader || is_own).then_some(own)
     }
 
-    /// Steps the request of `sender`, and returns the library's answer.
+    /// Passes the request of `sender` to the Raft library (`step`), and returns the library's answer.
     fn answer(
         &mut self,
         kind: MessageType,
@@ -55,7 +55,7 @@ impl Replica {
         })
     }
 
-    /// `request` agrees with the committed entries.
+    /// Appends the entries of `request`, which was already checked against the committed entries.
     fn append_compared(&mut self, request: AppendEntries) -> Result<Appended, LogError> {
         let AppendEntries {
             leader,
@@ -130,7 +130,7 @@ impl Replica {
         self.append(entry, bytes, term)
     }
 
-    /// `is_open`: whether this replica votes at all.
+    /// Answers a vote request. `is_open` says whether this replica may vote at all.
     pub(crate) fn vote(&mut self, request: RequestVote, is_open: bool) -> Result<Voted, LogError> {
         let candidate = request.vote.leader;
         let last = self.log().position(self.log().end);

@@ -64,13 +64,14 @@ impl Replica {
         if self.leadership().is_some() || !self.members.has_voter(own) || !is_stored {
             return Ok(());
         }
-        // With other positions, the voters see whether this log lacks a committed entry.
+        // Voters compare only log positions, so they cannot detect a log that differs in content. Such a replica must not
+        // campaign.
         if self.divergence == Some(Divergence::InContent) {
             return Ok(());
         }
         let term = self.vote.map_or(0, |vote| vote.leader.term);
         let vote = Vote::new(term.saturating_add(1), own);
-        // The library campaigns for the number after its own.
+        // The library increments its term when it campaigns, so start one below the wanted number.
         let number = self.term_of(vote.leader)?;
         self.raft.become_follower(number - 1, raft::INVALID_ID);
         self.raise_vote(vote);
@@ -81,7 +82,7 @@ impl Replica {
         self.begin_leading()
     }
 
-    /// Takes the answer of `voter` to the request for `asked`.
+    /// Handles the answer of `voter` to the request for the vote `asked`.
     pub(crate) fn on_voted(
         &mut self,
         voter: u64,

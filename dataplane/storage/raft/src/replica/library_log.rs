@@ -1,4 +1,4 @@
-//! The log as the Raft library sees it: a term and an index for each entry, and no data.
+//! Presents the log to the Raft library (raft-rs): a term and an index for each entry, and no data.
 //!
 //! The library counts entries from 1, and the [`Journal`] from 0. So the library's index of an entry is its *end*: the number
 //! of entries through it.

@@ -1,4 +1,4 @@
-//! One running replica: the Raft library's state machine, and what it has asked for. Never waits, and has no task.
+//! One running replica: the raft-rs state machine, and its pending writes and messages. It never waits, and runs no task.
 //!
 //! Callers change it under its lock, on their own tasks. The log in memory changes at once. Writes, messages and outcomes
 //! wait for the next round of the [loop](crate::pod_loop), which handles those of many replicas together.
@@ -57,7 +57,7 @@ static NO_LOGGER: LazyLock<slog::Logger> =
 #[derive(Debug)]
 enum Status {
     Running,
-    /// It only finishes its writes.
+    /// The replica only finishes its pending writes.
     Stopped,
     /// The log in memory may differ from that on disk.
     Failed(LogError),
@@ -126,7 +126,7 @@ impl Replica {
         let config = Config {
             id: settings.node,
             max_inflight_msgs: MESSAGES_IN_FLIGHT_MAX,
-            // The log limits the messages: only it knows the size of the entries.
+            // `LibraryLog` limits the size of messages instead, because the library does not see the data of the entries.
             max_size_per_msg: raft::NO_LIMIT,
             skip_bcast_commit: true,
             ..Config::default()
@@ -364,7 +364,7 @@ impl Replica {
         journal.add_snapshot(self.writes.synced(journal));
     }
 
-    /// Takes the result of the write `number`.
+    /// Handles the result of the write `number`.
     pub(crate) fn on_written(&mut self, number: u64, result: &Result<(), StoreError>) {
         if let Err(error) = result {
             self.journal.record_failure(error);
@@ -376,7 +376,7 @@ impl Replica {
                 state.stored_end = state.stored_end.max(end);
                 state.vote = vote;
             });
-            // A failure shows in the status.
+            // The error can be ignored, because `try_change` records it in the replica's status.
             let _ = self.try_change(|replica| {
                 let term = replica.raft.raft_log.term(end).unwrap_or_default();
                 replica.raft.on_persist_entries(end, term);
@@ -413,7 +413,7 @@ impl Replica {
     pub(crate) fn take_part(&mut self, round: &mut Round) -> Option<JoinedWrite> {
         self.end_proposals(round);
         if self.can_apply() {
-            // A failure shows in the status.
+            // The error can be ignored, because `try_change` records it in the replica's status.
             let _ = self.try_change(|replica| replica.apply(round));
             self.end_proposals(round);
             self.announce_commit_index();

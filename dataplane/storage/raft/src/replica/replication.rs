@@ -1,4 +1,4 @@
-//! Turns the library's messages into requests, and their answers into its messages.
+//! Replicates the log: turns the messages of raft-rs into requests to peers, and their answers back into raft-rs messages.
 //!
 //! The library expects heartbeats to repair what the network loses. There are none here, so every request has an answer or
 //! fails, and a follower whose request has failed is probed again.
@@ -20,7 +20,7 @@ use crate::transport::Link;
 use crate::transport::messages::{self, Appended, RequestVote};
 use crate::types::Vote;
 
-/// The requests to one follower since it last failed or refused one. What happens to earlier ones is ignored.
+/// Identifies the requests to one follower since its last failure or rejection. Results from an earlier session are ignored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Session {
     pub node: u64,
@@ -44,7 +44,7 @@ pub(crate) struct Installed {
     pub vote: Vote,
 }
 
-/// What the loop does for a replica.
+/// An action that a replica asks its event loop to perform.
 #[derive(Debug)]
 pub(crate) enum Effect {
     /// Sends a request, and reports to [`Replica::on_appended`].
@@ -66,7 +66,7 @@ struct Follower {
     session: Session,
     link: Arc<Link>,
     has_answered: bool,
-    /// The end of the committed entries, as far as it was told.
+    /// The end of the committed entries, as last sent to this follower.
     told_committed: u64,
     /// How far the next probe goes back after a conflict. Doubles, because a pod of release 0.2 does not say where its log ends.
     step_back: u64,
@@ -293,7 +293,7 @@ impl Replica {
         }
     }
 
-    /// Takes the result of [`Effect::Fetch`]. Returns the requests with these entries, which the caller sends itself.
+    /// Handles the result of [`Effect::Fetch`]. Returns the requests with these entries, which the caller sends itself.
     pub(crate) fn on_fetched(
         &mut self,
         session: Session,
@@ -313,7 +313,7 @@ impl Replica {
         sent.map(|()| self.effects.split_off(before))
     }
 
-    /// Takes the answer to [`Effect::Append`]. `None`: there is none.
+    /// Handles the answer to [`Effect::Append`]. `None`: there is none.
     pub(crate) fn on_appended(
         &mut self,
         sent: Sent,
@@ -331,7 +331,7 @@ impl Replica {
         self.send_requests()
     }
 
-    /// Takes the answer to [`Effect::Snapshot`]. `None`: there is none.
+    /// Handles the answer to [`Effect::Snapshot`]. `None`: there is none.
     pub(crate) fn on_installed(
         &mut self,
         session: Session,
@@ -392,14 +392,14 @@ impl Replica {
         };
         let mut guess = sent.previous_end.saturating_sub(follower.step_back);
         if sent.previous_end > start {
-            // A snapshot is the last resort.
+            // Stop at the start of the log, because going further back would need a snapshot.
             guess = guess.max(start);
         }
         follower.has_answered = true;
         follower.step_back = follower.step_back.saturating_mul(2);
         if let Some(progress) = self.raft.mut_prs().get_mut(node) {
             if progress.matched >= sent.previous_end {
-                // With asynchronous durability, a power loss takes entries that the follower has confirmed.
+                // With asynchronous durability, a power loss can erase entries that the follower has acknowledged.
                 progress.matched = 0;
             }
             progress.become_probe();
@@ -421,7 +421,7 @@ impl Replica {
             progress.snapshot_failure();
             progress.become_probe();
             if progress.matched == 0 {
-                // Nothing is known of it, and its log is more likely whole than empty.
+                // The follower's progress is unknown. Probe at the end, because its log is more likely complete than empty.
                 progress.next_idx = next;
             }
             progress.pause();
@@ -465,7 +465,7 @@ impl Replica {
         }
     }
 
-    /// For a follower that may have lost the commit index in a crash.
+    /// Sends the commit index again to a follower that may have lost it in a crash.
     pub(crate) fn repeat_commit_index(&mut self, node: u64) {
         if let Some(follower) = self.followers.of(node) {
             follower.told_committed = 0;

@@ -1,4 +1,4 @@
-//! Numbers the leaders of a group for the Raft library, whose terms are one integer.
+//! Maps each leader of a group, a pair of term and node, to the single integer that the Raft library uses as a term.
 
 use std::collections::BTreeMap;
 

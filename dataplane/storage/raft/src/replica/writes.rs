@@ -1,4 +1,4 @@
-//! The writes of one replica that are not on disk yet, and who waits for them. Does no I/O.
+//! Tracks the writes of one replica that are not on disk yet, and the callers that wait for them. Does no I/O.
 //!
 //! Writes are numbered from 1. All changes between two rounds of the loop are one write.
 
@@ -33,7 +33,7 @@ pub(crate) struct Durable(Option<oneshot::Receiver<()>>);
 impl Durable {
     pub(crate) async fn wait(self) -> Result<(), oneshot::error::RecvError> {
         match self.0 {
-            // One task waits for hundreds of these, and should answer them together.
+            // One task awaits hundreds of these. Without cooperative yielding, it can answer them in one batch.
             Some(finished) => tokio::task::coop::unconstrained(finished).await,
             None => Ok(()),
         }
@@ -106,7 +106,8 @@ impl Writes {
         number
     }
 
-    /// The entries after `end` are replaced, so the submitted writes have other ones there.
+    /// Notes that the entries after `end` are being replaced, so the submitted writes no longer make that part of the log
+    /// durable.
     pub(super) fn truncate(&mut self, end: u64) {
         for write in &mut self.submitted {
             write.stored.end = write.stored.end.min(end);

@@ -1,4 +1,4 @@
-//! Tracks one lagging follower: which bytes are free of charge, and whether a put may be waiting for it. Pure.
+//! Tracks one lagging follower for the throttle: which bytes are exempt, and whether a put may be waiting for it. It does no I/O.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Tracks whether one pod is alive. Pure: the time is an argument.
+//! Tracks whether one pod is alive. It does no I/O: the caller passes the time.
 
 use anabranch_domain::{ShardUid, Timestamp};
 use tokio::time::Instant;
@@ -10,7 +10,7 @@ use crate::proto as pb;
 pub(super) struct Health {
     watched_since: Instant,
     last_message_at: Option<Instant>,
-    /// A pod can send requests while those of this process do not reach it.
+    /// Tracked separately from other messages, because a pod may still send requests while ours do not reach it.
     last_answer_at: Option<Instant>,
     status: Option<pb::PodStatus>,
     /// When the status came, or when the watch began.

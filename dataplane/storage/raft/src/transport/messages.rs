@@ -1,4 +1,4 @@
-//! The requests and answers between replicas, and their protobuf messages. Pure.
+//! Defines the requests and answers between replicas, and converts them to and from protobuf. It does no I/O.
 
 use anabranch_domain::ShardUid;
 use anabranch_store::entry::{Entry, EntryKind, Envelope, HEADER_LEN, Position};
@@ -107,7 +107,8 @@ pub(crate) fn append_to_proto(
 pub(crate) fn add_entry(request: &mut pb::AppendEntries, entry: &Entry) {
     let envelope = entry.envelope();
     if envelope.position.index == 0 {
-        // Its header is not sent, and a joining replica may have another time from the catalog.
+        // Send the creation time, because the first entry's header is not sent and a joining replica's catalog may give another
+        // time.
         request.created_ms = Some(envelope.time.as_millis());
     }
     request.entries.push(pb::Entry {

@@ -55,7 +55,7 @@ pub struct Peers {
     is_leaving: AtomicBool,
     /// Shards whose log this process cannot read.
     unreadable: Mutex<BTreeSet<ShardUid>>,
-    /// Reads the system clock, for the others to compare theirs with.
+    /// Reads the system clock. Pings carry its time, so that peers can detect clock skew.
     system_clock: OnceLock<fn() -> Timestamp>,
     locate: Locate,
     connector: Arc<dyn Connector>,
@@ -96,7 +96,7 @@ impl Peers {
         })
     }
 
-    /// The node id of this process: the number of its disk.
+    /// The Raft node ID of this process, derived from the identity of its disk.
     pub fn node(&self) -> u64 {
         self.node
     }

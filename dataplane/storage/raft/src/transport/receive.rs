@@ -192,7 +192,7 @@ impl Receiver<'_> {
     /// A leader that transfers its leadership. Returns the reason for a refusal; empty if this replica campaigns.
     pub(crate) async fn transfer_leader(self, request: Transfer) -> Result<&'static str, LogError> {
         if request.to != self.0.settings.node {
-            // A leader of release 0.2 tells all its followers.
+            // A leader of release 0.2 sends the transfer request to all its followers, and only the target acts on it.
             return Ok("");
         }
         let replica = self.replica().await?;

@@ -12,7 +12,7 @@ use super::Faults;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Difference {
     pub index: u64,
-    /// As [`Journal::rewinds`] before the comparison.
+    /// The value of [`Journal::rewinds`] before the comparison.
     pub rewinds: u64,
 }
 

@@ -1,4 +1,4 @@
-//! Ends the faults of records whose key has come back into the key file.
+//! Clears the faults of a missing encryption key once that key is back in the key file.
 
 use std::sync::Arc;
 

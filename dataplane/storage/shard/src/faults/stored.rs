@@ -24,7 +24,7 @@ use crate::background::in_background;
 
 const KEY_PREFIX: &str = "faults/";
 const VERSION: u8 = 1;
-/// The scrubber can find thousands of entries in a second.
+/// Limits how often faults are stored, because the scrubber can find thousands in a second.
 const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// A store that waits for space must not keep the process from ending.
 const SAVE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -103,7 +103,7 @@ impl Faults {
     }
 }
 
-/// Blocks.
+/// Reads the stored indexes of the faulty entries of all shards. Blocks on disk I/O.
 fn read_all(store: &dyn Store) -> Result<Vec<(ShardUid, Vec<u64>)>, StoreError> {
     let prefix = CatalogKey::Installation(KEY_PREFIX.to_owned()).encode();
     let range = KeyRange::prefix(prefix.clone());

@@ -1,4 +1,4 @@
-//! Remembers that a restore has replaced the installation, because the next start may not reach the bucket.
+//! Persists that a restore has superseded this installation, because the next start may be unable to learn that from the bucket.
 //!
 //! ```text
 //! key     CatalogKey::Installation("superseded")

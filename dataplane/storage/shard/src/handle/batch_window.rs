@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use super::ShardHandle;
 use crate::background::in_background;
 
-/// More appends arrive only while the processors are busy, and each round is long then.
+/// The most yields per window. More appends arrive only while the CPUs are busy, and each yield then takes long.
 const YIELDS_MAX: usize = 8;
 
 #[derive(Default)]
@@ -39,7 +39,7 @@ impl BatchWindow {
     }
 }
 
-/// Leaves no append behind, also if the runtime ends.
+/// Closes the window on drop, so that no append is left waiting even if the runtime shuts down.
 struct CloseOnDrop(Arc<BatchWindow>);
 
 impl CloseOnDrop {

@@ -81,7 +81,7 @@ impl ServedShards {
                 Poll::Pending
             }
         });
-        // With tokio's budget, the poll at the deadline would see only 128 results.
+        // Under Tokio's cooperative scheduling, the poll at the deadline would see only 128 results.
         match deadline {
             Some(deadline) => timeout_at(deadline, unconstrained(all))
                 .await
@@ -145,7 +145,7 @@ impl ServedShards {
         if is_closed(handle) {
             return Vec::new();
         }
-        // Before the limits and the meter: a full pod is no reason to split a shard.
+        // This check precedes the limits and the load meter, because an overloaded pod is no reason to split a shard.
         if !handle.has_room_for(append) && !is_second_call_of_id(handle, append, 0, now) {
             let all: Vec<_> = (0..append.records.len()).collect();
             append.remove(&all);
@@ -173,7 +173,8 @@ impl ServedShards {
             }
         }
         let limits = limiters.limits;
-        // Throttled, the call would be retried and taken for the other one. Stored, it shows that the ID is reused.
+        // Do not throttle a second call with a known ID: its retry would be mistaken for the first call. Storing it reveals the
+        // reuse.
         if let Some(&first) = throttled.first()
             && is_second_call_of_id(handle, append, first, now)
         {

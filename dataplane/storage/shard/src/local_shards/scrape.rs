@@ -1,4 +1,4 @@
-//! Builds the series of the shards for each scrape.
+//! Builds the per-shard metric series for each Prometheus scrape.
 //!
 //! The load reports come with their number, so that a reader of Prometheus can tell an idle shard from a lost series.
 

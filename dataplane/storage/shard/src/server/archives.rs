@@ -14,7 +14,7 @@ use tonic::{Request, Response, Status};
 use super::{RpcResult, ShardServer, malformed};
 use crate::{ShardManifest, ShardRegistry};
 
-/// The shards in one response, which then has less than a megabyte.
+/// The most shards in one response, which keeps it below a megabyte.
 const PAGE: usize = 2_000;
 
 pub struct ArchiveServer {

@@ -186,7 +186,8 @@ impl ShardServer {
         let bootstrap = messages::bootstrap_from(&shard, &self.own).map_err(failed)?;
         info!(stream = shard.stream, shard = shard.id, uid = %shard_ref.uid, replicas = shard.initial_members.len(), "created shard");
         let registry = &self.served.registry;
-        // A request that found the shard in the manifest before this would start it as a group with one voter.
+        // Register before the manifest entry is visible. Otherwise a concurrent request would start the shard with a single
+        // voter.
         let register = || registry.register(shard_ref.uid, shard_ref.initial_state(), bootstrap);
         let added = self.manifest.add_after(shard_ref.uid, shard, register);
         added.await.map_err(failed)?;

@@ -1,4 +1,4 @@
-//! Tells the operator and the gateways about the traffic of this pod's shards.
+//! Reports the load of this pod's shards to the operator and the gateways.
 
 use std::collections::HashSet;
 use std::time::Duration;

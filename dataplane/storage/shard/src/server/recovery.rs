@@ -1,4 +1,4 @@
-//! The calls with which the operator recovers streams from this volume (ADR 19).
+//! Serves the gRPC calls with which the operator recovers streams from this volume (ADR 19).
 
 use std::collections::HashSet;
 use std::sync::Arc;

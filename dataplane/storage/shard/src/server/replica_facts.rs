@@ -1,4 +1,4 @@
-//! What the replicas of this pod know about their groups.
+//! Reports the state of this pod's replicas and their Raft groups, as `Facts` messages.
 
 use std::collections::BTreeSet;
 
@@ -32,7 +32,7 @@ pub(super) async fn facts_from_disk(shard: &ShardHandle, needs_leader: bool) -> 
     }
     let has_records = shard.has_records().await;
     Outcome::Facts(pb::Facts {
-        // With damage, only the deletion of the log may free the disk.
+        // A damaged log reports no records, because deleting it may be the only way to free its disk space.
         has_records: has_records
             .unwrap_or_else(|error| !matches!(error, ReadError::Log(error) if error.is_damage())),
         ..facts_of(shard, &summary)

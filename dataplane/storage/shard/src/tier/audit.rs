@@ -1,4 +1,4 @@
-//! Checks with listings that the bucket still has all chunks of a cold range. The leader audits each shard once a day.
+//! Audits a cold range: lists the bucket to check that none of its chunks is missing. The leader audits each shard once a day.
 
 use std::sync::Arc;
 use std::time::Duration;

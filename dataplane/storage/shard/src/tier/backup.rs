@@ -1,4 +1,4 @@
-//! What a backup round reads from a shard: its confirmed end, the entries that no chunk has, and their checksums.
+//! Reads what a backup round needs from a shard: its confirmed end, the entries that are not in a chunk yet, and their checksums.
 
 use std::ops::Range;
 

@@ -1,4 +1,4 @@
-//! Finds and reads the entries of a cold range.
+//! Finds and reads entries in the cold range: the old part of a log, which is stored only in the bucket.
 //!
 //! **Invariant:** a reader passes an entry only if it has read it, if the entry precedes its start, or if the entry has
 //! expired. It reads nothing at or after the start of the local log, because chunks there may belong to a history that the log

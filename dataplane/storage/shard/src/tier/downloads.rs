@@ -98,7 +98,7 @@ struct Refused {
 struct Slot {
     outcome: Outcome,
     bytes: usize,
-    /// Whether a reader has had the result. Until then, only a reader that needs the room evicts it.
+    /// Whether a reader has received the result. Until then, only a reader that needs the memory evicts it.
     is_taken: bool,
     touched: Instant,
 }

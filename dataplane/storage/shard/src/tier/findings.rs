@@ -1,5 +1,5 @@
-//! Remembers the chunks that reads and audits have found missing or damaged, and checks again until they are back. Also
-//! remembers when each audit is due. Both survive a restart.
+//! Tracks findings: chunks that a read or an audit found missing or damaged. Rechecks them until they are back, and tracks when
+//! each audit is due. Findings and audit times survive a restart.
 //!
 //! ```text
 //! "unreadable/" ‖ shard uid   for each object: version 1 (1) ‖ log index (8) ‖ name ‖ if damaged, a newline and the reason ‖ 0 (1)

@@ -11,7 +11,7 @@
 //!
 //! [`Tier`] holds the bucket and what is known about it. [`Tiering`] connects the tier to the shards of a registry.
 //!
-//! //! **Invariants:** no put waits for the bucket. A replica trims an unexpired entry only after it has itself read it back from
+//! **Invariants:** no put waits for the bucket. A replica trims an unexpired entry only after it has itself read it back from
 //! the bucket. Nothing here deletes an object. A listing never shows two histories of a shard's cold range.
 
 mod archived;

@@ -35,7 +35,7 @@ pub(super) struct NextTrim {
     /// The next ordinal of the shard when `time` was read.
     next_ordinal: u64,
     missed: Option<Missed>,
-    /// The last listing, if it has the chunk. A listing costs as much as an upload.
+    /// The last listing, if it includes the chunk. It is kept because a listing costs as much as an upload.
     listed: Option<Arc<[ChunkName]>>,
 }
 

@@ -1,4 +1,4 @@
-//! Describes what fails in tiered storage, for the status of the streams.
+//! Describes the failures of tiered storage, for the status of the streams.
 
 use anabranch_shard_api::ServerProblem;
 

@@ -1,4 +1,4 @@
-//! Reads that cross from the bucket to the local log.
+//! Serves reads from the bucket or from the local log, depending on where the requested entries are.
 //!
 //! The functions that read the local log treat everything before it as expired. So their result is valid only if no entry that
 //! they may have needed has moved to the bucket meanwhile. Otherwise the functions here start again.
@@ -27,7 +27,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) enum SlowRead {
     /// It returns no records and the same position.
     Poll,
-    /// It waits longer, and then fails. For callers that take an empty batch for an expired record.
+    /// The read waits longer, and then fails. For callers that would interpret an empty batch as an expired record.
     Wait,
 }
 

@@ -18,7 +18,7 @@ use crate::options::RocksOptions;
 /// A batch is written when it has this size. One is read while the one before is written.
 const BATCH_BYTES: usize = 2 << 20;
 
-/// A batch that takes longer waits for a shortage that does not pass.
+/// The timeout for one batch. A longer write is waiting for a shortage of resources that does not pass.
 const BATCH_TIME_MAX: Duration = Duration::from_mins(2);
 
 /// How often a wait for a batch looks whether the migration is cancelled.

@@ -28,7 +28,7 @@ use crate::options::{ReserveSize, RocksOptions};
 use crate::reserve::DiskReserve;
 use crate::rocks_store::RocksStore;
 
-/// A data directory of its own, with the same ID.
+/// The folder for the new store. It is a data directory of its own, with the same ID as the original.
 const STAGING: &str = "migration-1-to-2";
 /// In [`STAGING`]: which state of the old store the copy was made from.
 const SOURCE: &str = "SOURCE";
@@ -155,7 +155,7 @@ fn stage(
     sync_directory(data_dir.path())
 }
 
-/// Fails if the switch could not move the folders. It must not find that out itself, because it has no way back.
+/// Fails if the switch could not move the folders. This is checked beforehand, because the switch cannot be undone.
 fn check_layout(data_dir: &DataDir) -> Result<(), StoreError> {
     let rocks = data_dir.rocks_path();
     // rename(2) compares the mounts before it looks for the file, so this moves nothing and also finds a bind mount.

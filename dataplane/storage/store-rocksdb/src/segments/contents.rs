@@ -1,4 +1,4 @@
-//! Tracks which log entries each segment has. This module does no I/O.
+//! Tracks which log entries each segment contains. This module does no I/O.
 //!
 //! The entries of a shard are consecutive, so a few runs describe a segment.
 
@@ -53,7 +53,7 @@ impl Run {
     }
 }
 
-/// The entries that are not deleted.
+/// The live (not deleted) log entries, and the segments that contain them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Contents {
     /// In the order of their entries. No two have the same entry.

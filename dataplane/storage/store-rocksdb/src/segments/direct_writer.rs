@@ -1,4 +1,4 @@
-//! Writes to a segment with direct I/O. Copies to the page cache would cost as much processor time as the rest of the store.
+//! Writes to a segment with direct I/O. Copies to the page cache would cost as much CPU time as the rest of the store.
 //!
 //! Direct I/O writes whole blocks. A block that is not full yet is written again with the next frame.
 

@@ -1,5 +1,5 @@
-//! The files of the log: `log/NUMBER.segment`. A file that nothing needs any more gets the next number and is written over, because
-//! a disk syncs blocks that exist faster than new ones.
+//! Manages the segment files of the log: `log/NUMBER.segment`. A file that is no longer needed is renamed and overwritten as a
+//! later segment, because a disk syncs existing blocks faster than new ones.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -22,7 +22,7 @@ use crate::data_dir::{Access, sync_directory};
 use crate::fault::{io_error, sync_error};
 use crate::options::RocksOptions;
 
-/// Files that are kept to be written over, beside a sixteenth of those in use. Others are deleted.
+/// How many spare files are kept for reuse, in addition to a sixteenth of the files in use. Others are deleted.
 const SPARE_MIN: usize = 4;
 
 /// The size of the first segment. The next ones double until they have their full size, so that a new server uses little space.

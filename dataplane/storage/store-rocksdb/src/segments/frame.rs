@@ -1,4 +1,4 @@
-//! The bytes of the log, in frames: one for each group commit. Pure.
+//! Encodes and decodes the frames of the log: one frame for each group commit. It does no I/O.
 //!
 //! ```text
 //! frame      header ‖ operations ‖ values ‖ padding to 8 bytes
@@ -57,7 +57,7 @@ pub(crate) struct ValuePointer {
     pub(crate) checksum: u32,
 }
 
-/// What the header says beside lengths.
+/// The fields of a frame header other than the lengths.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Placement {
     pub(crate) position: LogPosition,
@@ -202,7 +202,7 @@ impl FrameBuilder {
     }
 }
 
-/// A group on its way to the log or from it.
+/// One group commit as it is written to the log or read from it.
 #[derive(Debug)]
 pub(crate) struct Frame {
     pub(crate) placement: Placement,
@@ -362,7 +362,7 @@ pub(crate) fn u64_at(bytes: &[u8], at: usize) -> u64 {
     u64::from_be_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
 }
 
-/// The queue has far less than 4 GiB.
+/// Converts a length to `u32`. It fits, because the commit queue holds far less than 4 GiB.
 fn length(bytes: usize) -> u32 {
     u32::try_from(bytes).expect("a group is smaller than 4 GiB")
 }

@@ -1,4 +1,4 @@
-//! The log of the store. It is the write-ahead log, and the place where log entries stay.
+//! The store's log, split into segment files. It is both the write-ahead log and the permanent storage of log entries.
 //!
 //! ```text
 //! group commit ─► frame ─► segment, synced ─► index in RocksDB: (shard, log index) ─► segment, offset

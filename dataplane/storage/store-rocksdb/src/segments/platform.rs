@@ -1,4 +1,4 @@
-//! The calls on files that only Linux has, and what other systems do instead.
+//! Wraps the Linux-only file system calls, with fallbacks for other systems.
 //!
 //! Syncs need nothing here: on macOS, `File::sync_data` and `File::sync_all` use `F_FULLFSYNC`, which also flushes the drive's
 //! cache. `build.rs` checks the same for `RocksDB`.
@@ -9,7 +9,7 @@ pub(crate) use system::{allocate, punch_hole, read_ahead};
 /// `OPEN_MAX` of macOS, which rejects a higher limit although its hard limit is infinite.
 const MACOS_OPEN_FILES_MAX: u64 = 10_240;
 
-/// Each segment is an open file. The usual limit of 1,024 would end the log at 64 GB.
+/// Raises the limit of open files. Each segment is an open file, so the usual limit of 1,024 would cap the log at 64 GB.
 pub(super) fn allow_many_files() {
     let limits = getrlimit(Resource::Nofile);
     let raise = |current| setrlimit(Resource::Nofile, Rlimit { current, ..limits });

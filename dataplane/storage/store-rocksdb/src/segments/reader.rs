@@ -12,7 +12,7 @@ use super::frame::{
 };
 use crate::fault::{damaged_value, io_error};
 
-/// A damaged frame is not longer, so the next one starts before.
+/// The assumed maximum length of a damaged frame, which bounds the search for the next frame.
 const DAMAGE_BYTES_MAX: u32 = 32 << 20;
 
 /// How much is read at once. A multiple of the alignment of frames.

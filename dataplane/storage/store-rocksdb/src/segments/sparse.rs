@@ -1,5 +1,5 @@
-//! Returns the space of deleted entries while their segment has others: as holes in the file, and if these are too small, by
-//! copying what is left.
+//! Frees the space of deleted entries in a segment that still contains live ones. It punches holes in the file, or copies the
+//! live entries to the end of the log if the holes free too little.
 
 use std::io;
 use std::os::unix::fs::MetadataExt;
@@ -28,7 +28,7 @@ const BEFORE_HOLES: &str = "store-release-before-holes";
 pub(crate) struct Copied {
     pub(crate) key: Vec<u8>,
     pub(crate) value: Bytes,
-    /// It is not written if the index has another place meanwhile.
+    /// The old place of the entry. The copy is dropped if the index no longer points there.
     pub(crate) from: LogPosition,
 }
 

@@ -1,4 +1,5 @@
-//! Marks say which records of an API call an append has. They follow the token of the append, and have the size of a token:
+//! Encodes call marks, which say which records of an API call an append contains. They follow the token of the append, and are as
+//! large as a token:
 //!
 //! ```text
 //! mark = call ID XOR (token + number of the mark in its append) 16 ‖ bit 1 ‖ first index 15 bits ‖ count u16

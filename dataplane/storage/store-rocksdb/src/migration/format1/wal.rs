@@ -1,4 +1,5 @@
-//! Tells an incomplete write at the end of RocksDB's write-ahead log from damage, by the rules of the release that wrote it.
+//! Distinguishes a torn write at the end of RocksDB's write-ahead log from damage, by the rules of the release that wrote the
+//! log.
 //!
 //! RocksDB 11.8 cannot: it skips zeros, takes a damaged length for the end of the file, and never returns from a header with
 //! the type of a recycled log.

@@ -1,4 +1,4 @@
-//! Failures of the background work on streams and pools, for their condition `Reconciled`.
+//! Tracks failures of the background work on streams and pools, to report them in the condition `Reconciled`.
 //!
 //! Such work fails for a moment whenever a pod restarts or a leader is elected. Only failures that last are reported, and those
 //! that stop the reconcile of a pool.

@@ -51,7 +51,7 @@ pub enum LeaseDecision {
 }
 
 /// Decides whether the candidate `identity` can acquire or renew the Lease, which has not changed for the time
-/// `unchanged_for`. `now` goes into the new spec, and does not affect the decision. Pure.
+/// `unchanged_for`. `now` goes into the new spec, and does not affect the decision. It does no I/O.
 pub fn decide(
     lease: Option<&LeaseSpec>,
     identity: &str,

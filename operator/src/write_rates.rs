@@ -1,4 +1,4 @@
-//! Average write rate of each shard over the last minutes, from counters that the pods report. Pure.
+//! Average write rate of each shard over the last minutes, from counters that the pods report. It does no I/O.
 //!
 //! Placement balances replicas by these rates. Moving a replica costs more than a short burst, so the average changes
 //! slowly. It is kept in memory only: a new leader starts without rates, and does not rebalance until the pods have

@@ -1,4 +1,4 @@
-//! Decides which shards to ask the pods about, and which answers to record. Pure.
+//! Decides which shards to ask the pods about, and which answers to record. It does no I/O.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ const AUDIT_INTERVAL_SECS: u64 = 86_400;
 /// The maximum number of questions in one round for which a pod has to list the bucket.
 const LISTINGS_MAX: usize = 256;
 
-/// What to ask the pods about a shard. The most urgent question comes first.
+/// The kind of query to send to the pods about a shard, ordered from most to least urgent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Question {
     /// Whether a closed shard can do without its replicas.

@@ -1,4 +1,4 @@
-//! Metrics of the operator's autoscaler: those of the streams, and those of its sources of the load.
+//! Metrics of the operator's autoscaler, about the streams and about the sources of load measurements.
 
 use anabranch_catalog::autoscaler::ScalingMetrics;
 use prometheus::{IntCounter, Registry};

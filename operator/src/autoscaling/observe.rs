@@ -42,7 +42,7 @@ pub(super) struct Observer {
     is_failing: bool,
 }
 
-/// What one measurement needed, for the metrics.
+/// How one load measurement went, for the metrics: the number of pods queried directly, and whether Prometheus is failing.
 pub(super) struct Measurement {
     pub asked_pods: usize,
     pub is_prometheus_failing: bool,

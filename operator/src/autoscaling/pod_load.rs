@@ -1,4 +1,4 @@
-//! Chooses the source of one pod's load reports: Prometheus, or the pod itself. Pure.
+//! Chooses the source of one pod's load reports: Prometheus, or the pod itself. It does no I/O.
 //!
 //! **Invariant:** a shard is idle on a pod only if a complete sample of that pod has no report of it.
 

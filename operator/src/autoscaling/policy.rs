@@ -1,4 +1,4 @@
-//! The autoscaling settings of a `DataStream` object. Pure.
+//! Reads the autoscaling settings of a `DataStream` object. It does no I/O.
 
 use anabranch_autoscale::WriteLimits;
 use anabranch_catalog::autoscaler::ScalingSettings;

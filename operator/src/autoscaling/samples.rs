@@ -1,4 +1,4 @@
-//! The query for the load reports of all pods of a namespace, and its response. Pure.
+//! Builds the Prometheus query for the load reports of all pods in a namespace, and interprets the response. It does no I/O.
 //!
 //! * A pod names itself in the label `reporter`, so no label of the scrape configuration matters.
 //! * Several jobs or servers can scrape one pod. The query takes all series of a pod from its newest scrape.

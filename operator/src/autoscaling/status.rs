@@ -1,4 +1,4 @@
-//! The conditions and `status.autoscaling` of a stream. Pure.
+//! Builds the autoscaling conditions and `status.autoscaling` of a stream. It does no I/O.
 
 use anabranch_autoscale::{Limit, Plan};
 use anabranch_catalog::autoscaler::{DRY_RUN, ScalingAction, ScalingDecision};

@@ -1,4 +1,4 @@
-//! The autoscaler's part of each stream's status, for the reconciler that writes statuses.
+//! Passes the autoscaler's part of each stream's status to the stream controller, which writes the status.
 
 use std::collections::{BTreeMap, BTreeSet};
 

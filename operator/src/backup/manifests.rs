@@ -1,4 +1,4 @@
-//! The manifests in a backup: what users wrote, without what a cluster has added.
+//! Prepares manifests for a backup: keeps what users wrote, and strips the fields that the cluster added.
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;

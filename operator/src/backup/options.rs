@@ -1,4 +1,4 @@
-//! The flags for the bucket.
+//! The command-line flags that configure the object store bucket.
 
 // Doc comments on arguments are the text of `--help`, and a terminal shows backticks literally.
 #![allow(clippy::doc_markdown)]

@@ -1,4 +1,4 @@
-//! Lets the shard pods upload once all of them have the bucket, and runs the rounds of the backup.
+//! Allows uploads once all shard pods are configured with the bucket, and runs the periodic backup rounds.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
-//! Answers `objectStore.restore`: the restore begins, or the status says why not.
+//! Handles the restore request in `objectStore.restore`: starts the restore, or reports in the status why it is rejected.
 //!
-//! **Invariant:** while a restore is refused, no point is written and none is deleted. The controllers run, because the streams
-//! that are in the way cannot be deleted without them.
+//! **Invariant:** while a restore is rejected, no restore point is written or deleted. The controllers still run, because they
+//! are needed to delete the streams that block the restore.
 
 use std::collections::BTreeSet;
 

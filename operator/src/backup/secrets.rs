@@ -1,5 +1,5 @@
-//! Reads the Secrets for a backup, and creates them in a restore. A backup has each Secret twice: as an object, and as
-//! the file that a single server reads.
+//! Reads the Secrets for a backup, and creates them in a restore. A backup stores each Secret in two forms: as a Kubernetes
+//! object, and as the file that a single server reads.
 
 use std::collections::{BTreeMap, BTreeSet};
 

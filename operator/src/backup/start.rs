@@ -1,4 +1,4 @@
-//! What the operator does about the bucket before any controller runs. Only a restore waits for the bucket.
+//! Claims the bucket prefix, or restores from it, before any controller runs. Only a restore waits for the bucket.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The condition `BackupCurrent` of a stream. Pure.
+//! Builds the condition `BackupCurrent` of a stream. It does no I/O.
 
 use anabranch_catalog::{BackupReport, BackupState};
 use anabranch_crds::Time;

@@ -1,4 +1,4 @@
-//! Events for changed conditions. Pure.
+//! Builds Kubernetes Events for status conditions that have changed. It does no I/O.
 
 use anabranch_crds::condition::{Condition, ConditionStatus, ConditionType, Reason, find};
 

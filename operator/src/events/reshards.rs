@@ -1,4 +1,4 @@
-//! Events for the reshards of a stream. Pure.
+//! Builds Kubernetes Events for the reshards of a stream. It does no I/O.
 
 use anabranch_domain::catalog::{
     Reshard, ReshardId, ReshardKind, ReshardStatus, RunningOperation, Stream,

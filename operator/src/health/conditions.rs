@@ -1,4 +1,4 @@
-//! Turns the health of shards into the conditions `Ready` and `Degraded` of a shard, a stream or a pool. Pure.
+//! Turns the health of shards into the conditions `Ready` and `Degraded` of a shard, a stream or a pool. It does no I/O.
 
 use std::collections::BTreeSet;
 

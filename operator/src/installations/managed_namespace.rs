@@ -1,4 +1,4 @@
-//! One namespace that this operator manages for as long as its installation names this operator.
+//! Runs the controllers of another namespace for as long as the installation there names this operator as its manager.
 //!
 //! The operator takes the namespace's Lease, which an operator in the namespace itself would hold too. When a namespace
 //! moves to another operator, the next one starts after the previous one has stopped. **Invariant:** the controllers

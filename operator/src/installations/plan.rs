@@ -1,4 +1,4 @@
-//! Decides which namespaces to start and stop. Pure.
+//! Decides for which namespaces to start or stop the controllers. It does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use super::settings::Settings;
 /// Key with the namespace of the responsible operator.
 const OPERATOR_KEY: &str = "operator-namespace";
 
-/// A namespace with changed settings is in both `stop` and `start`.
+/// The namespaces whose controllers must stop or start. A namespace with changed settings is in both `stop` and `start`.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Plan {
     pub(super) start: BTreeMap<String, Settings>,

@@ -1,4 +1,4 @@
-//! Keeps the refusal of an installation's settings in the condition `Reconciled` of its streams.
+//! Reports that an installation's settings are rejected, in the condition `Reconciled` of its streams.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Builders for the Kubernetes objects of a function. Pure.
+//! Builds the Kubernetes objects that run the user-supplied function of a pipe. It does no I/O.
 //!
 //! A sidecar from Anabranch's own image passes the events to the function. It serves the Runtime API of AWS Lambda on
 //! 127.0.0.1, and the Invoke API to the workers.

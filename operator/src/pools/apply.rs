@@ -1,4 +1,4 @@
-//! Expands a pool's claims, deletes its `StatefulSet` for recreation, and writes its status.
+//! Expands a pool's `PersistentVolumeClaim` objects, deletes its `StatefulSet` for recreation, and writes its status.
 
 use anabranch_crds::{ShardPool, ShardPoolStatus};
 use k8s_openapi::api::apps::v1::StatefulSet;

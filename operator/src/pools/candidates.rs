@@ -1,4 +1,4 @@
-//! Derives the node, zone and health of a pool's pods, as placement needs them. Pure.
+//! Derives the node, zone and health of a pool's pods, as placement needs them. It does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

@@ -143,7 +143,7 @@ impl Catalog for PlacingCatalog {
 }
 
 /// Brings the shards of `stream` in `pool` up to date, and assigns those without pods. The pool keeps the assignments, so that
-/// the children of the next stream go to other pods. Pure.
+/// the children of the next stream go to other pods. It does no I/O.
 fn place_children(pool: &mut Pool, stream: &Stream, factor: u32) -> Placements {
     let occupancies = occupancy(stream).shards;
     let positions: HashMap<_, _> = pool

@@ -1,4 +1,4 @@
-//! Annotates and deletes the claims of a pool. [`super::replacement`] decides which.
+//! Annotates and deletes the `PersistentVolumeClaim` objects of a pool. [`super::replacement`] decides which.
 
 use std::collections::{BTreeSet, HashMap};
 

@@ -1,5 +1,5 @@
 //! Tells which pod a `PersistentVolumeClaim` belongs to, and what is known about its volume without asking that pod.
-//! Pure.
+//! It does no I/O.
 //!
 //! Only its name ties a claim to a pod, as for the `StatefulSet`. A claim that was restored by hand may have no labels.
 

@@ -1,4 +1,4 @@
-//! How many more replicas of open shards each pool can hold. The autoscaler reads it before it splits shards.
+//! Tracks how many more replicas of open shards each pool can hold. The autoscaler checks this before it splits shards.
 //!
 //! Only the net change of a reshard counts: the boundaries that it adds, minus those that it removes.
 

@@ -1,4 +1,4 @@
-//! Decides which shards of a stream count against `shardsPerPod`. Pure.
+//! Decides which shards of a stream count against `shardsPerPod`. It does no I/O.
 //!
 //! A place is one of the `shardsPerPod` slots of a pod. A stream needs a place for each shard that is open after its
 //! running reshard, and for no other. So a reshard that adds no shards in the end is possible in a full pool, although

@@ -1,6 +1,6 @@
-//! Adds pods to a pool whose pods are overloaded, and gives them back when the load has fallen. Pure.
+//! Decides when to add pods to an overloaded pool, and when to remove them after the load has fallen. It does no I/O.
 //!
-//! The result is a minimum in the status of the pool. Moves for balance then bring replicas to the new pods.
+//! The result is a minimum pod count in the status of the pool. Rebalancing then moves replicas to the new pods.
 //!
 //! **Invariant:** the pool grows again only after the replicas are spread, and only if the last growth raised its throughput.
 

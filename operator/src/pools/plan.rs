@@ -1,4 +1,4 @@
-//! Decides the number of pods, the pods of new shards, and moves. Pure.
+//! Plans a pool's pod count, the placement of new shards, and replica moves. It does no I/O.
 
 use anabranch_crds::shard_pool::set_name;
 use anabranch_domain::{PodName, ShardUid};

@@ -1,5 +1,5 @@
 //! Replaces the volumes of a pool by those of another storage class, and removes a pool that its stream has left (ADR 20).
-//! Pure.
+//! It does no I/O.
 //!
 //! ```text
 //! mark the claims ─► add a pod ─► move the replicas off one pod ─► delete its claim and pod ─► next pod ─► shrink

@@ -1,4 +1,4 @@
-//! Builds the status of a `ShardPool`. Pure.
+//! Builds the status of a `ShardPool`. It does no I/O.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Decides which volumes of a pool to expand. Pure.
+//! Decides which volumes of a pool to expand. It does no I/O.
 //!
 //! The claim templates of a `StatefulSet` are immutable. So the operator expands each claim, and then recreates the set
 //! without restarting its pods.

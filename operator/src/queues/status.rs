@@ -1,4 +1,4 @@
-//! The status of a `Queue`. Pure.
+//! Builds the status of a `Queue`. It does no I/O.
 
 use anabranch_access::ResourcePolicy;
 use anabranch_catalog_kube::QueueAcceptance;

@@ -29,7 +29,7 @@ impl RecoveryController {
 }
 
 /// Combines the shards in `objects` with those that are `stored` on volumes. A stored shard replaces its object,
-/// because the object can be from before the shard closed, or lack its status. Pure.
+/// because the object can be from before the shard closed, or lack its status. It does no I/O.
 pub(super) fn combine(
     objects: &[Shard],
     stored: impl Iterator<Item = Shard>,
@@ -49,7 +49,7 @@ pub(super) fn combine(
     all.into_values().collect()
 }
 
-/// Whether a shard has replicas in `objects`, and most of them lack its log. It may have been archived since. Pure.
+/// Whether a shard has replicas in `objects`, and most of them lack its log. It may have been archived since. It does no I/O.
 pub(super) fn may_lack_archive(objects: &[Shard], logs: &[&StoredLog]) -> bool {
     let mut found = HashMap::<ShardUid, usize>::new();
     for log in logs {
@@ -63,7 +63,7 @@ pub(super) fn may_lack_archive(objects: &[Shard], logs: &[&StoredLog]) -> bool {
 
 /// The parents that are missing from `shards` although they closed after `horizon`. They can have expired only if the
 /// retention period was shorter then. Otherwise the object of an archived parent may have been deleted, which no log
-/// shows. Pure.
+/// shows. It does no I/O.
 pub(super) fn missing_parents<'a>(
     shards: impl Iterator<Item = &'a Shard> + Clone,
     horizon: Timestamp,

@@ -34,7 +34,7 @@ pub struct RecoveryController {
     pub(super) expired_parents: Mutex<HashMap<StreamUid, BTreeSet<ShardId>>>,
 }
 
-/// The claims and pools of the namespace, and the streams for which that list is recent enough.
+/// A cached list of the namespace's volume claims and pools, and the streams for which the list is recent enough.
 #[derive(Debug)]
 pub(super) struct Listing {
     pub(super) inventory: Arc<Inventory>,

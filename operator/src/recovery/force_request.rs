@@ -1,4 +1,4 @@
-//! The annotation with which the owner of a `DataStream` accepts a loss of records, and asks for a forced recovery. Pure.
+//! Reads the annotation with which a user accepts data loss and requests the forced recovery of a `DataStream`. It does no I/O.
 
 use anabranch_crds::{DataStream, labels};
 use kube::ResourceExt as _;

@@ -1,4 +1,4 @@
-//! Tells apart the logs of streams that have had the same name one after the other. Pure.
+//! Groups shard logs by incarnation, to distinguish successive streams with the same name. It does no I/O.
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -1,4 +1,4 @@
-//! Rebuilds the shards of a stream from its logs and from the `Shard` objects that are left. Pure.
+//! Rebuilds the shards of a stream from its logs and from the `Shard` objects that are left. It does no I/O.
 //!
 //! The logs decide which shards exist and which are closed. Objects and catalog entries add the exact times. Without
 //! them, a time is an estimate. **Invariant:** an estimate gets into the sequence numbers of records only if the user has

@@ -1,4 +1,4 @@
-//! Finds the shards whose majority is lost for good, and the next step of their forced recovery. Pure.
+//! Finds the shards that have permanently lost their Raft quorum, and the next step of their forced recovery. It does no I/O.
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;

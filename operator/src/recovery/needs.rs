@@ -1,4 +1,4 @@
-//! Decides which streams may need a recovery, and keeps their condition `RecoveryNeeded`. Pure.
+//! Decides which streams may need a recovery, and keeps their condition `RecoveryNeeded`. It does no I/O.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Instant;
@@ -20,7 +20,7 @@ use crate::health::conditions::list;
 
 const KIND: ConditionType = ConditionType::RecoveryNeeded;
 
-/// What a stream needs from its owner.
+/// A problem that a user must resolve before a stream can recover.
 #[derive(Debug)]
 pub(super) struct Need {
     pub(super) reason: Reason,

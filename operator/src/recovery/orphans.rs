@@ -25,7 +25,7 @@ pub(super) struct Orphan<'a> {
     pub(super) incarnation: Incarnation<'a>,
 }
 
-/// The logs that are not `in_use`, by stream. Pure.
+/// The logs that are not `in_use`, by stream. It does no I/O.
 pub(super) fn orphans<'a>(
     volumes: &'a Volumes,
     in_use: &HashSet<ShardUid>,
@@ -51,7 +51,7 @@ pub(super) fn orphans<'a>(
 }
 
 /// Builds `status.orphanedLogs`. It keeps the `previous` entries of pods that do not answer. If the list is full, it
-/// prefers the names of existing `streams`, because their conditions ask for a deletion. Pure.
+/// prefers the names of existing `streams`, because their conditions ask for a deletion. It does no I/O.
 pub(super) fn listing(
     orphans: &[Orphan<'_>],
     previous: &[OrphanedLogs],
@@ -110,7 +110,7 @@ fn last_write(found: &Incarnation<'_>) -> Option<Time> {
 
 /// Whether the status shows all logs and writes of `found`. The annotation that asks for a deletion can be older than
 /// they are, because it waits for unreachable pods and is part of backups. The stream can have lost its `DataStream`
-/// meanwhile, so that all its logs are orphaned now. Pure.
+/// meanwhile, so that all its logs are orphaned now. It does no I/O.
 pub(super) fn is_shown(found: &Incarnation<'_>, listed: &[OrphanedLogs]) -> bool {
     let entry = listed
         .iter()

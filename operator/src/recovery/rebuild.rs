@@ -1,5 +1,5 @@
-//! Brings the `Shard` objects of a stream up to date with its volumes: before the stream starts, and when a restore has
-//! left them behind.
+//! Updates the `Shard` objects of a stream to match the logs on its volumes: before the stream starts, and when a restore has
+//! made the objects stale.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Finds the volumes of a namespace that may have records of a new stream, and that no pod has reported. Pure.
+//! Finds the volumes that may hold records of a new stream, but whose contents no pod has reported. It does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! Keeps the placement from giving new pods to child shards that may have records: those that had pods before a restore of
-//! their objects, and those that a gateway has opened before the catalog.
+//! Prevents placement from assigning new pods to child shards that may already hold records: children that had pods before their
+//! objects were restored, and children that a gateway opened before the catalog showed them as open.
 //!
 //! New logs on other pods would take the place of those with the records, which the operator would then delete as leftovers.
 
@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Children that get no pods for now.
+/// A stream whose child shards are not assigned to pods for now, and the reason.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Held {
     pub stream: StreamName,

@@ -1,4 +1,4 @@
-//! The logs that the shard pods have found on their volumes. Pure.
+//! The logs that the shard pods have found on their volumes. It does no I/O.
 
 use std::collections::{BTreeMap, HashSet};
 

@@ -79,7 +79,7 @@ impl ReplicaController {
     }
 }
 
-/// Pods of `voters`, without placeholders and those whose disk was replaced and no longer has the vote. Pure.
+/// Pods of `voters`, without placeholders and those whose disk was replaced and no longer has the vote. It does no I/O.
 pub(super) fn voters_with_disk(
     voters: &[ReplicaId],
     disks: &BTreeMap<PodName, Disk>,

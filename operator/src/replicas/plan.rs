@@ -1,4 +1,4 @@
-//! Decides the next action for the replicas of one shard. Pure.
+//! Decides the next action for the replicas of one shard. It does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 

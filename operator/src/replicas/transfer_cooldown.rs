@@ -1,5 +1,5 @@
 //! Limits leadership transfers: only to pods that have been reachable for a while, one shard at a time, and not
-//! repeatedly for the same shard. Pure.
+//! repeatedly for the same shard. It does no I/O.
 
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! Builders for the Kubernetes objects of one pool. Pure.
+//! Builders for the Kubernetes objects of one pool. It does no I/O.
 //!
 //! The operator writes them with server-side apply and one field manager. It does not own fields that a builder leaves
 //! out.

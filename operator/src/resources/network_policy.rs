@@ -1,4 +1,4 @@
-//! Ingress rules of shard pods.
+//! Builds the `NetworkPolicy` that restricts ingress to shard pods.
 
 use anabranch_crds::ShardPool;
 use kube::ResourceExt as _;

@@ -1,4 +1,4 @@
-//! Adds the settings of the installation and of a `podTemplate` to shard pods and to the pods of functions. Pure.
+//! Adds the settings of the installation and of a `podTemplate` to shard pods and to the pods of functions. It does no I/O.
 
 use anabranch_crds::pod_template::{PodResources, PodSettings, Volume};
 use serde_json::{Value, json};

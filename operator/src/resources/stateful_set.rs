@@ -1,4 +1,4 @@
-//! The `StatefulSet` of a pool: its pods and their volumes.
+//! Builds the `StatefulSet` of a pool, which defines its pods and their volumes.
 
 use anabranch_crds::ShardPool;
 use anabranch_crds::pod_template::TopologySpread;

@@ -4,9 +4,9 @@
 //! A partition cannot replace that. It lets pods go only from the last to the first, and `kubectl rollout status` reports
 //! success whenever the pods above it are updated.
 //!
-//! **Invariants.** A pod that may be serving is deleted only if each of its replicated shards keeps a caught-up
-//! majority. A template with which no pod has become ready gets one pod. If that pod answers, it also gets those that
-//! cannot start.
+//! **Invariants.** A pod that may be serving is deleted only if each of its replicated shards keeps a caught-up majority. Until a
+//! pod with the new template is ready, the template is tried on only one pod. If that pod answers the operator, pods that cannot
+//! start get the template too.
 
 mod apply;
 mod observe;

@@ -1,4 +1,4 @@
-//! Combines what Kubernetes and the shard pods say about each pod of a `StatefulSet`. Pure.
+//! Combines what Kubernetes and the shard pods say about each pod of a `StatefulSet`. It does no I/O.
 
 use anabranch_domain::PodName;
 use k8s_openapi::api::apps::v1::StatefulSet;

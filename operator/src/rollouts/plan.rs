@@ -1,10 +1,10 @@
-//! Decides which pod of a pool to restart next, and whether a pod may be evicted. Pure.
+//! Decides which pod of a pool to restart next, and whether a pod may be evicted. It does no I/O.
 
 use std::cmp::Reverse;
 
 use anabranch_domain::PodName;
 
-/// What Kubernetes says about a pod.
+/// The state of a pod according to Kubernetes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum PodState {
     Missing,

@@ -1,4 +1,4 @@
-//! Remembers when the pods of each pool last changed, and how long its rollout has waited. Pure.
+//! Remembers when the pods of each pool last changed, and how long its rollout has waited. It does no I/O.
 //!
 //! Kept in memory only: a new leader asks the pods again before it restarts one.
 
@@ -64,7 +64,7 @@ struct SeenProcesses {
     since: Instant,
 }
 
-/// All maps are by pool name.
+/// Tracks the pod changes and the rollout waiting time of each pool. All maps are keyed by pool name.
 #[derive(Debug, Default)]
 pub(crate) struct RolloutTracker {
     unchanged_since: BTreeMap<String, SeenProcesses>,

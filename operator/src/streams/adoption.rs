@@ -1,4 +1,4 @@
-//! Decides whether a stream can adopt the retained records of a deleted stream. Pure.
+//! Decides whether a stream can adopt the retained records of a deleted stream. It does no I/O.
 
 use anabranch_catalog_kube::RetainedShard;
 use anabranch_crds::labels;

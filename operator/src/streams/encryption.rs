@@ -1,5 +1,5 @@
-//! Records in `status.recentUses` when `spec.encryption` is added or removed, as the actions of the API do. A restore
-//! learns from this that records may need keys.
+//! Records in `status.recentUses` when `spec.encryption` is added or removed, as the encryption operations of the Kinesis API do.
+//! This tells a restore that records may need encryption keys.
 
 use anabranch_crds::{DataStream, Time};
 use anabranch_process::{Clock as _, SystemClock};

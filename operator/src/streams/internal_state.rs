@@ -11,13 +11,13 @@ use tracing::info;
 use super::controller::StreamController;
 
 /// The factor that `object` must get. `None` for the streams of users. It is never lowered: the checkpoints of a deleted
-/// stream may be needed again. Pure.
+/// stream may be needed again. It does no I/O.
 fn raised_factor(object: &DataStream, highest_in_use: u32) -> Option<u32> {
     let is_lower = object.spec.replication.factor < highest_in_use;
     (is_internal(object) && is_live(object) && is_lower).then_some(highest_in_use)
 }
 
-/// The highest replication factor among the streams of users. A manifest that cannot be applied does not count. Pure.
+/// The highest replication factor among the streams of users. A manifest that cannot be applied does not count. It does no I/O.
 pub(super) fn highest_factor<'a>(objects: impl Iterator<Item = &'a DataStream>) -> u32 {
     let is_created = |object: &DataStream| {
         object

@@ -1,4 +1,4 @@
-//! The progress of a stream that moves to another pool (ADR 20). Pure. The controller of that pool moves the replicas.
+//! The progress of a stream that moves to another pool (ADR 20). It does no I/O. The controller of that pool moves the replicas.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Derives the health of a stream from that of its shards. Pure.
+//! Derives the health of a stream from that of its shards. It does no I/O.
 
 use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason};
 use anabranch_domain::PodName;

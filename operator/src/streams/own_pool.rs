@@ -1,4 +1,5 @@
-//! The `ShardPool` of a stream that names no pool. It has the name of the `DataStream`, and the pods of its `podTemplate`.
+//! Manages the dedicated `ShardPool` of a stream that names no pool. The pool takes its name and its `podTemplate` from the
+//! `DataStream`.
 //!
 //! **Invariants.** A pool that was not created for the stream is never changed. Kubernetes deletes the pool with the
 //! stream only if nothing else uses it. Its volumes then stay.

@@ -1,4 +1,4 @@
-//! The pool and the replication factor that a `DataStream` asks for. Pure.
+//! The pool and the replication factor that a `DataStream` asks for. It does no I/O.
 
 use anabranch_crds::DataStream;
 use kube::ResourceExt as _;

@@ -1,4 +1,4 @@
-//! Decides the next action for a `DataStream`. Pure.
+//! Decides the next action for a `DataStream`. It does no I/O.
 
 use anabranch_crds::data_stream::DeletionPolicy;
 use anabranch_crds::{DataStream, DesiredStream};

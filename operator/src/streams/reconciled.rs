@@ -1,4 +1,4 @@
-//! The condition `Reconciled` of a `DataStream`: what keeps the operator from applying its spec.
+//! Reports in the condition `Reconciled` of a `DataStream` what prevents the operator from applying its spec.
 //!
 //! It is written apart from the other conditions, which a failed reconcile leaves as they are.
 

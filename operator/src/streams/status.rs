@@ -1,4 +1,4 @@
-//! Builds the conditions of a `DataStream`. Pure.
+//! Builds the conditions of a `DataStream`. It does no I/O.
 
 use anabranch_crds::condition::{
     Condition, ConditionType, ConditionUpdate, Reason, find, holds, record,

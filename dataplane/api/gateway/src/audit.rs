@@ -1,5 +1,5 @@
-//! The audit log: who changed something, who looked into records, and who signed in to the console. One
-//! line of the log for each call, with the target `anabranch::audit` and the outcome.
+//! Writes the audit log, which records who changed something, inspected records or signed in to the console. Each audited call
+//! produces one log line with the target `anabranch::audit` and the outcome.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash, RandomState};
@@ -104,7 +104,7 @@ impl Drop for AuditedCall {
     }
 }
 
-/// When each routine change last had a line. A line for every repetition would bury the others.
+/// Remembers when each routine change was last logged. Logging every repetition would bury the other audit lines.
 #[derive(Clone, Debug, Default)]
 pub struct RoutineChanges {
     /// Its keys are random, so a caller cannot make one change look like another.

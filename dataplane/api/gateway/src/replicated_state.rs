@@ -1,5 +1,5 @@
-//! Sends requests to the replicated state that has the lease tables, the state of pipes and the sign-outs of the console. An
-//! internal stream with one shard replicates it, and the first request creates that stream.
+//! Sends requests to the replicated state, which stores the lease tables, the state of pipes and the console sign-outs. An
+//! internal stream with one shard replicates that state, and the first request creates the stream.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! The memory of records that consumers have not received yet: responses of `GetRecords` and of queues, and events of
-//! subscriptions.
+//! Limits the memory used by records that consumers have not received yet: `GetRecords` responses, queue responses and
+//! subscription events.
 //!
-//! As it fills, reads get smaller. So consumers that stall slow the others down, but do not stop them.
+//! As the budget fills, reads get smaller. So stalled consumers slow the others down, but do not stop them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -21,7 +21,7 @@ pub struct ResponseBudget {
     bytes_max: usize,
 }
 
-/// Bytes that count until this is dropped.
+/// A number of bytes that is charged to the budget until this value is dropped.
 pub(crate) struct Share {
     pub bytes: usize,
     total: Arc<AtomicUsize>,

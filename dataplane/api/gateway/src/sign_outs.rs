@@ -1,5 +1,5 @@
-//! The console sessions that users have ended. They are in the replicated state, so every gateway denies them, also after a
-//! restart.
+//! Records the console sessions from which users have signed out. They are stored in the replicated state, so every gateway
+//! denies them, even after a restart.
 //!
 //! **Invariant:** an ended session stays ended whatever a clock says, and the entry of a user has a bounded size.
 

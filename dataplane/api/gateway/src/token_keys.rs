@@ -1,7 +1,8 @@
-//! The keys of shard iterators, page tokens, receipt handles, console sessions and temporary credentials, and their rotation.
+//! Holds and rotates the encryption keys for shard iterators, page tokens, receipt handles, console sessions and temporary
+//! credentials.
 //!
-//! A mounted Secret changes in each gateway at another time. So a new key opens tokens at once, and seals them only after
-//! a delay in which the other gateways get it too.
+//! A change of a mounted Secret reaches each gateway at a different time. So a new key decrypts tokens at once, but encrypts them
+//! only after a delay in which the other gateways receive it too.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,7 +17,7 @@ const KEYS_MAX: usize = 8;
 
 pub type TokenSecret = [u8; TokenKey::LEN];
 
-/// Never empty. The first key seals, and all of them open.
+/// The token keys in use, at least one. The first key encrypts new tokens, and every key can decrypt.
 pub struct TokenKeys(ArcSwap<Vec<TokenKey>>);
 
 impl From<TokenKey> for TokenKeys {

@@ -1,4 +1,4 @@
-//! The billing commitment of the account, stored in a `ConfigMap`. Pure.
+//! The billing commitment of the account, stored in a `ConfigMap`. It does no I/O.
 
 use anabranch_domain::catalog::{Account, BillingCommitment};
 use serde_json::{Value, json};

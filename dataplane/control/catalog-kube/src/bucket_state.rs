@@ -58,7 +58,7 @@ pub struct RestoreRequest {
     pub to: Option<Timestamp>,
 }
 
-/// All inputs of the plan, so that the next operator arrives at the same one.
+/// A restore in progress. It stores the inputs of the restore plan, so that the next operator process computes the same plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RunningRestore {

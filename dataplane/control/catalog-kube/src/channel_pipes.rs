@@ -1,4 +1,4 @@
-//! The `Pipe` objects of channels as a [`ChannelStore`].
+//! Implements [`ChannelStore`] by storing channels as `Pipe` objects.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

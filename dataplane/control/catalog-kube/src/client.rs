@@ -1,5 +1,5 @@
-//! Writes to the API server. Each write that decides names the object version that the decision is based on, so a concurrent
-//! change leads to a conflict.
+//! Sends writes to the API server. A write that depends on an object's state carries that object's resource version, so a
+//! concurrent change causes a conflict.
 
 use std::collections::HashMap;
 use std::fmt::Debug;

@@ -1,4 +1,4 @@
-//! The text of an error for a condition or a log.
+//! Formats an error for a status condition or a log line.
 
 use std::error::Error;
 use std::iter::successors;

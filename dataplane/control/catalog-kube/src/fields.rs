@@ -1,4 +1,5 @@
-//! Reads single facts from custom resources: names, times, and for which `DataStream` an object was made. Pure.
+//! Reads individual values from custom resources: names, timestamps, and the `DataStream` for which an object was created.
+//! It does no I/O.
 
 use anabranch_crds::{DataStream, Reshard, Shard as ShardObject, Time, labels};
 use anabranch_domain::{StreamName, Timestamp};

@@ -1,4 +1,4 @@
-//! The names of the objects that a change writes to.
+//! Resolves the names of the Kubernetes objects that a catalog change writes to.
 
 use anabranch_crds::shard::ShardPhase;
 use anabranch_domain::StreamName;

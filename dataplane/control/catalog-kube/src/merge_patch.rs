@@ -1,4 +1,4 @@
-//! Computes the difference of two JSON values as a merge patch (RFC 7396). Pure.
+//! Computes the difference of two JSON values as a merge patch (RFC 7396). It does no I/O.
 
 use serde_json::{Map, Value};
 

@@ -1,4 +1,4 @@
-//! Kubernetes object names for Kinesis names, which allow more characters. Pure. The mapping must never change, because
+//! Kubernetes object names for Kinesis names, which allow more characters. It does no I/O. The mapping must never change, because
 //! objects with these names exist.
 
 use anabranch_domain::ShardId;

@@ -1,6 +1,6 @@
 //! The catalog as the operator uses it. The operator writes shards and statuses, and recovers and restores objects.
 //!
-//! Each job has a small type in a file of its own. Most of their writes take the write lock, decide on the newest objects, and
+//! Each area of work is a small type in its own file. Most of their writes take the write lock, decide on the newest objects, and
 //! treat a conflict as success, because the next reconcile decides again.
 
 mod archives;

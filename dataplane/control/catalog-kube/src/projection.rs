@@ -1,4 +1,4 @@
-//! Builds a stream of the catalog from its custom resources. Pure.
+//! Builds a stream of the catalog from its custom resources. It does no I/O.
 //!
 //! Some state is derived and not stored (ADR 2). Which shards accept puts follows from which shards are closed.
 //! Therefore the open shards cover all hash keys after every single write, in any order. A split or merge is running

@@ -1,4 +1,4 @@
-//! Whether the installed release has TLS between pods, from a label of the gateways' Service.
+//! Detects whether the installed Helm release uses TLS between pods, by watching a label of the gateways' Service.
 //!
 //! `helm rollback` runs no code of the release that it leaves, and a mounted file changes only after a minute. But Helm removes
 //! the label before it starts a pod, and every release lets its pods watch `EndpointSlice`s, which copy the label.

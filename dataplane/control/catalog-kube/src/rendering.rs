@@ -1,5 +1,5 @@
 //! Renders values of the catalog as JSON for the spec and the status of custom resources. The inverse of
-//! [`crate::projection`]. Pure.
+//! [`crate::projection`]. It does no I/O.
 
 use std::collections::BTreeSet;
 

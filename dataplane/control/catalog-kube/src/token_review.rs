@@ -1,4 +1,4 @@
-//! Finds out who has a Kubernetes token, and what this user may do with the streams of the namespace.
+//! Identifies the user behind a Kubernetes bearer token, and what that user may do with the streams of the namespace.
 //!
 //! Asks the API server with the token itself, so it needs no permission of its own. The rules of RBAC become permissions:
 //!

@@ -1,4 +1,4 @@
-//! What one process knows about the objects of its namespace, and which `DataStream` object owns each stream name.
+//! Holds one process's cached view of the objects in its namespace, and tracks which `DataStream` owns each stream name.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! Computes the writes to custom resources that lead from one snapshot to the next, in order. Pure.
+//! Computes the writes to custom resources that lead from one snapshot to the next, in order. It does no I/O.
 //!
 //! A gateway writes desired state (specs), and the operator writes actual state (statuses, shards); see ADR 2.
 //! **Invariant:** all writes to the specs of child shards come before the writes that close their parents, because closing

@@ -1,4 +1,4 @@
-//! Issues and renews the certificate for TLS between pods, and decides when plain text ends.
+//! Issues and renews the certificate for TLS between pods, and decides when pods stop accepting unencrypted connections.
 //!
 //! The chart creates an empty Secret and an empty `ConfigMap` of the same name, and the operator fills them. The entry `mode` of
 //! the `ConfigMap` is `permissive` while a gateway or a shard pod runs without the certificate, and `strict` otherwise. So one

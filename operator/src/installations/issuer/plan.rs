@@ -1,4 +1,4 @@
-//! The next content of the Secret for TLS between pods.
+//! Computes the next content of the Secret that holds the certificate for TLS between pods.
 //!
 //! Each certificate has a CA of its own, whose key is never stored. A renewal takes three steps, because pods see a change
 //! of the Secret at different times: trust the next CA, use the next certificate, and stop trusting the old CA.

@@ -1,4 +1,4 @@
-//! Balances leaderships. The first pod in a shard's list is its leader, so no records are copied.
+//! Balances shard leaders across pods. The first pod in a shard's list is meant to lead, so balancing copies no records.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! Number and load of the replicas on each pod, and the best pod for the next replica.
+//! Tracks the number and the load of the replicas on each pod, and picks the best pod for the next replica.
 
 use super::pool::{Candidate, PlacedShard, Pool, REPLICAS_PER_POD_MAX, is_nearly_full};
 

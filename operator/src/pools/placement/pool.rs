@@ -34,7 +34,7 @@ impl Volume {
     }
 }
 
-/// Whether a pod keeps its replicas, apart from the size of the pool.
+/// Whether a pod keeps its replicas or must give them up, for reasons other than shrinking the pool.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PodRole {
     Stays,

@@ -1,4 +1,4 @@
-//! The number of pods that a pool needs, and the replicas that it can still take.
+//! Computes how many pods a pool needs, and how many more replicas it can hold.
 
 use super::pod_loads::PodLoads;
 use super::pool::{

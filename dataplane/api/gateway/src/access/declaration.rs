@@ -1,8 +1,8 @@
-//! What a call needs before it may run, and what the audit log says about it.
+//! Declares the permissions that an API call requires, and whether the audit log records the call.
 
 use super::Target;
 
-/// The declaration of one call.
+/// The required permissions and the audit setting of one API call.
 pub(crate) struct Declaration<'a> {
     /// The name in the audit log, such as `kinesis:DeleteStream`.
     pub(super) operation: &'static str,
@@ -23,7 +23,7 @@ pub(super) enum Need<'a> {
     AdminKey,
 }
 
-/// Whether a call has a line in the audit log. The bytes describe the request, without secrets and content of records.
+/// Whether the audit log records a call. The bytes describe the request, and exclude secrets and record data.
 pub(crate) enum Audit {
     /// The call changes nothing, or only puts or consumes records or sends metrics.
     Never,

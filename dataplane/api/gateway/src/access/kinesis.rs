@@ -1,4 +1,4 @@
-//! The declarations of the operations of Kinesis. Each needs the action of its own name.
+//! Declares the permissions that the Kinesis operations require. Each requires the IAM action of the same name.
 //!
 //! Source: <https://docs.aws.amazon.com/service-authorization/latest/reference/list_amazonkinesisdatastreams.html>
 

@@ -12,7 +12,7 @@ use anabranch_domain::{ConsumerArn, ConsumerName, StreamArn, StreamName};
 use super::Access;
 use crate::request::addressing::{self, ConsumerAddress, StreamAddress};
 
-/// A resource with the policies that have a say in requests for it.
+/// The resource of a request, with the policies that apply to it.
 #[derive(Clone)]
 pub(crate) struct Target<'a> {
     pub(super) resource: Resource,

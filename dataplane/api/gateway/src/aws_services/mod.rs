@@ -1,5 +1,5 @@
-//! The other AWS services that clients of Kinesis call: DynamoDB for the leases of the Kinesis Client Library,
-//! CloudWatch for its metrics, and STS, which many tools ask first for their identity, and which gives pods temporary credentials.
+//! Serves the other AWS APIs that Kinesis clients call: DynamoDB for the leases of the Kinesis Client Library, CloudWatch for its
+//! metrics, and STS for caller identities and for the temporary credentials of pods.
 
 mod assume_role;
 mod compression;

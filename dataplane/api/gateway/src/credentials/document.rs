@@ -12,7 +12,7 @@ use super::role::ServiceAccounts;
 /// The minimum length of a secret. Shorter ones are easy to guess.
 const SECRET_CHARS_MIN: usize = 8;
 
-/// An entry of the file, or a Secret.
+/// One entry of the credentials file, or the equivalent content of a Kubernetes Secret.
 pub(crate) enum Entry {
     Key(KeyDocument),
     Role(RoleDocument),

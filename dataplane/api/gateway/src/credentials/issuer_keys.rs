@@ -1,4 +1,4 @@
-//! The public keys with which a Kubernetes cluster signs the tokens of service accounts.
+//! Provides the public keys that verify the service account tokens of a Kubernetes cluster.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use tokio::sync::watch;
 /// A key needs less than 2 KiB.
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
-/// Where the keys come from.
+/// A source of the public keys that verify service account tokens.
 pub enum IssuerKeys {
     /// No token is accepted.
     None,

@@ -1,4 +1,4 @@
-//! Exchanges the token of a service account for temporary credentials, and recognizes these again.
+//! Exchanges a service account token for temporary credentials, and validates those credentials in later requests.
 //!
 //! The session token contains the whole session, sealed with the token key. So every gateway accepts it, without stored
 //! state and without the Kubernetes API. **Invariant:** a session has the permissions that its role has now.

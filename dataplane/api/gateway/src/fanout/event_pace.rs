@@ -17,7 +17,7 @@ const BURST: Duration = Duration::from_secs(1);
 /// The most that a record waits. With more busy subscriptions, the limit is exceeded.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// Gives each event a slot in time. The value is the end of the last slot.
+/// Spaces events out by reserving a time slot for each. The value is the end of the last reserved slot.
 #[derive(Debug, Default)]
 pub(crate) struct EventPace(Mutex<Option<Instant>>);
 

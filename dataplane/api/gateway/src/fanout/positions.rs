@@ -1,5 +1,5 @@
-//! The positions of enhanced fan-out consumers, from which their lag is measured. They are stored beside the leases of
-//! other consumers, because any gateway can serve a consumer, and because a stopped one is behind as well.
+//! Stores the positions of enhanced fan-out consumers, from which their lag is measured. They are stored beside the leases of
+//! other consumers, because any gateway can serve a consumer, and because a stopped consumer's lag must be measurable too.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The key in the data directory of a single server. Only it may change pipes (ADR 24).
+//! Verifies the admin key, the access key in the data directory of a single server. Only this key may change pipes (ADR 24).
 //!
 //! Invariant: its signature is verified also on a server that accepts all other credentials.
 
@@ -9,7 +9,7 @@ use anabranch_wire::ApiError;
 use anabranch_wire::sigv4::{self, AmzDate, RequestHead, Scope, SecretKey, Verifier};
 use http::request::Parts;
 
-/// Verifies requests that claim the admin key.
+/// Verifies requests that say they are signed with the admin key.
 pub struct AdminKey {
     secret: SecretKey,
     verifier: Verifier,

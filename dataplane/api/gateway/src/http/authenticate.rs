@@ -45,7 +45,7 @@ struct OwnKey {
     key: AccessKey,
 }
 
-/// What a valid token of a service account says.
+/// The contents of a verified service account token.
 pub(crate) struct VerifiedToken<'a> {
     pub subject: String,
     pub audience: &'a str,

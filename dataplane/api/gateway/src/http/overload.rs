@@ -1,7 +1,8 @@
 //! Throttles puts before their bodies are decoded, while the gateway is short of CPU time or memory.
 //!
-//! Invariant: a throttled request stores nothing, and neither did an earlier attempt of its call. A retry whose earlier attempts
-//! this gateway has not all throttled goes on, and gets the sequence numbers of what they stored.
+//! Invariant: a throttled request stores nothing, and neither did an earlier attempt of the same SDK call. A retry is therefore
+//! admitted unless this gateway throttled all its earlier attempts, and gets the sequence numbers of the records that they
+//! stored.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
@@ -18,7 +19,7 @@ use crate::routing::Invocation;
 const DELAY_TARGET: Duration = Duration::from_millis(250);
 const BUSY_PERIOD: Duration = Duration::from_millis(250);
 
-/// The unfinished puts of a gateway.
+/// Counts the puts in flight in a gateway, to decide when to throttle new ones.
 pub struct PutAdmission {
     puts: Admission,
     throttled: ThrottledCalls,

@@ -1,4 +1,4 @@
-//! The sums that CloudWatch has for a queue. `QueueMonitor` measures its gauges.
+//! Prometheus counters that correspond to the CloudWatch sum metrics of a queue. `QueueMonitor` measures the gauges.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Which entries of a pipe have record content, and their encrypted form. Pure.
+//! Identifies the state entries of a pipe that can contain record data, and defines their encrypted form. It does no I/O.
 //!
 //! An encrypted entry is the entry without its content, plus the member `sealed` with all of it. So the state and the gateways
 //! of earlier releases can still read a report, and no worker takes an encrypted window for an empty one.
@@ -14,7 +14,7 @@ use serde_json::Value;
 
 const SEALED: &str = "sealed";
 
-/// An entry that can have record content.
+/// An entry in the state of a pipe that can contain data derived from records.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ContentEntry<'a> {
     name: &'a str,

@@ -1,4 +1,4 @@
-//! Gives the record content in the state of pipes the protection of its stream.
+//! Encrypts the record data that pipes keep in their state, if the source stream is encrypted.
 //!
 //! The state is stored with the lease tables, which are not encrypted. So the gateway encrypts the entries of encrypted streams
 //! when a worker writes them, and decrypts them when they are listed. Workers see no difference.

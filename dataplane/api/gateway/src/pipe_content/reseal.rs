@@ -1,7 +1,7 @@
-//! Brings stored entries to the present key of their stream.
+//! Re-encrypts the stored state entries of pipes with the current encryption key of their stream.
 //!
-//! A worker may never write its columns or an idle window again. They would stay plain text after an upgrade or the start of an
-//! encryption, and would need a retired key forever.
+//! A worker may never rewrite its inferred columns or an idle window. Without this step, those entries would stay in plain text
+//! after an upgrade or after encryption is enabled, or would depend on a retired key forever.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

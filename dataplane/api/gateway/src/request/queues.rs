@@ -1,4 +1,5 @@
-//! Shared steps of the operations of queues: attributes, descriptions, and AWS's errors for failures of their state.
+//! Helpers that the queue operations share: they handle attributes, build descriptions, and map queue state failures to AWS
+//! errors.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -19,7 +19,7 @@ pub(crate) struct Rendered {
     pub counted_bytes: u64,
 }
 
-/// Texts of sequence numbers. One buffer for all of a response saves an allocation per record.
+/// Formats sequence numbers as text. One buffer for the whole response saves an allocation per record.
 pub(crate) struct NumberTexts(BytesMut);
 
 impl NumberTexts {

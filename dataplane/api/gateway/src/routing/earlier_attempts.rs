@@ -1,4 +1,4 @@
-//! Finds the records of a retry that earlier attempts of its call have stored.
+//! Deduplicates a retried put: finds the records that earlier attempts of the same SDK call have already stored.
 //!
 //! Asks the open shards of the pending records, and their ancestors that closed recently. Invariant: a record counts as stored
 //! only if a leader names it, and no other run does. In doubt, it is stored again.

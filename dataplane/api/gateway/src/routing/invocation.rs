@@ -12,7 +12,7 @@ use twox_hash::XxHash3_128;
 
 use super::KeyedRecord;
 
-/// What an AWS SDK says about a request.
+/// The invocation ID and the attempt number that an AWS SDK sends in the request headers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Invocation<'a> {
     /// The same in all attempts of a call.
@@ -48,7 +48,7 @@ impl<'a> Invocation<'a> {
     }
 }
 
-/// An invocation ID is valid only for its caller.
+/// An invocation together with its caller, because an invocation ID is scoped to one caller.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sender<'a> {
     pub caller: &'a Caller,

@@ -1,7 +1,7 @@
 //! Finds the records of a put that must wait for an earlier record of their partition key.
 //!
-//! A shard keeps the order of a key within one append. Only explicit hash keys send a key to several shards, so puts
-//! without them need nothing from here.
+//! A shard preserves the order of a partition key's records within one append. Only explicit hash keys can send one partition key
+//! to several shards, so puts without them do not need this module.
 
 use std::collections::HashMap;
 

@@ -1,5 +1,5 @@
-//! Finds out whether an operator holds the Lease of the namespace. No clocks are compared: a Lease expires when it stays
-//! unchanged.
+//! Detects whether an operator holds the Lease of the namespace. The Lease counts as expired once this process has seen it
+//! unchanged for the lease duration, so clock skew does not matter.
 
 use std::time::{Duration, Instant};
 

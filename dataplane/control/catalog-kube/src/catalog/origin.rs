@@ -1,4 +1,4 @@
-//! Reads from the objects what their manifests have beyond the snapshot: their names, their owners and their placement. Pure.
+//! Reads the manifest details that the catalog snapshot omits: object names, owners and placement. It does no I/O.
 
 use anabranch_catalog::manifests::api::{Kind, ObjectName};
 use anabranch_catalog::manifests::{Origin, PLACEMENT_FIELDS, owning_tool};

@@ -1,4 +1,4 @@
-//! Reads what the operator's autoscaler reports in the status of a `DataStream`. Pure.
+//! Reads what the operator's autoscaler reports in the status of a `DataStream`. It does no I/O.
 
 use anabranch_catalog::autoscaler::ScalingReport;
 use anabranch_crds::DataStream;

@@ -1,4 +1,4 @@
-//! The `Queue` objects of a namespace, and which of them are queues of the catalog. Pure.
+//! Caches the `Queue` objects of a namespace, and decides which of them the catalog accepts. It does no I/O.
 //!
 //! Of several objects with the same queue name or ID, the oldest one wins, whatever their streams are. An invalid object is left
 //! out, and never affects its stream.
@@ -16,7 +16,7 @@ use crate::fields::{created, stream_name};
 use crate::object_name::object_name;
 use crate::objects::{Change, Members};
 
-/// What a `Queue` object is, if its stream exists.
+/// Whether a `Queue` object owns its queue name and ID, is a duplicate or is invalid, assuming that its stream exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Claim {
     /// The object owns its queue name and ID. The scope of the queue is not set yet.

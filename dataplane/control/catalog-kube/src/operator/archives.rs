@@ -1,7 +1,7 @@
 //! Writes the `Shard` objects of archived shards (ADR 31).
 //!
-//! `spec.archive` alone archives a shard: [`crate::projection`] then ignores its replicas. They are removed afterwards, so an
-//! outdated definition, which drops the field, changes nothing.
+//! `spec.archive` alone archives a shard: [`crate::projection`] then ignores its replicas. They are removed in a later write, so
+//! nothing changes if an outdated CRD makes the API server prune the field.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ const WRITES_MAX: usize = 64;
 /// The shards that one call clears, so that the shards of a restore do not occupy the API server.
 const CLEARED_MAX: usize = 1_024;
 
-/// Records `archive` for a shard, if its object still says what `shard` does.
+/// A request to write `archive` to the object of a shard. It applies only if the object still matches `shard`.
 #[derive(Debug, Clone, Copy)]
 pub struct Archiving<'a> {
     pub stream: &'a StreamName,

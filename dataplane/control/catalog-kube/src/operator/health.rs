@@ -1,4 +1,4 @@
-//! Writes the leader and the conditions of `Shard` objects. They are no part of the catalog.
+//! Writes the leader and the conditions to the status of `Shard` objects. These fields are not part of the catalog.
 
 mod phases;
 

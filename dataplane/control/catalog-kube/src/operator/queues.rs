@@ -1,4 +1,4 @@
-//! Tells the operator which `Queue` objects exist, and why some of them are no queue of the snapshot.
+//! Tells the operator which `Queue` objects exist, and why some of them are left out of the catalog snapshot.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ pub struct KnownQueue {
     pub id: QueueId,
 }
 
-/// Whether a `Queue` object is a queue of the catalog.
+/// Whether the catalog accepts a `Queue` object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum QueueAcceptance {
     Accepted {
@@ -40,7 +40,7 @@ pub enum QueueAcceptance {
     Invalid(String),
 }
 
-/// Reads `Queue` objects, including those that are no queue of the catalog.
+/// Reads `Queue` objects, including those that the catalog does not accept.
 pub struct Queues {
     pub(super) shared: Arc<Shared>,
 }

@@ -1,4 +1,4 @@
-//! Brings `Shard` objects into line with the volumes (ADR 19).
+//! Repairs `Shard` objects so that they match the shard logs on the volumes (ADR 19).
 //!
 //! This file reads the objects, and writes those that the operator has rebuilt from the logs. [`adopt_orphans`] gives the shards
 //! of a deleted stream to a new one, and [`restore`] writes objects again that were deleted by mistake.
@@ -33,7 +33,7 @@ use crate::{fields, projection, rendering};
 pub use adopt_orphans::RetainedShard;
 pub use restore::Restored;
 
-/// What the `Shard` objects of one `DataStream` object say, each by itself.
+/// The shards of one `DataStream`, each read from its own `Shard` object without regard to the others.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ShardObjects {
     pub stream_uid: Option<StreamUid>,
@@ -43,7 +43,7 @@ pub struct ShardObjects {
     pub are_own: bool,
 }
 
-/// The stream that a `Shard` object belongs to, among those that have had its name.
+/// Identifies the stream of a `Shard` object by UID, because successive streams can share a name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ShardOrigin {
     pub shard: ShardUid,

@@ -1,4 +1,4 @@
-//! Reads and writes to which pool and pods the replicas of a shard are assigned, and which pods vote.
+//! Reads and writes the placement of each shard: its pool, the pods assigned to its replicas, and its Raft voters.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -45,7 +45,7 @@ pub struct Assignment<'a> {
     pub to: &'a [PodName],
 }
 
-/// The voters of a shard, as its leader has named them.
+/// The voters of a shard, as reported by its leader.
 #[derive(Debug, Clone)]
 pub struct VoterReport {
     pub stream: StreamName,

@@ -1,4 +1,4 @@
-//! Makes planned writes, and applies the responses to the view.
+//! Sends planned writes to the API server, and applies the responses to this process's cached view of the objects.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -44,7 +44,7 @@ fn chains(writes: Vec<Write>) -> Vec<Chain> {
 }
 
 /// Groups `writes` into stages. The chains of a stage may run in any order: they are neighbours that write `Shard` objects, and
-/// either all or none of them close their shard. Pure.
+/// either all or none of them close their shard. It does no I/O.
 ///
 /// The first creation runs alone. Of two processes that plan the same shards, one then stops before it has written any.
 pub(crate) fn stages(writes: Vec<Write>) -> Vec<Vec<Chain>> {

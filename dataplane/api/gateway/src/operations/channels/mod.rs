@@ -1,4 +1,4 @@
-//! The five operations of channels, and those of tags with a channel's ARN.
+//! Implements the five channel operations, and the tag operations when they are called with a channel ARN.
 //!
 //! The ARN of a channel does not name its stream, and the snapshot has no channels. So the declaration of such a call only
 //! admits the lookup, and the permission for the channel is checked after it.

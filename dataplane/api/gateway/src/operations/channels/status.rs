@@ -14,7 +14,7 @@ use crate::access::Access;
 use crate::own_operations::pipe_reports;
 use crate::services::Services;
 
-/// What is known about each pipe, by its name.
+/// The reported status of each pipe, by pipe name.
 pub(super) struct Statuses(HashMap<String, Observed>);
 
 impl Statuses {

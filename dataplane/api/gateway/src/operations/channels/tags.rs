@@ -1,4 +1,4 @@
-//! The tags of a channel. They have the rules of a stream's tags.
+//! Implements the tag operations for channels. The same rules apply as for stream tags.
 
 use anabranch_channels::{Channel, Channels};
 use anabranch_domain::catalog::{Account, ChangeError, Tags, check_tag};

@@ -92,7 +92,7 @@ pub(crate) struct ChangedShards {
 impl History {
     /// Records the loads at `now`. Repeating a call changes nothing.
     pub fn observe(&mut self, policy: &Policy, loads: &StreamLoads, now: Timestamp) {
-        // Resets the history if the clock went back. Otherwise its future timestamps would delay splits and merges.
+        // Resets all but the daily peaks if the clock went back. Otherwise future timestamps would delay splits and merges.
         if self
             .observed_at
             .is_some_and(|at| at > now.plus(RATE_WINDOW))

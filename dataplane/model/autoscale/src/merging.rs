@@ -12,7 +12,8 @@ use crate::run::{Run, fits_one_shard, join_cheapest};
 use crate::shard_history::Usage;
 use crate::{aws_on_demand, reserve, room};
 
-/// Merges are due after one stabilization window if they remove at least one shard in this many. Smaller ones wait for two.
+/// A reshard is worth its cost if it removes one shard in this many. Smaller merges wait for a second stabilization window,
+/// unless they reach the minimum shard count.
 const WORTHWHILE: u32 = 5;
 
 /// Adds the merges that are due to an empty plan.

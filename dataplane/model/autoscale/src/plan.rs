@@ -71,7 +71,7 @@ pub enum SplitReason {
         /// The load of all polling consumers, as a fraction of the read limit.
         read: f64,
     },
-    /// The shard's hash key range is wider than its even share at the minimum shard count.
+    /// The minimum shard count needs the split: the shard is wider than its even share, or the stream has too few shards.
     Floor(Minimum),
 }
 
@@ -136,7 +136,7 @@ pub enum Hold {
     Unmeasured,
     /// Merges are due, but the lag of a consumer grows. Its name is known if it stores its position.
     LagGrows(Option<String>),
-    /// A server or shard pod is overloaded, so the throttling does not come from the shard limits.
+    /// A server or shard pod throttles puts because it is overloaded, independently of the shard limits.
     Overloaded(Overloaded),
 }
 

@@ -2,7 +2,7 @@
 //!
 //! # Architecture invariants
 //!
-//! * **No I/O.** No async, no clock, no random numbers: the caller passes `now` and unique IDs ([`ShardUid`],
+//! * **Pure.** No async, no I/O, no clock, no random numbers: the caller passes `now` and unique IDs ([`ShardUid`],
 //!   [`StreamUid`]) as arguments. `.clippy.toml` of this crate bans the rest by name.
 //! * **Deterministic replicas.** The result of [`ShardState::apply`] depends only on the command and the previous
 //!   state. The arrival time is part of the command.
@@ -15,7 +15,7 @@
 //! * **No AWS texts.** Refusals are typed errors with facts in their fields. The gateway maps them to AWS's texts in
 //!   one table.
 //!
-//! Two crates build on this one, and do no I/O either: `anabranch-access` decides who may do what, and
+//! Two crates build on this one, and are pure in the same way: `anabranch-access` decides who may do what, and
 //! `anabranch-autoscale` decides which shards to split and merge.
 //!
 //! # Modules

@@ -1,4 +1,4 @@
-//! Executes the commands on the records of an open queue: take, settle, abandon, trim and rewind.
+//! Executes the commands on the records of an open queue, such as take, settle, abandon, trim and rewind.
 
 use anabranch_queues::IN_FLIGHT_MAX;
 use anabranch_queues::protocol::{

@@ -30,7 +30,7 @@ pub struct BackupStatus {
     pub newest_stream: Option<Timestamp>,
     /// Why the last round failed, or gave a partial point.
     pub last_error: Option<String>,
-    /// Whether a restored installation has replaced this one, which must then stop accepting puts. `last_error` says why.
+    /// Whether the installation must stop accepting puts, because it is superseded or outdated. `last_error` says why.
     pub is_superseded: bool,
     /// Describes the data of the newest restore point that is missing from the bucket.
     pub loss: Option<String>,
@@ -41,7 +41,7 @@ pub struct BackupStatus {
     pub collection_error: Option<String>,
     /// Describes the secrets that the newest restore point omits because there is no recovery key.
     pub unsaved_secrets: Option<String>,
-    /// Names an encryption key that records in the bucket need, and that this installation lacks.
+    /// Describes an encryption key that records in the bucket may need, and that this installation lacks.
     pub missing_key: Option<String>,
     /// The streams whose logs have lost records that the backup has, until that loss is accepted.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]

@@ -44,8 +44,8 @@ pub enum Position {
     },
 }
 
-/// Extra fields in the iterators of a single server. They detect a restart on an older copy of the data directory, whatever the
-/// clock shows.
+/// Extra fields in the iterators of a single server. Its next start may be on an older copy of the data directory, and with any
+/// clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Issuer {
     /// Identifies the run of the server.

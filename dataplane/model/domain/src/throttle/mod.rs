@@ -1,5 +1,5 @@
-//! Enforces the throughput limits of shards and the call limits of operations. The caller passes the time. A throttled call is
-//! told when to retry. There is no queue, because AWS throttles calls instead of delaying them.
+//! Enforces the throughput limits of shards and the call limits of operations. The caller passes the time. The error of a
+//! throttled call states when to retry. There is no queue, because AWS throttles calls instead of delaying them.
 
 mod bucket;
 mod call_throttle;

@@ -5,7 +5,7 @@
 //! ```
 //!
 //! Numbers are hexadecimal. The two folders keep directories small where a store has them. A marker object with the name of a
-//! chunk plus `.lost` invalidates that chunk. The marker sorts right after the chunk.
+//! chunk plus `.lost` excludes that chunk from its log. The marker sorts right after the chunk.
 
 use std::fmt;
 use std::str::FromStr;

@@ -109,7 +109,7 @@ impl InternalTls {
         }
     }
 
-    /// In the mode `Auto`, allows plain text while TLS is being removed from the installation.
+    /// In the mode `Auto`, allows plain text while the installation is on its way to a Helm release without TLS.
     pub fn set_removed(&self, is_removed: bool) {
         self.plain_text.set_tls_removed(is_removed);
     }

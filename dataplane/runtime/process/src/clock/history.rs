@@ -30,7 +30,7 @@ struct Span {
     millis: u64,
     /// The process did not run during the jump to `from`, so that time may really have passed.
     is_after_stop: bool,
-    /// The previous span was inferred from the newest record, so the gap may be a time without writes and not downtime.
+    /// The previous span was inferred from the newest record, so the gap may also be a time without writes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     is_after_record: bool,
 }

@@ -10,8 +10,8 @@ use super::item;
 
 /// The most values that the conditions of a request may read. A value counts once for each mention of its attribute.
 const READ_VALUES_MAX: usize = 1_000_000;
-/// An item is not measured if its size times the number of mentions is below this. Even a hundred such actions stay near the
-/// limit.
+/// An item is not decoded and measured if its bytes times the number of mentions are below this. Even a hundred such actions stay
+/// near the limit.
 const MEASURED_BYTES_MIN: usize = 64 << 10;
 
 /// The words of a condition or filter that can name an attribute.

@@ -323,7 +323,8 @@ impl Journal {
         Ok(entries)
     }
 
-    /// Reads the entries `indexes` from disk, as many as fit into one message. Empty if the first is trimmed. Blocks.
+    /// Reads the first of `indexes` from disk, and as many of the next as one message takes. Empty if the first is trimmed.
+    /// Blocks.
     pub(crate) fn read_message(&self, indexes: Range<u64>) -> Result<Vec<Entry>, LogError> {
         if indexes.is_empty() {
             return Ok(Vec::new());

@@ -24,7 +24,8 @@ use crate::types::Vote;
 pub const PIPELINE_ENTRIES_MAX: u64 = 16;
 
 /// Limits how much of the last [`RetryWindow::MIN`] of the log a start reads. Within that time, gateways and SDKs retry what a
-/// crash interrupted. The limit equals the most unfinished appends of a process, and 12 times a shard's intake at AWS's limits.
+/// crash interrupted. The limit is the most that a process has unfinished, and 12 times what a shard takes in that time at AWS's
+/// limits.
 const WINDOW_READ_MAX: Amount = Amount {
     entries: 262_144,
     bytes: 256 << 20,

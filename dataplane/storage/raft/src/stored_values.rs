@@ -204,7 +204,7 @@ impl ShardSnapshot {
 
     pub fn decode(shard: ShardUid, bytes: &[u8]) -> Result<Self, InvalidValue> {
         let parsed = match verified_body("snapshot", shard, bytes) {
-            // The checksum matches, so this is not damage: another release wrote the value.
+            // `verified_body` knows only format 1, but it has already verified the checksum.
             Err(InvalidValue::UnknownFormat {
                 found: COLD_SNAPSHOT_FORMAT,
                 ..

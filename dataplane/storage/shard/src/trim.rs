@@ -16,7 +16,8 @@ use anabranch_store::entry::{Envelope, HEADER_LEN};
 
 use crate::locate::{TimedEntry, first_after};
 
-/// How many entries one leap skips. The lengths are tried in order, and the first that ends at an expired entry is used.
+/// How many entries one leap skips. The lengths are tried in order, and the first that ends at an expired entry within
+/// [`LEAP_TIME_MAX`] is used.
 const LEAPS: [u64; 2] = [256, 16];
 /// A trim leaps only after this many reads, so a small one counts its bytes exactly.
 const READS_BEFORE_LEAPS: u64 = 32;

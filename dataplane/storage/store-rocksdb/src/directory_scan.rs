@@ -1,4 +1,4 @@
-//! Scans a data directory of the current format for damage: RocksDB's tables, and the log written after them. Changes nothing.
+//! Reads a directory of the current format as a start finds it: RocksDB's tables, and the log after them. Changes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

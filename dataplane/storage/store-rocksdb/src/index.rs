@@ -205,8 +205,8 @@ impl Index {
         self.unused(segments).next().is_some() || self.contents.has_much_garbage(self.end.segment)
     }
 
-    /// Starts to flush the memtables. The log must be synced. Returns the segments with deleted entries, to release after the
-    /// flush.
+    /// Starts to flush the memtables. The log must be synced. Returns the segments with deleted entries. Nothing needs these
+    /// entries once the flush is done.
     pub(crate) fn start_flush(
         &mut self,
         segments: &OpenSegments,

@@ -1,5 +1,5 @@
-//! Finds a torn end of RocksDB's manifest: bytes that were not synced before a power loss. RocksDB refuses to open such a
-//! database.
+//! Finds a torn end of RocksDB's manifest: bytes that were not synced before a power loss. RocksDB refuses to open a
+//! database with such an end.
 //!
 //! Nothing is lost without it: the log has what the incomplete flush would have written. Damage to an earlier part looks the same,
 //! but the log may not have the rest any more, and RocksDB deletes the tables that a manifest does not name. So the end is cut

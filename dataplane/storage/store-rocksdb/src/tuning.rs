@@ -11,7 +11,7 @@ use crate::options::RocksOptions;
 /// The index is flushed when it has about this size in memory.
 pub(crate) const INDEX_BYTES_MAX: u64 = 16 << 20;
 
-/// Larger than the memtable ever grows between our flushes, so that RocksDB never flushes by itself.
+/// Larger than the memtable ever grows between our flushes, so that RocksDB starts none because of its size.
 const MEMTABLE_BYTES: usize = 128 * MIB;
 
 const KIB: usize = 1024;

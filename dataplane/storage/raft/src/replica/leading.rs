@@ -65,7 +65,7 @@ impl Replica {
             return Ok(());
         }
         // Voters compare only log positions, so they cannot detect a log that differs in content. Such a replica must not
-        // campaign.
+        // campaign. If the positions differ, the voters see whether this log lacks a committed entry.
         if self.divergence == Some(Divergence::InContent) {
             return Ok(());
         }

@@ -392,7 +392,7 @@ impl Replica {
         };
         let mut guess = sent.previous_end.saturating_sub(follower.step_back);
         if sent.previous_end > start {
-            // Stop at the start of the log, because going further back would need a snapshot.
+            // Try the start of the log before going further back, because a snapshot is the last resort.
             guess = guess.max(start);
         }
         follower.has_answered = true;
@@ -421,7 +421,7 @@ impl Replica {
             progress.snapshot_failure();
             progress.become_probe();
             if progress.matched == 0 {
-                // The follower's progress is unknown. Probe at the end, because its log is more likely complete than empty.
+                // The follower's progress is unknown. Keep the next index, because its log is more likely complete than empty.
                 progress.next_idx = next;
             }
             progress.pause();

@@ -32,7 +32,7 @@ pub(super) async fn facts_from_disk(shard: &ShardHandle, needs_leader: bool) -> 
     }
     let has_records = shard.has_records().await;
     Outcome::Facts(pb::Facts {
-        // A damaged log reports no records, because deleting it may be the only way to free its disk space.
+        // If damage makes the check fail, report no records: deleting the log may be the only way to free its disk space.
         has_records: has_records
             .unwrap_or_else(|error| !matches!(error, ReadError::Log(error) if error.is_damage())),
         ..facts_of(shard, &summary)

@@ -57,7 +57,7 @@ pub(crate) struct ValuePointer {
     pub(crate) checksum: u32,
 }
 
-/// The fields of a frame header other than the lengths.
+/// The fields of a frame header other than the lengths and the checksum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Placement {
     pub(crate) position: LogPosition,

@@ -1,5 +1,5 @@
-//! Frees the space of deleted entries in a segment that still contains live ones. It punches holes in the file, or copies the
-//! live entries to the end of the log if the holes free too little.
+//! Frees the space of deleted entries in a segment that still contains live ones. It punches holes in the file, and then copies
+//! the live entries to the end of the log if the holes free too little.
 
 use std::io;
 use std::os::unix::fs::MetadataExt;

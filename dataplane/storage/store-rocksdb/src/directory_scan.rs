@@ -174,7 +174,7 @@ impl DirectoryScan {
             );
         }
         let contents = self.replay.final_contents();
-        // The replay has read the later ones.
+        // Check only the segments before the flush position, because the replay has already read the later ones.
         let old = contents
             .run_ends()
             .filter(|(number, _)| *number < self.replay.flushed.segment);

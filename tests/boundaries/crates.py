@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """Check the dependencies between the crates of this repository, and the words in names.
 
-The folder of a crate is its layer, and `dataplane/README.md` says what each layer owns. `deny.toml` says which crate may use which
-library, and `cycles.py` checks the imports within a crate.
+The folder of a crate is its layer, and `dataplane/README.md` says what each layer owns. `deny.toml` says which crate may use
+which library, and `cycles.py` checks the imports within a crate.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-#: From the bottom to the top. A crate may depend on the crates in its own folder and in the folders before it. Tests may depend on more.
+#: From the bottom to the top. A crate may depend on its own folder and on those before it. Tests may depend on more.
 LAYERS = (
     "dataplane/model",
     "dataplane/runtime",

@@ -61,7 +61,7 @@ def read_modules(file: Path, path: ItemPath = ()) -> Iterator[tuple[ItemPath, Mo
 
 
 def defining_module(modules: dict[ItemPath, Module], start: ItemPath, written: ItemPath) -> ItemPath:
-    """The module that defines the item which the module `start` names as `written`. It is `start` for an item of another crate."""
+    """The module that defines what the module `start` names as `written`. It is `start` for an item of another crate."""
     current = start
     for _ in range(REEXPORTS_MAX):
         for name in written:

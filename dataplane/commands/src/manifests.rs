@@ -13,7 +13,8 @@ use anabranch_catalog::manifests::api::{
 };
 use anabranch_catalog::pipes::{Applied, ApplyOutcome};
 use anabranch_client::command::{Failure, Outcome, print_line, print_message};
-use anabranch_client::{Kinesis, Operation};
+use anabranch_client::{Kinesis, Operation, stream_summary};
+use anabranch_crds::Manifests;
 use anyhow::anyhow;
 use clap::Args;
 use serde_json::Value;
@@ -51,7 +52,15 @@ Examples:
   anabranch apply -f manifests/ -f secrets.yaml
 
   Start from an existing stream:
-    anabranch streams get orders > orders.yaml";
+    anabranch streams get orders > orders.yaml
+
+  The manifest of a pipe that posts each record to a URL:
+    apiVersion: anabranch.dev/v1alpha1
+    kind: Pipe
+    metadata: {name: orders-hook}
+    spec:
+      stream: orders
+      to: {webhook: {url: 'http://127.0.0.1:8080/orders'}}";
 
 /// Show what `apply` would change
 ///
@@ -167,7 +176,8 @@ fn path(kind: Kind, name: &str) -> String {
 }
 
 pub async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
-    let documents = Documents::divide(args.files.read_checked()?.documents)?;
+    let manifests = args.files.read_checked()?;
+    let documents = Documents::divide(manifests.documents.clone())?;
     let input = ApplyManifestsInput {
         manifests: documents.for_server.clone(),
         dry_run: args.dry_run,
@@ -184,9 +194,31 @@ pub async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
         print_line(&format!("{}{note}", applied_line(&applied)))?;
     }
 
+    if !manifests.pipes.is_empty() {
+        warn_of_missing_streams(&args.server.connect().await?, &manifests).await;
+    }
+
     let mut arguments = vec!["apply"];
     arguments.extend(args.dry_run.then_some("--dry-run=server"));
     documents.pass_others_on(&arguments)
+}
+
+/// A pipe may be applied before its streams, but a missing stream is more often a misspelt one.
+async fn warn_of_missing_streams(kinesis: &Kinesis, manifests: &Manifests) {
+    for pipe in &manifests.pipes {
+        for name in std::iter::once(&pipe.stream).chain(&pipe.failure_stream) {
+            let mut in_files = manifests.streams.iter();
+            if !in_files.any(|stream| stream.stream_name == *name)
+                && let Err(error) = stream_summary(kinesis, name).await
+                && error.kind() == Some("ResourceNotFoundException")
+            {
+                print_message(&format!(
+                    "warning: Pipe {}: there is no stream {name}. `anabranch streams create {name}` creates it",
+                    pipe.name
+                ));
+            }
+        }
+    }
 }
 
 async fn send(

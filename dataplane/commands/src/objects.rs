@@ -31,6 +31,13 @@ pub(crate) async fn apply(
     let output: ApplyManifestsOutput = kinesis
         .call(Operation::APPLY_MANIFESTS, input)
         .await
+        .inspect_err(|error| {
+            if error.is_outcome_unknown() && !input.dry_run {
+                print_message(
+                    "warning: some manifests may have been applied. It is safe to apply them again",
+                );
+            }
+        })
         .map_err(explain)?;
     for object in &output.objects {
         for warning in &object.warnings {

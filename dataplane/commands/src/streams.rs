@@ -306,7 +306,7 @@ async fn create(args: &CreateArgs) -> Result<(), Failure> {
         stream = active().await?;
     }
     if bounds.is_set() {
-        let changed = settings::set_autoscaling(&kinesis, name, bounds).await;
+        let changed = settings::set_autoscaling(&kinesis, name, bounds, &args.common.output).await;
         changed.inspect_err(|_| warn())?;
         stream = active().await?;
     }
@@ -330,7 +330,7 @@ async fn update(args: &UpdateArgs) -> Result<(), Failure> {
     }
     if args.autoscaling.is_set() || args.no_autoscaling {
         active().await?;
-        settings::set_autoscaling(&kinesis, name, &args.autoscaling).await?;
+        settings::set_autoscaling(&kinesis, name, &args.autoscaling, &args.common.output).await?;
     }
     if let Some(kib) = args.max_record_kib {
         settings::set_max_record_size(&kinesis, &active().await?, kib).await?;

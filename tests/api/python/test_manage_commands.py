@@ -119,6 +119,12 @@ def test_documents_of_other_kinds_are_named_and_left_alone(server):
     assert "retention" not in spec_of(server, "streams", "mixed")
 
 
+def test_a_missing_stream_of_a_pipe_gets_a_warning(server):
+    pipe = manifest("Pipe", "lost", stream="owned", onFailure={"stream": "faild"}, to={"webhook": {"url": "http://127.0.0.1:1"}})
+    (warning,) = run(server, "apply", "--dry-run", "-f", "-", text=pipe, admin=True).stderr.splitlines()
+    assert warning.startswith("warning: Pipe lost: there is no stream faild.")
+
+
 def test_a_consumer_is_deleted_from_the_stream_that_its_object_names(server):
     unrelated = manifest("DataStream", "sales") + manifest("StreamConsumer", "app", stream="sales")
     renamed = manifest("DataStream", "sales", streamName="Sales_EU") + manifest("StreamConsumer", "app", stream="sales")
@@ -135,7 +141,7 @@ def test_flags_create_and_change_a_stream(server):
 
     created = change("create", "--retention", "7d", "--min-shards", "2", "--max-shards", "4")
     assert (created["retentionHours"], created["openShards"]) == (168, 2)
-    change("update", "--max-shards", "8")
+    assert run(server, "streams", "update", "flags", "--max-shards", "8").stderr == "autoscaling of flags: 2 to 8 shards\n"
     assert spec_of(server, "streams", "flags") == {"retention": "7d", "autoscaling": {"minShards": 2, "maxShards": 8}}
     change("update", "--no-autoscaling", "--shards", "3", "--retention", "36h", "--max-record-kib", "2048")
     assert spec_of(server, "streams", "flags") == {"retention": "36h", "shards": 3, "maxRecordSize": "2Mi"}
@@ -179,6 +185,7 @@ def test_an_owned_object_names_its_owner_and_is_not_changed(server):
     assert "warning: owned is managed by the manifest directory" in run(server, "streams", "delete", "owned", code=1).stderr
 
 
+@pytest.mark.nightly
 def test_the_plugin_passes_to_kubectl_what_a_gateway_does_not_take(server, tmp_path: Path):
     (tmp_path / "kubectl").write_text(KUBECTL)
     (tmp_path / "kubectl").chmod(0o700)

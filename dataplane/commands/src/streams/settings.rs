@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::time::Duration;
 
 use anabranch_catalog::manifests::api::{ApplyManifestsInput, Kind};
-use anabranch_client::command::{Failure, parse_duration};
+use anabranch_client::command::{Failure, OutputArgs, parse_duration};
 use anabranch_client::{CallError, Kinesis};
 use anabranch_wire::Action;
 use anabranch_wire::shapes::{
@@ -68,15 +68,21 @@ pub(super) async fn set_autoscaling(
     kinesis: &Kinesis,
     name: &str,
     bounds: &AutoscalingArgs,
+    output: &OutputArgs,
 ) -> Result<(), Failure> {
     let mut manifest = objects::manifest_of(kinesis, Kind::DataStream, name).await?;
     let mut spec = manifest["spec"].as_object().cloned().unwrap_or_default();
     // Without this field the stream keeps its shards, also if the autoscaler has changed them meanwhile.
     spec.remove("shards");
     let current = spec.remove("autoscaling").unwrap_or_default();
-    if bounds.is_set() {
-        spec.insert("autoscaling".to_owned(), bounds.merged_into(&current)?);
-    }
+    let effect = if bounds.is_set() {
+        let merged = bounds.merged_into(&current)?;
+        let range = format!("{} to {}", merged["minShards"], merged["maxShards"]);
+        spec.insert("autoscaling".to_owned(), merged);
+        format!("autoscaling of {name}: {range} shards")
+    } else {
+        format!("{name} has no autoscaling settings")
+    };
     if let Some(fields) = manifest.as_object_mut() {
         fields.insert("spec".to_owned(), Value::Object(spec));
     }
@@ -84,7 +90,9 @@ pub(super) async fn set_autoscaling(
         manifests: vec![manifest],
         ..ApplyManifestsInput::default()
     };
-    objects::apply(kinesis, &input).await.map(drop)
+    objects::apply(kinesis, &input).await?;
+    output.print_status(&effect);
+    Ok(())
 }
 
 pub(super) async fn set_retention(

@@ -169,7 +169,7 @@ def test_a_function_runs_from_its_image_and_a_record_that_crashes_it_is_given_up
         return subprocess.run(command, env={**os.environ, **env}, capture_output=True, text=True, timeout=60).stdout
 
     until("the dead letter is listed", lambda: "\tcrash\t" in pipe("dead", "score"))
-    assert pipe("discard", "score", "--all") == "all dead letters of score discarded\n"
+    assert pipe("discard", "score", "--all").startswith("all dead letters of score discarded")
     assert pipe("dead", "score") == ""
 
 

@@ -38,9 +38,11 @@ class Endpoint(StandIn):
 
     def __init__(self):
         super().__init__(self.judge)
-        self.rejected, self.taken = {"bad"}, []
+        self.rejected, self.taken, self.is_down = {"bad"}, [], False
 
     def judge(self, request):
+        if self.is_down:
+            return 503, {}, ""
         if any(it.encode() in request.body for it in self.rejected):
             return 400, {}, "not wanted"
         self.taken.append(request.body.decode())
@@ -173,6 +175,22 @@ def test_a_letter_that_is_not_found_stays_and_a_new_pipe_has_no_letters_of_a_del
     use("moved-failed")
     assert dead(server, "moved") == {}
     assert output(server, "pipe", "replay", "moved", "--all") == "0 delivered, 0 dead-lettered again\n"
+
+
+@pytest.mark.nightly
+def test_a_running_replay_is_joined_and_refuses_a_discard(endpoint):
+    with Server() as server:
+        start(server, "waiting", endpoint, "bad")
+        [letter] = dead(server, "waiting", 1).values()
+        endpoint.is_down, endpoint.rejected = True, set()
+        console = Console(server)
+        first, second = (console.call("ReplayDeadLetters", PipeName="waiting", All=True) for _ in range(2))
+        assert first["ReplayId"] == second["ReplayId"]
+        for arguments in (("discard", "waiting", "--all"), ("replay", "waiting", letter)):
+            assert "is running" in run(server, "pipe", *arguments).stderr
+        endpoint.is_down = False
+        eventually(lambda: not console.call("DescribeReplay", PipeName="waiting")["Replay"]["IsRunning"], what="the end")
+        assert (endpoint.taken, dead(server, "waiting")) == (["bad"], {})
 
 
 @pytest.mark.nightly

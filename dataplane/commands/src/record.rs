@@ -144,6 +144,16 @@ impl Line<'_> {
     }
 }
 
+/// Escapes line feeds and tabs, so that the data of a record cannot begin a line with the ID of another dead letter.
+pub(crate) fn one_field(data: &[u8]) -> String {
+    let mut field = String::new();
+    for chunk in data.utf8_chunks() {
+        field.push_str(&chunk.valid().replace('\n', "\\n").replace('\t', "\\t"));
+        field.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+    field
+}
+
 /// UTF-8 data is written as `data`, other data in base64 as `dataBase64`, so that a reader can tell them apart.
 pub(crate) fn data_member(data: &[u8]) -> (&'static str, Value) {
     match std::str::from_utf8(data) {

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import gzip
 import json
 import os
 import re
@@ -239,6 +240,13 @@ def test_dead_letters_are_replayed_and_discarded_with_the_verbs_of_pipes(server,
     wait_for_backlog(server, strict, DeadLetters=2)
     assert run(server, "queue", "discard", strict.name, "--all").stderr.startswith("2 discarded\nstopped at the number")
     assert data(strict.take(1)) == [value.encode()]
+
+
+def test_a_dead_letter_is_decoded_on_one_line(server, strict):
+    strict.put(gzip.compress(b"two\nlines"))
+    strict.set_visibility(strict.take(1), 0)
+    assert strict.receive() == []
+    assert [it[1] for it in columns(output(server, "queue", "dead", strict.name, "--decode"))] == ["two\\nlines"]
 
 
 def test_restore_all_ends_while_workers_fail_and_producers_write(server, strict):

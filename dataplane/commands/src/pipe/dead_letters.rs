@@ -18,7 +18,8 @@ use clap::Args;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use crate::record::data_member;
+use crate::admin::status_of_pipes;
+use crate::record::{data_member, one_field};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the command waits for the end of a replay.
@@ -146,16 +147,6 @@ fn record_fields(letter: &DeadLetter, args: &DeadArgs) -> Vec<String> {
     fields
 }
 
-/// Escapes line feeds and tabs, so that the data of a record cannot begin a line with the ID of another dead letter.
-fn one_field(data: &[u8]) -> String {
-    let mut field = String::new();
-    for chunk in data.utf8_chunks() {
-        field.push_str(&chunk.valid().replace('\n', "\\n").replace('\t', "\\t"));
-        field.extend(chunk.invalid().escape_ascii().map(char::from));
-    }
-    field
-}
-
 fn as_json(letter: &DeadLetter, args: &DeadArgs) -> Value {
     let records = letter.records.iter().map(|record| {
         let shown = Shown::of(record, args);
@@ -185,23 +176,27 @@ pub(super) async fn discard(args: DiscardArgs) -> Result<Outcome, Failure> {
         overwrite: false,
         ids: args.ids,
     })?;
+    let kinesis = args.client.connect()?;
+    let result = if input.all {
+        // The user may lack the permission to list pipes.
+        let pipes = status_of_pipes(&kinesis).await.unwrap_or_default();
+        let own = pipes.into_iter().find(|it| it.pipe_name == input.pipe_name);
+        let letters = own.and_then(|pipe| pipe.dead_letters);
+        let count = letters.map(|it| format!("; the status counted {}", group_digits(it.count)));
+        let pipe = &input.pipe_name;
+        format!(
+            "all dead letters of {pipe} discarded{}",
+            count.unwrap_or_default()
+        )
+    } else {
+        format!("{} discarded", group_digits(input.ids.len() as u64))
+    };
     if input.all || !input.ids.is_empty() {
-        let kinesis = args.client.connect()?;
         let _: Value = kinesis
             .call(Operation::DISCARD_DEAD_LETTERS, &input)
             .await?;
     }
-    if input.all {
-        print_line(&format!(
-            "all dead letters of {} discarded",
-            input.pipe_name
-        ))?;
-    } else {
-        print_line(&format!(
-            "{} discarded",
-            group_digits(input.ids.len() as u64)
-        ))?;
-    }
+    print_line(&result)?;
     Ok(Outcome::Done)
 }
 
@@ -218,6 +213,9 @@ pub(super) async fn replay(
     let kinesis = client.connect()?;
     let started: ReplayDeadLettersOutput =
         kinesis.call(Operation::REPLAY_DEAD_LETTERS, &input).await?;
+    print_message(
+        "the replay runs on the server, also after ^C; `anabranch pipe list` shows whether it waits for the target",
+    );
     let status = wait_for_replay(&kinesis, &input.pipe_name, started.replay_id).await?;
 
     let delivered = group_digits(status.delivered);

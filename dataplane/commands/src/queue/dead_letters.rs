@@ -7,16 +7,18 @@ use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, Instant, SystemTime};
 
-use anabranch_client::command::{Failure, Outcome, group_digits, print_message};
+use anabranch_client::command::{Failure, Outcome, Output, group_digits, print_message};
 use anabranch_client::{CallError, timestamp};
-use anabranch_wire::Action;
+use anabranch_wire::content::{EXPANDED_BYTES_MAX, Excerpt};
 use anabranch_wire::shapes::QueueRecord;
+use anabranch_wire::{Action, Blob};
 use clap::Args;
 
 use super::api::{BATCH_MAX, Queue, Settlement, WAIT_MIN};
 use super::record::Style;
 use super::tally::Tally;
 use super::{Target, handles};
+use crate::record::one_field;
 
 /// How long dead letters stay in flight if the command is killed.
 const VISIBILITY: Duration = Duration::from_mins(5);
@@ -38,6 +40,10 @@ pub(super) struct DeadArgs {
     /// Print arrival time, record ID, receive count and partition key before the data
     #[arg(long, short)]
     verbose: bool,
+
+    /// Unpack aggregated records, decompress gzip, zlib and zstd, and print each dead letter on one line
+    #[arg(long)]
+    decode: bool,
 
     #[command(flatten)]
     target: Target,
@@ -158,6 +164,11 @@ async fn print_each(args: &DeadArgs, in_flight: &mut InFlight<'_>) -> Result<Out
             return Ok(Outcome::Done);
         }
         records.retain(|record| seen.insert(record.record_id.clone()));
+        if args.decode {
+            for record in &mut records {
+                record.data = decoded(&record.data, output.output);
+            }
+        }
         style.print(&records)?;
         // Dead letters come again if the reader of the output takes longer than their visibility timeout.
         repeated += received - records.len();
@@ -168,6 +179,23 @@ async fn print_each(args: &DeadArgs, in_flight: &mut InFlight<'_>) -> Result<Out
     }
     output.print_status("stopped at --limit; the queue may have more dead letters");
     Ok(Outcome::Done)
+}
+
+/// The content of a record. As text, it has the form that `pipe dead` prints.
+fn decoded(data: &Blob, output: Output) -> Blob {
+    let content = Excerpt::of(&data.0, EXPANDED_BYTES_MAX);
+    if content.is_truncated {
+        print_message("warning: a record expands too far, and is printed as it is stored");
+    }
+    let shown = if content.is_truncated {
+        data
+    } else {
+        &content.data
+    };
+    match output {
+        Output::Json => shown.clone(),
+        Output::Text => Blob::from(one_field(&shown.0).into_bytes()),
+    }
 }
 
 pub(super) async fn settle(args: &SettleArgs, settlement: Settlement) -> Result<Outcome, Failure> {

@@ -77,9 +77,17 @@ pub(super) async fn replay(
         let stored = entries::read(services, name, &[HANDLED, REPLAYS]).await?;
         let handled = Handled::of(name, &stored).map_err(|error| unreadable(&error))?;
         let last = last_order(name, &stored)?;
-        if last.as_ref().is_some_and(|last| last.result.is_none()) {
-            let message = format!("A replay of pipe {name} is running: wait for its end.");
-            return Err(ApiError::new(ErrorKind::ResourceInUseException, message));
+        if let Some(running) = last.as_ref().filter(|last| last.result.is_none()) {
+            let is_same = match &running.letters {
+                Some(Selection::Only(ids)) => *ids == unhandled(input, &handled)?,
+                Some(Selection::Except(_)) => input.all,
+                None => false,
+            };
+            let output = ReplayDeadLettersOutput {
+                replay_id: running.id,
+                is_continued: true,
+            };
+            return is_same.then_some(output).ok_or_else(|| replay_runs(name));
         }
         if !input.all
             && last
@@ -151,7 +159,11 @@ pub(super) async fn discard(
     let key = format!("{HANDLED}{name}");
     let asked_at = now(services);
     for _ in 0..CONFLICTS_MAX {
-        let stored = entries::read(services, name, &[HANDLED]).await?;
+        let stored = entries::read(services, name, &[HANDLED, REPLAYS]).await?;
+        // The replay would still deliver what is discarded now.
+        if last_order(name, &stored)?.is_some_and(|last| last.result.is_none()) {
+            return Err(replay_runs(name));
+        }
         let mut handled = Handled::of(name, &stored).map_err(|error| unreadable(&error))?;
         if input.all {
             handled.add_before(asked_at);
@@ -255,7 +267,13 @@ fn unreadable(error: &Unreadable) -> ApiError {
     invalid_argument(error.to_string())
 }
 
+fn replay_runs(pipe: &str) -> ApiError {
+    invalid_argument(format!(
+        "A replay of pipe {pipe} is running: wait for its end. `anabranch pipe list` shows whether the pipe waits for its target."
+    ))
+}
+
 fn contended() -> ApiError {
     let message = "Others keep changing the dead letters of this pipe. Try again.";
-    ApiError::new(ErrorKind::ResourceInUseException, message)
+    ApiError::new(ErrorKind::ServiceUnavailable, message)
 }

@@ -120,7 +120,10 @@ pub fn pipes(
         let has_marks = handled.has_marks();
         let stored = health.dead_letters.as_ref();
         let dead_letters = stored.map(|stored| dead_letters(stored, handled, &retention, now));
-        let are_handled = has_marks && dead_letters.as_ref().is_some_and(|it| it.count == 0);
+        let are_handled = has_marks
+            && dead_letters
+                .as_ref()
+                .is_some_and(|letters| letters.count == 0);
         let rejections = rejections(&health).filter(|_| level == Level::Ok && !are_handled);
         if let Some(rejections) = &rejections {
             level = Level::Warning;

@@ -22,7 +22,7 @@ impl PrintedRecord {
             document
                 .root()
                 .get(name)
-                .filter(|it| it.kind() != Kind::Null)
+                .filter(|value| value.kind() != Kind::Null)
         };
         let data = match (member("data"), member("dataBase64")) {
             (Some(text), None) => text.text()?.into_owned().into_bytes(),

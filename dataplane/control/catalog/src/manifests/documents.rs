@@ -64,7 +64,7 @@ impl Documents {
         let resolve = |object: &str| {
             let known = streams.get(object).cloned();
             known
-                .or_else(|| status.stream_of_object(object).map(|it| it.to_string()))
+                .or_else(|| status.stream_of_object(object).map(|name| name.to_string()))
                 .unwrap_or_else(|| object.to_owned())
         };
         let mut parser = ObjectParser::default();
@@ -205,7 +205,7 @@ impl Document {
                 let wanted = StreamSettings::desired(desired);
                 let current = snapshot
                     .stream(&self.stream)
-                    .map(|it| StreamSettings::stored(&origin.complete(it)))
+                    .map(|stream| StreamSettings::stored(&origin.complete(stream)))
                     .unwrap_or_default();
                 let is_moved = |field: &&str| {
                     let written = self.placement.get(*field);
@@ -226,7 +226,7 @@ impl Document {
             // An ID of one's choice could match the rules and policies that were written for another queue.
             Spec::Queue(desired) => {
                 let mut queues = snapshot.queues();
-                let is_new = !queues.any(|(_, it)| it.name.as_str() == desired.queue_name);
+                let is_new = !queues.any(|(_, queue)| queue.name.as_str() == desired.queue_name);
                 (is_new && desired.queue_id.is_some()).then_some("queueId")
             }
             Spec::Consumer { .. } => None,
@@ -256,7 +256,7 @@ impl Document {
         let mut warnings: Vec<_> = changes.iter().filter_map(consequence).collect();
         let mut marks = ["labels", "annotations"]
             .into_iter()
-            .filter_map(|it| self.written["metadata"][it].as_object())
+            .filter_map(|field| self.written["metadata"][field].as_object())
             .flat_map(Map::keys);
         if marks.any(|key| key != labels::AUTOSCALING_PAUSED) {
             warnings.push("Labels and annotations are not stored. Use spec.tags.".to_owned());
@@ -324,7 +324,7 @@ fn consumer_name(object: &StreamConsumer) -> Result<ConsumerName, String> {
         .consumer_name
         .as_ref()
         .or(object.metadata.name.as_ref());
-    name.and_then(|it| it.parse().ok()).ok_or_else(|| {
+    name.and_then(|text| text.parse().ok()).ok_or_else(|| {
         "spec.consumerName must have 1 to 128 of the characters a-z A-Z 0-9 _ . -".to_owned()
     })
 }

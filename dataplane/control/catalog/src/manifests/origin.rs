@@ -39,7 +39,7 @@ impl Origin {
     /// Whether `kubectl delete` would keep the records of the stream.
     pub fn retains_records(&self) -> bool {
         let policy = self.placement.get("deletionPolicy");
-        policy.is_some_and(|it| *it == json!(DeletionPolicy::Retain))
+        policy.is_some_and(|value| *value == json!(DeletionPolicy::Retain))
     }
 
     /// `stream` with the settings of its file, which the catalog does not store.

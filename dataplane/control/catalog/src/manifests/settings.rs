@@ -37,7 +37,7 @@ impl StreamSettings {
 
     pub fn decode(stored: Option<&Value>) -> Self {
         stored
-            .and_then(|it| Self::deserialize(it).ok())
+            .and_then(|settings| Self::deserialize(settings).ok())
             .unwrap_or_default()
     }
 
@@ -54,7 +54,7 @@ impl StreamSettings {
     pub fn allows_shards(&self, shards: u32) -> bool {
         self.autoscaling
             .as_ref()
-            .is_none_or(|it| (it.min_shards..=it.max_shards).contains(&shards))
+            .is_none_or(|bounds| (bounds.min_shards..=bounds.max_shards).contains(&shards))
     }
 
     /// The fields of `DataStream.spec` that differ from their defaults.

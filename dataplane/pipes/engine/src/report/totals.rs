@@ -89,7 +89,7 @@ impl Totals {
         let location = pipe.failure_bucket.as_ref();
         let bucket = location
             .filter(|_| pipe.has_failure_payload)
-            .map(|it| format!("s3://{}/{}{}/", it.bucket, it.prefix, pipe.name));
+            .map(|location| format!("s3://{}/{}{}/", location.bucket, location.prefix, pipe.name));
         let stream = pipe.failure_stream.clone();
         let last = self.destination.as_ref();
         if last.is_some_and(|last| last.stream != stream || last.bucket != bucket) {

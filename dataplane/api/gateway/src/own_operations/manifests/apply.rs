@@ -56,8 +56,9 @@ pub(super) async fn apply(
                 .map_err(|error| interrupted(api_error(error), changed_resources))?;
             // Another call may have come between the trial and the change.
             for done in applied {
-                let is_same =
-                    |it: &&mut AppliedObject| it.kind == kind_of(&done) && it.name == done.name;
+                let is_same = |object: &&mut AppliedObject| {
+                    object.kind == kind_of(&done) && object.name == done.name
+                };
                 if let Some(object) = objects.iter_mut().find(is_same) {
                     object.outcome = done.outcome;
                     object.runtime_api_port = done.runtime_api_port;
@@ -68,17 +69,21 @@ pub(super) async fn apply(
     }
     let names = documents.names;
     objects.sort_by_cached_key(|object| {
-        let is_named = |it: &ObjectName| it.kind == object.kind && it.name == object.name;
+        let is_named = |name: &ObjectName| name.kind == object.kind && name.name == object.name;
         names.iter().position(is_named)
     });
     Ok(ApplyManifestsOutput { objects })
 }
 
 fn check_all_are_new(objects: &[AppliedObject]) -> Result<(), ApiError> {
-    let exists =
-        |it: &&AppliedObject| matches!(it.outcome, ApplyOutcome::Changed | ApplyOutcome::Unchanged);
-    objects.iter().find(exists).map_or(Ok(()), |it| {
-        Err(already_exists(&ObjectName::new(it.kind, &it.name)))
+    let exists = |object: &&AppliedObject| {
+        matches!(
+            object.outcome,
+            ApplyOutcome::Changed | ApplyOutcome::Unchanged
+        )
+    };
+    objects.iter().find(exists).map_or(Ok(()), |object| {
+        Err(already_exists(&ObjectName::new(object.kind, &object.name)))
     })
 }
 

@@ -87,10 +87,9 @@ fn check_pipe_or_secret(
     for pipe in &pipes.before.pipes {
         let name = &pipe.name;
         // A pipe that this release cannot read may name any Secret.
-        let may_use = pipe
-            .desired
-            .as_ref()
-            .map_or(true, |it| it.secret_names().contains(&object.name.as_str()));
+        let may_use = pipe.desired.as_ref().map_or(true, |desired| {
+            desired.secret_names().contains(&object.name.as_str())
+        });
         if may_use && !deleted.contains(&ObjectName::new(Kind::Pipe, name)) {
             return Err(in_use(format!("the pipe {name} needs it")));
         }
@@ -163,10 +162,10 @@ fn check_parts(
     let queues: Vec<_> = remaining
         .into_iter()
         .flat_map(|it| it.queues.values())
-        .filter(|it| {
+        .filter(|queue| {
             access.may(
                 Action::DescribeQueue.permission(),
-                &access.queue(stream.stream, it),
+                &access.queue(stream.stream, queue),
             )
         })
         .map(|it| it.name.as_str())
@@ -190,7 +189,7 @@ async fn add_losses(
         pipes = listed.ok().and_then(Result::ok).map(|it| it.pipes);
     }
     if let Some(pipes) = &mut pipes {
-        pipes.retain(|it| !deleted.contains(&ObjectName::new(Kind::Pipe, &it.pipe_name)));
+        pipes.retain(|pipe| !deleted.contains(&ObjectName::new(Kind::Pipe, &pipe.pipe_name)));
     }
     let mut pending = Vec::new();
     for object in objects {
@@ -232,7 +231,9 @@ fn stream_losses(access: &Access<'_>, stream: &Stream, pipes: Option<&[Pipe]>) -
     let mut losses = vec![format!("All records of the stream {name} are lost.")];
     if access.may_on_stream(Action::ListStreamConsumers, name) {
         let consumers = stream.consumers.keys();
-        losses.extend(consumers.map(|it| format!("Its registered consumer {it} is deleted.")));
+        losses.extend(
+            consumers.map(|consumer| format!("Its registered consumer {consumer} is deleted.")),
+        );
     } else if !stream.consumers.is_empty() {
         losses.push("Its registered consumers are deleted.".to_owned());
     }
@@ -241,7 +242,7 @@ fn stream_losses(access: &Access<'_>, stream: &Stream, pipes: Option<&[Pipe]>) -
         return losses;
     };
     let readers = pipes.iter().filter(|it| it.stream_name == name);
-    losses.extend(readers.map(|it| format!("The pipe {} loses its source.", it.pipe_name)));
+    losses.extend(readers.map(|pipe| format!("The pipe {} loses its source.", pipe.pipe_name)));
     losses
 }
 

@@ -42,7 +42,9 @@ impl<'a> Found<'a> {
                 Some(Self { stream, part })
             }
             Kind::Queue => {
-                let (stream, queue) = snapshot.queues().find(|(_, it)| it.name.as_str() == name)?;
+                let (stream, queue) = snapshot
+                    .queues()
+                    .find(|(_, queue)| queue.name.as_str() == name)?;
                 let part = Part::Queue(queue);
                 Some(Self { stream, part })
             }
@@ -57,7 +59,9 @@ impl<'a> Found<'a> {
             Kind::DataStream => vec![found(Part::Stream)],
             Kind::StreamConsumer => {
                 let consumers = stream.consumers.values();
-                consumers.map(|it| found(Part::Consumer(it))).collect()
+                consumers
+                    .map(|consumer| found(Part::Consumer(consumer)))
+                    .collect()
             }
             Kind::Queue => stream.queues.values().map(Part::Queue).map(found).collect(),
             Kind::Secret | Kind::Pipe => Vec::new(),

@@ -140,7 +140,8 @@ impl<'a> Plan<'a> {
             self.commit_step(step).await?;
         }
         let streams = self.committed;
-        let is_complete = |snapshot: &Snapshot| streams.iter().all(|it| is_settled(snapshot, it));
+        let is_complete =
+            |snapshot: &Snapshot| streams.iter().all(|stream| is_settled(snapshot, stream));
         change::wait_before(
             self.services,
             Instant::now() + COMPLETION_WAIT_MAX,
@@ -224,7 +225,7 @@ async fn commit_change(
 fn is_ready(snapshot: &Snapshot, change: &Change, stream: &str) -> bool {
     if matches!(change, Change::CreateConfiguredStream(_)) {
         let limit = snapshot.limits.creating_streams;
-        return limit.is_none_or(|it| snapshot.totals().creating_streams < it);
+        return limit.is_none_or(|max| snapshot.totals().creating_streams < max);
     }
     let found = snapshot.stream(stream);
     matches!(change, Change::DeleteStream(_))
@@ -235,6 +236,6 @@ fn is_settled(snapshot: &Snapshot, stream: &str) -> bool {
     snapshot.stream(stream).is_none_or(|found| {
         let mut consumers = found.consumers.values();
         found.status == StreamStatus::Active
-            && consumers.all(|it| it.status == ConsumerStatus::Active)
+            && consumers.all(|consumer| consumer.status == ConsumerStatus::Active)
     })
 }

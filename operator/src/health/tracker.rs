@@ -1,4 +1,4 @@
-//! Keeps the latest health report of each pod, and the fault history of each shard. It does no I/O.
+//! Keeps the latest health report of each pod, and what the health of a shard needs from earlier reports. It does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;

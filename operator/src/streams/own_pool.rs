@@ -1,5 +1,5 @@
-//! Manages the dedicated `ShardPool` of a stream that names no pool. The pool takes its name and its `podTemplate` from the
-//! `DataStream`.
+//! Manages the dedicated `ShardPool` of a stream that names no pool. The pool has the name of the `DataStream`, and the pods
+//! that the stream's `podTemplate` describes.
 //!
 //! **Invariants.** A pool that was not created for the stream is never changed. Kubernetes deletes the pool with the
 //! stream only if nothing else uses it. Its volumes then stay.

@@ -1,5 +1,5 @@
 //! Writes the audit log, which records who changed something, inspected records or signed in to the console. Each audited call
-//! produces one log line with the target `anabranch::audit` and the outcome.
+//! produces one log line with the target `anabranch::audit` and the outcome. Repetitions of a routine change share a line.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, Hash, RandomState};

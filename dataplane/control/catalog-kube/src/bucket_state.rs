@@ -58,7 +58,7 @@ pub struct RestoreRequest {
     pub to: Option<Timestamp>,
 }
 
-/// A restore in progress. It stores the inputs of the restore plan, so that the next operator process computes the same plan.
+/// A restore in progress. It stores all inputs of the restore plan, so that the next operator process computes the same plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RunningRestore {

@@ -1,4 +1,4 @@
-//! Encrypts the record data that pipes keep in their state, if the source stream is encrypted.
+//! Gives the record data that pipes keep in their state the same protection as its stream.
 //!
 //! The state is stored with the lease tables, which are not encrypted. So the gateway encrypts the entries of encrypted streams
 //! when a worker writes them, and decrypts them when they are listed. Workers see no difference.

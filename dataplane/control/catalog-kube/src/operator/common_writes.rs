@@ -1,4 +1,4 @@
-//! Writes that several parts of the operator plan. It does no I/O.
+//! Builds the writes that several parts of the operator plan. It does no I/O.
 
 use anabranch_crds::{DataStream, Shard, labels};
 use kube::ResourceExt as _;

@@ -63,6 +63,39 @@ def test_rows_keep_their_unchanged_values(kinesis, make_stream, start_pipe, post
     assert [text for text in rejected if not any(text in it for it in reasons(kinesis, failed))] == []
 
 
+def test_a_json_column_keeps_its_value_beside_a_path_into_it(kinesis, make_stream, start_pipe, postgres):
+    postgres.query("CREATE TABLE with_paths (id int PRIMARY KEY, a int, doc jsonb, docs jsonb[], b jsonb)")
+    text = {"type": "string", "name": "io.debezium.data.Json"}
+    schema = {"fields": [{"field": "after", "fields": [{"field": "doc", **text}, {"field": "docs", "items": text}]}]}
+    docs = ['"123"', "null", '"abc"', "123", "[1]", None, '{"a": 1}']
+    events = [event("c", {"id": key, "doc": doc, "docs": ['"abc"']}) for key, doc in enumerate(docs)]
+    stream = make_stream()
+    put(kinesis, stream, *({"schema": schema, "payload": it} for it in events))
+    start_pipe(manifests({stream: copy_to(postgres, "with_paths", mapping={"a": {"field": "doc.a"}, "b": {"field": "docs.0"}})}))
+
+    expected = [(doc, 1 if doc == docs[-1] else None, '"abc"', '"abc"') for doc in docs]
+    rows = lambda: postgres.query("SELECT doc::text, a, docs[1]::text, b::text FROM with_paths ORDER BY id")  # noqa: E731
+    eventually(lambda: rows() == expected, what="the rows", details=rows)
+
+
+def test_a_filler_in_the_key_deletes_no_other_row(kinesis, make_stream, start_pipe, postgres):
+    postgres.query("CREATE TABLE by_email (id int, email text PRIMARY KEY)")
+    stream, failed = make_stream(), make_stream()
+    spec = copy_to(postgres, "by_email", **dead_letters_to(failed))
+    spec["to"]["postgresql"]["upsert"] = {"key": ["email"]}
+    first, second, filled = {"id": 1, "email": ""}, {"id": 2, "email": "b"}, {"id": 2, "email": ""}
+    put(kinesis, stream, event("c", first), event("c", second), event("d", before=filled), event("u", second, before=filled))
+    put(kinesis, stream, event("c", {"id": 3, "email": "c"}))
+    start_pipe(manifests({stream: spec}))
+
+    rows = lambda: postgres.query("SELECT id FROM by_email ORDER BY id")  # noqa: E731
+    eventually(lambda: rows() == [(1,), (2,), (3,)], what="all rows", details=rows)
+    eventually(lambda: len(reasons(kinesis, failed)) == 2, what="the dead letters")
+    assert all("the key field email" in it for it in reasons(kinesis, failed))
+    put(kinesis, stream, event("d", before={"id": 0, "email": ""}), event("d", before=second))
+    eventually(lambda: rows() == [(3,)], what="the deletions with real keys", details=rows)
+
+
 def test_documents_follow_their_events(kinesis, make_stream, start_pipe):
     price = {"field": "price", "type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "2"}}
     fields = [{"field": "id", "type": "int32"}, price]
@@ -71,6 +104,7 @@ def test_documents_follow_their_events(kinesis, make_stream, start_pipe):
         event("c", {"id": 1, "price": "BNI="}),
         event("u", {"id": 1, "price": UNCHANGED}),
         event("u", {"id": 3, "price": None}, before={"id": 1, "price": None}),
+        event("d", before={"id": 0, "price": "BNI="}),
         event("d", before={"id": 2, "price": UNCHANGED}),
     ]
 
@@ -92,8 +126,8 @@ def test_documents_follow_their_events(kinesis, make_stream, start_pipe):
         assert (stored["index"]["_id"], document, deleted["delete"]["_id"]) == ("1", {"id": 1, "price": 12.34}, "2")
     finally:
         search.close()
-    causes = ["without the event's schema", "cannot keep the old value", "changes the key"]
-    assert [cause in reason for cause, reason in zip(causes, reasons(kinesis, failed), strict=True)] == [True] * 3
+    causes = ["without the event's schema", "cannot keep the old value", "changes the key", "the key field id"]
+    assert [cause in reason for cause, reason in zip(causes, reasons(kinesis, failed), strict=True)] == [True] * 4
 
 
 #: The type of each column, and its values in the rows of the source table.

@@ -37,6 +37,10 @@ pub enum RecordError {
     NotList,
     #[error("the record has no list at {0}: correct the path in list")]
     NoList(String),
+    #[error(
+        "an element of the list has its own field __parent, which is the name for the fields around the list: rename that field"
+    )]
+    OwnParent,
     #[error(transparent)]
     Change(#[from] ChangeError),
     #[error(

@@ -151,6 +151,9 @@ impl OpenSearchTarget {
         key: &UpsertKey,
     ) -> Result<Operation, RecordError> {
         let event = ChangeEvent::parse(record)?;
+        if event.kind == ChangeKind::Delete {
+            event.check_old_key(&key.event_fields)?;
+        }
         if event.kind == ChangeKind::Delete || key.upsert.is_deletion(record) {
             return self.deletion(&event.row(&key.event_fields)?.record);
         }

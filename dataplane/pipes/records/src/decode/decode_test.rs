@@ -160,6 +160,18 @@ fn each_element_of_a_list_is_a_document() {
 }
 
 #[test]
+fn no_object_gets_two_parents() {
+    for (path, data) in [
+        ("a", r#"{"id":7,"a":[{},{"__parent":1}]}"#),
+        ("a.b", r#"{"id":7,"a":[{"__parent":1,"b":[2]}]}"#),
+    ] {
+        assert_eq!(elements(path, data), Err(RecordError::OwnParent), "{data}");
+    }
+    let alone = elements("", r#"[{"__parent":1}]"#);
+    assert_eq!(alone.expect("decoded"), [r#"{"__parent":1}"#]);
+}
+
+#[test]
 fn a_record_without_its_list_is_rejected() {
     for data in [
         "{}",

@@ -13,7 +13,7 @@ use super::Expansion;
 use crate::json::{Document, Kind, Node, write_string};
 use crate::record_error::RecordError;
 
-const PARENT: &[u8] = br#""__parent":"#;
+const PARENT: &str = "__parent";
 
 /// The elements of the lists at `path`, in each of the documents. With an empty path, a document is the list.
 pub(super) fn elements(documents: &[Bytes], path: &str) -> Result<Vec<Blob>, RecordError> {
@@ -76,6 +76,9 @@ impl Walk<'_> {
             return Ok(());
         }
 
+        if name != PARENT {
+            self.check_parent_is_free(object)?;
+        }
         let mut others = Vec::new();
         for (field, value) in object.fields().filter(|(field, _)| field != name) {
             write_field(&field, value, &mut others);
@@ -89,6 +92,7 @@ impl Walk<'_> {
     fn add(&mut self, element: Node<'_>) -> Result<(), RecordError> {
         let mut document = vec![b'{'];
         if element.kind() == Kind::Object {
+            self.check_parent_is_free(element)?;
             for (field, value) in element.fields() {
                 write_field(&field, value, &mut document);
             }
@@ -99,13 +103,22 @@ impl Walk<'_> {
         let empty = self.parents.iter().take_while(|fields| fields.is_empty());
         let parents = &self.parents[empty.count()..];
         for fields in parents.iter().rev() {
-            document.extend_from_slice(PARENT);
-            document.push(b'{');
+            write_string(PARENT, &mut document);
+            document.extend_from_slice(b":{");
             document.extend_from_slice(fields);
         }
         document.pop_if(|last| *last == b',');
         document.resize(document.len() + parents.len() + 1, b'}');
         self.expansion.push(document)
+    }
+
+    /// Rejects an object that would get `__parent` twice.
+    fn check_parent_is_free(&self, object: Node<'_>) -> Result<(), RecordError> {
+        let gets_parent = self.parents.iter().any(|fields| !fields.is_empty());
+        if gets_parent && object.get(PARENT).is_some() {
+            return Err(RecordError::OwnParent);
+        }
+        Ok(())
     }
 
     fn no_list(&self) -> RecordError {

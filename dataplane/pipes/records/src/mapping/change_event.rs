@@ -9,6 +9,7 @@
 mod change_event_test;
 mod decimal;
 mod field_use;
+mod filler;
 mod placeholder;
 mod temporal;
 mod value;
@@ -93,6 +94,34 @@ impl<'a> ChangeEvent<'a> {
         self.former_row
             .map(|row| self.convert(row, uses))
             .transpose()
+    }
+
+    /// Rejects an old row that seems to be logged with another key than `key`: a field of the key may be a filler, and a field
+    /// outside of it is none. Deleting that key could hit another row.
+    pub fn check_old_key(&self, key: &FieldUses) -> Result<(), ChangeError> {
+        let deleted = (self.kind == ChangeKind::Delete).then_some(self.row);
+        let schemas = self.schema.map(field_schemas).unwrap_or_default();
+        let mut filler_in_key = None;
+        let mut has_other_value = false;
+        for (name, node) in deleted
+            .or(self.former_row)
+            .into_iter()
+            .flat_map(Node::fields)
+        {
+            let schema = schemas.get(&*name).copied();
+            if filler::shows_whole_row(node, schema) {
+                return Ok(());
+            }
+            match (key.of(&name).is_some(), filler::may_be_filler(node, schema)) {
+                (true, true) => filler_in_key = Some(name),
+                (false, false) => has_other_value = true,
+                _ => {}
+            }
+        }
+        match filler_in_key {
+            Some(name) if has_other_value => Err(ChangeError::FillerInKey(name.into_owned())),
+            _ => Ok(()),
+        }
     }
 
     fn convert(&self, row: Node<'_>, uses: &FieldUses) -> Result<ChangedRow, RecordError> {

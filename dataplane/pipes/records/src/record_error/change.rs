@@ -33,6 +33,10 @@ pub enum ChangeError {
         "the update changes the key of a document: make upsert.key the primary key of the source table"
     )]
     ChangedKey,
+    #[error(
+        "the key field {0} of the old row has what Debezium writes for a column that was not logged, so the pipe could delete another row: make upsert.key the primary key of the source table, or set REPLICA IDENTITY FULL on it. If the value is real, apply the change yourself, and skip this record"
+    )]
+    FillerInKey(String),
 }
 
 /// Why one value cannot be read. The text continues "the field NAME".

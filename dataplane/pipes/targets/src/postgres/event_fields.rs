@@ -8,6 +8,14 @@ const NUMBERS: [&str; 7] = [
     "numeric", "money", "smallint", "integer", "bigint", "real", "double",
 ];
 
+/// A column, as far as it decides how a field is read.
+#[derive(Debug)]
+pub(super) struct EventColumn<'a> {
+    pub name: &'a str,
+    pub base_type: &'a str,
+    pub is_key: bool,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct EventFields {
     pub row: FieldUses,
@@ -18,21 +26,39 @@ pub(super) struct EventFields {
 }
 
 impl EventFields {
-    pub(super) fn add_column(&mut self, name: &str, base_type: &str, mapping: &Mapping) {
-        let entry = entry_of(name, mapping);
-        self.row.add(&Source::new(name, &entry), use_of(base_type));
-        let is_nested = entry.field.is_some_and(|path| path.contains('.'));
-        if matches!(first_word(base_type), "json" | "jsonb")
-            && entry.metadata.is_none()
-            && !is_nested
-        {
-            self.json_in_text.push(name.to_owned());
+    pub(super) fn new(columns: &[EventColumn<'_>], mapping: &Mapping) -> Self {
+        let mut fields = Self::default();
+        for column in columns {
+            let source = Source::new(column.name, &entry_of(column.name, mapping));
+            fields.row.add(&source, use_of(column.base_type));
+            if column.is_key {
+                fields.key.add(&source, use_of(column.base_type));
+            }
         }
+        // Only now is it known which fields a path of another column leads into.
+        for column in columns {
+            if matches!(first_word(column.base_type), "json" | "jsonb") {
+                fields.add_json_column(column, &entry_of(column.name, mapping));
+            }
+        }
+        fields
     }
 
-    pub(super) fn add_key(&mut self, name: &str, base_type: &str, mapping: &Mapping) {
-        let source = Source::new(name, &entry_of(name, mapping));
-        self.key.add(&source, use_of(base_type));
+    fn add_json_column(&mut self, column: &EventColumn<'_>, entry: &ColumnSource) {
+        let is_nested = entry.field.as_ref().is_some_and(|path| path.contains('.'));
+        if entry.metadata.is_some() || is_nested {
+            return;
+        }
+        let field = entry.field.as_deref().unwrap_or(column.name);
+        if self.row.is_in_document(field) {
+            // A path can end at any element of an array, so all of them are parsed already.
+            if column.base_type.ends_with("[]") {
+                return;
+            }
+            // The database reads an object or a list as its text, but would parse a string again.
+            self.row.keep_json_scalars(field);
+        }
+        self.json_in_text.push(column.name.to_owned());
     }
 
     pub(super) fn is_json_in_text(&self, column: &str) -> bool {

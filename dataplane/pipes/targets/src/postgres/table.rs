@@ -8,7 +8,7 @@ use anabranch_crds::pipe::Mapping;
 use anabranch_pipes_records::mapping::{ChangeEvent, ChangeKind, Column, DataType, Mapper, Value};
 use anabranch_pipes_records::{ChangeError, DeliveryError, RecordError, UserRecord};
 
-use super::event_fields::EventFields;
+use super::event_fields::{EventColumn, EventFields};
 use crate::connection::quote;
 use crate::upsert::Upsert;
 
@@ -126,6 +126,9 @@ impl Table {
         change: Change,
         fields: &EventFields,
     ) -> Result<Row, RecordError> {
+        if event.kind == ChangeKind::Delete {
+            event.check_old_key(&fields.key)?;
+        }
         if change == Change::Delete || event.kind == ChangeKind::Delete {
             return self.row_of_document(&event.row(&fields.key)?.record, Change::Delete);
         }
@@ -138,6 +141,9 @@ impl Table {
             .and_then(|former| self.row_of_document(&former.record, Change::Delete).ok())
             .filter(|deletion| deletion.json != row.key)
             .map(Box::new);
+        if row.former.is_some() {
+            event.check_old_key(&fields.key)?;
+        }
         if let Some(field) = changed.unchanged {
             if event.kind == ChangeKind::Create || row.former.is_some() {
                 return Err(ChangeError::UnchangedInNewRow(field).into());
@@ -337,14 +343,15 @@ impl Table {
 }
 
 fn event_fields(columns: &[TableColumn], key: &Key, mapping: &Mapping) -> EventFields {
-    let mut fields = EventFields::default();
-    for (index, column) in columns.iter().enumerate() {
-        fields.add_column(&column.name, &column.base_type, mapping);
-        if key.columns.contains(&index) {
-            fields.add_key(&column.name, &column.base_type, mapping);
-        }
-    }
-    fields
+    let columns = columns
+        .iter()
+        .enumerate()
+        .map(|(index, column)| EventColumn {
+            name: &column.name,
+            base_type: &column.base_type,
+            is_key: key.columns.contains(&index),
+        });
+    EventFields::new(&columns.collect::<Vec<_>>(), mapping)
 }
 
 fn json_list(rows: &[&Row]) -> String {

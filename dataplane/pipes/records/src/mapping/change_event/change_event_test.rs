@@ -50,6 +50,29 @@ fn rejected(problem: ValueProblem) -> RecordError {
 }
 
 #[test]
+fn a_filler_is_no_key() {
+    let key = column(FieldUse::Other, None);
+    for (before, schema_of_g, is_accepted) in [
+        (r#"{"f":"","g":2}"#, "", false),
+        (r#"{"f":0,"g":"a"}"#, r#","optional":false"#, false),
+        (r#"{"f":"AA==","g":2}"#, "", false),
+        (r#"{"f":0}"#, "", true),
+        (r#"{"f":"","g":0.0,"h":null,"i":false,"j":[]}"#, "", true),
+        (r#"{"f":0,"g":"new"}"#, r#","default":"new""#, true),
+        (r#"{"f":0,"g":"a"}"#, r#","optional":true"#, true),
+        (r#"{"f":1,"g":2}"#, "", true),
+    ] {
+        let row = format!(r#"{{"field":"before","fields":[{{"field":"g"{schema_of_g}}}]}}"#);
+        let payload = format!(r#"{{"op":"d","before":{before}}}"#);
+        let record = UserRecord::of(format!(
+            r#"{{"schema":{{"fields":[{row}]}},"payload":{payload}}}"#
+        ));
+        let event = ChangeEvent::parse(&record).expect("an event");
+        assert_eq!(event.check_old_key(&key).is_ok(), is_accepted, "{before}");
+    }
+}
+
+#[test]
 fn the_operation_selects_the_row() {
     let uses = column(FieldUse::Other, None);
     let event = |op| format!(r#"{{"op":"{op}","before":{{"f":1}},"after":{{"f":2}}}}"#);

@@ -29,6 +29,8 @@ pub enum FieldUse {
 pub(super) struct Reading {
     pub(super) usage: FieldUse,
     pub(super) notation: Notation,
+    /// Whether JSON in a string stays there unless it is an object or a list.
+    pub(super) keeps_json_scalars: bool,
 }
 
 /// The fields that a target takes.
@@ -59,13 +61,33 @@ impl FieldUses {
             self.insert(&name[..end], Reading::in_document());
         }
         let notation = *notation;
-        self.insert(&name, Reading { usage, notation });
+        self.insert(
+            &name,
+            Reading {
+                usage,
+                notation,
+                keeps_json_scalars: false,
+            },
+        );
     }
 
     fn insert(&mut self, name: &str, reading: Reading) {
         let known = self.by_name.entry(name.to_owned()).or_insert(reading);
         if reading.usage > known.usage {
             *known = reading;
+        }
+    }
+
+    /// Whether the field is read as a part of a document, so JSON in a string is parsed. Ask after the last `add`.
+    pub fn is_in_document(&self, field: &str) -> bool {
+        self.of(field)
+            .is_some_and(|reading| reading.usage == FieldUse::Document)
+    }
+
+    /// Leaves a JSON scalar of the field in its string, because no path leads into one. Call it after the last `add`.
+    pub fn keep_json_scalars(&mut self, field: &str) {
+        if let Some(reading) = self.by_name.get_mut(&field.to_lowercase()) {
+            reading.keeps_json_scalars = true;
         }
     }
 
@@ -85,6 +107,7 @@ impl Reading {
         Self {
             usage: FieldUse::Document,
             notation: Notation::default(),
+            keeps_json_scalars: false,
         }
     }
 }

@@ -74,7 +74,7 @@ fn plain(
 ) -> Result<Plain, ValueProblem> {
     let converted = match (node.kind(), schema) {
         (Kind::Null, _) => Plain::Same,
-        (_, Some(schema)) => by_schema(node, schema, reading.usage)?,
+        (_, Some(schema)) => by_schema(node, schema, reading)?,
         (_, None) => by_column(node, reading)?,
     };
     if !matches!(converted, Plain::Same) {
@@ -95,7 +95,8 @@ fn plain(
     }
 }
 
-fn by_schema(node: Node<'_>, schema: Node<'_>, usage: FieldUse) -> Result<Plain, ValueProblem> {
+fn by_schema(node: Node<'_>, schema: Node<'_>, reading: Reading) -> Result<Plain, ValueProblem> {
+    let usage = reading.usage;
     let property = |name| schema.get(name).and_then(Node::text).unwrap_or_default();
     let name = property("name");
     if let Some(temporal) = Temporal::named(&name) {
@@ -112,6 +113,10 @@ fn by_schema(node: Node<'_>, schema: Node<'_>, usage: FieldUse) -> Result<Plain,
             let text = node.text().ok_or(ValueProblem::Malformed)?;
             let parsed = Document::parse(text.into_owned().into());
             let document = parsed.map_err(|_| ValueProblem::Malformed)?;
+            let is_scalar = !matches!(document.root().kind(), Kind::Object | Kind::List);
+            if is_scalar && reading.keeps_json_scalars {
+                return Ok(Plain::Same);
+            }
             Ok(Plain::Json(document.root().line().into_owned()))
         }
         BITS if usage != FieldUse::Binary => Err(ValueProblem::Binary),

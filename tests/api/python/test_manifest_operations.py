@@ -175,7 +175,7 @@ def test_an_omitted_field_neither_deletes_records_nor_stops_their_encryption(ser
     warnings = " ".join(admin.apply(*explicit, DryRun=True)[0]["Warnings"])
     assert all(it in warnings for it in ("older than 24 hours", "unencrypted", "policy is removed")), warnings
     start = len(server.log())
-    assert admin.apply(*explicit)[0]["Manifest"]["spec"] == {}
+    assert admin.apply(*explicit)[0]["Manifest"]["spec"] == {"shards": 1}
     eventually(lambda: "DecreaseStreamRetentionPeriod" in server.log()[start:], what="the audit line")
     changes = re.findall(r'operation="kinesis:(\w+)".*kept', server.log()[start:])
     assert changes[-2:] == ["CreateQueue", "DecreaseStreamRetentionPeriod"]

@@ -13,7 +13,7 @@ use anabranch_catalog::manifests::api::{
 };
 use anabranch_catalog::pipes::{Applied, ApplyOutcome};
 use anabranch_client::command::{Failure, Outcome, print_line, print_message};
-use anabranch_client::{Kinesis, Operation, stream_summary};
+use anabranch_client::{Kinesis, Operation};
 use anabranch_crds::Manifests;
 use anyhow::anyhow;
 use clap::Args;
@@ -209,7 +209,8 @@ async fn warn_of_missing_streams(kinesis: &Kinesis, manifests: &Manifests) {
         for name in std::iter::once(&pipe.stream).chain(&pipe.failure_stream) {
             let mut in_files = manifests.streams.iter();
             if !in_files.any(|stream| stream.stream_name == *name)
-                && let Err(error) = stream_summary(kinesis, name).await
+                && let Err(Failure::Call(error)) =
+                    objects::manifest_of(kinesis, Kind::DataStream, name).await
                 && error.kind() == Some("ResourceNotFoundException")
             {
                 print_message(&format!(

@@ -63,7 +63,8 @@ def test_manifests_of_every_kind_are_compared_applied_and_deleted(server, tmp_pa
     (folder / "a.yaml").write_text(manifest("DataStream", "orders", retention="36h"))
     (folder / "b.yml").write_text(manifest("DataStream", "copy") + manifest("Queue", "billing", stream="orders"))
     (folder / "notes.txt").write_text("no manifest")
-    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "hook"}, "stringData": {"url": "http://127.0.0.1:1/hidden"}}
+    entries = {"url": "http://127.0.0.1:1/hidden"}
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "hook"}, "stringData": entries}
     pipe = manifest("Pipe", "hook", stream="orders", to={"webhook": {"urlFrom": {"name": "hook", "key": "url"}}})
     text = f"{pipe}---\n{json.dumps(secret)}"
     names = ["datastream/orders", "datastream/copy", "queue/billing", "pipe/hook", "secret/hook"]

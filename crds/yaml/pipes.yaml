@@ -61,21 +61,22 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: 'batch.size must be between 1 and 512Mi: for example 5Mi'
-                      rule: string(self).matches('^[0-9]{1,10}(k|M|Ki|Mi)?$') && quantity(string(self)).compareTo(quantity('1')) >= 0 && quantity(string(self)).compareTo(quantity('512Mi')) <= 0
+                      rule: 'string(self).matches(''^[0-9]{1,10} ?([kMGT]|(?i:[kmgt]ib?|[kmgt]?b))?$'') && [int(string(self).find(''[0-9]+'')) * {'''': 1, ''b'': 1, ''k'': 1000, ''kb'': 1000, ''ki'': 1024, ''kib'': 1024, ''m'': 1000000, ''mb'': 1000000, ''mi'': 1048576, ''mib'': 1048576, ''g'': 1000000000, ''gb'': 1000000000, ''gi'': 1073741824, ''gib'': 1073741824, ''t'': 1000000000000, ''tb'': 1000000000000, ''ti'': 1099511627776, ''tib'': 1099511627776}[string(self).find(''[a-zA-Z]*$'').lowerAscii()]].all(count, count >= 1 && count <= 512 * 1048576)'
                   window:
                     description: |-
                       How long the pipe waits for more records until a batch is full, such as `5s`. Defaults to `5m` for `s3`, `iceberg` and
                       `redshift`, and to no wait for other targets.
-                    maxLength: 8
+                    maxLength: 16
                     type: string
                     x-kubernetes-validations:
                     - message: 'batch.window must be a time of at most 15m: for example 5s'
-                      rule: self.matches('^[0-9]{1,6}(ms|s|m)$') && duration(self) <= duration('15m')
+                      rule: self != '' && self.matches('^([0-9]{1,9} ?d ?)?([0-9]{1,9} ?h ?)?([0-9]{1,9} ?m(in)? ?)?([0-9]{1,9} ?s ?)?([0-9]{1,9} ?ms ?)?$') && [int('0' + self.find('[0-9]+ ?d').find('[0-9]+')) * 86400000 + int('0' + self.find('[0-9]+ ?h').find('[0-9]+')) * 3600000 + int('0' + self.find('[0-9]+ ?m($|[^s])').find('[0-9]+')) * 60000 + int('0' + self.find('[0-9]+ ?s').find('[0-9]+')) * 1000 + int('0' + self.find('[0-9]+ ?ms').find('[0-9]+')) * 1].all(millis, millis <= 15 * 60000)
                 type: object
               decode:
                 description: |-
-                  How the data of each record is decoded, before `filter` and `transform`. `Json` decompresses gzip and zlib, removes a byte
-                  order mark, and splits JSON objects that follow each other. `CloudWatchLogs` also makes an object of each log event from a
+                  How the data of each record is decoded, before `filter` and `transform`. `Json` decompresses gzip, zlib and zstd, removes a
+                  byte order mark, and splits JSON objects that follow each other. `JsonList` also makes an object of each element of `list`.
+                  `Debezium` applies change events as upserts and deletions. `CloudWatchLogs` makes an object of each log event from a
                   subscription filter, and `CloudWatchLogsMessages` keeps only its message. `GlueSchemaRegistry` removes the header of AWS's
                   serializers. `None` keeps the bytes. Defaults to `None` for `http` and for the formats `Raw` and `Text` of `s3`, and to `Json`
                   for other targets. Functions and streams get records unchanged.
@@ -85,6 +86,8 @@ spec:
                 - CloudWatchLogs
                 - CloudWatchLogsMessages
                 - GlueSchemaRegistry
+                - Debezium
+                - JsonList
                 type: string
               filter:
                 description: |-
@@ -103,12 +106,22 @@ spec:
                 default: TrimHorizon
                 description: |-
                   Where the pipe starts: `TrimHorizon`, the oldest record; `Latest`, the next new record; a time such as
-                  `2026-01-31T12:00:00Z`; or the sequence number of a record. A change resets the pipe to the new position.
+                  `2026-01-31T12:00:00Z`, or a date in UTC; or the sequence number of a record. A change resets the pipe to the new position.
                 maxLength: 64
                 type: string
                 x-kubernetes-validations:
-                - message: from must be TrimHorizon, Latest, a time such as 2026-01-31T12:00:00Z, or a sequence number
-                  rule: self in ['TrimHorizon', 'Latest'] || self.matches('^[0-9]{21,60}$') || self.matches('^[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2}:[0-9]{2}:[0-9]{2}([.][0-9]+)?(Z|[+-][0-9]{2}:[0-9]{2})$')
+                - message: from must be TrimHorizon, Latest, a time with Z or an offset such as 2026-01-31T12:00:00Z, a date, or a sequence number. For a time ago, use `anabranch pipe move`
+                  rule: self.matches('^((?i:trim[-_ ]?horizon|earliest|start|beginning)|(?i:latest|now|end)|[0-9]{21,60}|[0-9]{4}-[0-9]{2}-[0-9]{2}([Tt ][0-9:.,]+([Zz]|[+-][0-9:]+))?)$')
+              list:
+                description: |-
+                  Path of the list for `decode: JsonList`, such as `order.items`. It can lead through other lists, as in
+                  `resourceLogs.scopeLogs.logRecords`. Each element gets the fields around its list in `__parent`. Without a path, the record
+                  itself is the list.
+                maxLength: 255
+                type: string
+                x-kubernetes-validations:
+                - message: 'list must be names with dots between them: for example order.items'
+                  rule: self.matches('^[^.]+([.][^.]+)*$')
               mapping:
                 additionalProperties:
                   description: Where a column takes its value from.
@@ -289,11 +302,11 @@ spec:
                     type: boolean
                   maxAge:
                     description: Age at which a rejected record is dead-lettered or discarded, such as `12h` or `7d`. Defaults to no limit.
-                    maxLength: 8
+                    maxLength: 16
                     type: string
                     x-kubernetes-validations:
                     - message: 'retry.maxAge must be between 60s and 8760h: for example 12h. Remove it to retry without a limit'
-                      rule: self.matches('^([1-9][0-9]?|[12][0-9]{2}|3[0-5][0-9]|36[0-5])d$') || self.matches('^[0-9]{1,6}(s|m|h)$') && duration(self) >= duration('60s') && duration(self) <= duration('8760h')
+                      rule: self != '' && self.matches('^([0-9]{1,9} ?d ?)?([0-9]{1,9} ?h ?)?([0-9]{1,9} ?m(in)? ?)?([0-9]{1,9} ?s ?)?([0-9]{1,9} ?ms ?)?$') && [int('0' + self.find('[0-9]+ ?d').find('[0-9]+')) * 86400000 + int('0' + self.find('[0-9]+ ?h').find('[0-9]+')) * 3600000 + int('0' + self.find('[0-9]+ ?m($|[^s])').find('[0-9]+')) * 60000 + int('0' + self.find('[0-9]+ ?s').find('[0-9]+')) * 1000 + int('0' + self.find('[0-9]+ ?ms').find('[0-9]+')) * 1].all(millis, millis >= 60000 && millis <= 8760 * 3600000)
                 type: object
               stream:
                 description: Name of the stream in the Kinesis API.
@@ -355,11 +368,11 @@ spec:
                         description: |-
                           How long an alert without `endsAt` fires, such as `4h`. The pipe sends each alert once. Defaults to the `resolve_timeout` of
                           the Alertmanager.
-                        maxLength: 8
+                        maxLength: 16
                         type: string
                         x-kubernetes-validations:
                         - message: 'resolveAfter must be 1 to 9999 seconds, minutes, hours or days: for example 4h'
-                          rule: self.matches('^[1-9][0-9]{0,3}(s|m|h|d)$')
+                          rule: self != '' && self.matches('^([0-9]{1,9} ?d ?)?([0-9]{1,9} ?h ?)?([0-9]{1,9} ?m(in)? ?)?([0-9]{1,9} ?s ?)?([0-9]{1,9} ?ms ?)?$') && [int('0' + self.find('[0-9]+ ?d').find('[0-9]+')) * 86400000 + int('0' + self.find('[0-9]+ ?h').find('[0-9]+')) * 3600000 + int('0' + self.find('[0-9]+ ?m($|[^s])').find('[0-9]+')) * 60000 + int('0' + self.find('[0-9]+ ?s').find('[0-9]+')) * 1000 + int('0' + self.find('[0-9]+ ?ms').find('[0-9]+')) * 1].all(millis, millis > 0 && [1000, 60000, 3600000, 86400000].exists(unit, millis % unit == 0 && millis / unit <= 9999))
                       tls:
                         description: A private CA and a client certificate.
                         properties:
@@ -744,18 +757,18 @@ spec:
                       timeout:
                         default: 60s
                         description: How long one call may take, such as `30s`.
-                        maxLength: 8
+                        maxLength: 16
                         type: string
                         x-kubernetes-validations:
                         - message: 'timeout must be between 100ms and 15m: for example 30s'
-                          rule: self.matches('^[0-9]{1,6}(ms|s|m)$') && duration(self) >= duration('100ms') && duration(self) <= duration('15m')
+                          rule: self != '' && self.matches('^([0-9]{1,9} ?d ?)?([0-9]{1,9} ?h ?)?([0-9]{1,9} ?m(in)? ?)?([0-9]{1,9} ?s ?)?([0-9]{1,9} ?ms ?)?$') && [int('0' + self.find('[0-9]+ ?d').find('[0-9]+')) * 86400000 + int('0' + self.find('[0-9]+ ?h').find('[0-9]+')) * 3600000 + int('0' + self.find('[0-9]+ ?m($|[^s])').find('[0-9]+')) * 60000 + int('0' + self.find('[0-9]+ ?s').find('[0-9]+')) * 1000 + int('0' + self.find('[0-9]+ ?ms').find('[0-9]+')) * 1].all(millis, millis >= 100 && millis <= 15 * 60000)
                       tumblingWindow:
                         description: 'Length of a tumbling window, such as `1m`. The calls of a window share a state, as in AWS Lambda. Requires `parallelism: 1`.'
-                        maxLength: 8
+                        maxLength: 16
                         type: string
                         x-kubernetes-validations:
                         - message: 'tumblingWindow must be between 1s and 15m: for example 1m'
-                          rule: self.matches('^[0-9]{1,6}(s|m)$') && duration(self) >= duration('1s') && duration(self) <= duration('15m')
+                          rule: self != '' && self.matches('^([0-9]{1,9} ?d ?)?([0-9]{1,9} ?h ?)?([0-9]{1,9} ?m(in)? ?)?([0-9]{1,9} ?s ?)?([0-9]{1,9} ?ms ?)?$') && [int('0' + self.find('[0-9]+ ?d').find('[0-9]+')) * 86400000 + int('0' + self.find('[0-9]+ ?h').find('[0-9]+')) * 3600000 + int('0' + self.find('[0-9]+ ?m($|[^s])').find('[0-9]+')) * 60000 + int('0' + self.find('[0-9]+ ?s').find('[0-9]+')) * 1000 + int('0' + self.find('[0-9]+ ?ms').find('[0-9]+')) * 1].all(millis, millis >= 1000 && millis <= 15 * 60000)
                     type: object
                     x-kubernetes-validations:
                     - message: 'function.image is missing: in a cluster, the operator runs the function from its image'
@@ -2075,18 +2088,18 @@ spec:
                   timeout:
                     default: 60s
                     description: How long one call may take, such as `30s`.
-                    maxLength: 8
+                    maxLength: 16
                     type: string
                     x-kubernetes-validations:
                     - message: 'timeout must be between 100ms and 15m: for example 30s'
-                      rule: self.matches('^[0-9]{1,6}(ms|s|m)$') && duration(self) >= duration('100ms') && duration(self) <= duration('15m')
+                      rule: self != '' && self.matches('^([0-9]{1,9} ?d ?)?([0-9]{1,9} ?h ?)?([0-9]{1,9} ?m(in)? ?)?([0-9]{1,9} ?s ?)?([0-9]{1,9} ?ms ?)?$') && [int('0' + self.find('[0-9]+ ?d').find('[0-9]+')) * 86400000 + int('0' + self.find('[0-9]+ ?h').find('[0-9]+')) * 3600000 + int('0' + self.find('[0-9]+ ?m($|[^s])').find('[0-9]+')) * 60000 + int('0' + self.find('[0-9]+ ?s').find('[0-9]+')) * 1000 + int('0' + self.find('[0-9]+ ?ms').find('[0-9]+')) * 1].all(millis, millis >= 100 && millis <= 15 * 60000)
                   tumblingWindow:
                     description: 'Length of a tumbling window, such as `1m`. The calls of a window share a state, as in AWS Lambda. Requires `parallelism: 1`.'
-                    maxLength: 8
+                    maxLength: 16
                     type: string
                     x-kubernetes-validations:
                     - message: 'tumblingWindow must be between 1s and 15m: for example 1m'
-                      rule: self.matches('^[0-9]{1,6}(s|m)$') && duration(self) >= duration('1s') && duration(self) <= duration('15m')
+                      rule: self != '' && self.matches('^([0-9]{1,9} ?d ?)?([0-9]{1,9} ?h ?)?([0-9]{1,9} ?m(in)? ?)?([0-9]{1,9} ?s ?)?([0-9]{1,9} ?ms ?)?$') && [int('0' + self.find('[0-9]+ ?d').find('[0-9]+')) * 86400000 + int('0' + self.find('[0-9]+ ?h').find('[0-9]+')) * 3600000 + int('0' + self.find('[0-9]+ ?m($|[^s])').find('[0-9]+')) * 60000 + int('0' + self.find('[0-9]+ ?s').find('[0-9]+')) * 1000 + int('0' + self.find('[0-9]+ ?ms').find('[0-9]+')) * 1].all(millis, millis >= 1000 && millis <= 15 * 60000)
                 type: object
                 x-kubernetes-validations:
                 - message: 'function.image is missing: in a cluster, the operator runs the function from its image'
@@ -2102,6 +2115,10 @@ spec:
               rule: '!has(self.transform) || has(self.to.http) || has(self.to.alertmanager) || has(self.to.stream) || has(self.to.s3) || has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift) || has(self.to.webhook) || has(self.to.sns)'
             - message: 'functions and streams get records unchanged: remove decode'
               rule: '!has(self.decode) || has(self.to.http) || has(self.to.alertmanager) || has(self.to.s3) || has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift) || has(self.to.webhook) || has(self.to.sns)'
+            - message: 'decode Debezium requires postgresql or opensearch with upsert: set upsert.key to the primary key of the source table'
+              rule: '!has(self.decode) || self.decode != ''Debezium'' || has(self.to.postgresql) && has(self.to.postgresql.upsert) || has(self.to.opensearch) && has(self.to.opensearch.upsert)'
+            - message: 'list requires decode JsonList: set it, or remove list'
+              rule: '!has(self.list) || has(self.decode) && self.decode == ''JsonList'''
             - message: 'mapping requires postgresql, opensearch, iceberg, redshift, or s3 with JsonLines or Parquet: remove it'
               rule: '!has(self.mapping) || has(self.to.s3) && !(self.to.s3.format in [''Raw'', ''Text'']) || has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift)'
             - message: 'onFailure.stream must not be the stream that the pipe reads: name another stream'

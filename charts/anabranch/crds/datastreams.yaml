@@ -378,8 +378,8 @@ spec:
                 maxLength: 16
                 type: string
                 x-kubernetes-validations:
-                - message: 'localRetention must be at least 1m, as a number up to 99999 with the unit s, m, h or d: for example 30m or 6h'
-                  rule: self.matches('^([1-9][0-9]{0,4}[mhd]|([6-9][0-9]|[1-9][0-9]{2,4})s)$')
+                - message: 'localRetention must be between 1m and 99999d: for example 30m or 6h'
+                  rule: self != '' && self.matches('^([0-9]{1,9} ?d ?)?([0-9]{1,9} ?h ?)?([0-9]{1,9} ?m(in)? ?)?([0-9]{1,9} ?s ?)?([0-9]{1,9} ?ms ?)?$') && [int('0' + self.find('[0-9]+ ?d').find('[0-9]+')) * 86400000 + int('0' + self.find('[0-9]+ ?h').find('[0-9]+')) * 3600000 + int('0' + self.find('[0-9]+ ?m($|[^s])').find('[0-9]+')) * 60000 + int('0' + self.find('[0-9]+ ?s').find('[0-9]+')) * 1000 + int('0' + self.find('[0-9]+ ?ms').find('[0-9]+')) * 1].all(millis, millis >= 60000 && millis <= 99999 * 86400000)
               maxRecordSize:
                 default: 1Mi
                 description: 'Maximum size of a record''s data, without its partition key: `1Mi` to `10Mi`.'
@@ -387,7 +387,7 @@ spec:
                 x-kubernetes-int-or-string: true
                 x-kubernetes-validations:
                 - message: 'maxRecordSize must be between 1Mi and 10Mi in whole KiB: for example 4Mi'
-                  rule: string(self).matches('^[0-9]{1,8}(k|M|Ki|Mi)?$') && quantity(string(self)).compareTo(quantity('1Mi')) >= 0 && quantity(string(self)).compareTo(quantity('10Mi')) <= 0 && quantity(string(self)).asInteger() % 1024 == 0
+                  rule: 'string(self).matches(''^[0-9]{1,10} ?([kMGT]|(?i:[kmgt]ib?|[kmgt]?b))?$'') && [int(string(self).find(''[0-9]+'')) * {'''': 1, ''b'': 1, ''k'': 1000, ''kb'': 1000, ''ki'': 1024, ''kib'': 1024, ''m'': 1000000, ''mb'': 1000000, ''mi'': 1048576, ''mib'': 1048576, ''g'': 1000000000, ''gb'': 1000000000, ''gi'': 1073741824, ''gib'': 1073741824, ''t'': 1000000000000, ''tb'': 1000000000000, ''ti'': 1099511627776, ''tib'': 1099511627776}[string(self).find(''[a-zA-Z]*$'').lowerAscii()]].all(count, count >= 1048576 && count <= 10485760 && count % 1024 == 0)'
               mode:
                 default: Provisioned
                 description: 'Capacity mode. `Provisioned`: you set the number of shards. `OnDemand`: the number of shards follows the traffic.'
@@ -750,12 +750,12 @@ spec:
                 x-kubernetes-preserve-unknown-fields: true
               retention:
                 default: 24h
-                description: 'How long records are kept: whole hours from `24h` to `8760h`, or days from `1d` to `365d`.'
+                description: 'How long records are kept: whole hours from `24h` to `365d`, such as `168h`, `7d` or `1d12h`.'
                 maxLength: 16
                 type: string
                 x-kubernetes-validations:
                 - message: 'retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d'
-                  rule: self.matches('^([1-9][0-9]?|[12][0-9]{2}|3[0-5][0-9]|36[0-5])d$') || self.matches('^[0-9]{1,5}h$') && duration(self) >= duration('24h') && duration(self) <= duration('8760h')
+                  rule: self != '' && self.matches('^([0-9]{1,9} ?d ?)?([0-9]{1,9} ?h ?)?([0-9]{1,9} ?m(in)? ?)?([0-9]{1,9} ?s ?)?([0-9]{1,9} ?ms ?)?$') && [int('0' + self.find('[0-9]+ ?d').find('[0-9]+')) * 86400000 + int('0' + self.find('[0-9]+ ?h').find('[0-9]+')) * 3600000 + int('0' + self.find('[0-9]+ ?m($|[^s])').find('[0-9]+')) * 60000 + int('0' + self.find('[0-9]+ ?s').find('[0-9]+')) * 1000 + int('0' + self.find('[0-9]+ ?ms').find('[0-9]+')) * 1].all(millis, millis >= 24 * 3600000 && millis <= 8760 * 3600000 && millis % 3600000 == 0)
               shardLevelMetrics:
                 description: |-
                   Shard-level metrics of enhanced monitoring: any of `IncomingBytes`, `IncomingRecords`, `OutgoingBytes`,
@@ -789,28 +789,28 @@ spec:
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: a rate must be Unlimited, a whole number of at least 1, or a quantity such as 1Mi
-                      rule: string(self) == 'Unlimited' || string(self).matches('^0*[1-9][0-9]{0,9}(k|M|G|Ki|Mi|Gi)?$')
+                      rule: string(self) == 'Unlimited' || string(self).matches('^0*[1-9][0-9]{0,9} ?([kMGT]|(?i:[kmgt]ib?|[kmgt]?b))?$')
                   readCallsPerSecond:
                     default: 5
                     description: '`GetRecords` calls per second.'
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: a rate must be Unlimited, a whole number of at least 1, or a quantity such as 1Mi
-                      rule: string(self) == 'Unlimited' || string(self).matches('^0*[1-9][0-9]{0,9}(k|M|G|Ki|Mi|Gi)?$')
+                      rule: string(self) == 'Unlimited' || string(self).matches('^0*[1-9][0-9]{0,9} ?([kMGT]|(?i:[kmgt]ib?|[kmgt]?b))?$')
                   writeBytesPerSecond:
                     default: 1048576
                     description: Bytes written per second.
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: a rate must be Unlimited, a whole number of at least 1, or a quantity such as 1Mi
-                      rule: string(self) == 'Unlimited' || string(self).matches('^0*[1-9][0-9]{0,9}(k|M|G|Ki|Mi|Gi)?$')
+                      rule: string(self) == 'Unlimited' || string(self).matches('^0*[1-9][0-9]{0,9} ?([kMGT]|(?i:[kmgt]ib?|[kmgt]?b))?$')
                   writeRecordsPerSecond:
                     default: 1000
                     description: Records written per second.
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: a rate must be Unlimited, a whole number of at least 1, or a quantity such as 1Mi
-                      rule: string(self) == 'Unlimited' || string(self).matches('^0*[1-9][0-9]{0,9}(k|M|G|Ki|Mi|Gi)?$')
+                      rule: string(self) == 'Unlimited' || string(self).matches('^0*[1-9][0-9]{0,9} ?([kMGT]|(?i:[kmgt]ib?|[kmgt]?b))?$')
                 type: object
               shards:
                 description: |-

@@ -111,28 +111,26 @@ spec:
                 description: The first records that the queue delivers. Immutable.
                 properties:
                   timestamp:
-                    description: A time such as `2026-01-31T12:00:00Z`. Only with the type `AtTimestamp`.
+                    description: A time such as `2026-01-31T12:00:00Z`, or a date in UTC. Only with the type `AtTimestamp`.
                     maxLength: 64
                     type: string
                     x-kubernetes-validations:
-                    - message: timestamp must be a time since 1970, such as 2026-01-31T12:00:00Z
-                      rule: self.matches('^(19[7-9][0-9]|[2-9][0-9]{3})-[0-9]{2}-[0-9]{2}T[0-9:.,]+(Z|[+-][0-9:]+)$')
+                    - message: timestamp must be a time since 1970 with Z or an offset, such as 2026-01-31T12:00:00Z, or a date
+                      rule: self.matches('^(19[7-9][0-9]|[2-9][0-9]{3})-[0-9]{2}-[0-9]{2}([Tt ][0-9:.,]+([Zz]|[+-][0-9:]+))?$')
                   type:
                     default: Latest
                     description: |-
                       `Latest`: the records that arrive after the queue is ready. `TrimHorizon`: all records of the stream. `AtTimestamp`: the
                       records from `timestamp` on.
-                    enum:
-                    - Latest
-                    - TrimHorizon
-                    - AtTimestamp
+                    maxLength: 16
+                    pattern: ^((?i:latest|now|end)|(?i:trim[-_ ]?horizon|earliest|start|beginning)|(?i:at[-_ ]?timestamp))$
                     type: string
                 type: object
                 x-kubernetes-validations:
                 - message: startingPosition needs a timestamp with the type AtTimestamp, and none with another type
-                  rule: has(self.timestamp) == (has(self.type) && self.type == 'AtTimestamp')
+                  rule: has(self.timestamp) == (has(self.type) && self.type.matches('^(?i:at[-_ ]?timestamp)$'))
                 - message: 'startingPosition is immutable: create another Queue'
-                  rule: self == oldSelf
+                  rule: '(has(self.timestamp) ? self.timestamp : '''') == (has(oldSelf.timestamp) ? oldSelf.timestamp : '''') && (has(self.type) && self.type.matches(''^(?i:trim[-_ ]?horizon|earliest|start|beginning)$'')) == (has(oldSelf.type) && oldSelf.type.matches(''^(?i:trim[-_ ]?horizon|earliest|start|beginning)$''))'
               stream:
                 description: Name of the `DataStream` object whose records the queue delivers. The stream may have any mode. Immutable.
                 maxLength: 253
@@ -152,12 +150,12 @@ spec:
                   rule: self.size() <= 50 && self.all(key, key.size() >= 1 && key.size() <= 128 && !key.startsWith('aws:') && self[key].size() <= 256)
               visibilityTimeout:
                 default: 30s
-                description: 'How long a received record stays in flight before it is delivered again: `0s` to `12h`, with the unit s, m or h.'
+                description: 'How long a received record stays in flight before it is delivered again: `0s` to `12h`, in whole seconds.'
                 maxLength: 16
                 type: string
                 x-kubernetes-validations:
-                - message: 'visibilityTimeout must be between 0s and 12h, as a whole number with the unit s, m or h: for example 30s'
-                  rule: self.matches('^(0|[1-9][0-9]{0,4})[smh]$') && duration(self) <= duration('12h')
+                - message: 'visibilityTimeout must be between 0s and 12h in whole seconds: for example 30s'
+                  rule: self != '' && self.matches('^([0-9]{1,9} ?d ?)?([0-9]{1,9} ?h ?)?([0-9]{1,9} ?m(in)? ?)?([0-9]{1,9} ?s ?)?([0-9]{1,9} ?ms ?)?$') && [int('0' + self.find('[0-9]+ ?d').find('[0-9]+')) * 86400000 + int('0' + self.find('[0-9]+ ?h').find('[0-9]+')) * 3600000 + int('0' + self.find('[0-9]+ ?m($|[^s])').find('[0-9]+')) * 60000 + int('0' + self.find('[0-9]+ ?s').find('[0-9]+')) * 1000 + int('0' + self.find('[0-9]+ ?ms').find('[0-9]+')) * 1].all(millis, millis <= 12 * 3600000 && millis % 1000 == 0)
             required:
             - stream
             type: object

@@ -27,6 +27,9 @@ HARMLESS = {
     "has(self.stream) != has(self.s3)",
     "!(has(self.username) && has(self.apiKey)) && !(has(self.aws) && (has(self.username) || has(self.apiKey)))",
     "!(has(self.upsert) && has(self.indexDate))",
+    # No release has this value of `decode`.
+    "!has(self.decode) || self.decode != 'Debezium' || has(self.to.postgresql) && has(self.to.postgresql.upsert) || "
+    "has(self.to.opensearch) && has(self.to.opensearch.upsert)",
     # Text for people.
     "Manual: requested by this object",
 }

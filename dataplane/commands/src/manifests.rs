@@ -32,8 +32,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Create or change streams, queues and pipes from manifests
 ///
 /// Takes the kinds DataStream, Queue, StreamConsumer, Pipe and Secret. A field that a manifest leaves out returns to its default,
-/// so run `anabranch diff` first. On a single server, pipes and Secrets need the file admin-key of its data directory. For a
-/// cluster, use `kubectl anabranch apply`. Exits with 3 if it has skipped a document of another kind.
+/// so run `anabranch diff` first. A manifest is rejected if leaving out a field would shorten the retention or stop the encryption.
+/// On a single server, pipes and Secrets need the file admin-key of its data directory. For a cluster, use
+/// `kubectl anabranch apply`. Exits with 3 if it has skipped a document of another kind.
 #[derive(Debug, Args)]
 #[command(after_long_help = APPLY_EXAMPLES)]
 pub struct ApplyArgs {

@@ -54,10 +54,11 @@ pub(super) struct SettleArgs {
     #[command(flatten)]
     target: Target,
     /// Receipt handles [default, or with -: from standard input, one a line, or the output of `dead`]
+    #[arg(help_heading = None)]
     handles: Vec<String>,
-    /// Take each dead letter once. Leaves those that fail again meanwhile, and records that arrive meanwhile. `discard` stops at the
-    /// number that the status shows at its start
-    #[arg(long, conflicts_with = "handles")]
+    /// Take all dead letters, each once. A replay leaves those that fail again. A discard stops at the number of dead letters
+    /// that the queue had at its start
+    #[arg(long, conflicts_with = "handles", help_heading = None)]
     all: bool,
 }
 

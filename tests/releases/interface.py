@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import argparse
 import io
+import itertools
 import json
 import lzma
 import os
@@ -95,14 +96,15 @@ def command_line(folder: Path) -> dict[str, dict[str, list[str]]]:
     for name in filter(lambda name: (folder / name).exists(), BINARIES):
         for command in help_text.commands(folder / name):
             arguments = found.setdefault(" ".join([name, *command.words]), {})
-            for position, argument in enumerate(command.arguments):
+            positions = itertools.count()
+            for argument in command.arguments:
                 # A default with a space is a description.
                 default = "" if " " in argument.default else argument.default
                 facts = {"short": argument.short, "env": argument.env, "default": default}
                 listed = [f"{key} {value}" for key, value in facts.items() if value]
                 listed += [f"value {choice}" for choice, _ in argument.choices]
                 listed += ["optional"] if argument.name.startswith("[") else []
-                arguments[argument.name if argument.name.startswith("--") else f"#{position}"] = listed
+                arguments[argument.name if argument.name.startswith("--") else f"#{next(positions)}"] = listed
     return found
 
 

@@ -96,6 +96,12 @@ class Installation:
         pods = self.get("pods", "--selector", "app.kubernetes.io/component=gateway")["items"]
         return [pod for pod in pods if "deletionTimestamp" not in pod["metadata"]]
 
+    def stream_of_tables(self) -> str:
+        """The name of the DataStream that replicates the lease tables. Queues have an internal stream of their own."""
+        internal = self.get("datastreams", "--selector", "anabranch.dev/internal")["items"]
+        (stream,) = (it for it in internal if it["spec"]["streamName"] == "anabranch.internal.tables")
+        return stream["metadata"]["name"]
+
     def condition(self, stream: str, kind: str) -> dict:
         status = self.get("datastream", stream).get("status", {})
         return next((it for it in status.get("conditions", []) if it["type"] == kind), {})

@@ -92,8 +92,7 @@ def create_table(installation: Installation, table: str, item: dict) -> str:
         BillingMode="PAY_PER_REQUEST",
     )
     dynamodb.put_item(TableName=table, Item=item)
-    (stream,) = installation.get("datastreams", "--selector", "anabranch.dev/internal")["items"]
-    return stream["metadata"]["name"]
+    return installation.stream_of_tables()
 
 
 @pytest.mark.parametrize(("factor", "parts"), [(1, 2), pytest.param(3, 16, marks=pytest.mark.nightly)])

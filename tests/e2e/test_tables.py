@@ -89,16 +89,16 @@ def test_a_lease_has_one_owner_while_the_leader_of_the_tables_dies(installation:
     for key in LEASES:
         dynamodb.put_item(TableName="app", Item={"leaseKey": {"S": key}, "leaseCounter": {"N": "0"}})
 
+    name = installation.stream_of_tables()
+
     def status() -> dict:
-        (shard,) = installation.get("shards", "--selector", "anabranch.dev/internal=true")["items"]
+        (shard,) = installation.get("shards", "--selector", f"anabranch.dev/stream={name}")["items"]
         return shard["status"]
 
     def leader() -> str:
         return status().get("leader") or ""
 
     # As the values for production have it from the start.
-    (stream,) = installation.get("datastreams", "--selector", "anabranch.dev/internal=true")["items"]
-    name = stream["metadata"]["name"]
     installation.kubectl("patch", "shardpool", "shared", "--type=merge", "--patch", '{"spec":{"minReplicas":3}}')
     installation.kubectl("patch", "datastream", name, "--type=merge", "--patch", '{"spec":{"replication":{"factor":3}}}')
     installation.until("three replicas", lambda: len(status().get("voters", [])) == 3, 120)

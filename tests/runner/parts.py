@@ -233,7 +233,7 @@ PARTS = (
         (*SERVER, *MANUAL, "tests/api/python", "tests/pipes"),
         (*BUILT, "pipe-targets"),
     ),
-    Part("console", "tests/console/suite.sh", Lane.WAITING, (*SERVER, "tests/console"), BUILT),
+    Part("console", "tests/console/suite.sh", Lane.WAITING, (*SERVER, "tests/console"), BUILT, stages=IN_CI | MARKED_NIGHTLY),
     Part(
         "dashboards",
         "tools/setup/packages.sh cluster && tools/setup/pytest.sh 0 dashboards",

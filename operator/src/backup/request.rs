@@ -94,7 +94,7 @@ impl BackupController {
         }
     }
 
-    /// Gives up the claim of an installation that has lost everything, which must not write the newest points. The
+    /// Releases the claim of an installation that has lost everything, which must not write the newest points. The
     /// `ConfigMap` with the claim outlives the Helm release.
     async fn drop_stale_claim(&self) -> anyhow::Result<()> {
         let state = self.state.get().await;

@@ -44,7 +44,7 @@ pub(crate) struct Guard {
 }
 
 impl Owner {
-    /// Writes entries in place of `revision`, or of whatever an earlier write with this lease has left. Gives up after the time in
+    /// Writes entries in place of `revision`, or of whatever an earlier write with this lease has left. Fails after the time in
     /// which another worker would take over. Returns false if the entry of `guard` has neither its expected nor its new value.
     pub(crate) async fn write(
         &self,

@@ -1,6 +1,6 @@
 //! Counts what has become of the records of a pipe, in all its workers. Pure.
 //!
-//! The owner stores the counts with the health, and the next owner continues from there. So a worker that crashes or gives up its
+//! The owner stores the counts with the health, and the next owner continues from there. So a worker that crashes or releases its
 //! share takes the counts of its last seconds with it.
 
 use std::collections::BTreeMap;

@@ -18,7 +18,7 @@ use crate::request::errors::{ErrorContext, from_change_error, in_use};
 use crate::request::{change, queues};
 use crate::services::Services;
 
-/// No change begins after this time. With [`COMPLETION_WAIT_MAX`], the call ends before its client gives up.
+/// No change begins after this time. With [`COMPLETION_WAIT_MAX`], the call ends before its client times out.
 const COMMIT_TIME_LIMIT: Duration = Duration::from_secs(15);
 /// How long the call then waits for its streams and consumers to become active or to disappear.
 const COMPLETION_WAIT_MAX: Duration = Duration::from_secs(5);

@@ -236,6 +236,15 @@ impl Target {
         }
     }
 
+    /// Whether a record replaces the row or document with its key.
+    pub fn upserts(&self) -> bool {
+        match self {
+            Self::Postgres(postgres) => postgres.upsert.is_some(),
+            Self::OpenSearch(opensearch) => opensearch.upsert.is_some(),
+            _ => false,
+        }
+    }
+
     /// The names of the Secrets that the target uses.
     pub fn secret_names(&self) -> Vec<&str> {
         let entries = self.secret_entries().into_iter().flatten();
@@ -508,12 +517,7 @@ fn check_decoding(spec: &PipeSpec, target: &Target) -> Result<(), InvalidSpec> {
     let can_decode = spec.decode.is_none() || !takes_records;
     check(can_decode, "spec.decode", refusal::DECODE_TARGET)?;
 
-    let upserts = match target {
-        Target::Postgres(postgres) => postgres.upsert.is_some(),
-        Target::OpenSearch(opensearch) => opensearch.upsert.is_some(),
-        _ => false,
-    };
-    let can_apply = spec.decode != Some(Decoding::Debezium) || upserts;
+    let can_apply = spec.decode != Some(Decoding::Debezium) || target.upserts();
     check(can_apply, "spec.decode", refusal::DEBEZIUM_NEEDS_UPSERT)?;
 
     let Some(path) = &spec.list else {

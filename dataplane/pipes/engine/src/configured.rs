@@ -98,12 +98,3 @@ impl ConfiguredPipe {
         self.pipe.target.name()
     }
 }
-
-/// Whether a record replaces the row or document with its key.
-pub(crate) fn upserts(pipe: &DesiredPipe) -> bool {
-    match &pipe.target {
-        Target::Postgres(postgres) => postgres.upsert.is_some(),
-        Target::OpenSearch(opensearch) => opensearch.upsert.is_some(),
-        _ => false,
-    }
-}

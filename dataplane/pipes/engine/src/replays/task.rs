@@ -22,7 +22,6 @@ use tokio::time::sleep;
 use super::Replays;
 use super::state::below;
 use super::window::{Bounds, Shards, Window, remove, waves};
-use crate::configured::upserts;
 use crate::dead_letters::{DeadLetter, DeadLetters};
 use crate::intake::Decoded;
 use crate::journal::{Journal, Owner};
@@ -164,7 +163,7 @@ fn check<'a>(run: &'a Run, order: &ReplayOrder) -> Result<&'a Arc<dyn DeadLetter
     if matches!(&run.pipe().target, Spec::Function(function) if function.window().is_some()) {
         return Err("the windows of these records have ended: replay them into the stream");
     }
-    if upserts(run.pipe()) && !order.overwrites {
+    if run.pipe().target.upserts() && !order.overwrites {
         return Err(
             "with `upsert`, a dead letter replaces what later records of its key have written or deleted: add --overwrite, or \
              process the stream again with `anabranch pipe move`",

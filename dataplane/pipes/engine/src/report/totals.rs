@@ -9,7 +9,6 @@ use anabranch_crds::DesiredPipe;
 use anabranch_wire::dead_letters::LetterCounts;
 use anabranch_wire::pipe_state::{PipeCounts, StoredDeadLetters, StoredPipeHealth};
 
-use crate::configured::upserts;
 use crate::stored::{ShareReport, ShareTotals};
 
 #[derive(Debug, Default)]
@@ -98,7 +97,7 @@ impl Totals {
         self.destination = (stream.is_some() || bucket.is_some()).then(|| StoredDeadLetters {
             stream,
             bucket,
-            needs_overwrite: upserts(pipe),
+            needs_overwrite: pipe.target.upserts(),
             written: self.written.clone(),
         });
         self.destination.clone()

@@ -51,6 +51,33 @@ def test_losses_are_shown_after_a_restart(end):
         assert "the filter skipped 1 record" in anabranch(server, "status", "orders")
 
 
+def test_a_stored_position_covers_only_records_that_are_counted():
+    target = StandIn(lambda _: (400, {}, "no such customer"))
+    with closing(target), Server() as server:
+        kinesis = create(server, "orders")
+        spec = {"from": "TrimHorizon", "filter": FILTER, "retry": {"attempts": 0}, "to": {"webhook": {"url": target.url}}}
+        apply(server, manifests({"orders": spec}))
+        eventually(lambda: listed(server, "orders")["State"] == "running", what="the start")
+        put(kinesis, "orders", {"other": 1}, {"id": 1})
+        last = read_all(kinesis, "orders", "shardId-000000000000", at_least=2)[-1]["SequenceNumber"]
+
+        def entries():
+            return call(server, "ListPipeState", Prefixes=["position/", "totals/", "health/"])["Entries"]
+
+        def with_position():
+            found = entries()
+            return found if any(entry.get("checkpoint") == last for entry in found.values()) else None
+
+        counts = {"Delivered": 0, "Filtered": 1, "DeadLettered": 0, "Discarded": 1}
+        stored = eventually(with_position, what="the stored position")
+        assert stored["totals/orders/0"]["records"] == counts
+        server.kill()
+        server.start()
+        state = "running, but 1 record was recently discarded"
+        eventually(lambda: listed(server, "orders")["State"] == state, seconds=60, what="the warning")
+        assert entries()["health/orders"]["counts"] == counts
+
+
 def test_a_replay_counts_what_the_filter_cannot_read():
     target = StandIn(lambda _: (200, {}, ""))
     with closing(target), Server() as server:

@@ -3,10 +3,14 @@
 //! **Invariant:** each write requires the lease that the worker runs under, and the revision that the last write left. So a worker
 //! that lost its lease changes nothing, and neither does a write that arrives after a later one.
 //!
+//! **Invariant:** each write has the counts of the worker's share, which are read after the positions. A record is counted before it
+//! is finished in the ledger. So a stored position covers no record that is not counted.
+//!
 //! The workers of a pipe share the plan and the inferred columns. A write of these also requires their last known value.
 
-use std::sync::atomic::AtomicBool;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use anabranch_client::CallError;
@@ -20,6 +24,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::assignment::LOST_AFTER;
 use crate::ledger::Ledger;
+use crate::report::PipeReport;
 use crate::state::{PipeState, REVISIONS};
 use crate::stored::Plan;
 use crate::tasks::Stop;
@@ -119,11 +124,21 @@ impl Owner {
     }
 }
 
+/// The counts of a worker's share, and the key of their entry.
+#[derive(Debug)]
+pub(crate) struct Counter {
+    pub(crate) report: Arc<PipeReport>,
+    pub(crate) key: String,
+}
+
 /// The ledger of a run, together with the right to store it.
 #[derive(Debug)]
 pub(crate) struct Journal {
     owner: Owner,
     ledger: Mutex<Ledger>,
+    counter: Counter,
+    /// The number of discarded records in the last write.
+    stored_discards: AtomicU64,
     /// Locked during a write. The callers that wait for the lock share the next write.
     revision: tokio::sync::Mutex<Value>,
     /// Whether a change of the plan may be stored, although its write has not succeeded.
@@ -133,10 +148,12 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    pub(crate) fn new(owner: Owner, ledger: Ledger, revision: Value) -> Self {
+    pub(crate) fn new(owner: Owner, ledger: Ledger, counter: Counter, revision: Value) -> Self {
         Self {
             owner,
             ledger: Mutex::new(ledger),
+            counter,
+            stored_discards: AtomicU64::new(0),
             revision: revision.into(),
             is_plan_unknown: AtomicBool::new(false),
             columns: Value::Null.into(),
@@ -162,9 +179,7 @@ impl Journal {
                 return Err(Stop::Stopped);
             }
 
-            self.owner
-                .write(&mut revision, None, changes.entries.clone())
-                .await?;
+            self.write(&mut revision, changes.entries.clone()).await?;
             self.is_plan_unknown.store(false, Relaxed);
             self.ledger().stored(&changes);
             if changes.is_complete {
@@ -176,10 +191,26 @@ impl Journal {
     /// Fails if the worker has lost its lease.
     pub(crate) async fn confirm_lease(&self) -> Result<(), Stop> {
         let mut revision = self.revision.lock().await;
-        self.owner
-            .write(&mut revision, None, PipeEntries::new())
-            .await
-            .map(drop)
+        self.write(&mut revision, PipeEntries::new()).await
+    }
+
+    /// Returns when all discarded records so far are in the stored counts. The checkpoint in a target may pass them only then.
+    pub(crate) async fn store_discards(&self) -> Result<(), Stop> {
+        let discards = self.counter.report.totals.lock().records().discarded;
+        if discards > self.stored_discards.load(Relaxed) {
+            self.confirm_lease().await?;
+        }
+        Ok(())
+    }
+
+    /// Writes entries, and the counts with them.
+    async fn write(&self, revision: &mut Value, mut entries: PipeEntries) -> Result<(), Stop> {
+        let totals = *self.counter.report.totals.lock().own();
+        entries.insert(self.counter.key.clone(), json!(totals));
+        self.owner.write(revision, None, entries).await?;
+        self.stored_discards
+            .store(totals.records.discarded, Relaxed);
+        Ok(())
     }
 
     /// Whether other workers run other shards of the pipe.

@@ -497,7 +497,8 @@ impl Lane {
     async fn store_plan(&mut self, records: &[UserRecord]) -> Result<(), Stop> {
         let journal = &self.run.journal;
         match self.run.capabilities.confirmation {
-            Confirmation::Response | Confirmation::Checkpoint => return Ok(()),
+            Confirmation::Response => return Ok(()),
+            Confirmation::Checkpoint => return journal.store_discards().await,
             Confirmation::SameBatch => {
                 let end = records.last().map(UserRecord::checkpoint);
                 journal.ledger().sending(&self.shard.id, self.index, end);
@@ -553,11 +554,12 @@ impl Lane {
         }
         let run = &self.run;
         let target = run.checkpoint_target();
+        // The counts come first, because another task can store the position at any moment.
+        run.delivered.fetch_add(records.len() as u64, Relaxed);
+        run.report.sent(records.len() as u64);
         run.journal
             .ledger()
             .delivered(self.index, records, is_in_order, target);
-        run.delivered.fetch_add(records.len() as u64, Relaxed);
-        run.report.sent(records.len() as u64);
         if let Some(summary) = run.outputs.target.unmapped() {
             run.report.unmapped(summary);
         }

@@ -18,7 +18,7 @@ use crate::assignment::parse_start;
 use crate::budget::Budget;
 use crate::configured::ConfiguredPipe;
 use crate::intake::Intake;
-use crate::journal::{Journal, Owner};
+use crate::journal::{Counter, Journal, Owner};
 use crate::ledger::Ledger;
 use crate::replays::Replays;
 use crate::report::PipeReport;
@@ -26,7 +26,7 @@ use crate::retry::RETRY_BACKOFF;
 use crate::run::{Run, within};
 use crate::services::{Outputs, Services};
 use crate::shards::{Membership, OPEN_TIMEOUT, Shards, report_expired};
-use crate::state::PipeState;
+use crate::state::{PipeState, TOTALS};
 use crate::stored::{PositionBuilder, ReplayOrder, stream_key};
 use crate::tasks::{Stop, Tasks};
 
@@ -178,7 +178,8 @@ impl PipeTask {
             stream: stream_key(&pipe.stream, &summary),
         };
         let ledger = Ledger::new(builder.clone(), None);
-        let journal = Arc::new(Journal::new(owner, ledger, revision));
+        let counter = self.counter(share.unwrap_or(0)).await?;
+        let journal = Arc::new(Journal::new(owner, ledger, counter, revision));
         let run = self
             .open(Source::new(pipe, &summary), journal, tasks)
             .await?;
@@ -211,6 +212,18 @@ impl PipeTask {
             tasks.spawn(replays.run(Arc::clone(&run)));
         }
         Ok(Started { run, shards })
+    }
+
+    /// Continues the stored counts of a share. No earlier write may be on its way.
+    async fn counter(&self, share: usize) -> Result<Counter, Stop> {
+        let pipe = &self.configured.pipe.name;
+        let stored = self.state.totals(pipe).await?;
+        self.report.add_stored(&stored);
+        self.report.totals.lock().own_share = share;
+        Ok(Counter {
+            report: Arc::clone(&self.report),
+            key: format!("{TOTALS}{pipe}/{share}"),
+        })
     }
 
     async fn open(

@@ -32,7 +32,7 @@ use crate::configured::ConfiguredPipe;
 use crate::dead_letters::LetterClock;
 use crate::health::{PipeHealth, PipePhase};
 use crate::spread::Load;
-use crate::stored::ShareReport;
+use crate::stored::{ShareReport, TotalsByShare};
 
 /// Collects the facts about a pipe in one worker. The owner of the pipe also has those of its other workers.
 #[derive(Debug, Default)]
@@ -231,8 +231,6 @@ impl PipeReport {
 
     /// Takes the other workers of the pipe, each with its last report.
     pub(crate) fn set_others(&self, others: &[(&str, Option<&ShareReport>)]) {
-        self.facts.lock().recent_rejections.add_shares(others);
-        self.totals.lock().add_shares(others);
         let others = others
             .iter()
             .map(|(worker, share)| ((*worker).to_owned(), share.cloned()));
@@ -240,6 +238,14 @@ impl PipeReport {
         // The time so far counts with the batches of the earlier reports.
         facts.change_batches(0);
         facts.others = others.collect();
+    }
+
+    /// Takes the counts that other workers, or earlier ones, have stored with their positions.
+    pub(crate) fn add_stored(&self, stored: &TotalsByShare) {
+        let rejected = self.totals.lock().add_stored(stored);
+        if rejected > 0 {
+            self.facts.lock().recent_rejections.add(rejected);
+        }
     }
 
     pub(crate) fn set_has_old_workers(&self, has_old_workers: bool) {
@@ -279,7 +285,6 @@ impl PipeReport {
     /// What a member tells the owner.
     pub(crate) fn share(&self, configured: &ConfiguredPipe, epoch: u64) -> ShareReport {
         let health = self.health_in(&configured.pipe.stream);
-        let totals = self.totals.lock().sum();
         let mut facts = self.facts.lock();
         let now = Instant::now();
         let fill_percent = facts.fill.measure(now).filter(|_| facts.load.writes_files);
@@ -295,8 +300,6 @@ impl PipeReport {
             batches_percent: facts.sample_batches(now),
             fill_percent,
             letters_until: Some(self.letters.written_until()).filter(|until| *until > 0),
-            rejected_records: Some(facts.recent_rejections.count()).filter(|count| *count > 0),
-            totals,
         }
     }
 
@@ -657,8 +660,6 @@ mod tests {
             batches_percent: 150,
             fill_percent: None,
             letters_until: None,
-            rejected_records: None,
-            totals: crate::stored::ShareTotals::default(),
         }
     }
 
@@ -691,19 +692,6 @@ mod tests {
         tokio::time::advance(RATE_INTERVAL).await;
         assert_eq!(report.batch_time(), RATE_INTERVAL * 4);
         assert_eq!(report.health().rate.as_deref(), Some("25/s"));
-    }
-
-    #[test]
-    fn the_rejections_of_another_worker_count_once_and_outlast_it() {
-        let report = PipeReport::default();
-        let mut other = share(PipePhase::Running, "running");
-        for count in [Some(2), Some(2), Some(3), None, Some(1)] {
-            other.rejected_records = count;
-            report.set_others(&[("b", Some(&other))]);
-            report.set_others(&[("b", None)]);
-        }
-        report.set_others(&[]);
-        assert_eq!(report.facts.lock().recent_rejections.count(), 4);
     }
 
     #[test]

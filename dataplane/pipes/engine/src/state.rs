@@ -22,13 +22,15 @@ use serde_json::{Value, json};
 use crate::assignment::Workers;
 use crate::replay::history::{self, History};
 use crate::spread::Layout;
-use crate::stored::{Identity, Plan, ReplayOrder, ShareReport, StoredPosition};
+use crate::stored::{Identity, Plan, ReplayOrder, ShareReport, StoredPosition, TotalsByShare};
 
 /// `revision/PIPE` for the owner, and `revision/PIPE/SHARE` for the other workers: a random number that each write of their
 /// progress replaces.
 pub(crate) const REVISIONS: &str = "revision/";
 /// `origin/PIPE`: a [`crate::stored::PipeOrigin`].
 pub(crate) const ORIGINS: &str = "origin/";
+/// `totals/PIPE/SHARE`: a [`crate::stored::ShareTotals`]. A replay stores its copy as `totals/PIPE/0/replay`.
+pub(crate) const TOTALS: &str = "totals/";
 
 /// `layout/PIPE`: a [`Layout`].
 const LAYOUTS: &str = "layout/";
@@ -112,6 +114,8 @@ pub(crate) struct SharedState {
     /// The UIDs of the objects that the leases were taken for.
     pub uids: BTreeMap<String, String>,
     pub health: BTreeMap<String, Value>,
+    /// The counts that are stored with the positions, by pipe.
+    totals: BTreeMap<String, TotalsByShare>,
 }
 
 /// What a worker stores when it takes a lease.
@@ -193,6 +197,7 @@ impl PipeState {
             SHARES,
             IDENTITIES,
             HEALTH,
+            TOTALS,
             HANDLED,
             LETTER_QUERIES,
         ];
@@ -285,6 +290,8 @@ impl PipeState {
         }
 
         if before.is_none() {
+            // Release 0.3 leaves the counts of a pipe that it removes.
+            entries.extend(self.without(pipe, &[TOTALS]).await?);
             entries.insert(key(HANDLED), json!(Handled::of_new_pipe(now)));
         }
 
@@ -431,7 +438,8 @@ impl PipeState {
 
         // Its workers may have added a position since the list. Without a lease, they add no more.
         let no_lease = PipeEntries::from([(format!("{LEASES}{pipe}"), Value::Null)]);
-        let left = self.without_progress(pipe).await?;
+        let mut left = self.without_progress(pipe).await?;
+        left.extend(self.without(pipe, &[TOTALS]).await?);
         self.store.write(no_lease, left).await.map(drop)
     }
 
@@ -457,14 +465,16 @@ impl PipeState {
     /// The write that removes all entries with the progress of a pipe.
     async fn without_progress(&self, pipe: &str) -> Result<PipeEntries, CallError> {
         let prefixes = [PIPE_POSITIONS, WINDOWS, REVISIONS, SHARES];
-        let below_pipe = prefixes.map(|prefix| format!("{prefix}{pipe}/"));
-        let keys = self
-            .store
-            .list(below_pipe.into())
-            .await?
-            .into_keys()
-            .chain([format!("{FILES}{pipe}")]);
-        Ok(keys.map(|key| (key, Value::Null)).collect())
+        let mut entries = self.without(pipe, &prefixes).await?;
+        entries.insert(format!("{FILES}{pipe}"), Value::Null);
+        Ok(entries)
+    }
+
+    /// The write that removes all entries `PREFIX/PIPE/…`.
+    async fn without(&self, pipe: &str, prefixes: &[&str]) -> Result<PipeEntries, CallError> {
+        let below_pipe = prefixes.iter().map(|prefix| format!("{prefix}{pipe}/"));
+        let listed = self.store.list(below_pipe.collect()).await?;
+        Ok(listed.into_keys().map(|key| (key, Value::Null)).collect())
     }
 
     /// Reads the positions and the plan in one request, so that they are consistent.
@@ -482,6 +492,12 @@ impl PipeState {
             }
         }
         Ok(progress)
+    }
+
+    pub(crate) async fn totals(&self, pipe: &str) -> Result<TotalsByShare, CallError> {
+        let entries = self.store.list(vec![format!("{TOTALS}{pipe}/")]).await?;
+        let mut state = SharedState::of(entries);
+        Ok(state.totals.remove(pipe).unwrap_or_default())
     }
 
     pub(crate) async fn replay_history(&self, pipe: &str) -> Result<History, CallError> {
@@ -539,6 +555,7 @@ impl SharedState {
                     let shares = state.shares.entry(pipe.to_owned()).or_default();
                     shares.insert(worker.to_owned(), decode(&key, &value).ok());
                 }
+                TOTALS => state.add_totals(&name, &value),
                 LEASES => match decode(&key, &value) {
                     Ok(lease) => {
                         state.leases.insert(name.clone(), lease);
@@ -566,6 +583,25 @@ impl SharedState {
             .map(|(pipe, identity)| (pipe, identity.uid))
             .collect();
         state
+    }
+
+    /// Takes an entry with counts, whose `name` begins with `PIPE/SHARE`. An entry that cannot be read counts nothing.
+    fn add_totals(&mut self, name: &str, value: &Value) {
+        let mut parts = name.split('/');
+        if let Some(pipe) = parts.next()
+            && let Some(share) = parts.next().and_then(|share| share.parse::<usize>().ok())
+            && let Ok(totals) = decode(name, value)
+        {
+            let shares = self.totals.entry(pipe.to_owned()).or_default();
+            shares.entry(share).or_default().raise_to(&totals);
+        }
+    }
+
+    /// The stored counts of a pipe. Without a lease, they are those of an earlier pipe with its name.
+    pub(crate) fn totals(&self, pipe: &str) -> TotalsByShare {
+        let totals = self.totals.get(pipe);
+        let current = totals.filter(|_| self.leases.contains_key(pipe));
+        current.cloned().unwrap_or_default()
     }
 
     /// Whether the owner of a pipe runs.

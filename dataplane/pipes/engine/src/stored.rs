@@ -187,14 +187,12 @@ pub(crate) struct ShareReport {
     /// See `LetterClock::written_until`. `None` before the first replay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub letters_until: Option<i64>,
-    /// Records that the worker has lately dead-lettered or discarded.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rejected_records: Option<u64>,
-    #[serde(default, skip_serializing_if = "ShareTotals::is_zero")]
-    pub totals: ShareTotals,
 }
 
-/// What a worker has done since it began to run its share.
+/// The counts of a pipe, by the index of the share. A pipe on one worker has only the share 0.
+pub(crate) type TotalsByShare = BTreeMap<usize, ShareTotals>;
+
+/// What all workers that have run a share have done in it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ShareTotals {
@@ -205,8 +203,20 @@ pub(crate) struct ShareTotals {
 }
 
 impl ShareTotals {
-    fn is_zero(&self) -> bool {
-        *self == Self::default()
+    /// The records that were dead-lettered or discarded.
+    pub(crate) fn rejected(&self) -> u64 {
+        self.records.dead_lettered + self.records.discarded
+    }
+
+    /// Takes the higher of each count. `other` is about the same share, at an earlier or a later time.
+    pub(crate) fn raise_to(&mut self, other: &Self) {
+        let records = &mut self.records;
+        records.delivered = records.delivered.max(other.records.delivered);
+        records.filtered = records.filtered.max(other.records.filtered);
+        records.dead_lettered = records.dead_lettered.max(other.records.dead_lettered);
+        records.discarded = records.discarded.max(other.records.discarded);
+        self.letters = self.letters.max(other.letters);
+        self.last_letter = self.last_letter.max(other.last_letter);
     }
 }
 
@@ -318,6 +328,7 @@ mod tests {
     const HEALTH: &str = r#"{"blocked":{"SequenceNumber":"4959","ShardId":"shardId-000000000001"},"isReady":false,"lastError":"e","rate":"1/s","state":"stuck","stream":"orders","target":"s3"}"#;
     const LAYOUT: &str = r#"{"epoch":3,"generation":1,"manifest":7,"shares":[{"shards":[0,2],"worker":"w"},{"shards":[1],"worker":"x"}],"stream":"000000000000:orders:1766000000"}"#;
     const SHARE: &str = r#"{"batchesPercent":150,"blocked":null,"epoch":3,"fillPercent":null,"lastError":null,"perMinute":60,"phase":"Running","state":"running","stream":"orders","unmapped":null}"#;
+    const TOTALS: &str = r#"{"lastLetter":7,"letters":1,"records":{"DeadLettered":3,"Delivered":5,"Discarded":0,"Filtered":2}}"#;
     const ORIGIN: &str = r#"{"generation":1,"newest":"shardId-000000000001","ordinals":{"shardId-000000000001":7},"stream":"000000000000:orders:1766000000"}"#;
     const IDENTITY: &str = r#"{"epoch":3,"generation":1,"uid":"a/b"}"#;
     const REPLAY: &str = r#"{"attempt":0,"from":0,"id":7,"overwrites":false,"result":{"canContinue":false,"delivered":3,"error":null,"incomplete":0,"rejected":1,"wasInterrupted":false},"until":1766000000000}"#;
@@ -365,6 +376,7 @@ mod tests {
         assert_versioned::<ShareReport>(
             &SHARE.replace(r#""perMinute""#, r#""lettersUntil":7,"perMinute""#),
         );
+        assert_versioned::<ShareTotals>(TOTALS);
         assert_versioned::<PipeOrigin>(ORIGIN);
         assert_versioned::<Identity>(IDENTITY);
         let builder = PositionBuilder {

@@ -587,7 +587,7 @@ impl Worker {
         let uid = state.uids.get(name).map(String::as_str);
         if pipe.replaces(uid) {
             info!(pipe = name, "pipe created again, removing its old position");
-            self.report(name).resume_totals(None);
+            self.report(name).forget_totals();
             self.fast_poll_until = Instant::now() + HEARTBEAT_INTERVAL;
             return self.state.remove_pipe(name, uid).await;
         }
@@ -609,8 +609,12 @@ impl Worker {
         report.stopping();
         if held.is_none() {
             report.stopped(None);
-            report.resume(&pipe.stream, state.health.get(name));
+            report.resume(&pipe.stream, state.health.get(name), &state.totals(name));
         }
+        if before.is_none() {
+            report.forget_totals();
+        }
+        report.add_stored(&state.totals(name));
         if pipe.may_replace(uid) {
             report.warning(name, UNKNOWN_SCOPE);
         }
@@ -724,6 +728,7 @@ impl Worker {
 /// Tells the tasks of a pipe what users and other workers have stored.
 fn pass_on(state: &SharedState, pipe: &str, workers: &Workers, report: &PipeReport) {
     report.skip(state.skipped.get(pipe));
+    report.add_stored(&state.totals(pipe));
     report.set_has_old_workers(workers.has_old_release);
     report
         .letters

@@ -6,9 +6,9 @@ use anabranch_client::CallError;
 use anabranch_wire::pipe_state::{LEASES, PipeEntries};
 use async_trait::async_trait;
 
-use crate::state::{PipeState, StateStore};
+use crate::state::{PipeState, StateStore, TOTALS};
 
-/// A state in which all entries but the leases are below a prefix.
+/// A state in which all entries but the leases and the totals are below a prefix.
 pub(super) fn below(prefix: String, state: &PipeState) -> PipeState {
     let store = Arc::clone(&state.store);
     PipeState {
@@ -24,7 +24,7 @@ struct Prefixed {
 
 impl Prefixed {
     fn key(&self, key: String) -> String {
-        if key.starts_with(LEASES) {
+        if key.starts_with(LEASES) || key.starts_with(TOTALS) {
             return key;
         }
         format!("{}{key}", self.prefix)

@@ -24,13 +24,13 @@ use super::state::below;
 use super::window::{Bounds, Shards, Window, remove, waves};
 use crate::dead_letters::{DeadLetter, DeadLetters};
 use crate::intake::Decoded;
-use crate::journal::{Journal, Owner};
+use crate::journal::{Counter, Journal, Owner};
 use crate::lane::ShardHandle;
 use crate::ledger::{InTarget, Ledger, ReadRecord, Resume};
 use crate::replay::history::{GENERATION, key_in_target};
 use crate::route::{FileLane, Route};
 use crate::run::{Run, within};
-use crate::state::StoredProgress;
+use crate::state::{StoredProgress, TOTALS};
 use crate::stored::{ReplayOrder, ReplayResult, StoredPosition, TRIM_HORIZON};
 use crate::tasks::{Stop, Tasks};
 
@@ -106,6 +106,11 @@ async fn attempt(
     result.was_interrupted = !progress.positions.is_empty();
     let mut ledger = Ledger::new(replays.builder.clone(), progress.plan.clone());
     ledger.set(GENERATION.to_owned(), json!(replays.lease.generation));
+    // In the entry of the pipe's own journal, a slow write could replace higher counts.
+    let counter = Counter {
+        report: Arc::clone(&live.report),
+        key: format!("{TOTALS}{}/0/replay", replays.builder.pipe),
+    };
 
     let tasks = Tasks::new(&live.tasks.stop);
     let _aborts = tasks.abort.clone().drop_guard();
@@ -118,7 +123,7 @@ async fn attempt(
         outputs: live.outputs.clone(),
         capabilities: live.capabilities,
         intake: Arc::clone(&live.intake),
-        journal: Arc::new(Journal::new(owner, ledger, revision)),
+        journal: Arc::new(Journal::new(owner, ledger, counter, revision)),
         tasks: Arc::clone(&tasks),
         kind: RunKind::Replay,
         delivered: AtomicU64::new(delivered),

@@ -9,9 +9,12 @@ use super::totals::Totals;
 use super::{PipeReport, target};
 use crate::configured::ConfiguredPipe;
 use crate::health::PipePhase;
+use crate::stored::TotalsByShare;
 
 /// The member of the entry that has its [`Losses`]. Only workers read it.
 const LOSSES: &str = "losses";
+/// The member with the counts of each share that the entry includes. Only workers read it.
+const INCLUDED: &str = "includedTotals";
 
 /// The records that the status has to show after a restart too, and with another owner.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,7 +37,10 @@ fn health_in(entry: Option<&Value>) -> StoredPipeHealth {
 
 impl PipeReport {
     pub(crate) fn stored(&self, configured: &ConfiguredPipe) -> Value {
+        // Read first, so that the next owner does not miss a record that is rejected meanwhile.
+        let included = json!(self.totals.lock().shares());
         let mut entry = json!(self.stored_health(configured));
+        entry[INCLUDED] = included;
         let losses = self.losses();
         if losses != Losses::default() {
             entry[LOSSES] = json!(losses);
@@ -45,14 +51,18 @@ impl PipeReport {
     /// Whether the next owner would miss records that `entry` does not count.
     pub(crate) fn has_other_losses(&self, entry: Option<&Value>) -> bool {
         let counts = health_in(entry).counts.unwrap_or_default();
-        let has_other_counts = self.totals.lock().sum().records != counts;
+        let has_other_counts = self.totals.lock().sum() != counts;
         has_other_counts || self.losses() != entry.map(Losses::of).unwrap_or_default()
     }
 
-    /// Continues from the entry that the last owner has stored.
-    pub(crate) fn resume(&self, stream: &str, entry: Option<&Value>) {
+    /// Continues from the entry that the last owner has stored. `stored` has the counts that are stored with the positions.
+    pub(crate) fn resume(&self, stream: &str, entry: Option<&Value>, stored: &TotalsByShare) {
         self.starts.resume(entry);
-        self.resume_totals(entry);
+        self.forget_totals();
+        // After an owner of release 0.3, it is not known which rejections are recent.
+        let included = entry.and_then(|entry| TotalsByShare::deserialize(&entry[INCLUDED]).ok());
+        let shares = included.unwrap_or_else(|| stored.clone());
+        *self.totals.lock() = Totals::resumed(health_in(entry), shares);
         let Some(entry) = entry else { return };
         let losses = Losses::of(entry);
         if let Some(tally) = losses.unreadable {
@@ -69,16 +79,16 @@ impl PipeReport {
         }
     }
 
-    pub(crate) fn resume_totals(&self, entry: Option<&Value>) {
-        *self.totals.lock() = Totals::resumed(health_in(entry));
+    pub(crate) fn forget_totals(&self) {
+        *self.totals.lock() = Totals::default();
+        self.facts.lock().recent_rejections = RecentRejections::default();
     }
 
-    /// Notes that this worker begins to run a share. The owner has counted its earlier rejections.
+    /// Notes that this worker begins to run a share.
     pub(crate) fn joined(&self) {
         self.set_others(&[]);
         self.stopped(None);
-        self.resume_totals(None);
-        self.facts.lock().recent_rejections = RecentRejections::default();
+        self.forget_totals();
     }
 
     fn losses(&self) -> Losses {
@@ -92,7 +102,7 @@ impl PipeReport {
     fn stored_health(&self, configured: &ConfiguredPipe) -> StoredPipeHealth {
         let pipe = &configured.pipe;
         let health = self.health_in(&pipe.stream);
-        let counts = self.totals.lock().sum().records;
+        let counts = self.totals.lock().sum();
         let dead_letters = self.totals.lock().dead_letters(pipe);
         StoredPipeHealth {
             stream: pipe.stream.clone(),

@@ -1,13 +1,10 @@
 //! Counts the records that a pipe has lately not delivered, for the warning in its status.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
-
-use crate::stored::ShareReport;
 
 /// The warning ends this long after the last record, as the alert `AnabranchPipeDeadLetters` does.
 const SHOWN_FOR: Duration = Duration::from_mins(15);
@@ -17,8 +14,6 @@ const SHOWN_FOR: Duration = Duration::from_mins(15);
 pub(super) struct RecentRejections {
     tally: Tally,
     shown_until: Option<Instant>,
-    /// The counts of the pipe's other workers that `tally` includes.
-    of_others: BTreeMap<String, u64>,
 }
 
 /// A count in the form in which the next owner of the pipe gets it.
@@ -36,21 +31,6 @@ impl RecentRejections {
             last: Timestamp::now().as_second(),
         };
         self.shown_until = Some(Instant::now() + SHOWN_FOR);
-    }
-
-    /// Adds what the other workers have counted since their last reports, so that it outlasts them.
-    pub(super) fn add_shares(&mut self, others: &[(&str, Option<&ShareReport>)]) {
-        let mut before = std::mem::take(&mut self.of_others);
-        for (worker, share) in others {
-            let included = before.remove(*worker).unwrap_or(0);
-            let count = share.map_or(included, |share| share.rejected_records.unwrap_or(0));
-            // A lower count has started again.
-            let new = count.checked_sub(included).unwrap_or(count);
-            if new > 0 {
-                self.add(new);
-            }
-            self.of_others.insert((*worker).to_owned(), count);
-        }
     }
 
     /// Continues from the count of the last owner, for the rest of its time.

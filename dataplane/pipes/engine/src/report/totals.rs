@@ -1,51 +1,52 @@
 //! Counts what has become of the records of a pipe, in all its workers. Pure.
 //!
-//! The owner stores the counts with the health, and the next owner continues from there. So a worker that crashes or releases its
-//! share takes the counts of its last seconds with it.
-
-use std::collections::BTreeMap;
+//! Each share has counts that only grow, whichever worker runs it. The journal stores them in each write of positions, so a stored
+//! position covers no record that is not counted. The owner adds up the shares for the health.
 
 use anabranch_crds::DesiredPipe;
 use anabranch_wire::dead_letters::LetterCounts;
 use anabranch_wire::pipe_state::{PipeCounts, StoredDeadLetters, StoredPipeHealth};
 
-use crate::stored::{ShareReport, ShareTotals};
+use crate::configured::upserts;
+use crate::stored::{ShareTotals, TotalsByShare};
 
 #[derive(Debug, Default)]
 pub(crate) struct Totals {
-    /// The counts of the whole pipe for its owner, and those of its share for another worker.
-    sum: ShareTotals,
+    /// The highest counts that this worker knows. `written` includes their dead letters.
+    shares: TotalsByShare,
+    /// The share that this worker runs.
+    pub(crate) own_share: usize,
     written: LetterCounts,
     /// Where the dead letters in `written` are, as it was last stored.
     destination: Option<StoredDeadLetters>,
-    /// The counts of the pipe's other workers that `sum` includes.
-    of_others: BTreeMap<String, ShareTotals>,
 }
 
 impl Totals {
-    /// Continues from what the last owner has stored.
-    pub(super) fn resumed(health: StoredPipeHealth) -> Self {
+    /// Continues from the health that the last owner has stored, which includes `shares`.
+    pub(super) fn resumed(health: StoredPipeHealth, shares: TotalsByShare) -> Self {
         let written = health.dead_letters.as_ref().map(|it| it.written.clone());
         Self {
-            sum: ShareTotals {
-                records: health.counts.unwrap_or_default(),
-                ..ShareTotals::default()
-            },
+            shares,
+            own_share: 0,
             written: written.unwrap_or_default(),
             destination: health.dead_letters,
-            of_others: BTreeMap::new(),
         }
     }
 
+    pub(crate) fn own(&mut self) -> &mut ShareTotals {
+        self.shares.entry(self.own_share).or_default()
+    }
+
     pub(crate) fn records(&mut self) -> &mut PipeCounts {
-        &mut self.sum.records
+        &mut self.own().records
     }
 
     /// Counts a dead letter with this time and this number of records.
     pub(crate) fn add_letter(&mut self, time: i64, records: u64) {
-        self.sum.records.dead_lettered += records;
-        self.sum.letters += 1;
-        self.sum.last_letter = self.sum.last_letter.max(time);
+        let own = self.own();
+        own.records.dead_lettered += records;
+        own.letters += 1;
+        own.last_letter = own.last_letter.max(time);
         self.written.add(time, 1);
     }
 
@@ -54,33 +55,35 @@ impl Totals {
         self.written.forget_before(time);
     }
 
-    /// Adds what the other workers have counted since their last reports.
-    pub(super) fn add_shares(&mut self, others: &[(&str, Option<&ShareReport>)]) {
-        let mut before = std::mem::take(&mut self.of_others);
-        for (worker, share) in others {
-            let included = before.remove(*worker).unwrap_or_default();
-            let reported = share.map_or(included, |share| share.totals);
-            self.add_growth(&included, &reported);
-            self.of_others.insert((*worker).to_owned(), reported);
+    /// Takes the stored counts. Returns how many of their dead-lettered and discarded records were not known yet.
+    pub(super) fn add_stored(&mut self, stored: &TotalsByShare) -> u64 {
+        let mut rejected = 0;
+        for (share, totals) in stored {
+            let known = self.shares.entry(*share).or_default();
+            let before = *known;
+            known.raise_to(totals);
+            rejected += known.rejected() - before.rejected();
+            if known.letters > before.letters {
+                self.written
+                    .add(known.last_letter, known.letters - before.letters);
+            }
         }
+        rejected
     }
 
-    fn add_growth(&mut self, old: &ShareTotals, new: &ShareTotals) {
-        // A lower count has started again.
-        let growth = |old: u64, new: u64| new.checked_sub(old).unwrap_or(new);
-        let sum = &mut self.sum.records;
-        sum.delivered += growth(old.records.delivered, new.records.delivered);
-        sum.filtered += growth(old.records.filtered, new.records.filtered);
-        sum.dead_lettered += growth(old.records.dead_lettered, new.records.dead_lettered);
-        sum.discarded += growth(old.records.discarded, new.records.discarded);
-        let letters = growth(old.letters, new.letters);
-        if letters > 0 {
-            self.written.add(new.last_letter, letters);
-        }
+    pub(super) fn shares(&self) -> &TotalsByShare {
+        &self.shares
     }
 
-    pub(super) fn sum(&self) -> ShareTotals {
-        self.sum
+    pub(super) fn sum(&self) -> PipeCounts {
+        let mut sum = PipeCounts::default();
+        for ShareTotals { records, .. } in self.shares.values() {
+            sum.delivered += records.delivered;
+            sum.filtered += records.filtered;
+            sum.dead_lettered += records.dead_lettered;
+            sum.discarded += records.discarded;
+        }
+        sum
     }
 
     /// The dead letters for the health. The count starts again if the manifest names another destination.
@@ -112,15 +115,18 @@ mod tests {
 
     #[test]
     fn the_counts_of_another_worker_are_added_once() {
-        let mut other = Totals::default();
+        let mut other = Totals {
+            own_share: 1,
+            ..Totals::default()
+        };
         other.add_letter(5, 3);
-        let first = other.sum();
+        let first = other.shares().clone();
         other.add_letter(9, 1);
         let mut owner = Totals::default();
-        owner.add_growth(&ShareTotals::default(), &first);
-        owner.add_growth(&first, &first);
-        owner.add_growth(&first, &other.sum());
-        assert_eq!(owner.records().dead_lettered, 4);
-        assert_eq!(owner.written.without(&Handled::default()), 2);
+        owner.add_letter(7, 2);
+        let news = [&first, &first, other.shares(), &first].map(|it| owner.add_stored(it));
+        assert_eq!(news, [3, 0, 1, 0]);
+        assert_eq!(owner.sum().dead_lettered, 6);
+        assert_eq!(owner.written.without(&Handled::default()), 3);
     }
 }

@@ -79,6 +79,34 @@ fn a_rolling_restart_and_a_pause_repeat_no_record() {
             simulation.expect(Simulation::check_records).await;
             assert_eq!(simulation.delivered().len(), simulation.put.len());
             assert_eq!(simulation.check_order(), Ok(()));
+            sleep(Duration::from_secs(10)).await;
+            let counts = &simulation.entry("health/p")["counts"];
+            assert_eq!(counts["Delivered"], simulation.put.len());
+        });
+    }
+}
+
+#[test]
+fn the_counts_miss_no_record_despite_faults() {
+    for (seed, kind) in (1..=12).zip(
+        [Kind::Function, Kind::Http, Kind::Files]
+            .into_iter()
+            .cycle(),
+    ) {
+        in_paused_time(seed, async {
+            let mut simulation = simulation(kind);
+            assert_eq!(simulation.run().await, Ok(()), "seed {seed}");
+            let counts = &simulation.entry("health/p")["counts"];
+            for (name, fates) in [
+                ("Delivered", &[Fate::Good][..]),
+                ("Filtered", &[Fate::Filtered]),
+                ("DeadLettered", &[Fate::FailsCheck, Fate::FailsSend]),
+            ] {
+                let put = simulation.put.iter().filter(|it| fates.contains(&it.fate));
+                let put = put.count() as u64;
+                let counted = counts[name].as_u64().expect("a count");
+                assert!(counted >= put, "seed {seed}: {name} {counted} of {put}");
+            }
         });
     }
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anabranch_wire::dead_letters::Handled;
 use anabranch_wire::pipe_state::{HANDLED, LEASES, PipeEntries, PipeLease, REPLAYS};
-use anabranch_wire::versioned_json::decode;
+use anabranch_wire::versioned_json::{Unreadable, decode};
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -89,7 +89,7 @@ impl Replays {
             return Ok(());
         }
 
-        let result = if wait_for_letters(run, order.until).await? {
+        let mut result = if wait_for_letters(run, order.until).await? {
             replay(self, run, order).await?
         } else {
             ReplayResult {
@@ -103,7 +103,12 @@ impl Replays {
 
         if result.error.is_none() {
             // After a crash behind this write, the order is still open, and its replay has nothing left to deliver.
-            self.mark_handled(order, &result).await?;
+            if let Err(error) = self.mark_handled(order, &result).await? {
+                result.error = Some(format!(
+                    "the dead letters are replayed, but not marked as handled: {error}"
+                ));
+                result.can_continue = true;
+            }
         }
 
         let answer = ReplayOrder {
@@ -120,19 +125,25 @@ impl Replays {
     }
 
     /// Takes the dead letters of a finished replay off the list. An entry of a later release stays as it is.
-    async fn mark_handled(&self, order: &ReplayOrder, result: &ReplayResult) -> Result<(), Stop> {
+    async fn mark_handled(
+        &self,
+        order: &ReplayOrder,
+        result: &ReplayResult,
+    ) -> Result<Result<(), Unreadable>, Stop> {
         let key = format!("{HANDLED}{}", self.builder.pipe);
         let marking = self.state.update(&key, |stored| {
-            let handled = if stored.is_null() {
+            let read = if stored.is_null() {
                 Ok(Handled::default())
             } else {
                 decode(&key, stored)
             };
-            let marked = handled.ok().map(|mut handled: Handled| {
-                order.mark(result, &mut handled);
-                json!(handled)
-            });
-            (marked, ())
+            match read {
+                Ok(mut handled) => {
+                    order.mark(result, &mut handled);
+                    (Some(json!(handled)), Ok(()))
+                }
+                Err(error) => (None, Err(error)),
+            }
         });
         marking
             .await

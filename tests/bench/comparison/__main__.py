@@ -13,9 +13,9 @@ import sys
 import tempfile
 from pathlib import Path
 
-from comparison import many_shards, peers, plot, queues, selection, workloads
-from comparison.generator import bench
-from comparison.report import markdown
+from bench.comparison import many_shards, peers, plot, queues, selection, workloads
+from bench.comparison.generator import bench
+from bench.comparison.report import markdown
 
 #: The row with four shards, which all servers have.
 BASIC = "basic"
@@ -28,7 +28,8 @@ def main() -> int:
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     arguments = parse()
     scale = workloads.FULL if arguments.full else workloads.QUICK
-    scale = dataclasses.replace(scale, seconds=arguments.seconds or scale.seconds)
+    arguments.seconds = arguments.seconds or scale.seconds
+    scale = dataclasses.replace(scale, seconds=arguments.seconds)
     selection.allow_many_connections()
     out = arguments.out or arguments.root / "target" / "bench"
     out.mkdir(parents=True, exist_ok=True)
@@ -67,7 +68,7 @@ def measure(arguments: argparse.Namespace, scale: workloads.Scale, scratch: Path
     }
     chosen = named(arguments.only) or list(SYSTEMS)
     rows = [row for row in ROWS if row in arguments.only] or [row for row in ROWS if row not in queues.LONG_ROWS]
-    results["manyShards"] = many_shards.measure(chosen, rows, arguments.shards, scale.seconds, scratch / "shards")
+    results["manyShards"] = many_shards.measure(chosen, rows, arguments, scratch / "shards")
     if BASIC in rows or "queues" in rows:
         results["disk"] = workloads.attempt("the disk", lambda: disk(scratch))
     results["queues"] = queues.measure(chosen, rows, arguments.shards, scale.seconds, scratch / "queues")

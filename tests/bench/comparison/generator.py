@@ -6,8 +6,8 @@ import json
 import os
 import subprocess
 
-from comparison.peers import ACCESS_KEY, SECRET_KEY
-from comparison.processes import Process
+from bench.comparison.peers import ACCESS_KEY, SECRET_KEY
+from bench.comparison.processes import Process
 
 #: The generator reports and then exits with 3 when some requests failed; the report says how many.
 DONE, PARTLY = 0, 3

@@ -13,7 +13,7 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from comparison.processes import Process, free_port
+from bench.comparison.processes import Process, free_port
 
 CACHE = Path(os.environ["ANABRANCH_CACHE"])
 PEERS = CACHE / "peers"

@@ -9,7 +9,7 @@ import matplotlib
 matplotlib.use("Agg")
 from matplotlib import pyplot  # noqa: E402  the backend is chosen before anything draws
 
-from comparison.report import WORKLOADS  # noqa: E402
+from bench.comparison.report import WORKLOADS  # noqa: E402
 
 
 def draw(results: dict, path: Path) -> None:

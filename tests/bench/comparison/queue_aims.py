@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from comparison.aims import Row, synced
-from comparison.queues import DEAD_LETTERS
-from comparison.shard_aims import OURS, beside, troubles
+from bench.comparison.aims import Row, synced
+from bench.comparison.queues import DEAD_LETTERS
+from bench.comparison.runs import troubles
+from bench.comparison.shard_aims import OURS, RATE, Aim
 
 #: Times the rate of the fastest SQS server.
 FACTOR = 5
@@ -35,7 +36,7 @@ def rates(by_server: dict) -> list[Row]:
         work, ours = f"Receive and acknowledge, workers: {workers}", by_server[OURS][workers]
         others = {name: it[workers] for name, it in by_server.items() if name != OURS and "failed" not in it[workers]}
         best = max(others, key=lambda name: others[name]["recordsPerSecond"], default="the best SQS server")
-        found += failed(work, "", ours) or [beside(work, best, FACTOR, ours, others.get(best))]
+        found += failed(work, "", ours) or [Aim(RATE, FACTOR, best).judge(work, [ours], [others[best]] if others else None)]
     return found
 
 
@@ -55,7 +56,7 @@ def many_shards(by_shards: dict) -> list[Row]:
     counts = sorted(by_shards, key=int)
     for shards in counts[1:]:
         work, few, many = f"32 workers, {shards} shards", by_shards[counts[0]], by_shards[shards]
-        row = failed(work, "", few, many) or [beside(work, f"{counts[0]} shards", 0.5, many, few)]
+        row = failed(work, "", few, many) or [Aim(RATE, 0.5, f"{counts[0]} shards").judge(work, [many], [few])]
         if "failed" not in many and many["shards"] != int(shards):
             row = [Row(work, row[0].aim, f"{row[0].measured}; resharded to {many['shards']}", None)]
         found += row
@@ -70,7 +71,7 @@ def memory(reports: dict | None) -> list[Row]:
     held, control = reports["inFlight"], reports["acknowledged"]
     if rows := failed(work, aim, held, control):
         return rows
-    errors = troubles(held) + troubles(control)
+    errors = troubles([held, control])
     text = f"{growth(held):,.0f} bytes with {held['records']:,} in flight"
     text += f"; {growth(control):,.0f} if they are acknowledged{errors}"
     if errors or growth(held) - max(growth(control), 0) > IN_FLIGHT_BYTES_MAX:
@@ -88,10 +89,10 @@ def dead_letters(report: dict | None) -> list[Row]:
     state_mib = backlog["StateBytes"] / (1 << 20)
     text = f"{state_mib:.0f} MiB for {backlog['DeadLetters']:,}; the server grows by {growth(report):.0f} bytes for each. "
     text += f"A restart reads them in {restart['seconds']:.1f} s, and grows from {restart['emptyMib']:.0f} "
-    text += f"to {restart['residentMib']:.0f} MiB, peak {restart['peakMib']:.0f}{troubles(report)}"
+    text += f"to {restart['residentMib']:.0f} MiB, peak {restart['peakMib']:.0f}{troubles([report])}"
     # Only a later receive makes a returned record a dead letter, so the last ones stay visible.
     are_all_there = backlog["DeadLetters"] + backlog["Visible"] == DEAD_LETTERS and backlog["Visible"] < DEAD_LETTERS // 1000
-    return [Row(work, aim, text, are_all_there and state_mib < STATE_MIB_MAX and not troubles(report))]
+    return [Row(work, aim, text, are_all_there and state_mib < STATE_MIB_MAX and not troubles([report]))]
 
 
 def growth(report: dict) -> float:
@@ -106,4 +107,4 @@ def figures(report: dict) -> list[str]:
     calls = (report.get(f"{call}LatencyMs") for call in ("receive", "acknowledge"))
     latencies = [f"{it[quantile]:.2f}" if it else "–" for it in calls for quantile in ("p50", "p99")]
     cpu = 1e6 * report["server"]["cpuSeconds"] / max(report["records"], 1) if report["server"] else 0
-    return [f"{report['recordsPerSecond']:,.0f}{troubles(report)}", *latencies, f"{cpu:.0f}"]
+    return [f"{report['recordsPerSecond']:,.0f}{troubles([report])}", *latencies, f"{cpu:.0f}"]

@@ -11,11 +11,11 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
-from comparison import sqs_peers, workloads
-from comparison.generator import bench, client_environment
-from comparison.peers import ANABRANCH, Peer
-from comparison.processes import Process
-from comparison.sqs_peers import ElasticMq, SqsPeer
+from bench.comparison import sqs_peers, workloads
+from bench.comparison.generator import bench, client_environment
+from bench.comparison.peers import ANABRANCH, Peer
+from bench.comparison.processes import Process
+from bench.comparison.sqs_peers import ElasticMq, SqsPeer
 
 PEERS = (ANABRANCH, *sqs_peers.ALL)
 ROWS = ("queues", "queue-shards", "queue-memory")

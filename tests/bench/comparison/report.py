@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from comparison import aims, many_shards, peers, queue_aims, queues
+from bench.comparison import aims, many_shards, peers, queue_aims, queues
 
 WORKLOADS = (
     ("put-records", "PutRecords 500 × 1 KiB, 4 producers", "recordsPerSecond", "records/s"),

@@ -12,8 +12,8 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from comparison.peers import CACHE, PEERS, Peer, log_of
-from comparison.processes import Process, free_port
+from bench.comparison.peers import CACHE, PEERS, Peer, log_of
+from bench.comparison.processes import Process, free_port
 
 SOURCES = Path(__file__).resolve().parent / "sqs"
 SETUP = SOURCES.parents[3] / "tools" / "setup"

@@ -10,9 +10,9 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from comparison.generator import bench
-from comparison.peers import ANABRANCH, Peer
-from comparison.processes import Process
+from bench.comparison.generator import bench
+from bench.comparison.peers import ANABRANCH, Peer
+from bench.comparison.processes import Process
 
 MIB = 1 << 20
 

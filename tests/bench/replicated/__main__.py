@@ -8,6 +8,8 @@ processes on loopback, without authentication.
 from __future__ import annotations
 
 import argparse
+import contextlib
+import functools
 import json
 import os
 import signal
@@ -15,20 +17,21 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from botocore.exceptions import ClientError
 
 from bench.comparison import selection
-from bench.replicated import aims, anabranch, kafka, many_shards, nats, resharding, testbed
-from bench.replicated.work import ROWS, Figure, Plan, table
+from bench.replicated import aims, anabranch, kafka, many_shards, nats, resharding, single, testbed
+from bench.replicated.work import KAFKA, NATS, ROWS, SINGLE, Figure, Plan, table
 from e2e.installation import CHART, target_dir
 
-SUBJECTS = (*anabranch.SUBJECTS, "nats", "kafka")
+SUBJECTS = (*anabranch.SUBJECTS, "single", "nats", "kafka")
 #: The row with four shards, which all systems have.
 BASIC = "basic"
 MEASUREMENTS: dict[str, Callable[[testbed.Testbed, int, Plan], dict]] = {
+    "put-record": many_shards.put_record,
     "overload": many_shards.overload,
     "create": many_shards.create,
     "shards": many_shards.puts,
@@ -40,7 +43,6 @@ MEASUREMENTS: dict[str, Callable[[testbed.Testbed, int, Plan], dict]] = {
     "memory": many_shards.memory,
     "failover": many_shards.failover,
 }
-FULL_MEMORY_SECONDS = 1800
 
 
 def parse() -> argparse.Namespace:
@@ -51,7 +53,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--out", type=Path, default=CHART.parents[1] / "target" / "bench", help="folder of the report")
     parser.add_argument("--chart", type=Path, default=CHART, help="the chart that fits the binaries")
     parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="a value of the chart")
-    parser.add_argument("--keep", action="store_true", help="keep the cluster and its streams for the next run with --keep")
+    parser.add_argument("--keep", action="store_true", help="keep the cluster and its last stream for the next run with --keep")
     parser.add_argument("--down", action="store_true", help="only remove the cluster of --keep")
     parser.set_defaults(seconds=10)
     chosen = parser.parse_args()
@@ -70,21 +72,25 @@ def main() -> int:
     selection.allow_many_connections()
     systems = [it for it in SUBJECTS if it in chosen.only] or SUBJECTS
     rows = [it for it in (BASIC, *ROWS) if it in chosen.only] or [BASIC, *ROWS]
-    plan = Plan.of(rows, chosen.shards, chosen.seconds, FULL_MEMORY_SECONDS if chosen.full else 3 * chosen.seconds)
+    plan = Plan.of(rows, chosen)
     print(f"bench: load of the machine before: {os.getloadavg()[0]:.2f}", file=sys.stderr)
     report = Report(chosen.out)
+    if chosen.keep and set(systems) - set(anabranch.SUBJECTS):
+        testbed.delete_kept_streams()
+    elif not chosen.keep and testbed.KEPT.exists:
+        print("bench: the cluster of --keep runs beside this measurement; --down removes it", file=sys.stderr)
     measure_peers(report, systems, rows, plan)
     titles = {title for name in systems for title in anabranch.SUBJECTS.get(name, ())} if BASIC in rows else set()
     steps = plan.steps if "anabranch" in systems else []
     if titles or steps:
         with testbed.testbed(chosen.chart, chosen.set, chosen.keep) as bed:
             if titles:
+                bed.delete(*bed.streams())
                 ours, report.at_rest = anabranch.measure(bed.installation, titles, chosen.seconds, chosen.idle_shards)
                 report.basic = ours | report.basic
             for row, shards in steps:
                 result = attempt(f"{row}, {shards} shards", MEASUREMENTS[row], bed, shards, plan)
-                report.many.setdefault("anabranch", {}).setdefault(row, {})[str(shards)] = result
-                report.write()
+                report.add("anabranch", row, shards, result)
     print(report.write())
     print(f"written: {chosen.out}/replicated.md, replicated.json", file=sys.stderr)
     return 0
@@ -100,6 +106,10 @@ class Report:
         #: By system, row and shard count.
         self.many: dict[str, dict] = {}
 
+    def add(self, system: str, row: str, shards: int, result: dict) -> None:
+        self.many.setdefault(system, {}).setdefault(row, {})[str(shards)] = result
+        self.write()
+
     def write(self) -> str:
         parts = [table(self.basic, anabranch.THREE_COPIES) if self.basic else "", self.at_rest, aims.markdown(self.many)]
         text = "\n\n".join(part for part in parts if part) + "\n"
@@ -112,16 +122,30 @@ class Report:
 
 def measure_peers(report: Report, systems: list[str], rows: list[str], plan: Plan) -> None:
     cache = Path(os.environ.get("ANABRANCH_CACHE", Path.home() / ".cache/anabranch"))
-    # On the disk that a build is on, and not in memory.
-    target_dir().mkdir(parents=True, exist_ok=True)
     for name, peer in (("nats", nats), ("kafka", kafka)):
         if name in systems and BASIC in rows:
-            with tempfile.TemporaryDirectory(dir=target_dir(), prefix="bench-replicated-") as scratch:
-                report.basic[peer.TITLE] = peer.measure(cache, Path(scratch), plan.seconds)
-    if "kafka" in systems and set(rows) & set(kafka.RATES):
-        with tempfile.TemporaryDirectory(dir=target_dir(), prefix="bench-replicated-") as scratch:
-            report.many["Kafka"] = attempt("Kafka without fsync", kafka.measure_many, cache, Path(scratch), plan)
+            with scratch_folder() as scratch:
+                report.basic[peer.TITLE] = peer.measure(cache, scratch, plan.seconds)
+    if "kafka" in systems and (steps := [step for step in plan.steps if step[0] in kafka.ROWS]):
+        with scratch_folder() as scratch, contextlib.closing(kafka.Client(cache, scratch)) as client:
+            for row, shards in steps:
+                report.add(KAFKA, row, shards, attempt(f"Kafka, {row}, {shards} partitions", client.measure, row, shards, plan))
+    # These come last, because the cluster begins with their row.
+    nats_put_record = functools.partial(nats.put_record, cache)
+    for word, system, measure in (("single", SINGLE, single.put_record), ("nats", NATS, nats_put_record)):
+        for shards in plan.shard_counts("put-record") if word in systems else ():
+            with scratch_folder() as scratch:
+                report.add(system, "put-record", shards, attempt(f"{system}, put-record", measure, scratch, shards, plan))
     report.write()
+
+
+@contextlib.contextmanager
+def scratch_folder() -> Iterator[Path]:
+    """On the disk that a build is on, and not in memory. The next system does not pay for writes that this one left."""
+    target_dir().mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=target_dir(), prefix="bench-replicated-") as scratch:
+        yield Path(scratch)
+    os.sync()
 
 
 def attempt(what: str, measure: Callable[..., dict], *arguments: object) -> dict:
@@ -130,7 +154,7 @@ def attempt(what: str, measure: Callable[..., dict], *arguments: object) -> dict
     begun = time.monotonic()
     try:
         return measure(*arguments)
-    except (AssertionError, RuntimeError, OSError, subprocess.TimeoutExpired, ClientError) as error:
+    except (AssertionError, RuntimeError, OSError, subprocess.SubprocessError, ClientError) as error:
         print(f"bench: failed: {error}", file=sys.stderr)
         return {"failed": str(error).partition("\n")[0]}
     finally:

@@ -2,13 +2,20 @@
 
 from __future__ import annotations
 
-from bench.comparison import shard_aims
-from bench.comparison.aims import Row
-from bench.comparison.shard_aims import beside, troubles
-from bench.replicated.work import PACE
+import dataclasses
 
-PEER = "Kafka without fsync"
-FACTORS = {4: 2, 80: 2, 800: 3}
+from bench.comparison import runs, shard_aims
+from bench.comparison.aims import Row
+from bench.comparison.runs import ONLY, troubles
+from bench.comparison.shard_aims import CPU, P50, P99, RATE, Aim
+from bench.replicated.work import KAFKA, NATS, PACE, SINGLE
+
+KAFKA_TITLE = "Kafka without fsync"
+NATS_TITLE = "NATS JetStream with fsync"
+#: Times the rate of Kafka, by shard count.
+FACTORS = {4: 3, 80: 3, 800: 3}
+#: The numbers of producers for which PutRecord has aims of throughput and CPU time.
+MANY_PRODUCERS = ("32", "256")
 CREATE_SECONDS = 10
 RESHARD_SECONDS = 30
 WRITES_PER_NEW_SHARD = 3
@@ -19,34 +26,51 @@ THROTTLED = "ProvisionedThroughputExceededException"
 
 
 def markdown(results: dict) -> str:
-    return shard_aims.markdown(results, shard_aims.rows(results, "Kafka", JUDGES))
+    return shard_aims.markdown(results, JUDGES)
 
 
-def throughput(shards: int, ours: dict, theirs: dict | None) -> list[Row]:
-    return [
-        beside(f"PutRecords, {shards:,} shards", PEER, FACTORS.get(shards), ours, theirs),
-        *([Row(f"Log, {shards:,} shards", "no warning", f"{ours['warnings']} warnings", False)] if ours["warnings"] else []),
-    ]
-
-
-def paced(shards: int, ours: dict, theirs: dict | None) -> list[Row]:
+def put_record(shards: int, ours: dict, others: dict[str, dict]) -> list[Row]:
     found = []
-    for quantile in ("p50", "p99"):
-        latency, limit = ours["latencyMs"][quantile], theirs and theirs["latencyMs"][quantile]
-        text = f"{latency:.1f} / {limit:.1f} ms = {latency / limit:.2f} ×" if limit else f"{latency:.1f} ms"
-        text += f" at {ours['recordsPerSecond']:,.0f} records/s{troubles(ours)}"
-        keeps_pace = ours["recordsPerSecond"] >= 0.95 * PACE and not troubles(ours)
-        met = keeps_pace and latency <= limit / 2 if limit else None
-        found.append(Row(f"{PACE:,} records/s, {shards:,} shards", f"{quantile} ≤ half of {PEER}", text, met))
+    for count, reports in ours.items():
+        work = f"PutRecord, {shard_aims.producers(count)}, {shards:,} shards"
+        nats, single = (others.get(system, {}).get(count) for system in (NATS, SINGLE))
+        factor = 3 if count in MANY_PRODUCERS else None
+        beside_nats = Aim(P50, 1, NATS_TITLE) if count == "1" else Aim(RATE, factor, NATS_TITLE)
+        found += [beside_nats.judge(work, reports, nats), Aim(CPU, factor, f"a {SINGLE}").judge(work, reports, single)]
     return found
 
 
-def create(shards: int, ours: dict, _: dict | None) -> list[Row]:
+def of_kafka(others: dict[str, dict]) -> runs.Runs | None:
+    return others.get(KAFKA, {}).get(ONLY)
+
+
+def throughput(shards: int, ours: dict, others: dict[str, dict]) -> list[Row]:
+    warnings = sum(report["warnings"] for report in ours[ONLY])
+    return [
+        Aim(RATE, FACTORS.get(shards), KAFKA_TITLE).judge(f"PutRecords, {shards:,} shards", ours[ONLY], of_kafka(others)),
+        *([Row(f"Log, {shards:,} shards", "no warning", f"{warnings} warnings", False)] if warnings else []),
+    ]
+
+
+def paced(shards: int, ours: dict, others: dict[str, dict]) -> list[Row]:
+    work = f"{PACE:,} records/s, {shards:,} shards"
+    return [at_pace(Aim(it, 0.5, KAFKA_TITLE).judge(work, ours[ONLY], of_kafka(others)), ours[ONLY]) for it in (P50, P99)]
+
+
+def at_pace(row: Row, ours: runs.Runs) -> Row:
+    """A latency meets its aim only at the rate that the aim names."""
+    rate = runs.median(ours, runs.rate)
+    if rate >= 0.95 * PACE:
+        return row
+    return dataclasses.replace(row, measured=f"{row.measured}; only {rate:,.0f} records/s", met=False)
+
+
+def create(shards: int, ours: dict, _: dict[str, dict]) -> list[Row]:
     met = ours["seconds"] <= CREATE_SECONDS if shards == 800 else None
     return [Row(f"Create {shards:,} shards", f"800 in {CREATE_SECONDS} s", f"{ours['seconds']:.1f} s", met)]
 
 
-def reshard(shards: int, ours: dict, _: dict | None) -> list[Row]:
+def reshard(shards: int, ours: dict, _: dict[str, dict]) -> list[Row]:
     found = []
     for run in (ours["up"], ours["back"]):
         work, load = f"Reshard {run['from']:,} to {run['to']:,} under load", run["load"]
@@ -55,16 +79,16 @@ def reshard(shards: int, ours: dict, _: dict | None) -> list[Row]:
         found += [
             Row(work, f"{RESHARD_SECONDS} s with 800", f"{run['seconds']:.1f} s", is_in_time),
             Row(work, f"{WRITES_PER_NEW_SHARD} writes for each new shard", f"{each:.2f}", each <= WRITES_PER_NEW_SHARD),
-            slowest_put(work, load["latencyMs"]["max"] / 1000, troubles(load) if load["records"] else "; no records"),
+            slowest_put(work, load["latencyMs"]["max"] / 1000, troubles([load])),
         ]
     return found
 
 
-def burst(shards: int, ours: dict, _: dict | None) -> list[Row]:
+def burst(shards: int, ours: dict, _: dict[str, dict]) -> list[Row]:
     return throttling(f"Five times the load on {shards:,} busy shards", BURST_SECONDS, ours)
 
 
-def burst_with_node_off(shards: int, ours: dict, _: dict | None) -> list[Row]:
+def burst_with_node_off(shards: int, ours: dict, _: dict[str, dict]) -> list[Row]:
     return throttling(f"Five times the load on {shards:,} busy shards, one node off", BURST_WITH_NODE_OFF_SECONDS, ours)
 
 
@@ -84,7 +108,7 @@ def slowest_put(work: str, seconds: float, problems: str) -> Row:
     return Row(work, aim, f"{seconds:.1f} s{problems}", seconds <= SLOWEST_PUT_SECONDS and not problems)
 
 
-def memory(shards: int, ours: dict, _: dict | None) -> list[Row]:
+def memory(shards: int, ours: dict, _: dict[str, dict]) -> list[Row]:
     def peak(report: dict) -> float:
         return max(used["peakMib"] for name, used in report["processes"].items() if "-shards-" in name)
 
@@ -94,22 +118,23 @@ def memory(shards: int, ours: dict, _: dict | None) -> list[Row]:
     lasted = (
         f"at most {max(peak(fill), peak(many)):.0f} MiB in {many['seconds']:.0f} s at {many['recordsPerSecond']:,.0f} records/s"
     )
-    problems = troubles(fill) + troubles(many)
+    problems = troubles([fill, many])
     return [
         Row("Memory of a busy replica", "≤ 64 KiB", difference, None if problems else each <= 64),
         Row(f"{shards:,} busy shards in pods of 512 MiB", "no restart, no error", lasted + problems, not problems),
     ]
 
 
-def failover(_: int, ours: dict, __: dict | None) -> list[Row]:
-    text = f"{ours['seconds']:.2f} s ({ours['healthySeconds']:.2f} s without a fault){troubles(ours['load'])}"
+def failover(_: int, ours: dict, __: dict[str, dict]) -> list[Row]:
+    text = f"{ours['seconds']:.2f} s ({ours['healthySeconds']:.2f} s without a fault){troubles([ours['load']])}"
     return [Row(f"Kill a pod that leads {ours['led']} busy shards", "all accept writes within 3 s", text, ours["seconds"] <= 3)]
 
 
-def overload(shards: int, ours: dict, _: dict | None) -> list[Row]:
+def overload(shards: int, ours: dict, _: dict[str, dict]) -> list[Row]:
     capacity, load = max(ours["capacity"]["recordsPerSecond"], 1), ours["overloaded"]
     share, offered = load["recordsPerSecond"] / capacity, load["offeredRecordsPerSecond"] / capacity
-    text = f"{load['recordsPerSecond']:,.0f} / {capacity:,.0f} records/s = {share:.0%}, {offered:.1f} × answered{troubles(load)}"
+    text = f"{load['recordsPerSecond']:,.0f} / {capacity:,.0f} records/s = {share:.0%}, {offered:.1f} × answered"
+    text += troubles([load])
     met = share >= 0.8 and set(load["errors"]) == {THROTTLED} and not load["restarts"]
     # The producers wait for their responses. With slow ones they offer less than the aim names, which proves nothing.
     verdict = None if met and offered < 8 else met
@@ -117,6 +142,7 @@ def overload(shards: int, ours: dict, _: dict | None) -> list[Row]:
 
 
 JUDGES: dict[str, shard_aims.Judge] = {
+    "put-record": put_record,
     "shards": throughput,
     "paced": paced,
     "consumers": shard_aims.consumers,

@@ -13,7 +13,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from bench.comparison.processes import Process, free_port
-from bench.replicated.usage import Usage, describe
+from bench.comparison.runs import ONLY
+from bench.replicated.usage import Usage, told
 from bench.replicated.work import BATCH, GROUPS, MANY, ONE, PACE, PACED, RECORD_BYTES, SATURATED, Figure, Plan
 
 LOAD = Path(__file__).resolve().parent / "load-kafka"
@@ -27,8 +28,10 @@ SERVER_MEMORY = "-Xmx512m"
 WARM_UP_SECONDS = 5
 #: Of new servers and a new client, before the first measurement with many partitions.
 FIRST_WARM_UP_SECONDS = 20
-#: The rows that Kafka has too, with their records a second. 0: as many as are taken.
-RATES = {"shards": 0, "paced": PACE}
+#: Of a run that follows another one of the same load.
+NEXT_WARM_UP_SECONDS = 2
+#: The rows that Kafka has too, and the words that select their loads in `Keyed.java`.
+ROWS = {"shards": "batches 0 0", "paced": f"paced {PACE} 5"}
 
 
 def install(cache: Path) -> str:
@@ -126,29 +129,46 @@ def measure(cache: Path, scratch: Path, seconds: int) -> dict[str, Figure]:
     return found
 
 
-def measure_many(cache: Path, scratch: Path, plan: Plan) -> dict[str, dict[str, dict]]:
-    """Without fsync, which is Kafka's default. One client process runs all steps, so that its code is compiled only once."""
-    class_path = install(cache)
-    found: dict[str, dict[str, dict]] = {}
-    steps = [step for step in plan.steps if step[0] in RATES]
-    with contextlib.ExitStack() as running:
-        servers = Servers(class_path, scratch, running)
+class Client:
+    """Measures without fsync, which is Kafka's default. One process runs all loads, so that its code is compiled only once."""
+
+    def __init__(self, cache: Path, scratch: Path) -> None:
+        self._cache = cache
+        self._scratch = scratch
+        self._running = contextlib.ExitStack()
+        self._process: subprocess.Popen[str] | None = None
+        self._pids: dict[str, int] = {}
+
+    def close(self) -> None:
+        self._running.close()
+
+    def measure(self, row: str, partitions: int, plan: Plan) -> dict:
+        first_warm_up = WARM_UP_SECONDS if self._process else FIRST_WARM_UP_SECONDS
+        warm_ups = [first_warm_up] + [NEXT_WARM_UP_SECONDS] * (plan.repetitions - 1)
+        return {ONLY: [self._run(ROWS[row], partitions, warm_up, plan.seconds) for warm_up in warm_ups]}
+
+    def _start(self) -> subprocess.Popen[str]:
+        class_path = install(self._cache)
+        servers = Servers(class_path, self._scratch, self._running)
         command = ["java", "-cp", class_path, str(LOAD / "Keyed.java"), servers.addresses, str(RECORD_BYTES), str(BATCH)]
-        log = running.enter_context((scratch / "client.log").open("w"))
-        client = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True)
-        running.enter_context(client)
-        running.callback(client.kill)
-        deadline = threading.Timer(len(steps) * (plan.seconds + 180), client.kill)
+        log = self._running.enter_context((self._scratch / "client.log").open("w"))
+        process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True)
+        self._running.callback(process.wait)
+        self._running.callback(process.kill)
+        self._pids = servers.pids | {"client": process.pid}
+        return process
+
+    def _run(self, load: str, partitions: int, warm_up: int, seconds: int) -> dict:
+        process = self._process = self._process or self._start()
+        deadline = threading.Timer(seconds + 180, process.kill)
         deadline.start()
-        running.callback(deadline.cancel)
-        for number, (row, partitions) in enumerate(steps):
-            warm_up = WARM_UP_SECONDS if number else FIRST_WARM_UP_SECONDS
-            with Usage(servers.pids | {"client": client.pid}) as usage:
-                print(partitions, RATES[row], warm_up, plan.seconds, file=client.stdin, flush=True)
-                line = next((line for line in client.stdout if line.startswith("{")), None)
-            if line is None:
-                raise RuntimeError(f"the client of Kafka ended: {(scratch / 'client.log').read_text()[-2000:]}")
-            report = json.loads(line) | {"processes": usage.of_last(plan.seconds)}
-            found.setdefault(row, {})[str(partitions)] = report
-            print(f"bench: Kafka, {row}, {partitions} partitions: {describe(report)}", file=sys.stderr)
-    return found
+        try:
+            with Usage(self._pids) as usage:
+                print(load, partitions, warm_up, seconds, file=process.stdin, flush=True)
+                line = next((line for line in process.stdout if line.startswith("{")), None)
+        finally:
+            deadline.cancel()
+        if line is None:
+            log = (self._scratch / "client.log").read_text()[-2000:]
+            raise RuntimeError(f"the client of Kafka ended\n{log}")
+        return told(json.loads(line) | {"processes": usage.of_last(seconds)})

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import collections
+import functools
 import os
 import signal
-import sys
 import time
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 from botocore.exceptions import BotoCoreError, ClientError
 
+from bench.comparison.runs import ONLY, take_turns
 from bench.replicated.testbed import CHANGE_SECONDS_MAX, Testbed
-from bench.replicated.usage import describe
+from bench.replicated.usage import told
 from bench.replicated.work import BATCH, PACE, Plan
 from harness import kinesis as k
 
@@ -20,6 +22,7 @@ from harness import kinesis as k
 STEADY = ("--rate", "2000")
 #: Calls that fill the caches of a pod: 100 MB.
 FILL_CALLS = 200
+WARM_UP_CALLS = 100
 SMALL_POD = "512Mi"
 FEW_SHARDS = 4
 #: So little that the generator and the gateway, on the same machine, can offer ten times the capacity of the pods.
@@ -28,18 +31,36 @@ OVERLOAD_PRODUCERS = 256
 FAILOVER_SECONDS_MAX = 60
 
 
-def puts(bed: Testbed, shards: int, plan: Plan, *flags: str) -> dict:
-    bed.stream(f"puts-{shards}", shards)
-    return told(bed.put(f"puts-{shards}", shards, plan.seconds, *flags))
+def put_record(bed: Testbed, shards: int, plan: Plan) -> dict:
+    name = f"puts-{shards}"
+    bed.stream(name, shards)
+    run = functools.partial(bed.run, "put-record", name, shards, plan.seconds, warm_up=1)
+    return repeat({str(count): functools.partial(run, "--producers", str(count)) for count in plan.producers}, plan)
+
+
+def puts(bed: Testbed, shards: int, plan: Plan) -> dict:
+    return repeat({ONLY: warm_stream(bed, shards, plan)}, plan)
 
 
 def paced(bed: Testbed, shards: int, plan: Plan) -> dict:
-    return puts(bed, shards, plan, "--rate", str(PACE))
+    return repeat({ONLY: functools.partial(warm_stream(bed, shards, plan), "--rate", str(PACE))}, plan)
 
 
 def consumers(bed: Testbed, shards: int, plan: Plan) -> dict:
-    found = {"alone": puts(bed, shards, plan)}
-    return found | {how: puts(bed, shards, plan, "--consumers", how) for how in ("poll", "subscribe")}
+    put = warm_stream(bed, shards, plan)
+    return repeat({"alone": put} | {how: functools.partial(put, "--consumers", how) for how in ("poll", "subscribe")}, plan)
+
+
+def warm_stream(bed: Testbed, shards: int, plan: Plan) -> Callable[..., dict]:
+    """Returns a load of PutRecords. A new stream is slower until all its shards have leaders and records."""
+    name = f"puts-{shards}"
+    bed.stream(name, shards)
+    bed.put(name, shards, 120, "--count", str(WARM_UP_CALLS))
+    return functools.partial(bed.put, name, shards, plan.seconds)
+
+
+def repeat(loads: dict[str, Callable[[], dict]], plan: Plan) -> dict:
+    return take_turns({name: lambda load=load: told(load()) for name, load in loads.items()}, plan.repetitions)
 
 
 def create(bed: Testbed, shards: int, _: Plan) -> dict:
@@ -109,8 +130,3 @@ def overload(bed: Testbed, shards: int, plan: Plan) -> dict:
     rate = max(1, round(10 * capacity["recordsPerSecond"]))
     flags = ("--rate", str(rate), "--producers", str(OVERLOAD_PRODUCERS))
     return {"capacity": capacity, "overloaded": told(bed.put(name, shards, plan.seconds, *flags, warm_up=4))}
-
-
-def told(report: dict) -> dict:
-    print(f"bench: {describe(report)}", file=sys.stderr)
-    return report

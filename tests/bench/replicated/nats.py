@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import json
 import os
 import subprocess
@@ -10,7 +11,9 @@ import sys
 from pathlib import Path
 
 from bench.comparison.processes import Process, free_port
-from bench.replicated.work import GROUPS, MANY, ONE, PACE, PACED, RECORD_BYTES, SATURATED, Figure
+from bench.comparison.runs import take_turns
+from bench.replicated.usage import Usage, told
+from bench.replicated.work import GROUPS, MANY, ONE, PACE, PACED, RECORD_BYTES, SATURATED, Figure, Plan
 
 SERVER = "github.com/nats-io/nats-server/v2"
 VERSION = "v2.15.3"
@@ -49,25 +52,39 @@ cluster {{ name: bench, listen: "127.0.0.1:{route}", routes: [{others}] }}
 """
 
 
-def measure(cache: Path, scratch: Path, seconds: int) -> dict[str, Figure]:
-    programs = install(cache)
-    ports, routes = [free_port() for _ in range(3)], [free_port() for _ in range(3)]
-    found = {}
-    with contextlib.ExitStack() as running:
+class Servers:
+    """Three of them, for as long as the stack is open."""
+
+    def __init__(self, programs: Path, scratch: Path, running: contextlib.ExitStack) -> None:
+        ports, routes = [free_port() for _ in range(3)], [free_port() for _ in range(3)]
+        self._pids = {}
         for number, (port, route) in enumerate(zip(ports, routes, strict=True)):
             folder = scratch / f"nats-{number}"
             folder.mkdir(parents=True)
             (folder / "nats.conf").write_text(settings(number, port, route, routes, folder / "data"))
             command = [str(programs / "nats-server"), "-c", str(folder / "nats.conf")]
-            running.enter_context(Process(command, port, folder / "server.log"))
-        servers = ",".join(f"nats://127.0.0.1:{port}" for port in ports)
-        for name, flags in WORK.items():
-            command = [str(programs / "load-nats"), "-servers", servers, "-streams", str(GROUPS), "-size", str(RECORD_BYTES)]
-            command += ["-duration", f"{seconds}s", *flags]
-            done = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, timeout=seconds + 120)
-            report = json.loads(done.stdout)
-            if report["failed"]:
-                print(f"bench: {report['failed']} publishes to JetStream failed", file=sys.stderr)
-            found[name] = Figure.of(report)
-            print(f"bench: NATS, {name}: {found[name]}", file=sys.stderr)
-    return found
+            self._pids[folder.name] = running.enter_context(Process(command, port, folder / "server.log")).pid
+        addresses = ",".join(f"nats://127.0.0.1:{port}" for port in ports)
+        self._load = [str(programs / "load-nats"), "-servers", addresses, "-size", str(RECORD_BYTES)]
+
+    def publish(self, streams: int, seconds: int, *flags: str) -> dict:
+        command = [*self._load, "-streams", str(streams), "-duration", f"{seconds}s", *flags]
+        with Usage(self._pids) as usage:
+            done = subprocess.run(command, capture_output=True, text=True, timeout=seconds + 120)
+        if done.returncode != 0:
+            raise RuntimeError(f"the client of NATS failed: {done.stderr.strip()}")
+        return told(json.loads(done.stdout) | {"processes": usage.of_last(seconds)})
+
+
+def measure(cache: Path, scratch: Path, seconds: int) -> dict[str, Figure]:
+    with contextlib.ExitStack() as running:
+        servers = Servers(install(cache), scratch, running)
+        return {name: Figure.of(servers.publish(GROUPS, seconds, *flags)) for name, flags in WORK.items()}
+
+
+def put_record(cache: Path, scratch: Path, streams: int, plan: Plan) -> dict:
+    """Each producer publishes one message and waits for its acknowledgement."""
+    with contextlib.ExitStack() as running:
+        publish = functools.partial(Servers(install(cache), scratch, running).publish, streams, plan.seconds, "-warmup", "1s")
+        loads = {str(count): functools.partial(publish, "-producers", str(count)) for count in plan.producers}
+        return take_turns(loads, plan.repetitions)

@@ -10,8 +10,9 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-from bench.replicated.many_shards import STEADY, told
+from bench.replicated.many_shards import STEADY
 from bench.replicated.testbed import CHANGE_SECONDS_MAX, Testbed
+from bench.replicated.usage import told
 from bench.replicated.work import Plan
 from harness.traffic import Producer, spread
 

@@ -28,6 +28,8 @@ from image import anabranch as image
 
 KEPT = State(Path(tempfile.gettempdir()) / "anabranch-bench-cluster")
 NAMESPACE = "anabranch"
+#: In the folder of a cluster that has the chart: which binaries its pods run.
+BINARIES_RECORD = "binaries.txt"
 #: One gateway, because all pods share the cores. The placement has the chart's delays, not the short ones of the tests.
 VALUES = "gateway.replicas=1,worker.replicas=0,placement.rebalanceAfterSeconds=60,placement.replaceAfterSeconds=600"
 UNLIMITED = dict.fromkeys(
@@ -35,17 +37,13 @@ UNLIMITED = dict.fromkeys(
 )
 #: For creating, resharding or deleting a stream.
 CHANGE_SECONDS_MAX = 600
-#: For the streams of earlier rows. They are idle, so the next row can run beside them.
-CLEAN_UP_SECONDS_MAX = 45
-#: Kept streams only grow. With less free space than this, they are deleted.
+#: A stream only grows. With less free space than this, a row gets a new one.
 FREE_BYTES_MIN = 12 << 30
 
 
 class Testbed:
-    def __init__(self, installation: Installation, keeps_streams: bool) -> None:
+    def __init__(self, installation: Installation) -> None:
         self.installation = installation
-        self._keeps_streams = keeps_streams
-        self._abandoned: set[str] = set()
         self.url, access_key, secret_key = installation.access()
         self._env = {"AWS_ACCESS_KEY_ID": access_key, "AWS_SECRET_ACCESS_KEY": secret_key, "AWS_REGION": "us-east-1"}
 
@@ -55,14 +53,11 @@ class Testbed:
     def stream(self, name: str, shards: int, room: int = 0, **limits: str) -> float | None:
         """Three replicas on three pods of its own, with places for twice as many shards, or for `room`.
 
-        Returns the seconds that its creation took, or None if it was there.
+        Deletes all other streams first, because idle pods use the cores and the disk too. Returns the seconds that the
+        creation took, or None if the stream was there.
         """
-        existing = self.streams()
-        if not self._keeps_streams or shutil.disk_usage(KEPT.directory.parent).free < FREE_BYTES_MIN:
-            self._clean_up({it for it in existing if it != name or self._keeps_streams})
-        if name in self._abandoned:
-            self.delete(name)
-            self._abandoned.remove(name)
+        has_room = shutil.disk_usage(KEPT.directory.parent).free >= FREE_BYTES_MIN
+        self.delete(*(it for it in self.streams() if it != name or not has_room))
         existing = self.streams()
         begun = time.monotonic()
         if name not in existing:
@@ -84,16 +79,7 @@ class Testbed:
             return False
         return True
 
-    def _clean_up(self, streams: set[str]) -> None:
-        names = sorted(streams - self._abandoned)
-        self._abandoned |= streams
-        try:
-            self.delete(*names, seconds=CLEAN_UP_SECONDS_MAX)
-        except AssertionError:
-            left = self.installation.kubectl("get", "datastreams,shardpools,streamconsumers,pods")
-            print(f"bench: not yet deleted, going on:\n{left}", file=sys.stderr)
-
-    def delete(self, *names: str, seconds: float = CHANGE_SECONDS_MAX) -> None:
+    def delete(self, *names: str) -> None:
         if not set(names) & set(self.streams()):
             return
         begun = time.monotonic()
@@ -102,7 +88,8 @@ class Testbed:
         def are_gone() -> bool:
             return not set(names) & set(self.streams()) and not any(self.pods(name) for name in names)
 
-        self.installation.until(f"{', '.join(names)} and their pods are gone", are_gone, seconds)
+        self.installation.until(f"{', '.join(names)} and their pods are gone", are_gone, CHANGE_SECONDS_MAX)
+        os.sync()
         print(f"bench: deleted {', '.join(names)} in {time.monotonic() - begun:.1f} s", file=sys.stderr)
 
     def pods(self, stream: str) -> list[dict]:
@@ -124,21 +111,23 @@ class Testbed:
                 found[name] = min(pids)
         return found
 
-    def put(self, stream: str, shards: int, seconds: int, *flags: str, warm_up: int = 2) -> dict:
-        """The report of `anabranch-bench put-records`, with what the pods used and logged."""
-        with self._load(
-            stream, shards, "--duration", f"{seconds}s", "--warmup", f"{warm_up}s", *flags, seconds=seconds
-        ) as report:
+    def run(self, workload: str, stream: str, shards: int, seconds: int, *flags: str, warm_up: int = 2) -> dict:
+        """The report of a workload of `anabranch-bench`, with what the pods used and logged."""
+        times = ("--duration", f"{seconds}s", "--warmup", f"{warm_up}s")
+        with self._load(workload, stream, shards, *times, *flags, seconds=seconds) as report:
             pass
         return report
 
+    def put(self, stream: str, shards: int, seconds: int, *flags: str, warm_up: int = 2) -> dict:
+        return self.run("put-records", stream, shards, seconds, *flags, warm_up=warm_up)
+
     def putting(self, stream: str, shards: int, *flags: str) -> contextlib.AbstractContextManager[dict]:
         """Load between `with` and its end, after which the dictionary is its report."""
-        return self._load(stream, shards, "--duration", "2h", "--warmup", "0s", "--until-eof", *flags, seconds=0)
+        return self._load("put-records", stream, shards, "--duration", "2h", "--warmup", "0s", "--until-eof", *flags, seconds=0)
 
     @contextlib.contextmanager
-    def _load(self, stream: str, shards: int, *flags: str, seconds: int) -> Iterator[dict]:
-        command = [f"{binary()}-bench", "put-records", "--output", "json", "--endpoint-url", self.url, "--keep"]
+    def _load(self, workload: str, stream: str, shards: int, *flags: str, seconds: int) -> Iterator[dict]:
+        command = [f"{binary()}-bench", workload, "--output", "json", "--endpoint-url", self.url, "--keep"]
         command += ["--stream", stream, "--shards", str(shards), *flags]
         since, restarts = datetime.datetime.now(datetime.timezone.utc), self._restarts(stream)
         report: dict = {}
@@ -178,12 +167,19 @@ class Testbed:
 def testbed(chart: Path, values: list[str], keep: bool) -> Iterator[Testbed]:
     try:
         cluster = _kept_cluster() if keep else Cluster.made()
-        yield Testbed(_installation(cluster, chart, values), keep)
+        yield Testbed(_installation(cluster, chart, values))
     finally:
         if keep:
             print(f"bench: the cluster keeps running until --down. KUBECONFIG={KEPT.kubeconfig}", file=sys.stderr)
         else:
             Cluster.end()
+
+
+def delete_kept_streams() -> None:
+    """Before another system is measured."""
+    if KEPT.exists and (KEPT.directory / BINARIES_RECORD).exists():
+        bed = Testbed(Installation(_kept_cluster(), NAMESPACE, []))
+        bed.delete(*bed.streams())
 
 
 def remove_kept() -> None:
@@ -200,7 +196,7 @@ def _kept_cluster() -> Cluster:
 
 def _installation(cluster: Cluster, chart: Path, values: list[str]) -> Installation:
     """Installs the chart. In a kept cluster, restarts the pods instead if the binaries are other ones."""
-    folder, record = Path(binary()).parent, cluster.state.directory / "binaries.txt"
+    folder, record = Path(binary()).parent, cluster.state.directory / BINARIES_RECORD
     programs = [(folder / name).resolve() for name in ("anabranch", "anabranch-operator")]
     version = repr([(str(it), it.stat().st_mtime_ns) for it in programs])
     installed = record.read_text() if record.exists() else None

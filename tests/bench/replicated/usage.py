@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 import threading
 import time
 from pathlib import Path
@@ -54,16 +55,22 @@ class Usage:
             self._peak_mib[name] = max(self._peak_mib[name], int(fields[21]) * os.sysconf("SC_PAGE_SIZE") / (1 << 20))
 
 
+def told(report: dict) -> dict:
+    print(f"bench: {describe(report)}", file=sys.stderr)
+    return report
+
+
 def describe(report: dict) -> str:
     """A report of a load and of its `processes`, for a terminal."""
     rate, latency = report["recordsPerSecond"], report["latencyMs"]
-    lines = [f"{rate:,.0f} records/s, p50 {latency['p50']:.1f} ms, p99 {latency['p99']:.1f} ms"]
+    lines = [f"{rate:,.0f} records/s, p50 {latency['p50']:.2f} ms, p99 {latency['p99']:.1f} ms"]
+    lines += [f"producers: {report['producers']}"] if "producers" in report else []
     lines += [f"{count:,} × {kind}" for kind, count in report.get("errors", {}).items()]
     lines += [f"{report[kind]} {kind}" for kind in ("restarts", "warnings") if report.get(kind)]
     lines = ["; ".join(lines)]
     for name, used in report["processes"].items():
         each = f"{1e6 * used['cores'] / rate:8.1f} µs a record" if rate else ""
-        lines.append(f"  {name:24} pid {used['pid']:<8} {used['cores']:.2f} cores {used['peakMib']:6.0f} MiB {each}")
+        lines.append(f"  {name:24} pid {used.get('pid', '–'):<8} {used['cores']:.2f} cores {used['peakMib']:6.0f} MiB {each}")
     if client := report.get("client"):
         lines.append(f"  {'generator':37} {client['cpuSeconds'] / max(report['seconds'], 1e-3):.2f} cores")
     return "\n".join(lines)

@@ -5,6 +5,7 @@ A record of 1 KiB is acknowledged when two of three servers have it on stable st
 
 from __future__ import annotations
 
+import argparse
 from dataclasses import dataclass
 
 RECORD_BYTES = 1024
@@ -13,6 +14,12 @@ GROUPS = 4
 PACE = 20_000
 #: Records of one call.
 BATCH = 500
+FULL_MEMORY_SECONDS = 1800
+
+#: The names of the other systems in the results.
+SINGLE = "single server"
+NATS = "NATS"
+KAFKA = "Kafka"
 
 SATURATED = "as many as are taken: 4 producers, 500 records of each under way"
 PACED = f"{PACE:,} records/s from 4 producers"
@@ -23,6 +30,7 @@ WORK = (SATURATED, PACED, ONE, MANY)
 
 #: The rows with many shards, and the shard counts that their aims name. Rows that can share a stream follow each other.
 ROWS = {
+    "put-record": (4,),
     "create": (800,),
     "shards": (4, 80, 800),
     "paced": (80,),
@@ -44,12 +52,20 @@ class Plan:
     steps: list[tuple[str, int]]
     seconds: int
     memory_seconds: int
+    repetitions: int
+    #: The loads of the row put-record.
+    producers: list[int]
 
     @classmethod
-    def of(cls, rows: list[str], shards: list[int] | None, seconds: int, memory_seconds: int) -> Plan:
-        steps = [(row, count) for row, usual in ROWS.items() if row in rows for count in shards or usual]
+    def of(cls, rows: list[str], chosen: argparse.Namespace) -> Plan:
+        steps = [(row, count) for row, usual in ROWS.items() if row in rows for count in chosen.shards or usual]
         # An overload comes last, because it leaves the gateway with more memory than other loads do.
-        return cls(sorted(steps, key=lambda step: (step[0] == "overload", step[1])), seconds, memory_seconds)
+        steps.sort(key=lambda step: (step[0] == "overload", step[1]))
+        memory_seconds = FULL_MEMORY_SECONDS if chosen.full else 3 * chosen.seconds
+        return cls(steps, chosen.seconds, memory_seconds, chosen.repetitions, chosen.producers)
+
+    def shard_counts(self, row: str) -> list[int]:
+        return [shards for name, shards in self.steps if name == row]
 
 
 @dataclass(frozen=True)

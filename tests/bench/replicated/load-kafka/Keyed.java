@@ -49,13 +49,13 @@ public final class Keyed {
         var created = new HashSet<Integer>();
         for (String line; (line = input.readLine()) != null; ) {
             var words = line.split(" ");
-            var load = new Keyed(arguments[0], Integer.parseInt(words[0]), Integer.parseInt(arguments[1]));
+            var load = new Keyed(arguments[0], Integer.parseInt(words[3]), Integer.parseInt(arguments[1]));
             if (created.add(load.partitions)) {
                 load.createTopic();
             }
             int rate = Integer.parseInt(words[1]);
-            long seconds = Long.parseLong(words[3]);
-            load.from = System.nanoTime() + Long.parseLong(words[2]) * SECOND;
+            long seconds = Long.parseLong(words[5]);
+            load.from = System.nanoTime() + Long.parseLong(words[4]) * SECOND;
             load.to = load.from + seconds * SECOND;
             if (rate == 0) {
                 load.sendBatches(Integer.parseInt(arguments[2]));

@@ -14,6 +14,7 @@ import (
 	"log"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -58,13 +59,22 @@ func run() error {
 	if err := makeStreams(); err != nil {
 		return err
 	}
+	connections := make([]*nats.Conn, *producers)
+	for number := range connections {
+		connection, err := connectToLeader(number)
+		if err != nil {
+			return err
+		}
+		defer connection.Close()
+		connections[number] = connection
+	}
 	from := time.Now().Add(*warmup)
 	in := window{from, from.Add(*duration)}
 	tallies := make([]tally, *producers)
 	failures := make([]error, *producers)
 	var running sync.WaitGroup
 	for number := range *producers {
-		running.Go(func() { failures[number] = publish(number, in, &tallies[number]) })
+		running.Go(func() { failures[number] = publish(number, connections[number], in, &tallies[number]) })
 	}
 	running.Wait()
 	if err := errors.Join(failures...); err != nil {
@@ -74,6 +84,8 @@ func run() error {
 }
 
 func subject(number int) string { return fmt.Sprintf("bench.%d", number%*streams) }
+
+func streamName(number int) string { return fmt.Sprintf("BENCH-%d", number%*streams) }
 
 func makeStreams() error {
 	connection, err := nats.Connect(*servers)
@@ -88,7 +100,7 @@ func makeStreams() error {
 	deadline := time.Now().Add(time.Minute)
 	for number := range *streams {
 		config := jetstream.StreamConfig{
-			Name:     fmt.Sprintf("BENCH-%d", number),
+			Name:     streamName(number),
 			Subjects: []string{subject(number)},
 			Storage:  jetstream.FileStorage,
 			Replicas: 3,
@@ -112,12 +124,40 @@ func makeStreams() error {
 	return nil
 }
 
-func publish(number int, in window, tally *tally) error {
-	connection, err := nats.Connect(*servers)
-	if err != nil {
-		return err
+// A connection to the server that leads the producer's stream, so that no other server has to forward its records.
+func connectToLeader(number int) (*nats.Conn, error) {
+	for address := range strings.SplitSeq(*servers, ",") {
+		connection, err := nats.Connect(address)
+		if err != nil {
+			return nil, err
+		}
+		leader, err := leaderOf(number, connection)
+		if err == nil && leader == connection.ConnectedServerName() {
+			return connection, nil
+		}
+		connection.Close()
+		if err != nil {
+			return nil, err
+		}
 	}
-	defer connection.Close()
+	return nil, fmt.Errorf("no server leads %s", streamName(number))
+}
+
+func leaderOf(number int, connection *nats.Conn) (string, error) {
+	js, err := jetstream.New(connection)
+	if err != nil {
+		return "", err
+	}
+	deadline, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	stream, err := js.Stream(deadline, streamName(number))
+	if err != nil {
+		return "", err
+	}
+	return stream.CachedInfo().Cluster.Leader, nil
+}
+
+func publish(number int, connection *nats.Conn, in window, tally *tally) error {
 	js, err := jetstream.New(connection, jetstream.WithPublishAsyncMaxPending(*pending+1))
 	if err != nil {
 		return err
@@ -195,9 +235,14 @@ func report(tallies []tally) error {
 	quantile := func(of float64) float64 {
 		return latencies[int(of*float64(len(latencies)-1))].Seconds() * 1000
 	}
+	failures := map[string]int{}
+	if failed > 0 {
+		failures["failed"] = failed
+	}
 	return json.NewEncoder(os.Stdout).Encode(map[string]any{
 		"recordsPerSecond": float64(len(latencies)) / duration.Seconds(),
 		"latencyMs":        map[string]float64{"p50": quantile(0.5), "p99": quantile(0.99)},
-		"failed":           failed,
+		"producers":        *producers,
+		"errors":           failures,
 	})
 }

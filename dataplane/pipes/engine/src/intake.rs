@@ -91,6 +91,9 @@ impl Intake {
                     partition_key: key.map(Text::from).or_else(|| whole.partition_key.clone()),
                     ..with_data(&whole, data)
                 };
+                if decoder.skips(&record) {
+                    continue;
+                }
                 part += 1;
                 let verdict = error
                     .as_ref()
@@ -215,6 +218,7 @@ impl Intake {
                 error,
             });
         pieces
+            .filter(|decoded| !decoder.skips(&decoded.record))
             .filter(|decoded| {
                 decoded.error.is_some() || count_and_pass(self.judge(&decoded.record), unreadable)
             })

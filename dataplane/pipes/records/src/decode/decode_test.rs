@@ -195,7 +195,8 @@ fn a_record_without_its_list_is_rejected() {
 }
 
 #[test]
-fn messages_of_debezium_about_no_row_have_no_document() {
+fn messages_of_debezium_about_no_row_are_skipped() {
+    let skips = |decoding, data: &str| Decoder::of(decoding).skips(&UserRecord::of(data));
     for notice in [
         r#"{"schema":null,"payload":null}"#,
         r#"{"schema":{},"payload":{"ts_ms":1}}"#,
@@ -203,10 +204,10 @@ fn messages_of_debezium_about_no_row_have_no_document() {
         r#"{"source":{},"ddl":"CREATE TABLE t ()"}"#,
         r#"{"op":"m","source":{},"message":{}}"#,
     ] {
-        assert_eq!(decode(Decoding::Debezium, notice), Ok(Vec::new()));
+        assert!(skips(Decoding::Debezium, notice) && !skips(Decoding::Json, notice));
     }
     for other in [r#"{"op":"t","source":{}}"#, r#"{"id":1,"ts_ms":1}"#, "text"] {
-        assert_eq!(decode(Decoding::Debezium, other).expect("decoded"), [other]);
+        assert!(!skips(Decoding::Debezium, other));
     }
 }
 

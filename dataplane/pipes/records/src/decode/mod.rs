@@ -25,6 +25,7 @@ use bytes::Bytes;
 use self::split::{DOCUMENTS_MAX, split};
 use crate::json::Document;
 use crate::mapping::is_notice;
+use crate::record::UserRecord;
 use crate::record_error::RecordError;
 
 /// The most data that one user record may become: after decompression, and again as log events or elements.
@@ -83,7 +84,7 @@ impl Decoder {
     }
 
     /// Appends the documents in `data` to `documents`. After an error, it has appended none. A control message of CloudWatch Logs
-    /// has no document, nor has an empty list or a message of Debezium about no row.
+    /// has no document, nor has an empty list.
     pub fn decode(&self, data: Blob, documents: &mut Vec<Blob>) -> Result<(), RecordError> {
         if self.decoding == Decoding::None {
             documents.push(data);
@@ -95,7 +96,7 @@ impl Decoder {
         }
 
         let data = self.decompress(data.0)?;
-        if self.decoding == Decoding::Json {
+        if matches!(self.decoding, Decoding::Json | Decoding::Debezium) {
             return split(&data, |document| documents.push(Blob(document)));
         }
 
@@ -103,16 +104,14 @@ impl Decoder {
         split(&data, |envelope| envelopes.push(envelope))?;
         match self.decoding {
             Decoding::JsonList => documents.extend(list::elements(&envelopes, &self.list)?),
-            Decoding::Debezium => {
-                let is_skipped = |data: &Bytes| {
-                    Document::parse(data.clone()).is_ok_and(|parsed| is_notice(parsed.root()))
-                };
-                let events = envelopes.into_iter().filter(|data| !is_skipped(data));
-                documents.extend(events.map(Blob));
-            }
             _ => documents.extend(self.log_events(&envelopes)?),
         }
         Ok(())
+    }
+
+    /// Whether a document is a message of Debezium about no row. The record keeps the parsed document for the filter and the target.
+    pub fn skips(&self, record: &UserRecord) -> bool {
+        self.decoding == Decoding::Debezium && record.json().is_ok_and(is_notice)
     }
 
     fn decompress(&self, data: Bytes) -> Result<Bytes, RecordError> {

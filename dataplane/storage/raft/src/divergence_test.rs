@@ -194,6 +194,33 @@ async fn a_snapshot_below_the_commit_index_is_compared() {
 }
 
 #[tokio::test]
+async fn a_snapshot_beyond_the_log_must_not_have_an_earlier_leader_or_fewer_records() {
+    let third = LeaderId { term: 3, node: 1 };
+    for (position, next_ordinal, continues_log) in [
+        (SECOND.at(30), 50, true),
+        (third.at(30), 70, true),
+        (FIRST.at(30), 70, false),
+        (third.at(30), 49, false),
+    ] {
+        let group = committed_on(&FaultyStore::new()).await;
+        let snapshot = |position, next_ordinal| ShardSnapshot {
+            next_ordinal,
+            ..snapshot_at(&group, position)
+        };
+        let own = snapshot(SECOND.at(20), 50);
+        let theirs = snapshot(position, next_ordinal);
+        let receiver = group.receiver();
+        assert!(receiver.install_snapshot(SECOND, &own).await.is_ok());
+        let installed = receiver.install_snapshot(third, &theirs).await;
+        assert_eq!(installed.is_ok(), continues_log, "{theirs:?}");
+        group.journal().load().await.expect("it loads");
+        assert_eq!(group.is_joining(), !continues_log);
+        assert!(receiver.install_snapshot(third, &theirs).await.is_ok());
+        assert_eq!(last(&group), Some(position));
+    }
+}
+
+#[tokio::test]
 async fn asynchronous_durability_does_not_apply_to_entries_without_records() {
     let disk = FaultyStore::new();
     let group = started_on(&disk).await;

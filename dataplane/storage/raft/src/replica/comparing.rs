@@ -4,6 +4,7 @@ use anabranch_store::LogError;
 use anabranch_store::entry::Position;
 
 use super::Replica;
+use crate::ShardSnapshot;
 use crate::divergence::{Difference, Divergence};
 use crate::transport::messages::AppendEntries;
 use crate::types::{LeaderId, Vote};
@@ -106,17 +107,30 @@ impl Replica {
         })
     }
 
-    /// Like [`Self::compare`], for a snapshot that ends with the entry `theirs`.
+    /// Like [`Self::compare`], for a snapshot.
     pub(super) fn compare_snapshot(
         &mut self,
         leader: LeaderId,
-        theirs: Position,
+        snapshot: &ShardSnapshot,
     ) -> Result<Option<Difference>, LogError> {
+        let Some(theirs) = snapshot.position else {
+            return Ok(None);
+        };
         let replaces_log = theirs.index >= self.protected_end()
             && self.log().position(theirs.index + 1) != Some(theirs);
-        let (found, difference) = match self.divergence {
-            Some(Divergence::InContent) => (Divergence::InContent, Difference::Content),
-            Some(known) if replaces_log => (known, Difference::Trimmed(theirs)),
+        // The leader has no entry left to compare. But neither leaders nor ordinals decrease in a log.
+        let lacked = self.state(|state| {
+            state.applied.filter(|own| {
+                LeaderId::of(theirs) < LeaderId::of(*own)
+                    || snapshot.next_ordinal < state.shard.next_ordinal
+            })
+        })?;
+        let (found, difference) = match (self.divergence, lacked) {
+            (Some(Divergence::InContent), _) => (Divergence::InContent, Difference::Content),
+            (Some(known), _) if replaces_log => (known, Difference::Trimmed(theirs)),
+            (None, Some(own)) if replaces_log => {
+                (Divergence::At(own.index), Difference::Trimmed(theirs))
+            }
             _ if self.contradicts(theirs) => {
                 (Divergence::At(theirs.index), Difference::Trimmed(theirs))
             }

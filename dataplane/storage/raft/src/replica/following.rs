@@ -162,9 +162,7 @@ impl Replica {
         if let Some(vote) = self.outranking(leader) {
             return Ok(Ok(vote));
         }
-        if let Some(position) = snapshot.position
-            && let Some(difference) = self.compare_snapshot(leader, position)?
-        {
+        if let Some(difference) = self.compare_snapshot(leader, snapshot)? {
             return Ok(Err(difference));
         }
         let end = end_of(snapshot.position);

@@ -95,6 +95,7 @@ fn failed(text: String) -> LogsError {
     LogsError::Failed(text.into())
 }
 
+#[warn(clippy::missing_trait_methods)]
 impl ShardLogs for RestoredLogs {
     fn create<'a>(&'a self, target: ShardTarget<'a>) -> BoxFuture<'a, Result<(), LogsError>> {
         Box::pin(self.create_log(target))
@@ -105,6 +106,17 @@ impl ShardLogs for RestoredLogs {
         target: ShardTarget<'a>,
     ) -> BoxFuture<'a, Result<Option<ShardFacts>, LogsError>> {
         self.logs.facts(target)
+    }
+
+    fn create_again<'a>(&'a self, target: ShardTarget<'a>) -> BoxFuture<'a, Result<(), LogsError>> {
+        self.logs.create_again(target)
+    }
+
+    fn confirm_not_closed<'a>(
+        &'a self,
+        target: ShardTarget<'a>,
+    ) -> BoxFuture<'a, Result<(), LogsError>> {
+        self.logs.confirm_not_closed(target)
     }
 
     fn close<'a>(

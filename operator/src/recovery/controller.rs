@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use anabranch_domain::{ShardId, StreamUid};
-use anabranch_shard_api::{RemoteArchives, RemoteVolumes};
+use anabranch_shard_api::{RemoteArchives, RemoteLogs, RemoteVolumes};
 use kube::api::{Patch, PatchParams};
 use kube::core::NamespaceResourceScope;
 use kube::{Resource, ResourceExt as _};
@@ -25,6 +25,7 @@ pub struct RecoveryController {
     pub(super) context: Arc<Context>,
     pub(super) volumes: RemoteVolumes,
     pub(super) archives: RemoteArchives,
+    pub(super) logs: RemoteLogs,
     /// Cached for one reconcile.
     pub(super) listing: tokio::sync::Mutex<Option<Listing>>,
     /// Cached for the new `DataStream` objects of one reconcile.
@@ -57,6 +58,7 @@ impl RecoveryController {
         Self {
             volumes: RemoteVolumes::new(Arc::clone(&context.pods)),
             archives: RemoteArchives::new(Arc::clone(&context.pods)),
+            logs: RemoteLogs::new(Arc::clone(&context.pods)),
             listing: tokio::sync::Mutex::default(),
             scan: tokio::sync::Mutex::default(),
             findings: Mutex::default(),

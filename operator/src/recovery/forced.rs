@@ -3,6 +3,8 @@
 use anabranch_catalog::Catalog as _;
 use anabranch_crds::{DataStream, labels};
 use anabranch_domain::catalog::{SetShardBoundaries, Stream};
+use anabranch_shard_api::{ShardLogs as _, ShardTarget};
+use futures_util::future::try_join_all;
 use tracing::error;
 
 use super::controller::RecoveryController;
@@ -39,6 +41,13 @@ impl RecoveryController {
                     self.report(object, TRIGGER, text);
                 }
                 outcome?;
+            }
+            Step::CreateLogs(children) => {
+                let mut creations = Vec::new();
+                for child in children {
+                    creations.push(self.logs.create(ShardTarget::of(stream, child)));
+                }
+                try_join_all(creations).await?;
             }
             Step::Reshard { added, removed } => {
                 let change = SetShardBoundaries {

@@ -36,6 +36,8 @@ pub(super) struct ForcedShard<'a> {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Step<'a> {
     Force(Vec<ForcedShard<'a>>),
+    /// Create the logs of these children. Their reshard does not, because their parent cannot prove that it was never closed.
+    CreateLogs(Vec<&'a Shard>),
     /// Start a reshard that adds and removes these boundaries.
     Reshard {
         added: Vec<HashKey>,
@@ -82,7 +84,9 @@ pub(super) fn lost_majorities<'a>(
 pub(super) fn next_step<'a>(stream: &'a Stream, volumes: &'a Volumes) -> Step<'a> {
     let mut forced = Vec::new();
     let mut open = Vec::new();
+    let mut children = Vec::new();
     for lost in lost_majorities(stream, volumes) {
+        let missing = children_without_log(stream, lost.shard, volumes);
         match lost.shard.status {
             // No client has a position in the shards of an internal stream.
             _ if stream.name.is_internal() => forced.push(ForcedShard {
@@ -96,7 +100,8 @@ pub(super) fn next_step<'a>(stream: &'a Stream, volumes: &'a Volumes) -> Step<'a
                 lost,
                 closing: None,
             }),
-            ShardStatus::Sealing if awaits_child_logs(stream, lost.shard, volumes) => {}
+            // After the parent is closed, a missing log would count as lost.
+            ShardStatus::Sealing if !missing.is_empty() => children.extend(missing),
             ShardStatus::Open => open.push(lost.shard),
             ShardStatus::Sealing | ShardStatus::Closed { .. } => {
                 let closing = Some(closing(stream, lost.shard));
@@ -107,6 +112,13 @@ pub(super) fn next_step<'a>(stream: &'a Stream, volumes: &'a Volumes) -> Step<'a
 
     if !forced.is_empty() {
         return Step::Force(forced);
+    }
+    children.retain(|child| may_start_empty(stream, child, volumes));
+    // The parents of a merge have the same child.
+    children.sort_unstable_by_key(|child| child.id);
+    children.dedup();
+    if !children.is_empty() {
+        return Step::CreateLogs(children);
     }
     if stream.running_reshard().is_some() {
         return Step::Wait;
@@ -143,17 +155,36 @@ pub(super) fn next_step<'a>(stream: &'a Stream, volumes: &'a Volumes) -> Step<'a
     }
 }
 
-/// Whether the reshard has yet to create the log of a child. After `parent` is closed, a missing log would count as
-/// lost.
-fn awaits_child_logs(stream: &Stream, parent: &Shard, volumes: &Volumes) -> bool {
-    let mut children = stream
+/// The children of `parent` that gateways may open, and of which no volume has a log.
+fn children_without_log<'a>(
+    stream: &'a Stream,
+    parent: &Shard,
+    volumes: &Volumes,
+) -> Vec<&'a Shard> {
+    let children = stream
         .shards
         .values()
         .filter(|shard| shard.parents().any(|id| id == parent.id));
-    children.any(|child| {
+    let missing = children.filter(|child| {
         let mut logs = volumes.logs_of(&stream.name);
         child.has_final_creation_time() && !logs.any(|log| log.uid == child.uid)
-    })
+    });
+    missing.map(|child| &**child).collect()
+}
+
+/// Whether all pods of a child without a log answer, and no volume shows that gateways could open it.
+fn may_start_empty(stream: &Stream, child: &Shard, volumes: &Volumes) -> bool {
+    let is_closed = |parent: ShardUid| {
+        let mut logs = volumes.logs_of(&stream.name);
+        logs.any(|log| log.uid == parent && log.summary.phase == ShardPhase::Closed)
+    };
+    let mut parents = child.parents().filter_map(|id| stream.shards.get(&id));
+    !child.replicas.is_empty()
+        && child
+            .replicas
+            .iter()
+            .all(|pod| volumes.by_pod.contains_key(pod))
+        && !parents.any(|parent| is_closed(parent.uid))
 }
 
 fn closing(stream: &Stream, parent: &Shard) -> Closing {

@@ -578,6 +578,28 @@ fn a_forced_recovery_neither_closes_before_the_children_exist_nor_continues_an_a
     assert_eq!(step(&logs), [id(0)]);
 }
 
+#[test]
+fn a_forced_recovery_creates_the_children_unless_a_volume_may_show_that_they_had_records() {
+    let history = begun_split();
+    let mut logs = history.logs(true);
+    logs.truncate(3);
+    let mut stream = history.stream().clone();
+    let left = volumes(&logs, &[0, 1, 2], &[1, 2]);
+    assert_eq!(next_step(&stream, &left), Step::Wait, "they have no pods");
+    for (child, nodes) in [(id(1), [0, 1, 2]), (id(2), [1, 2, 3])] {
+        stream.shards[&child] = Shard {
+            replicas: nodes.map(|node| replica(node).pod).to_vec(),
+            ..Shard::clone(&stream.shards[&child])
+        }
+        .into();
+    }
+    let with_answering_pods = Step::CreateLogs(vec![&*stream.shards[&id(1)]]);
+    assert_eq!(next_step(&stream, &left), with_answering_pods);
+    logs[0].summary.phase = ShardPhase::Closed;
+    let closed = volumes(&logs, &[0, 1, 2], &[1, 2]);
+    assert_eq!(next_step(&stream, &closed), Step::Wait);
+}
+
 /// With the objects from before its end, and the logs of children that have records.
 fn handed_over_split() -> (History, Vec<Shard>, Vec<StoredLog>) {
     let mut history = begun_split();

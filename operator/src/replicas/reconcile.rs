@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::{VoterReport, with_causes};
 use anabranch_domain::PodName;
-use anabranch_domain::catalog::ShardStatus;
+use anabranch_domain::catalog::{Shard, ShardStatus, Stream};
 use anabranch_net::LogLimit;
 use anabranch_shard_api::{Disk, Roles, ShardTarget};
 use futures_util::stream::{self, StreamExt as _};
@@ -89,8 +89,7 @@ impl ReplicaController {
             let reconciles = members
                 .into_iter()
                 .map(|(stream, shard, known_voters)| async move {
-                    let target = ShardTarget::of(&stream, &shard);
-                    self.reconcile_shard(target, &known_voters, disks, reports)
+                    self.reconcile_shard(&stream, &shard, &known_voters, disks, reports)
                         .await
                 });
             stream::iter(reconciles)
@@ -104,15 +103,16 @@ impl ReplicaController {
     }
 
     /// Takes the next step for one shard, and sends its voters to `reports`. Returns whether its replicas are changing.
-    #[instrument(skip_all, fields(namespace = self.context.namespace, stream = %target.stream, shard = %target.shard.id))]
+    #[instrument(skip_all, fields(namespace = self.context.namespace, stream = %stream.name, shard = %shard.id))]
     async fn reconcile_shard(
         &self,
-        target: ShardTarget<'_>,
+        stream: &Stream,
+        shard: &Shard,
         known_voters: &[PodName],
         disks: &BTreeMap<PodName, Disk>,
         reports: &mpsc::Sender<VoterReport>,
     ) -> bool {
-        let shard = target.shard;
+        let target = ShardTarget::of(stream, shard);
         let report = |leader: Option<&PodName>, voters: Vec<PodName>| {
             let report = VoterReport {
                 stream: target.stream.clone(),
@@ -156,7 +156,11 @@ impl ReplicaController {
             .map(|(pod, _)| pod.clone())
             .collect();
         let has_changed = match self.remote.roles(target, &holders).await {
-            Ok(Some(Roles { leader, voters })) => {
+            Ok(Some(Roles {
+                leader,
+                voters,
+                awaits_activation,
+            })) => {
                 let may_lead =
                     |pod: &PodName| self.transfer_cooldown.lock().may_lead(shard.uid, pod);
 
@@ -169,7 +173,12 @@ impl ReplicaController {
                     may_lead,
                 );
                 report(Some(&leader), voters_with_disk(&voters, disks));
-                self.apply(target, action).await
+                let applied = self.apply(target, action).await;
+                if awaits_activation {
+                    self.remote.activate_late(stream, shard).await.and(applied)
+                } else {
+                    applied
+                }
             }
             Ok(None) => Ok(false),
             Err(failure) => Err(failure),

@@ -170,10 +170,18 @@ async fn reconcile_shard(
     let has_it = |disk: &Disk| disk.shards.contains(&shard.uid);
     let holders = disks.iter().filter(|(_, disk)| has_it(disk));
     let holders: Vec<_> = holders.map(|(pod, _)| pod.clone()).collect();
-    let Some(Roles { voters, .. }) = remote.roles(target, &holders).await? else {
+    let Some(Roles {
+        voters,
+        awaits_activation,
+        ..
+    }) = remote.roles(target, &holders).await?
+    else {
         trace::note(|| format!("{} has no known leader", shard.id.index()));
         return Ok(false);
     };
+    if awaits_activation {
+        remote.activate_late(stream, shard).await?;
+    }
     let voting: BTreeSet<u64> = voters.iter().map(|replica| replica.node).collect();
     let desired_nodes: BTreeSet<u64> = desired.iter().map(|replica| replica.node).collect();
     if voting.is_empty() {

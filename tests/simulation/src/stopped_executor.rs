@@ -102,6 +102,7 @@ impl<T: Catalog> Catalog for Braked<T> {
 
 type Answer<'a, T> = BoxFuture<'a, Result<T, LogsError>>;
 
+#[warn(clippy::missing_trait_methods)]
 impl<T: ShardLogs> ShardLogs for Braked<T> {
     fn facts<'a>(&'a self, target: ShardTarget<'a>) -> Answer<'a, Option<ShardFacts>> {
         self.inner.facts(target)
@@ -114,6 +115,14 @@ impl<T: ShardLogs> ShardLogs for Braked<T> {
         } else {
             created
         }
+    }
+
+    fn create_again<'a>(&'a self, target: ShardTarget<'a>) -> Answer<'a, ()> {
+        self.inner.create_again(target)
+    }
+
+    fn confirm_not_closed<'a>(&'a self, target: ShardTarget<'a>) -> Answer<'a, ()> {
+        self.inner.confirm_not_closed(target)
     }
 
     fn close<'a>(

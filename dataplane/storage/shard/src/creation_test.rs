@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use anabranch_domain::catalog::{Shard, ShardStatus};
+use anabranch_domain::catalog::{Shard, ShardStatus, Stream};
 use anabranch_domain::quota::Limits;
 use anabranch_domain::{PodName, ReplicaId, ShardId, ShardPhase, ShardUid, Timestamp};
 use anabranch_shard_api::proto::command::Kind;
@@ -375,6 +375,73 @@ async fn a_child_keeps_its_unused_log_if_the_lost_disks_could_acknowledge_record
     let target = ShardTarget::of(&cluster.stream, &unused);
     logs.create_again(target).await.expect("it had no record");
     assert!(holders(&cluster, &unused).await.len() >= 2);
+}
+
+#[tokio::test]
+async fn a_replica_that_missed_the_close_does_not_confirm_that_the_shard_is_open() {
+    let cluster = connected(3, Limits::unlimited(), |from, to| from != 0 && to != 0).await;
+    let parent = Shard {
+        parent: None,
+        ..child(&cluster, 0, 3)
+    };
+    let target = ShardTarget::of(&cluster.stream, &parent);
+    cluster.create(&parent).await;
+    let majority = without(&cluster, &[0]);
+    until_ok(async || majority.confirm_not_closed(target).await).await;
+    until_ok(async || majority.close(target, 1, &[ShardId::FIRST]).await).await;
+    let begun = Instant::now();
+    loop {
+        match majority.confirm_not_closed(target).await {
+            Err(LogsError::StaleEpoch) => break,
+            Err(error) => assert!(begun.elapsed() < TIME_LIMIT, "{error}"),
+            Ok(()) => panic!("the shard is closed"),
+        }
+    }
+
+    // The first member still takes itself for the leader.
+    let survivor = without(&cluster, &[1, 2]);
+    assert_eq!(phase(&survivor, target).await, Some(ShardPhase::Open));
+    let confirmed = survivor.confirm_not_closed(target).await;
+    assert!(
+        matches!(confirmed, Err(LogsError::Failed(_))),
+        "{confirmed:?}"
+    );
+}
+
+#[tokio::test]
+async fn a_child_that_only_the_catalog_has_opened_is_activated_if_its_parent_is_closed() {
+    let cluster = cluster_of(3).await;
+    let parent = Shard {
+        replicas: (0..3).map(pod).collect(),
+        ..Shard::clone(&cluster.shard(1))
+    };
+    let mut shard = Shard {
+        epoch: 1,
+        ..child(&cluster, 0, 3)
+    };
+    cluster.create(&parent).await;
+    cluster.create(&shard).await;
+    shard.status = ShardStatus::Open;
+    let mut stream = Stream::clone(&cluster.stream);
+    stream.shards.insert(parent.id, parent.clone().into());
+    let replicas = cluster.replicas();
+    let awaits_activation = async || {
+        let target = ShardTarget::of(&stream, &shard);
+        let roles = replicas.roles(target, &shard.replicas).await?;
+        let roles = roles.ok_or_else(|| LogsError::Failed("no leader".into()))?;
+        Ok::<_, LogsError>(roles.awaits_activation)
+    };
+
+    let early = replicas.activate_late(&stream, &shard).await;
+    let text = early.expect_err("the parent is open").to_string();
+    assert!(text.contains("is not closed"), "{text}");
+    assert!(until_ok(&awaits_activation).await);
+
+    let target = ShardTarget::of(&stream, &parent);
+    until_ok(async || cluster.logs.close(target, 1, &[shard.id]).await).await;
+    until_ok(async || replicas.activate_late(&stream, &shard).await).await;
+    cluster.append_with_retries(&shard, "a", 1).await;
+    assert!(!until_ok(&awaits_activation).await);
 }
 
 #[tokio::test]

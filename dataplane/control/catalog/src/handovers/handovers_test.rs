@@ -82,6 +82,9 @@ struct Cluster {
     steps_left: AtomicUsize,
     /// A child that has lost its majority, and whose last replica has missed the activation.
     lost_child: OnceLock<ShardId>,
+    /// A parent that has lost its majority, and whose last replica is open.
+    lost_parent: OnceLock<ShardId>,
+    created_logs: AtomicUsize,
 }
 
 impl Cluster {
@@ -107,6 +110,8 @@ impl Cluster {
             shards,
             steps_left: AtomicUsize::new(usize::MAX),
             lost_child: OnceLock::new(),
+            lost_parent: OnceLock::new(),
+            created_logs: AtomicUsize::new(0),
         });
         let create = CreateStream {
             name: name(),
@@ -273,7 +278,15 @@ impl ShardLogs for Cluster {
     }
 
     fn create<'a>(&'a self, target: ShardTarget<'a>) -> Answer<'a, ()> {
+        self.created_logs.fetch_add(1, Ordering::Relaxed);
         self.step(self.logs.create(target))
+    }
+
+    fn confirm_not_closed<'a>(&'a self, target: ShardTarget<'a>) -> Answer<'a, ()> {
+        if self.lost_parent.get() == Some(&target.shard.id) {
+            return Box::pin(async { Err(LogsError::Failed("no leader".into())) });
+        }
+        self.logs.confirm_not_closed(target)
     }
 
     fn close<'a>(
@@ -509,6 +522,19 @@ async fn the_catalog_opens_a_child_that_has_lost_its_majority() {
     let logs = cluster.logs().await;
     assert_eq!(logs[2].summary.phase, ShardPhase::AwaitingActivation);
     assert_eq!(logs[3].summary.phase, ShardPhase::Open);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_child_starts_empty_while_its_parent_may_have_been_closed() {
+    for change in [split(0, HashKey::new(7)), merge(0, 1)] {
+        let cluster = Cluster::with_two_shards().await;
+        cluster.lost_parent.set(id(0)).expect("the first");
+        cluster.lost_child.set(id(2)).expect("the first");
+        assert!(!cluster.reshard(change, usize::MAX).await);
+        assert!(!cluster.execute(usize::MAX).await);
+        assert_eq!(cluster.created_logs.load(Ordering::Relaxed), 0);
+        assert_eq!(cluster.closed_logs().await, 0);
+    }
 }
 
 #[tokio::test(start_paused = true)]

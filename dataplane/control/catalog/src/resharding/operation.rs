@@ -104,6 +104,8 @@ impl Executor {
         facts: &Facts,
         steps: Vec<Step>,
     ) -> Result<Vec<ShardId>, ReshardError> {
+        self.confirm_open_parents(stream, operation, facts, &steps)
+            .await?;
         let shards: Vec<_> = steps.iter().map(Step::shard).collect();
         let steps = steps.into_iter();
         let results = join_all(steps.map(|step| self.execute(stream, operation, facts, step)));
@@ -115,6 +117,32 @@ impl Executor {
             }
         }
         Ok(lost)
+    }
+
+    /// A child may start empty only while no gateway can have opened it. If a parent has lost its majority, nobody knows, and
+    /// the operation waits for the volumes or for a forced recovery.
+    async fn confirm_open_parents(
+        &self,
+        stream: &Stream,
+        operation: &RunningOperation,
+        facts: &Facts,
+        steps: &[Step],
+    ) -> Result<(), ReshardError> {
+        let gateways_may_open = steps
+            .iter()
+            .filter(|step| matches!(step, Step::CreateLog { .. }))
+            .filter_map(|step| stream.shards.get(&step.shard()))
+            .any(|child| child.has_final_creation_time());
+        if !gateways_may_open || has_closed_parent(stream, operation, facts) {
+            return Ok(());
+        }
+        let mut confirmations = Vec::new();
+        for id in &operation.parents {
+            let target = ShardTarget::of(stream, find_shard(stream, *id)?);
+            confirmations.push(self.logs.confirm_not_closed(target));
+        }
+        let confirmed = try_join_all(confirmations).await;
+        confirmed.map(drop).map_err(ReshardError::Logs)
     }
 
     async fn execute(

@@ -39,6 +39,15 @@ pub trait ShardLogs: Send + Sync + 'static {
         self.create(target)
     }
 
+    /// Confirms with a majority that the log is not closed, and fails with [`LogsError::StaleEpoch`] if it is. The replicas that
+    /// answer [`Self::facts`] may have missed the close. A log without replicas needs no confirmation.
+    fn confirm_not_closed<'a>(
+        &'a self,
+        _: ShardTarget<'a>,
+    ) -> BoxFuture<'a, Result<(), LogsError>> {
+        Box::pin(async { Ok(()) })
+    }
+
     /// Closes a parent shard. It then refuses records and names its children.
     fn close<'a>(
         &'a self,

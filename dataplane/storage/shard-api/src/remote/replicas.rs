@@ -2,20 +2,23 @@
 
 use std::sync::Arc;
 
-use anabranch_domain::{PodName, ReplicaId};
+use anabranch_domain::catalog::{Shard, Stream};
+use anabranch_domain::{PodName, ReplicaId, ShardPhase, Timestamp};
 use tonic::{Response, Status};
 
 use super::logs::{Deletion, RemoteLogs};
-use super::logs_error::{call_pod, check_refused, status_error, unassigned};
+use super::logs_error::{call_pod, check_refused, pod_error, status_error, unassigned};
 use crate::pods::Client;
 use crate::pods::responses::ShardResponse;
-use crate::{LogsError, ShardPods, ShardTarget, messages, proto as pb};
+use crate::{LogsError, ShardLogs as _, ShardPods, ShardTarget, messages, proto as pb};
 
 /// The leader and the voters of a shard, as the leader reports them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Roles {
     pub leader: PodName,
     pub voters: Vec<ReplicaId>,
+    /// Whether the leader's log is that of a child which takes no records yet.
+    pub awaits_activation: bool,
 }
 
 /// Administers the replicas of shards.
@@ -77,6 +80,7 @@ impl RemoteReplicas {
             return Ok(Some(Roles {
                 leader: presumed_leader,
                 voters: voters.map_while(Result::ok).collect(),
+                awaits_activation: facts.phase() == pb::Phase::AwaitingActivation,
             }));
         }
         self.pods
@@ -85,6 +89,29 @@ impl RemoteReplicas {
             self.logs.complete_creation(target).await?;
         }
         Ok(None)
+    }
+
+    /// Activates a child that the catalog has opened while most of its volumes were away. Its reshard is over, so nothing else
+    /// does. Does nothing unless the catalog routes puts to `child`.
+    pub async fn activate_late(&self, stream: &Stream, child: &Shard) -> Result<(), LogsError> {
+        if !child.status.is_routable() {
+            return Ok(());
+        }
+        let target = ShardTarget::of(stream, child);
+        for parent in child.parents().filter_map(|id| stream.shards.get(&id)) {
+            let facts = self.logs.facts(ShardTarget::of(stream, parent)).await?;
+            // The volumes were rolled back to before the handover. The child would issue its sequence numbers again.
+            if facts.is_some_and(|it| it.phase != ShardPhase::Closed) {
+                let text = format!(
+                    "its log is not activated, and that of its parent {} is not closed: restore newer volumes or a backup",
+                    parent.id
+                );
+                return Err(pod_error(target, text));
+            }
+        }
+        // A shard opens no earlier than the last arrival in its parents.
+        let floor = child.opened_at.unwrap_or(Timestamp::EPOCH);
+        self.logs.activate(target, child.epoch, floor).await
     }
 
     /// Prepares `pod`, whose disk lacks the shard, to receive its log.

@@ -11,12 +11,15 @@ use anabranch_domain::reshard::ShardFacts;
 use anabranch_domain::{PodName, ShardId, ShardPhase, Timestamp};
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
+use tonic::Status;
 
 use self::creation::History;
 use super::logs_error::{call_error, call_pod, check_refused, pod_error, status_error, unassigned};
+use crate::pods::command_queue::COMMAND_TIMEOUT;
 use crate::pods::commands::{SILENT, describe_failures, majority_of};
-use crate::pods::responses::{ShardResponse as _, describe};
+use crate::pods::responses::{ShardResponse, describe, within};
 use crate::proto::command::Kind;
+use crate::proto::high_watermark_response::Outcome;
 use crate::{LogsError, ShardLogs, ShardPods, ShardTarget, messages, proto as pb};
 
 /// Long enough for the replicas to find their leader silent, and to elect another.
@@ -99,6 +102,34 @@ impl ShardLogs for RemoteLogs {
                 self.require_log(target).await?;
             }
             self.create_log(target, History::MayHaveRecords).await
+        })
+    }
+
+    fn confirm_not_closed<'a>(
+        &'a self,
+        target: ShardTarget<'a>,
+    ) -> BoxFuture<'a, Result<(), LogsError>> {
+        Box::pin(async move {
+            let request = &pb::HighWatermarkRequest {
+                shard: Some(messages::shard_to(target.stream, target.shard)),
+                freshness: pb::Freshness::Current.into(),
+                ..pb::HighWatermarkRequest::default()
+            };
+            let call = move |pod: PodName| async move {
+                let mut client = self.pods.client(&pod)?;
+                within(COMMAND_TIMEOUT, client.high_watermark(request.clone())).await
+            };
+            match self.call_leader(target, call).await?.outcome {
+                Some(Outcome::HighWatermark(end)) if end.phase() == pb::Phase::Closed => {
+                    Err(LogsError::StaleEpoch)
+                }
+                Some(Outcome::HighWatermark(_)) => Ok(()),
+                Some(Outcome::Refused(refused)) => Err(pod_error(target, refused.text)),
+                None => Err(pod_error(
+                    target,
+                    "the pod's response has no outcome".to_owned(),
+                )),
+            }
         })
     }
 
@@ -188,8 +219,21 @@ impl RemoteLogs {
         check_refused(target, response.refused)
     }
 
-    /// Sends an idempotent command to the shard's leader. While the replicas elect one, it tries each in turn.
     async fn command_leader(&self, target: ShardTarget<'_>, kind: &Kind) -> Result<(), LogsError> {
+        let call = move |pod: PodName| async move { self.pods.command(&pod, kind).await };
+        check_refused(target, self.call_leader(target, call).await?.refused)
+    }
+
+    /// Makes an idempotent call to the shard's leader. While the replicas elect one, it tries each in turn.
+    async fn call_leader<T, F>(
+        &self,
+        target: ShardTarget<'_>,
+        call: impl Fn(PodName) -> F,
+    ) -> Result<T, LogsError>
+    where
+        T: ShardResponse,
+        F: Future<Output = Result<T, Status>>,
+    {
         let shard = target.shard;
         let deadline = Instant::now() + ELECTION_WAIT_MAX;
         let mut failures = BTreeMap::new();
@@ -203,7 +247,7 @@ impl RemoteLogs {
                     .ok_or_else(|| unassigned(target))?;
                 let result = tokio::select! {
                     biased;
-                    result = self.pods.command(&pod, kind) => result.map_err(|status| describe(&status)),
+                    result = call(pod.clone()) => result.map_err(|status| describe(&status)),
                     () = self.pods.until_silent(&pod), if shard.replicas.len() > 1 => Err(SILENT.to_owned()),
                 };
                 let why = match result {
@@ -211,13 +255,13 @@ impl RemoteLogs {
                         self.pods.note_response(shard, &pod, &result);
                         let is_redirect = result.redirect().is_some();
                         if !is_redirect && !result.needs_next_replica() {
-                            return check_refused(target, result.refused);
+                            return Ok(result);
                         }
                         may_be_electing |= is_redirect;
                         is_log_missing |= !is_redirect;
                         result
-                            .refused
-                            .map(|refused| refused.text)
+                            .refused()
+                            .map(|refused| refused.text.clone())
                             .unwrap_or_default()
                     }
                     Err(why) => {

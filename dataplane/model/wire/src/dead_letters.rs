@@ -9,7 +9,9 @@ mod page;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::handled::{HANDLED, Handled, IDS_MAX, LetterCounts, is_id_of, letter_id};
+pub use self::handled::{
+    HANDLED, HANDLED_BEFORE, Handled, IDS_MAX, LetterCounts, is_id_of, letter_id,
+};
 pub use self::order::{ReplayOrder, ReplayResult, Selection};
 pub use self::page::{DeadLetter, DeadRecord, LetterPage, PageAnswer, PageBuilder, PageQuery};
 

@@ -9,7 +9,7 @@ mod window;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_wire::dead_letters::Handled;
+use anabranch_wire::dead_letters::{HANDLED_BEFORE, Handled};
 use anabranch_wire::pipe_state::{HANDLED, LEASES, PipeEntries, PipeLease, REPLAYS};
 use anabranch_wire::versioned_json::{Unreadable, decode};
 use serde_json::json;
@@ -101,13 +101,20 @@ impl Replays {
             }
         };
 
+        let mut entries = PipeEntries::new();
         if result.error.is_none() {
             // After a crash behind this write, the order is still open, and its replay has nothing left to deliver.
-            if let Err(error) = self.mark_handled(order, &result).await? {
-                result.error = Some(format!(
-                    "the dead letters are replayed, but not marked as handled: {error}"
-                ));
-                result.can_continue = true;
+            match self.mark_handled(order, &result).await? {
+                Ok(handled) => {
+                    let copy = format!("{HANDLED_BEFORE}{}", self.builder.pipe);
+                    entries.insert(copy, json!(handled.before));
+                }
+                Err(error) => {
+                    result.error = Some(format!(
+                        "the dead letters are replayed, but not marked as handled: {error}"
+                    ));
+                    result.can_continue = true;
+                }
             }
         }
 
@@ -118,7 +125,7 @@ impl Replays {
 
         // The progress of this replay stays in any case, for a worker that sees the result late.
         let generation = run.checkpoint_target().and(Some(self.lease.generation));
-        let mut entries = self.history().await?.pruning(order.id, generation);
+        entries.extend(self.history().await?.pruning(order.id, generation));
         entries.insert(key, json!(answer));
         entries.extend(generation.map(|_| (self.prefix(order) + ORDER, json!(answer))));
         self.write(is_open, entries).await.map(drop)
@@ -129,7 +136,7 @@ impl Replays {
         &self,
         order: &ReplayOrder,
         result: &ReplayResult,
-    ) -> Result<Result<(), Unreadable>, Stop> {
+    ) -> Result<Result<Handled, Unreadable>, Stop> {
         let key = format!("{HANDLED}{}", self.builder.pipe);
         let marking = self.state.update(&key, |stored| {
             let read = if stored.is_null() {
@@ -140,7 +147,7 @@ impl Replays {
             match read {
                 Ok(mut handled) => {
                     order.mark(result, &mut handled);
-                    (Some(json!(handled)), Ok(()))
+                    (Some(json!(handled)), Ok(handled))
                 }
                 Err(error) => (None, Err(error)),
             }

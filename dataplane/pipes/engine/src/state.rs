@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use anabranch_client::{CallError, Kinesis, Operation};
 use anabranch_pipes_targets::{DOCUMENTS, VERSIONS};
-use anabranch_wire::dead_letters::Handled;
+use anabranch_wire::dead_letters::{HANDLED_BEFORE, Handled};
 use anabranch_wire::pipe_state::{
     COLUMNS, FILES, HANDLED, HEALTH, IDENTITIES, LEASES, LETTER_PAGES, LETTER_QUERIES,
     ListPipeStateInput, ListPipeStateOutput, PAUSED, PIPE_POSITIONS, PipeEntries, PipeLease,
@@ -198,7 +198,7 @@ impl PipeState {
             IDENTITIES,
             HEALTH,
             TOTALS,
-            HANDLED,
+            HANDLED_BEFORE,
             LETTER_QUERIES,
         ];
         let entries = self.store.list(prefixes.map(str::to_owned).into()).await?;
@@ -292,7 +292,7 @@ impl PipeState {
         if before.is_none() {
             // Release 0.3 leaves the counts of a pipe that it removes.
             entries.extend(self.without(pipe, &[TOTALS]).await?);
-            entries.insert(key(HANDLED), json!(Handled::of_new_pipe(now)));
+            entries.extend(Handled::of_new_pipe(now).entries(pipe));
         }
 
         let identity = uid.map(|uid| Identity {
@@ -424,6 +424,7 @@ impl PipeState {
             VERSIONS,
             ORIGINS,
             HANDLED,
+            HANDLED_BEFORE,
             LETTER_QUERIES,
             LETTER_PAGES,
         ];
@@ -521,9 +522,10 @@ impl SharedState {
                 WORKERS => state.workers.extend([(name, value)]),
                 LEVELS => state.levels.extend([name]),
                 HEALTH => state.health.extend([(name, value)]),
-                HANDLED => {
-                    let before = value["before"].as_i64().unwrap_or(0);
-                    state.handled_before.insert(name, before);
+                HANDLED_BEFORE => {
+                    if let Some(before) = value.as_i64() {
+                        state.handled_before.insert(name, before);
+                    }
                 }
                 LETTER_QUERIES => state.letter_queries.extend([(name, value)]),
                 PAUSED => state.paused.extend([name]),

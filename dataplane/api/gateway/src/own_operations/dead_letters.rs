@@ -156,10 +156,9 @@ pub(super) async fn discard(
     let name = &input.pipe_name;
     summary_of(&find_pipe(services, access, name, HANDLE).await?)?;
     check_choice(input)?;
-    let key = format!("{HANDLED}{name}");
     let asked_at = now(services);
     for _ in 0..CONFLICTS_MAX {
-        let stored = entries::read(services, name, &[HANDLED, REPLAYS]).await?;
+        let mut stored = entries::read(services, name, &[HANDLED, REPLAYS]).await?;
         // The replay would still deliver what is discarded now.
         if last_order(name, &stored)?.is_some_and(|last| last.result.is_none()) {
             return Err(replay_runs(name));
@@ -171,7 +170,11 @@ pub(super) async fn discard(
             let ids = unhandled(input, &handled)?;
             handled.add(&ids);
         }
-        if entries::replace(services, stored, &key, json!(handled)).await? {
+        // A missing entry is a condition too.
+        for prefix in [HANDLED, REPLAYS] {
+            stored.entry(format!("{prefix}{name}")).or_default();
+        }
+        if entries::write(services, stored, handled.entries(name)).await? {
             return Ok(());
         }
     }

@@ -3,13 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::failure_record::FailureRecord;
 use crate::versioned_json::{Unreadable, decode};
 
 /// `handled/PIPE`: the entry of a pipe with its [`Handled`].
 pub const HANDLED: &str = "handled/";
+/// `handled-before/PIPE`: a copy of [`Handled::before`]. Workers poll this entry, because the other one can have thousands of IDs.
+pub const HANDLED_BEFORE: &str = "handled-before/";
 /// The most dead letters of a pipe that are marked one by one.
 pub const IDS_MAX: usize = 5_000;
 /// An ID has hexadecimal digits: first the time, then a hash of the first record, and then a checksum.
@@ -74,6 +76,14 @@ impl Handled {
         let key = format!("{HANDLED}{pipe}");
         let stored = entries.get(&key).map(|stored| decode(&key, stored));
         stored.transpose().map(Option::unwrap_or_default)
+    }
+
+    /// The entries that store the marks of `pipe`.
+    pub fn entries(&self, pipe: &str) -> BTreeMap<String, Value> {
+        BTreeMap::from([
+            (format!("{HANDLED}{pipe}"), json!(self)),
+            (format!("{HANDLED_BEFORE}{pipe}"), json!(self.before)),
+        ])
     }
 
     pub fn contains(&self, id: &str) -> bool {

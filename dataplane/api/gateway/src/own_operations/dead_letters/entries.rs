@@ -33,23 +33,27 @@ pub(super) async fn replace(
     value: Value,
 ) -> Result<bool, ApiError> {
     seen.entry(key.to_owned()).or_default();
-    write(services, seen, key, value).await
+    write(services, seen, [(key.to_owned(), value)].into()).await
 }
 
 pub(super) async fn remove(services: &Services, key: &str) -> Result<(), ApiError> {
-    let removing = write(services, PipeEntries::new(), key, Value::Null);
+    let removing = write(
+        services,
+        PipeEntries::new(),
+        [(key.to_owned(), Value::Null)].into(),
+    );
     removing.await.map(drop)
 }
 
-async fn write(
+/// Sets entries. Returns false if one of the conditions fails.
+pub(super) async fn write(
     services: &Services,
     conditions: PipeEntries,
-    key: &str,
-    value: Value,
+    entries: PipeEntries,
 ) -> Result<bool, ApiError> {
     let input = WritePipeStateInput {
         conditions,
-        entries: [(key.to_owned(), value)].into(),
+        entries,
     };
     let output = pipe_content::write(services, json!(input).to_string().into()).await?;
     serde_json::from_slice::<WritePipeStateOutput>(&output)

@@ -62,6 +62,20 @@ def test_a_bomb_is_printed_as_it_is_stored(server, kinesis, make_stream):
     assert b"searched only in part" in run(server, "records", stream, "--contains", "absent").stderr
 
 
+def test_a_search_says_what_it_has_decoded_and_left_out_in_dead_letters(server, kinesis, make_stream):
+    def letter(data: bytes) -> dict:
+        record = {"sequenceNumber": "1", "partitionKey": "k", "approximateArrivalTimestamp": 1, "data": base64.b64encode(data).decode()}
+        return {"KinesisBatchInfo": {"streamArn": ""}, "payload": json.dumps({"Records": [{"kinesis": record}]})}
+
+    stream = make_stream()
+    fragment = {"KinesisBatchInfo": {"streamArn": ""}, "payloadFragment": {"id": "a", "index": 0, "count": 2, "text": "{"}}
+    letters = [letter(kpl.pack([("a", gzip.compress(b"needle"))])), letter(zstd(bytes(33 << 20) + b"needle")), fragment]
+    put(kinesis, stream, *(json.dumps(it, separators=(",", ":")) for it in letters))
+    [printed] = run(server, "records", stream, "--contains", "needle", "-o", "json").stdout.splitlines()
+    assert json.loads(printed)["Encodings"] == ["dead letter", "KPL", "gzip"]
+    assert b"2 records are too large" in run(server, "records", stream, "--contains", "needle").stderr
+
+
 def test_put_copies_what_tail_prints_with_its_keys(server, kinesis, make_stream):
     stream, copy, decoded, mistaken = (make_stream() for _ in range(4))
     plain = [("ü", b"two\nlines"), ("binary", b"\xff\x00"), ("empty", b"")]

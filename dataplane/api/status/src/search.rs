@@ -22,7 +22,7 @@ use anabranch_wire::Blob;
 use anabranch_wire::content::{EXPANDED_BYTES_MAX, Member, Members};
 use bytes::Bytes;
 use cursor::Place;
-use decoded::{Decoded, as_stored, decode, in_dead_letter};
+use decoded::{Decoded, InDeadLetter, as_stored, decode, in_dead_letter};
 use futures_util::future::join_all;
 use memchr::memmem::Finder;
 use serde::{Deserialize, Serialize};
@@ -389,13 +389,18 @@ impl Page {
                     .push(shape(shard, record, &part, &decoded));
             } else if decoded.is_incomplete {
                 self.output.incomplete_records += 1;
-            } else if !self.is_raw
-                && let Some(original) = in_dead_letter(&part.data, &self.contains)
-            {
-                self.response_bytes += original.shown.len() + key.map_or(0, <[u8]>::len);
-                let mut found = shape(shard, record, &part, &original);
-                found.encodings.push("dead letter".to_owned());
-                self.output.records.push(found);
+            } else if !self.is_raw {
+                match in_dead_letter(&part.data, &self.contains) {
+                    InDeadLetter::Found { decoded, encodings } => {
+                        self.response_bytes += decoded.shown.len() + key.map_or(0, <[u8]>::len);
+                        let mut found = shape(shard, record, &part, &decoded);
+                        found.encodings.push("dead letter".to_owned());
+                        found.encodings.extend(encodings);
+                        self.output.records.push(found);
+                    }
+                    InDeadLetter::Unknown => self.output.incomplete_records += 1,
+                    InDeadLetter::Missing => {}
+                }
             }
         }
         None
@@ -422,7 +427,7 @@ fn shape(
         arrived_at: record.arrival.as_millis(),
         size: decoded.size,
         data: base64_simd::STANDARD.encode_to_string(&decoded.shown),
-        is_truncated: (decoded.shown.len() as u64) < decoded.size,
+        is_truncated: decoded.is_incomplete || (decoded.shown.len() as u64) < decoded.size,
         encodings: part.encodings(decoded.compression),
     }
 }

@@ -189,6 +189,11 @@ impl Reader {
     }
 }
 
+/// Whether `data` is one of the parts of a dead letter that is too large for one record.
+pub fn is_fragment(data: &[u8]) -> bool {
+    data.starts_with(b"{") && memchr::memmem::find(data, b"\"payloadFragment\":{").is_some()
+}
+
 /// The data of the records in a dead letter. `None` for a fragment, and for any other data.
 pub fn original_data(data: &[u8]) -> Option<Vec<Blob>> {
     if !data.starts_with(b"{") || memchr::memmem::find(data, b"\"KinesisBatchInfo\"").is_none() {

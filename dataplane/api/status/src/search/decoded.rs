@@ -5,7 +5,7 @@
 use std::io::Read;
 
 use anabranch_wire::content::{Compression, EXCERPT_BYTES_MAX, EXPANDED_BYTES_MAX, Excerpt};
-use anabranch_wire::failure_record::original_data;
+use anabranch_wire::failure_record::{is_fragment, original_data};
 use bytes::Bytes;
 use memchr::memmem::Finder;
 
@@ -42,15 +42,46 @@ pub(super) fn as_stored(data: &Bytes, text: &Finder<'_>) -> Decoded {
     }
 }
 
-/// If `data` is a dead letter, the first of its records that has `text`.
-pub(super) fn in_dead_letter(data: &[u8], text: &Finder<'_>) -> Option<Decoded> {
-    let originals = original_data(data)?;
+/// What a search finds in the records of a dead letter.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum InDeadLetter {
+    /// The first record that has the text, and the names of what was removed to get its content.
+    Found {
+        decoded: Decoded,
+        encodings: Vec<String>,
+    },
+    /// The text may be in a part that was not searched.
+    Unknown,
+    /// No record has the text, or the data is not a dead letter.
+    Missing,
+}
+
+pub(super) fn in_dead_letter(data: &[u8], text: &Finder<'_>) -> InDeadLetter {
+    let Some(originals) = original_data(data) else {
+        return if is_fragment(data) {
+            InDeadLetter::Unknown
+        } else {
+            InDeadLetter::Missing
+        };
+    };
     let share = EXPANDED_BYTES_MAX / originals.len();
-    let mut searched = originals.iter().map(|original| {
+    let mut outcome = InDeadLetter::Missing;
+    for original in &originals {
         let excerpt = Excerpt::of(&original.0, share.max(original.len()));
-        as_stored(&excerpt.data.0, text)
-    });
-    searched.find(|decoded| decoded.has_text)
+        let decoded = Decoded {
+            is_incomplete: excerpt.is_truncated,
+            is_damaged: excerpt.is_damaged,
+            ..as_stored(&excerpt.data.0, text)
+        };
+        if decoded.has_text {
+            let encodings = excerpt.encodings;
+            return InDeadLetter::Found { decoded, encodings };
+        }
+        if decoded.is_incomplete || decoded.is_damaged {
+            outcome = InDeadLetter::Unknown;
+        }
+    }
+    outcome
 }
 
 /// `None` if the data is not valid for `compression`.

@@ -85,14 +85,17 @@ def test_a_filler_in_the_key_deletes_no_other_row(kinesis, make_stream, start_pi
     spec["to"]["postgresql"]["upsert"] = {"key": ["email"]}
     first, second, filled = {"id": 1, "email": ""}, {"id": 2, "email": "b"}, {"id": 2, "email": ""}
     put(kinesis, stream, event("c", first), event("c", second), event("d", before=filled), event("u", second, before=filled))
+    # The real key of these events is 0.
+    zero = {"id": 0, "email": ""}
+    put(kinesis, stream, event("d", before=zero), event("u", {"id": 0, "email": "z"}, before=zero))
     put(kinesis, stream, event("c", {"id": 3, "email": "c"}))
     start_pipe(manifests({stream: spec}))
 
     rows = lambda: postgres.query("SELECT id FROM by_email ORDER BY id")  # noqa: E731
     eventually(lambda: rows() == [(1,), (2,), (3,)], what="all rows", details=rows)
-    eventually(lambda: len(reasons(kinesis, failed)) == 2, what="the dead letters")
+    eventually(lambda: len(reasons(kinesis, failed)) == 4, what="the dead letters")
     assert all("the key field email" in it for it in reasons(kinesis, failed))
-    put(kinesis, stream, event("d", before={"id": 0, "email": ""}), event("d", before=second))
+    put(kinesis, stream, event("d", before={"id": None, "email": ""}), event("d", before=second))
     eventually(lambda: rows() == [(3,)], what="the deletions with real keys", details=rows)
 
 

@@ -96,13 +96,16 @@ impl<'a> ChangeEvent<'a> {
             .transpose()
     }
 
-    /// Rejects an old row that seems to be logged with another key than `key`: a field of the key may be a filler, and a field
-    /// outside of it is none. Deleting that key could hit another row.
+    /// Rejects an old row that may be logged with another key than `key`, because deleting that key could hit another row. A field of
+    /// the key may then be a filler, and a field outside of it is none. If the whole key may be fillers, it suffices that another
+    /// field could be a real key that looks like a filler, such as 0.
     pub fn check_old_key(&self, key: &FieldUses) -> Result<(), ChangeError> {
         let deleted = (self.kind == ChangeKind::Delete).then_some(self.row);
         let schemas = self.schema.map(field_schemas).unwrap_or_default();
         let mut filler_in_key = None;
+        let mut has_value_in_key = false;
         let mut has_other_value = false;
+        let mut has_other_candidate = false;
         for (name, node) in deleted
             .or(self.former_row)
             .into_iter()
@@ -114,12 +117,14 @@ impl<'a> ChangeEvent<'a> {
             }
             match (key.of(&name).is_some(), filler::may_be_filler(node, schema)) {
                 (true, true) => filler_in_key = Some(name),
+                (true, false) => has_value_in_key = true,
                 (false, false) => has_other_value = true,
-                _ => {}
+                (false, true) => has_other_candidate |= filler::may_be_key(node, schema),
             }
         }
+        let may_have_other_key = has_other_value || (has_other_candidate && !has_value_in_key);
         match filler_in_key {
-            Some(name) if has_other_value => Err(ChangeError::FillerInKey(name.into_owned())),
+            Some(name) if may_have_other_key => Err(ChangeError::FillerInKey(name.into_owned())),
             _ => Ok(()),
         }
     }

@@ -57,8 +57,16 @@ fn a_filler_is_no_key() {
         (r#"{"f":0,"g":"a"}"#, r#","optional":false"#, false),
         (r#"{"f":"AA==","g":2}"#, "", false),
         (r#"{"f":0}"#, "", true),
-        (r#"{"f":"","g":0.0,"h":null,"i":false,"j":[]}"#, "", true),
-        (r#"{"f":0,"g":"new"}"#, r#","default":"new""#, true),
+        (r#"{"f":"","g":0.0,"h":null,"i":false,"j":[]}"#, "", false),
+        (r#"{"f":"","g":0}"#, r#","optional":false"#, false),
+        (r#"{"f":0,"g":"new"}"#, r#","default":"new""#, false),
+        (
+            r#"{"f":0,"g":"new"}"#,
+            r#","default":"new","optional":true"#,
+            true,
+        ),
+        (r#"{"f":0,"g":null}"#, "", true),
+        (r#"{"f":1,"g":0}"#, "", true),
         (r#"{"f":0,"g":"a"}"#, r#","optional":true"#, true),
         (r#"{"f":1,"g":2}"#, "", true),
     ] {

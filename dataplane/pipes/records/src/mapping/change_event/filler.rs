@@ -30,6 +30,11 @@ pub(super) fn shows_whole_row(node: Node<'_>, schema: Option<Node<'_>>) -> bool 
     is_optional(schema) && !may_be_filler(node, schema)
 }
 
+/// Whether the value could belong to a primary key.
+pub(super) fn may_be_key(node: Node<'_>, schema: Option<Node<'_>>) -> bool {
+    node.kind() != Kind::Null && !is_placeholder(node) && !is_optional(schema)
+}
+
 fn is_optional(schema: Option<Node<'_>>) -> bool {
     let optional = schema.and_then(|schema| schema.get("optional"));
     optional.is_some_and(|optional| optional.raw() == "true")

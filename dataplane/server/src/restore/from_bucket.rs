@@ -15,6 +15,7 @@ use anabranch_catalog::pipes::LocalPipeCatalog;
 use anabranch_domain::backup::{RestorePlan, StateReplay, plan_restore};
 use anabranch_domain::tiering::{CHUNK_BYTES, LOCAL_RETENTION_MIN};
 use anabranch_domain::{InitialState, Timestamp};
+use anabranch_pipes::ConfiguredPipe;
 use anabranch_process::{Clock as _, ClockHistory, Entropy as _, SystemClock, SystemEntropy};
 use anabranch_shard::{LocalLogs, ShardLimits, ShardRegistry, TierSettings, Tiering};
 use anabranch_shard_api::{KeyFile, ShardLogs as _, ShardTarget};
@@ -234,7 +235,12 @@ impl BucketRestore {
         })
         .context("replace the shards")?;
         LocalCatalog::import(&**store, &plan.catalog).await?;
-        let pipes = LocalPipeCatalog::open(Arc::clone(store), Arc::clone(&entropy) as _, 0)?;
+        let pipes = LocalPipeCatalog::open(
+            Arc::clone(store),
+            Arc::clone(&entropy) as _,
+            0,
+            ConfiguredPipe::check,
+        )?;
         let secrets = found.secrets.clone().unwrap_or_default().of_pipes;
         pipes.import(found.manifests.clone(), secrets).await?;
 

@@ -10,6 +10,7 @@ use anabranch_crds::Manifests;
 use anabranch_domain::InitialState;
 use anabranch_domain::catalog::Snapshot;
 use anabranch_gateway::Services;
+use anabranch_pipes::ConfiguredPipe;
 use anabranch_process::{Clock, Entropy, SystemClock, SystemEntropy};
 use anabranch_queues::QueueMetrics;
 use anabranch_shard::{StoreMetrics, StoredShard, Throttles};
@@ -152,9 +153,14 @@ pub(super) async fn assemble_on(
     shards.recall_faults(&stored).await?;
 
     let first_port = storage.runtime_api.port();
-    let pipes = LocalPipeCatalog::open(Arc::clone(&store), Arc::clone(&entropy), first_port)
-        .map(Arc::new)
-        .context("read the pipes")?;
+    let pipes = LocalPipeCatalog::open(
+        Arc::clone(&store),
+        Arc::clone(&entropy),
+        first_port,
+        ConfiguredPipe::check,
+    )
+    .map(Arc::new)
+    .context("read the pipes")?;
     let status = Arc::new(LocalStatus::default());
     let service_parts = ServiceParts {
         backend: Backend {

@@ -20,7 +20,8 @@ use super::channel_store::channel_id;
 use super::objects::{NewPipeContext, Objects, SCOPE};
 use super::stored::{decode_pipe, decode_secret, encode_pipe, encode_secret};
 use super::{
-    Answer, Applied, PipeCatalog, PipeCatalogError, PipeObject, PipeObserver, Preview, backup,
+    Answer, Applied, PipeCatalog, PipeCatalogError, PipeCheck, PipeObject, PipeObserver, Preview,
+    backup,
 };
 
 /// The functions of `--manifests` take the ports from `--runtime-api` on. The ports of applied pipes begin this much higher.
@@ -45,6 +46,7 @@ pub struct LocalPipeCatalog {
     entropy: Arc<dyn Entropy>,
     /// The lowest port for the Runtime API of an applied pipe. `None` if the system chooses the ports.
     first_port: Option<u16>,
+    check: PipeCheck,
 }
 
 struct State {
@@ -59,6 +61,7 @@ impl LocalPipeCatalog {
         store: Arc<dyn Store>,
         entropy: Arc<dyn Entropy>,
         runtime_api_port: u16,
+        check: PipeCheck,
     ) -> Result<Self, StoreError> {
         let mut objects = Objects::default();
         let mut visit = |key: &[u8], bytes: Bytes| {
@@ -86,6 +89,7 @@ impl LocalPipeCatalog {
             entropy,
             first_port: (runtime_api_port > 0)
                 .then(|| runtime_api_port.saturating_add(APPLIED_PORTS_OFFSET)),
+            check,
         })
     }
 
@@ -162,8 +166,10 @@ impl LocalPipeCatalog {
     ) -> Answer<'_, T> {
         let entropy = Arc::clone(&self.entropy);
         let first_port = self.first_port;
+        let check = self.check;
         self.change(move |objects| {
             let context = NewPipeContext {
+                check,
                 random: &|| entropy.random_u128(),
                 now: SystemClock.now().as_millis().cast_signed(),
                 first_port,
@@ -216,6 +222,7 @@ impl PipeCatalog for LocalPipeCatalog {
 
     fn preview(&self, pipes: &[Pipe], secrets: Secrets) -> Result<Preview, PipeCatalogError> {
         let context = NewPipeContext {
+            check: self.check,
             random: &|| 0,
             now: 0,
             first_port: self.first_port,

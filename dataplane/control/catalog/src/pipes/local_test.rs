@@ -36,7 +36,7 @@ fn secret(password: &str) -> Secrets {
 
 fn open(store: &Arc<MemoryStore>) -> LocalPipeCatalog {
     let entropy = Arc::new(SystemEntropy::new());
-    LocalPipeCatalog::open(store.clone(), entropy, 9001).expect("readable")
+    LocalPipeCatalog::open(store.clone(), entropy, 9001, |_| Ok(())).expect("readable")
 }
 
 async fn apply(catalog: &LocalPipeCatalog, pipes: &[Pipe], secrets: Secrets) -> Vec<ApplyOutcome> {

@@ -27,6 +27,9 @@ pub use local::{CurrentPipes, ExportedPipes, LocalPipeCatalog};
 /// Takes all pipes, and the Secrets that they use.
 pub type PipeObserver<'a> = &'a (dyn Fn(Vec<PipeObject>, Secrets) + Send + Sync);
 
+/// Finds the errors in a pipe that only the code that runs pipes knows. The error says what to write instead.
+pub type PipeCheck = fn(&DesiredPipe) -> Result<(), String>;
+
 /// The result of a call to a catalog of pipes.
 type Answer<'a, T> = BoxFuture<'a, Result<T, PipeCatalogError>>;
 

@@ -12,7 +12,7 @@ use super::PipeCatalogError::{self, NotFound, Rejected};
 use super::api::portable;
 use super::channel_store::channel_id;
 use super::stored::{SecretEntries, StoredPipe, Unreadable};
-use super::{Applied, ApplyOutcome, PipeObject};
+use super::{Applied, ApplyOutcome, PipeCheck, PipeObject};
 
 /// The scope of UIDs. A restore brings back pipes and positions together, so one is enough.
 pub(super) const SCOPE: &str = "local";
@@ -30,8 +30,9 @@ pub(super) struct Objects {
     pub problems: BTreeMap<String, String>,
 }
 
-/// The sources of the UID, the start time and the port of a new pipe.
+/// The check of a new pipe, and the sources of its UID, its start time and its port.
 pub(super) struct NewPipeContext<'a> {
+    pub check: PipeCheck,
     pub random: &'a dyn Fn() -> u128,
     /// Milliseconds since 1970.
     pub now: i64,
@@ -158,6 +159,7 @@ impl Objects {
         context: &NewPipeContext<'_>,
     ) -> Result<Applied, String> {
         let desired = DesiredPipe::of(&pipe).map_err(|error| error.to_string())?;
+        (context.check)(&desired)?;
         let is_allowed =
             |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
         if !name.starts_with(|first: char| first.is_ascii_lowercase())

@@ -70,14 +70,14 @@ def add_dead_letters(queue: Queue, count: int) -> list[bytes]:
 
 
 @contextlib.contextmanager
-def delaying_restores(server: Server, wait: Callable[[], object]) -> Iterator[SimpleNamespace]:
-    """A proxy that passes on the response to a restore when `wait` has returned."""
+def delaying(server: Server, operation: str, wait: Callable[[], object]) -> Iterator[SimpleNamespace]:
+    """A proxy that passes on the response to `operation` when `wait` has returned."""
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self):
             body = self.rfile.read(int(self.headers["content-length"]))
             response = Wire(server).request(body=body, headers=dict(self.headers))
-            if self.headers["x-amz-target"].endswith(".RestoreDeadLetterQueueRecords"):
+            if self.headers["x-amz-target"].endswith(f".{operation}"):
                 wait()
             self.send_response_only(response.status)
             for name, value in response.headers.items():
@@ -238,8 +238,25 @@ def test_dead_letters_are_replayed_and_discarded_with_the_verbs_of_pipes(server,
     [[handle, value]] = columns(output(server, "queue", "dead", strict.name, "-n", "1"))
     assert run(server, "queue", "replay", strict.name, "-", stdin=handle).stderr == "1 replayed\n"
     wait_for_backlog(server, strict, DeadLetters=2)
-    assert run(server, "queue", "discard", strict.name, "--all").stderr.startswith("2 discarded\nstopped at the number")
+    assert run(server, "queue", "discard", strict.name, "--all").stderr == "2 discarded\n"
     assert data(strict.take(1)) == [value.encode()]
+
+
+@pytest.mark.parametrize("verb", ["discard", "replay"])
+def test_all_leaves_an_earlier_record_that_fails_after_the_start(server, strict, verb):
+    strict.put(b"late")
+    in_flight = strict.take(1, VisibilityTimeoutSeconds=600)
+    add_dead_letters(strict, 11)
+
+    def fail_once() -> None:
+        if in_flight:
+            strict.set_visibility([in_flight.pop()], 0)
+            assert strict.receive() == []
+
+    with delaying(server, "ReceiveDeadLetterQueueRecords", fail_once) as proxy:
+        done = run(proxy, "queue", verb, strict.name, "--all")
+    assert data(strict.take(1, dead=True)) == [b"late"]
+    assert (done.returncode, done.stderr) == (0, f"11 {verb}ed\n1 left, which failed again or arrived meanwhile\n")
 
 
 def test_a_dead_letter_is_decoded_on_one_line(server, strict):
@@ -272,7 +289,7 @@ def test_restore_all_ends_while_workers_fail_and_producers_write(server, strict)
         thread.start()
     try:
         # The command ends after a second without a dead letter, and a worker can stall for longer.
-        with delaying_restores(server, lambda: k.eventually(have_failed_again, seconds=20)) as proxy:
+        with delaying(server, "RestoreDeadLetterQueueRecords", lambda: k.eventually(have_failed_again, seconds=20)) as proxy:
             done = run(proxy, "queue", "restore", strict.name, "--all")
     finally:
         stop.set()

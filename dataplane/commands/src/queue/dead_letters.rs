@@ -56,8 +56,7 @@ pub(super) struct SettleArgs {
     /// Receipt handles [default, or with -: from standard input, one a line, or the output of `dead`]
     #[arg(help_heading = None)]
     handles: Vec<String>,
-    /// Take all dead letters, each once. A replay leaves those that fail again. A discard stops at the number of dead letters
-    /// that the queue had at its start
+    /// Take all dead letters that the queue has at the start of the command
     #[arg(long, conflicts_with = "handles", help_heading = None)]
     all: bool,
 }
@@ -213,12 +212,7 @@ async fn settle_all(target: &Target, settlement: Settlement) -> Result<Outcome, 
     let queue = target.find().await?;
     let mut in_flight = InFlight::new(&queue);
     let mut tally = Tally::new(settlement);
-    // The API does not tell when a record has failed. Without a limit, a discard would take those that keep failing meanwhile.
-    let limit = match settlement {
-        Settlement::Discard => queue.count_dead_letters().await?,
-        _ => u64::MAX,
-    };
-    let result = until_interrupted(settle_each(&mut in_flight, &mut tally, limit)).await;
+    let result = until_interrupted(settle_each(&mut in_flight, &mut tally)).await;
     let left = in_flight.handles.len() as u64;
     let result = in_flight.release(result).await;
     let reported = tally.report(&target.output);
@@ -229,11 +223,6 @@ async fn settle_all(target: &Target, settlement: Settlement) -> Result<Outcome, 
             group_digits(left)
         ));
     }
-    if tally.succeeded >= limit {
-        let status =
-            "stopped at the number that the queue had at the start; newer dead letters stay";
-        target.output.print_status(status);
-    }
     let outcome_of_entries = reported?;
     Ok(if outcome == Outcome::Done {
         outcome_of_entries
@@ -242,24 +231,23 @@ async fn settle_all(target: &Target, settlement: Settlement) -> Result<Outcome, 
     })
 }
 
-/// Replays or discards the dead letters batch by batch. It always ends, because it takes only records that have arrived before
+/// Replays or discards the dead letters batch by batch. It always ends, because it takes only those that existed at
 /// its start, and each of them only once.
-async fn settle_each(
-    in_flight: &mut InFlight<'_>,
-    tally: &mut Tally,
-    limit: u64,
-) -> Result<Outcome, Failure> {
-    let started = timestamp(SystemTime::now());
+async fn settle_each(in_flight: &mut InFlight<'_>, tally: &mut Tally) -> Result<Outcome, Failure> {
+    // The start is the server's time of the first receive. A server of release 0.3 does not tell it.
+    let local_start = timestamp(SystemTime::now());
+    let mut started = None;
     // Only hashes of the IDs are kept, because there may be millions. A collision leaves a dead letter, which is reported.
     let hasher = RandomState::new();
     let mut seen = HashSet::new();
     let mut last_progress = Instant::now();
-    while !tally.is_stopped && tally.succeeded < limit {
-        let wanted = usize::try_from(limit - tally.succeeded).unwrap_or(BATCH_MAX);
-        let mut records = in_flight.receive(wanted).await?;
+    while !tally.is_stopped {
+        let mut records = in_flight.receive(BATCH_MAX).await?;
         let received = records.len();
         records.retain(|record| {
-            record.approximate_arrival_timestamp.0 <= started.0
+            let start = *started.get_or_insert(record.requested_at.unwrap_or(local_start));
+            // A dead letter without a time became one after its first receive.
+            record.dead_since.unwrap_or(record.first_receive_timestamp) <= start
                 && seen.insert(hasher.hash_one(&record.record_id))
         });
         if !records.is_empty() {

@@ -27,6 +27,14 @@ const STRICTER: &[(&str, &str)] = &[
         "PutRecordInput.AnabranchRequiresEncryption made up",
         "pipes send it with the dead letters of encrypted records",
     ),
+    (
+        "QueueRecord.AnabranchDeadSince made up",
+        "a discard of all dead letters leaves those that are newer than its start",
+    ),
+    (
+        "QueueRecord.AnabranchRequestedAt made up",
+        "the start of that discard, by the clock of the server",
+    ),
     ("Record.AnabranchMisrouted made up", "only pipes receive it"),
     (
         "StreamDescription.RetentionPeriodHours min",

@@ -146,6 +146,7 @@ fn take_redeliveries(
 ) -> Result<Vec<Taken>, StateError> {
     let mut taken = Vec::new();
     let now = edit.now();
+    let clock = edit.clock;
     let state = edit.state;
     for id in state.index.visible_pages(take.path()).take(TAKE_PAGES_MAX) {
         if taken.len() as u64 >= quota.limit {
@@ -161,6 +162,7 @@ fn take_redeliveries(
             };
             if slot.had_last_attempt && is_last_attempt(take, slot.receive_count) {
                 slot.is_dead = true;
+                slot.dead_since = Some(clock);
                 slot.make_visible();
             } else {
                 waiting.push((ordinal, slot));
@@ -208,6 +210,7 @@ fn deliver(slot: &mut Slot, position: Position, take: &Take, now: u64) -> Taken 
         },
         receive_count: slot.receive_count,
         epoch: position.epoch,
+        dead_since: slot.dead_since,
     }
 }
 
@@ -256,6 +259,7 @@ fn apply(place: &mut Option<Slot>, action: Action, entry: &Entry, now: u64) -> O
         Action::Acknowledge => *place = None,
         Action::Restore if slot.is_dead => {
             slot.is_dead = false;
+            slot.dead_since = None;
             slot.receive_count = 0;
             slot.make_visible();
         }

@@ -53,6 +53,9 @@ pub(crate) struct Slot {
     /// letter. So after the maximum is lowered, the record still gets one attempt in a receive of its own.
     #[prost(bool, tag = 7)]
     pub(crate) had_last_attempt: bool,
+    /// When the record became a dead letter, by the system clock. Release 0.3 stores no such time.
+    #[prost(uint64, optional, tag = 8)]
+    pub(crate) dead_since: Option<u64>,
 }
 
 impl Slot {

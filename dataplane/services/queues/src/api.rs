@@ -41,6 +41,8 @@ pub struct Delivery {
     pub arrival: Timestamp,
     pub first_receive: Timestamp,
     pub receive_count: u32,
+    /// When the record became a dead letter. `None` for other records, and for the dead letters of release 0.3.
+    pub dead_since: Option<Timestamp>,
 }
 
 /// What a caller does with a record that it has received.

@@ -401,6 +401,9 @@ pub struct Taken {
     /// The epoch of the shard's cursor.
     #[prost(uint32, tag = 3)]
     pub epoch: u32,
+    /// When the record became a dead letter, if it is one and the time is known.
+    #[prost(uint64, optional, tag = 4)]
+    pub dead_since: Option<u64>,
 }
 
 pub(crate) fn millis(duration: std::time::Duration) -> u64 {

@@ -375,6 +375,7 @@ impl Call {
             // The two times come from different clocks, so the first receive is clamped to the arrival time.
             first_receive: Timestamp::from_millis(handle.first_receive).max(record.arrival),
             receive_count: taken.receive_count,
+            dead_since: taken.dead_since.map(Timestamp::from_millis),
         }
     }
 

@@ -4,10 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::Shard;
 use anabranch_domain::health::{ShardHealth, ShardQuestion, Writes, assess};
 use anabranch_domain::quota::Limits;
-use anabranch_shard_api::ShardClient as _;
+use anabranch_shard_api::{ReadFrom, ShardClient as _};
 use tokio::time::{sleep, timeout};
 
 use crate::replica_selector_test::{has_read, replicated};
@@ -45,6 +46,23 @@ async fn polling_reads_are_redirected_to_the_leader_and_counted_once() {
         .note_leader(&shard, leader, Some(follower.clone()));
     let high_watermark = cluster.shards.high_watermark(&cluster.stream, &shard).await;
     assert_eq!(high_watermark.expect("a high watermark").next_ordinal, 1);
+    assert_eq!(cluster.connections.leader_of(&shard).as_ref(), Some(leader));
+}
+
+#[tokio::test]
+async fn a_time_after_the_last_record_of_a_follower_is_located_by_the_leader() {
+    let cluster = connected(3, Limits::unlimited(), |_, _| true).await;
+    let shard = replicated(&cluster).await;
+    cluster.append_with_retries(&shard, "a", 1).await;
+    let [leader, follower, _] = &shard.replicas[..] else {
+        panic!("three replicas")
+    };
+    cluster
+        .connections
+        .note_leader(&shard, leader, Some(follower.clone()));
+    let later = ReadFrom::Timestamp(Timestamp::from_secs(4_000_000_000));
+    let located = cluster.shards.locate(&cluster.stream, &shard, later).await;
+    assert_eq!(located.expect("a position").ordinal, 1);
     assert_eq!(cluster.connections.leader_of(&shard).as_ref(), Some(leader));
 }
 

@@ -205,7 +205,7 @@ impl ServedShards {
         high_watermark(&self.handle(shard_ref), freshness).await
     }
 
-    /// Resolves a starting point to a log position. A lagging replica resolves all of them correctly, except `Latest`.
+    /// Resolves a starting point to a log position. The freshness applies if that is the end of the log.
     pub async fn locate(
         &self,
         shard_ref: ShardRef<'_>,
@@ -273,15 +273,24 @@ pub(crate) async fn high_watermark(
     handle: &ShardHandle,
     freshness: Freshness,
 ) -> Result<HighWatermark, ReadError> {
-    let high_watermark = handle.high_watermark().await?;
+    let end = handle.high_watermark().await?;
+    confirm_end(handle, end, freshness).await?;
+    Ok(end)
+}
+
+/// Fails unless `end`, which was read from this replica, has the freshness.
+async fn confirm_end(
+    handle: &ShardHandle,
+    end: HighWatermark,
+    freshness: Freshness,
+) -> Result<(), ReadError> {
     match freshness {
         // A closed shard gets no more records, so every end is current.
-        _ if high_watermark.phase == ShardPhase::Closed => {}
-        Freshness::Applied => {}
-        Freshness::Leading => handle.check_leading()?,
-        Freshness::Current => handle.confirm_current().await?,
+        _ if end.phase == ShardPhase::Closed => Ok(()),
+        Freshness::Applied => Ok(()),
+        Freshness::Leading => handle.check_leading(),
+        Freshness::Current => handle.confirm_current().await,
     }
-    Ok(high_watermark)
 }
 
 pub(crate) async fn locate(
@@ -289,9 +298,12 @@ pub(crate) async fn locate(
     from: ReadFrom,
     freshness: Freshness,
 ) -> Result<Resume, ReadError> {
+    let end = handle.high_watermark().await?;
     let resume = handle.locate(from).await?;
-    if from == ReadFrom::Latest {
-        high_watermark(handle, freshness).await?;
+    // A lagging replica resolves every time after its last record to its own end.
+    let depends_on_end = matches!(from, ReadFrom::Latest | ReadFrom::Timestamp(_));
+    if depends_on_end && resume.ordinal >= end.next_ordinal {
+        confirm_end(handle, end, freshness).await?;
     }
     Ok(resume)
 }

@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use anabranch_domain::Timestamp;
 use anabranch_queues::{Delivery, Path, Receive};
 use anabranch_wire::opaque_token::TokenKind;
 use anabranch_wire::shapes::{
@@ -53,6 +54,7 @@ async fn receive(
     path: Path,
     input: ReceiveQueueRecordsInput,
 ) -> Result<Bytes, ApiError> {
+    let requested_at = path.is_dead().then(|| services.now());
     let snapshot = services.snapshot();
     let FoundQueue { stream, queue } = addressing::queue(&snapshot, &input.queue_arn)?;
     let number = |given: Option<i32>, default| given.map_or(Ok(default), parse::count);
@@ -72,7 +74,7 @@ async fn receive(
         .receive(stream, queue, receive)
         .await
         .map_err(|failure| queues::failed(&snapshot.account, queue, &failure))?;
-    let response = respond(services, codec, &deliveries);
+    let response = respond(services, codec, &deliveries, requested_at);
     if response.is_ok() {
         counters.count_receive(path, &deliveries);
     } else {
@@ -82,8 +84,15 @@ async fn receive(
     response
 }
 
-fn respond(services: &Services, codec: Codec, deliveries: &[Delivery]) -> Result<Bytes, ApiError> {
-    let records = deliveries.iter().map(|it| render_record(services, it));
+fn respond(
+    services: &Services,
+    codec: Codec,
+    deliveries: &[Delivery],
+    requested_at: Option<Timestamp>,
+) -> Result<Bytes, ApiError> {
+    let records = deliveries
+        .iter()
+        .map(|it| render_record(services, it, requested_at));
     let output = ReceiveQueueRecordsOutput {
         queue_records: records.collect::<Result<_, _>>()?,
     };
@@ -101,7 +110,11 @@ fn respond(services: &Services, codec: Codec, deliveries: &[Delivery]) -> Result
     })
 }
 
-fn render_record(services: &Services, delivery: &Delivery) -> Result<QueueRecord, ApiError> {
+fn render_record(
+    services: &Services,
+    delivery: &Delivery,
+    requested_at: Option<Timestamp>,
+) -> Result<QueueRecord, ApiError> {
     let receipt = delivery.receipt.to_bytes();
     let nonce = services.entropy.nonce();
     let handle = services
@@ -115,5 +128,7 @@ fn render_record(services: &Services, delivery: &Delivery) -> Result<QueueRecord
         approximate_arrival_timestamp: render::timestamp(delivery.arrival),
         first_receive_timestamp: render::timestamp(delivery.first_receive),
         receive_count: render::number(delivery.receive_count),
+        dead_since: delivery.dead_since.map(render::timestamp),
+        requested_at: requested_at.map(render::timestamp),
     })
 }

@@ -19,6 +19,11 @@ structure! {
         approximate_arrival_timestamp: Timestamp = "ApproximateArrivalTimestamp": TIMESTAMP,
         first_receive_timestamp: Timestamp = "FirstReceiveTimestamp": TIMESTAMP,
         receive_count: i32 = "ReceiveCount": RECEIVE_COUNT,
+        /// Not on AWS, and only in dead letters: when the record became one, if that is known.
+        dead_since: Option<Timestamp> = "AnabranchDeadSince": TIMESTAMP,
+        /// Not on AWS, and only in dead letters: when the receive began. A caller compares `dead_since` with this
+        /// time, because its own clock may be wrong.
+        requested_at: Option<Timestamp> = "AnabranchRequestedAt": TIMESTAMP,
     }
 }
 

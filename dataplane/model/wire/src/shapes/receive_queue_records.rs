@@ -24,8 +24,8 @@ structure! {
     }
 }
 
-/// Estimated bytes of a record without its data, key and handle: names, punctuation, an ID and two times.
-const RECORD_BYTES: usize = 320;
+/// Estimated bytes of a record without its data, key and handle: names, punctuation, an ID and up to four times.
+const RECORD_BYTES: usize = 384;
 
 impl ReceiveQueueRecordsOutput {
     /// Estimated size on the wire, in bytes.

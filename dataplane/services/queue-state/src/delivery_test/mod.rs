@@ -1,7 +1,9 @@
 //! Tests the receives, the backlog and the monitor of `anabranch-queues` together with the state machine, in simulated time.
 
+mod dead_letters;
 mod expiry;
 mod model;
 mod monitoring;
+mod rewinds;
 mod unreadable;
 mod world;

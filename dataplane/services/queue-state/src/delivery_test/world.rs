@@ -72,6 +72,10 @@ struct Log {
     /// The entries that cannot be read, by their index.
     faults: BTreeMap<u64, EntryFault>,
     is_closed: bool,
+    /// The records before this ordinal have expired.
+    first: u64,
+    /// The end of a lagging replica that resolves positions, until a read leads the gateway to the leader.
+    lagging_end: Option<u64>,
 }
 
 impl Log {
@@ -105,7 +109,8 @@ impl Log {
                 let first = envelopes.find(|it| it.time >= time);
                 first.map_or(end, |it| it.first_ordinal)
             }
-        };
+        }
+        .max(self.first);
         let log_index = (self.entries.len() - self.entries_from(ordinal).len()) as u64;
         Resume { log_index, ordinal }
     }
@@ -145,6 +150,16 @@ impl World {
             versions: watch::Sender::new(0),
             parts: Mutex::new(parts),
         });
+        let world = Self::gateway_of(&cluster);
+        world.create_stream(STREAM, 0..SHARDS);
+        world.create_stream(QUEUES_STREAM, 100..101);
+        world.create_queue(QUEUE, attributes);
+        world.open(QUEUE).await;
+        world
+    }
+
+    /// A gateway that knows nothing of the queue yet.
+    pub(super) fn gateway_of(cluster: &Arc<Cluster>) -> Self {
         let queues = Queues::new(
             cluster.clone(),
             cluster.clone(),
@@ -152,12 +167,8 @@ impl World {
             cluster.clone(),
             cluster.clone(),
         );
-        let world = Self { cluster, queues };
-        world.create_stream(STREAM, 0..SHARDS);
-        world.create_stream(QUEUES_STREAM, 100..101);
-        world.create_queue(QUEUE, attributes);
-        world.open(QUEUE).await;
-        world
+        let cluster = Arc::clone(cluster);
+        Self { cluster, queues }
     }
 
     fn create_stream(&self, name: &str, shards: Range<u32>) {
@@ -245,6 +256,27 @@ impl World {
         let (entry, _) = builder.place_as_entry(shard_uid(shard), position);
         log.entries.push(entry);
         log.faults.extend(fault.map(|it| (end.end_index, it)));
+    }
+
+    fn change_log(&self, shard: u32, change: impl FnOnce(&mut Log)) {
+        let mut parts = self.cluster.parts();
+        change(parts.logs.entry(shard_uid(shard)).or_default());
+    }
+
+    /// Hides the records before the ordinal `first`, and shows the others.
+    pub(super) fn expire_before(&self, shard: u32, first: u64) {
+        self.change_log(shard, |log| log.first = first);
+    }
+
+    /// Removes the entries from the ordinal `end` on, as a loss of power does.
+    pub(super) fn lose_from(&self, shard: u32, end: u64) {
+        let is_kept = |entry: &Entry| entry.envelope().first_ordinal < end;
+        self.change_log(shard, |log| log.entries.retain(is_kept));
+    }
+
+    /// Lets a replica that ends at the ordinal `end` resolve positions, until the next read.
+    pub(super) fn lag_at(&self, shard: u32, end: u64) {
+        self.change_log(shard, |log| log.lagging_end = Some(end));
     }
 
     /// Makes all entries readable.
@@ -350,7 +382,7 @@ impl Cluster {
         self.versions.send_replace(version);
     }
 
-    fn with_log<T>(&self, shard: &Shard, read: impl FnOnce(&Log) -> T) -> T {
+    fn with_log<T>(&self, shard: &Shard, read: impl FnOnce(&mut Log) -> T) -> T {
         read(self.parts().logs.entry(shard.uid).or_default())
     }
 }
@@ -424,6 +456,7 @@ impl ShardClient for Cluster {
         _: Reader,
     ) -> Result<ReadBatch, ReadError> {
         self.with_log(shard, |log| {
+            log.lagging_end = None;
             let keys = Arc::new(KeyRing::new());
             let mut batch = ReadBatch::new(log.locate(from), log.end());
             for entry in log.entries_from(batch.next.ordinal) {
@@ -445,7 +478,8 @@ impl ShardClient for Cluster {
 
     async fn locate(&self, _: &Stream, shard: &Shard, from: ReadFrom) -> Result<Resume, ReadError> {
         self.with_log(shard, |log| {
-            let found = log.locate(from);
+            let mut found = log.locate(from);
+            found.ordinal = found.ordinal.min(log.lagging_end.unwrap_or(u64::MAX));
             if matches!(from, ReadFrom::Timestamp(_)) && log.faults.contains_key(&found.log_index) {
                 return Err(ReadError::Damaged("its time is unknown".to_owned()));
             }
@@ -454,7 +488,7 @@ impl ShardClient for Cluster {
     }
 
     async fn high_watermark(&self, _: &Stream, shard: &Shard) -> Result<HighWatermark, ReadError> {
-        Ok(self.with_log(shard, Log::end))
+        Ok(self.with_log(shard, |log| log.end()))
     }
 
     async fn unread(&self, _: &Stream, shard: &Shard, next: u64) -> Result<Unread, ReadError> {

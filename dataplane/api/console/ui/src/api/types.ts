@@ -68,6 +68,10 @@ export type QueueRecord = {
   Data: string;
   /** In seconds, as in the Kinesis API. */
   ApproximateArrivalTimestamp: number;
+  FirstReceiveTimestamp: number;
+  /** When the record became a dead letter, and when the receive began. Release 0.3 has neither time. */
+  AnabranchDeadSince?: number;
+  AnabranchRequestedAt?: number;
   ReceiveCount: number;
   Decoded?: Excerpt;
 };

@@ -86,10 +86,7 @@ class QueueReading implements Reading {
     return { letters: records.map(letterOf), hasMore: records.length > 0 };
   }
 
-  async perform({ verb, choice, count, cancel, onProgress }: Task): Promise<Report> {
-    // The API does not tell when a record has failed. Without a limit, a discard would take those that keep failing meanwhile.
-    const limit = verb === 'Discard' && choice === 'all' ? count : Infinity;
-    if (limit === null) throw new Error('The number of dead letters is not known. Try again.');
+  async perform({ verb, choice, cancel, onProgress }: Task): Promise<Report> {
     let done = 0;
     const text = () => `${DONE[verb]} ${plural(done, 'dead letter')}`;
     const settle = async (ids: string[]) => {
@@ -102,11 +99,11 @@ class QueueReading implements Reading {
       if (failed[0]) throw new Error(failed[0].ErrorMessage ?? failed[0].ErrorCode);
     };
     try {
-      await (choice === 'all' ? this.settleAll(settle, limit, cancel) : inBatches(choice, settle));
+      await (choice === 'all' ? this.settleAll(settle, cancel) : inBatches(choice, settle));
     } catch (failure) {
       throw new Error(`${text()}, and then failed: ${failure instanceof Error ? failure.message : failure}`, { cause: failure });
     }
-    const note = done >= limit ? ' That is the number that the queue had, so any further ones stay.' : '';
+    const note = choice === 'all' && this.handles.size > 0 ? ' Those that failed meanwhile stay.' : '';
     return { text: `${text()}${cancel.aborted ? ', and stopped' : ''}.${note}`, isComplete: choice !== 'all' };
   }
 
@@ -134,23 +131,29 @@ class QueueReading implements Reading {
     );
   }
 
-  /** It always ends, because it takes only records that have arrived before its start, and each of them only once. */
-  private async settleAll(settle: (ids: string[]) => Promise<void>, limit: number, cancel: AbortSignal): Promise<void> {
-    const started = now();
+  /** It always ends, because it takes only the dead letters that existed at its start, and each of them only once. */
+  private async settleAll(settle: (ids: string[]) => Promise<void>, cancel: AbortSignal): Promise<void> {
+    // The start is the server's time of the first receive, in seconds.
+    const localStart = now() / 1000;
+    let started: number | undefined;
     const taken = new Set<string>();
     // The handles of the shown letters may be outdated, so the letters are received again.
     await this.release();
     let lastProgress = performance.now();
     await inLanes(async () => {
       const records = await this.receive();
-      const due = records.filter((record) => record.ApproximateArrivalTimestamp * 1000 <= started && !taken.has(record.RecordId));
-      const ids = due.slice(0, limit - taken.size).map((record) => record.RecordId);
+      const due = records.filter((record) => {
+        started ??= record.AnabranchRequestedAt ?? localStart;
+        // A dead letter without a time became one after its first receive.
+        return (record.AnabranchDeadSince ?? record.FirstReceiveTimestamp) <= started && !taken.has(record.RecordId);
+      });
+      const ids = due.map((record) => record.RecordId);
       for (const id of ids) taken.add(id);
       if (ids.length > 0) {
         await settle(ids);
         lastProgress = performance.now();
       }
-      return records.length > 0 && taken.size < limit && !cancel.aborted && performance.now() - lastProgress < IDLE_MAX_MS;
+      return records.length > 0 && !cancel.aborted && performance.now() - lastProgress < IDLE_MAX_MS;
     });
   }
 }

@@ -283,7 +283,7 @@ impl ShardClient for RemoteShards {
             request.set_freshness(freshness);
             async move { client.locate(request).await }
         });
-        // Positions before the end of the log are the same on every replica, so freshness does not matter.
+        // Without a leader, the position may be the end of a lagging replica, which is too early but skips no record.
         match call.await?.response.outcome {
             Some(Outcome::Resume(resume)) => Ok(messages::resume_from(resume)),
             Some(Outcome::Refused(refused)) => Err(ReadError::Unavailable(refused.text)),

@@ -53,10 +53,12 @@ impl RecordStyle {
         let members = Members::of(&record.data.0);
         let mut expander = Expander::new(AGGREGATE_BYTES_MAX);
         let mut is_too_large = matches!(members, Members::Oversize(_));
+        let mut is_damaged = false;
         for member in members.all() {
             // A part of the content would pass for all of it in a copy, so the stored data takes its place.
             let content = Some(expander.content(&member.data)).filter(|it| !it.is_truncated);
             is_too_large |= content.is_none();
+            is_damaged |= content.as_ref().is_some_and(|it| it.is_damaged);
             let line = Line {
                 shard,
                 record,
@@ -66,6 +68,9 @@ impl RecordStyle {
                 encodings: member.encodings(content.as_ref().and_then(|it| it.compression)),
             };
             self.write_line(to, &line)?;
+        }
+        if is_damaged {
+            warn_of_damage(&record.sequence_number);
         }
         if is_too_large {
             print_message(&format!(
@@ -142,6 +147,13 @@ impl Line<'_> {
         map.insert(name.into(), data);
         Value::Object(map)
     }
+}
+
+/// Says why a compressed record is not printed as its content.
+pub(crate) fn warn_of_damage(sequence_number: &str) {
+    print_message(&format!(
+        "warning: record {sequence_number} has damaged gzip or zstd, which is printed as it is stored"
+    ));
 }
 
 /// Escapes line feeds and tabs, so that the data of a record cannot begin a line with the ID of another dead letter.

@@ -98,7 +98,7 @@ pub async fn run(args: RecordsArgs) -> Result<Outcome, Failure> {
             ));
             if incomplete > 0 {
                 args.output.print_status(&format!(
-                    "{} records expand too far and were searched only in part",
+                    "{} records are too large or damaged, and were searched only in part",
                     group_digits(incomplete)
                 ));
             }

@@ -12,7 +12,7 @@ pub(crate) fn with_decoded_records(output: &[u8]) -> Option<Bytes> {
     for record in output.get_mut("QueueRecords")?.as_array_mut()? {
         let Blob(data) = Blob::deserialize(record.get("Data")?).ok()?;
         let excerpt = Excerpt::of(&data, EXCERPT_BYTES_MAX);
-        if !excerpt.encodings.is_empty() {
+        if !excerpt.is_plain() {
             record["Decoded"] = serde_json::to_value(excerpt).ok()?;
         }
     }

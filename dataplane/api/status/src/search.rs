@@ -387,7 +387,7 @@ impl Page {
                 self.output
                     .records
                     .push(shape(shard, record, &part, &decoded));
-            } else if decoded.is_incomplete {
+            } else if decoded.is_incomplete || decoded.is_damaged {
                 self.output.incomplete_records += 1;
             } else if !self.is_raw {
                 match in_dead_letter(&part.data, &self.contains) {

@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use crate::admin::status_of_pipes;
-use crate::record::{data_member, one_field};
+use crate::record::{data_member, one_field, warn_of_damage};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the command waits for the end of a replay.
@@ -97,7 +97,11 @@ struct Shown {
 
 impl Shown {
     fn of(record: &DeadRecord, args: &DeadArgs) -> Self {
-        match record.decoded.as_ref().filter(|_| !args.raw) {
+        let content = record.decoded.as_ref().filter(|_| !args.raw);
+        if content.is_some_and(|it| it.is_damaged) {
+            warn_of_damage(&record.sequence_number);
+        }
+        match content {
             Some(decoded) => Self {
                 data: decoded.data.0.to_vec(),
                 is_truncated: decoded.is_truncated,

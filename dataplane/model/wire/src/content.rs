@@ -94,6 +94,8 @@ pub struct Content {
     pub compression: Option<Compression>,
     /// Whether the data expands beyond a limit. `data` is then only its beginning.
     pub is_truncated: bool,
+    /// Whether the data is gzip or zstd that cannot be expanded. `data` is then the stored data.
+    pub is_damaged: bool,
 }
 
 /// Decompresses the members of one record, within a limit for all of them.
@@ -114,6 +116,7 @@ impl Expander {
             data: data.clone(),
             compression: None,
             is_truncated: false,
+            is_damaged: false,
         };
         let Some(compression) = Compression::of(data) else {
             return stored;
@@ -124,11 +127,15 @@ impl Expander {
         // Data that is damaged at its end has cost as much time as intact data.
         self.bytes_left -= plain.len();
         match result {
-            Err(ExpandError::Damaged(_)) => stored,
+            Err(ExpandError::Damaged(_)) => Content {
+                is_damaged: compression.is_distinctive(),
+                ..stored
+            },
             Ok(()) | Err(ExpandError::TooLarge) => Content {
                 data: plain.into(),
                 compression: Some(compression),
                 is_truncated: result.is_err(),
+                is_damaged: false,
             },
         }
     }
@@ -143,6 +150,9 @@ pub struct Excerpt {
     pub is_truncated: bool,
     /// `KPL`, `gzip`, `zlib` or `zstd`. Empty if `data` is the stored data.
     pub encodings: Vec<String>,
+    /// Whether `data` has gzip or zstd that cannot be expanded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_damaged: bool,
 }
 
 impl Excerpt {
@@ -157,6 +167,7 @@ impl Excerpt {
                 joined.push(b'\n');
             }
             let content = expander.content(&member.data);
+            excerpt.is_damaged |= content.is_damaged;
             for name in member.encodings(content.compression) {
                 if !excerpt.encodings.contains(&name) {
                     excerpt.encodings.push(name);
@@ -173,6 +184,11 @@ impl Excerpt {
         }
         excerpt.data = joined.into();
         excerpt
+    }
+
+    /// Whether the excerpt tells nothing that the stored data does not.
+    pub fn is_plain(&self) -> bool {
+        self.encodings.is_empty() && !self.is_damaged
     }
 }
 

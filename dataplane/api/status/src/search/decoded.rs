@@ -22,13 +22,19 @@ pub(super) struct Decoded {
     pub(super) has_text: bool,
     /// Whether the data has more than `size` bytes.
     pub(super) is_incomplete: bool,
+    /// Whether the data has gzip or zstd that cannot be expanded, and was searched as it is stored.
+    pub(super) is_damaged: bool,
 }
 
 /// Searches `data` for `text`. If it is compressed, searches what it expands to, up to `bytes_max`.
 pub(super) fn decode(data: &Bytes, text: &Finder<'_>, bytes_max: u64) -> Decoded {
-    Compression::of(data)
-        .and_then(|compression| unzip(data, compression, text, bytes_max))
-        .unwrap_or_else(|| as_stored(data, text))
+    let Some(compression) = Compression::of(data) else {
+        return as_stored(data, text);
+    };
+    unzip(data, compression, text, bytes_max).unwrap_or_else(|| Decoded {
+        is_damaged: compression.is_distinctive(),
+        ..as_stored(data, text)
+    })
 }
 
 /// Searches `data` for `text` without decompressing it.
@@ -39,6 +45,7 @@ pub(super) fn as_stored(data: &Bytes, text: &Finder<'_>) -> Decoded {
         compression: None,
         has_text: text.find(data).is_some(),
         is_incomplete: false,
+        is_damaged: false,
     }
 }
 
@@ -120,6 +127,7 @@ fn unzip(
         compression: Some(compression),
         has_text,
         is_incomplete,
+        is_damaged: false,
     })
 }
 
@@ -157,6 +165,7 @@ mod tests {
             assert_eq!(&decoded.shown, expected);
             assert_eq!(decoded.compression, compression);
             assert!(decoded.has_text && !decoded.is_incomplete);
+            assert_eq!(decoded.is_damaged, *data == broken);
         }
     }
 
@@ -172,6 +181,7 @@ mod tests {
                 compression: Some(Compression::Gzip),
                 has_text: is_complete,
                 is_incomplete: !is_complete,
+                is_damaged: false,
             };
             assert_eq!(decode(&zipped, &Finder::new("needle"), bytes_max), expected);
         }

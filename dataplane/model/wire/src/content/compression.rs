@@ -4,6 +4,8 @@ use std::io::{self, Read};
 
 use flate2::bufread::{MultiGzDecoder, ZlibDecoder};
 
+const ZSTD_MAGIC: [u8; 4] = [0x28, 0xB5, 0x2F, 0xFD];
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compression {
     Gzip,
@@ -16,7 +18,7 @@ impl Compression {
     pub fn of(data: &[u8]) -> Option<Self> {
         match *data {
             [0x1F, 0x8B, 0x08, ..] => Some(Self::Gzip),
-            [0x28, 0xB5, 0x2F, 0xFD, ..] => Some(Self::Zstd),
+            _ if after_skippable_frames(data).starts_with(&ZSTD_MAGIC) => Some(Self::Zstd),
             // The method is deflate, and the first two bytes are a multiple of 31. Source: RFC 1950, section 2.2.
             [method, flags, ..]
                 if method & 0x8F == 0x08
@@ -26,6 +28,11 @@ impl Compression {
             }
             _ => None,
         }
+    }
+
+    /// Whether other data hardly begins like this format, so that a failed read means damage.
+    pub fn is_distinctive(self) -> bool {
+        self != Self::Zlib
     }
 
     pub fn name(self) -> &'static str {
@@ -47,6 +54,17 @@ impl Compression {
             ),
         }
     }
+}
+
+/// The data behind the frames that a decoder of zstd skips. `pzstd` begins with one. Source: RFC 8878, section 3.1.2.
+fn after_skippable_frames(mut data: &[u8]) -> &[u8] {
+    while let [0x50..=0x5F, 0x2A, 0x4D, 0x18, frame @ ..] = data
+        && let Some((size, content)) = frame.split_first_chunk()
+        && let Some(rest) = content.get(u32::from_le_bytes(*size) as usize..)
+    {
+        data = rest;
+    }
+    data
 }
 
 /// Fails if bytes follow the checksum, because the library would drop them.

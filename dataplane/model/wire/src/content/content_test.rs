@@ -33,12 +33,9 @@ fn content(data: &Bytes) -> Content {
 
 fn assert_stays(data: impl Into<Bytes>) {
     let data = data.into();
-    let expected = Content {
-        data: data.clone(),
-        compression: None,
-        is_truncated: false,
-    };
-    assert_eq!(content(&data), expected);
+    let read = content(&data);
+    assert_eq!(read.data, data);
+    assert!(read.compression.is_none() && !read.is_truncated);
 }
 
 #[test]
@@ -50,6 +47,7 @@ fn each_format_expands_up_to_the_limit() {
                 data: shown.into(),
                 compression: Some(format),
                 is_truncated: shown != "river",
+                is_damaged: false,
             };
             assert_eq!(Expander::new(bytes_max).content(&data), expected);
         }
@@ -67,6 +65,25 @@ fn data_that_ends_early_or_goes_on_stays_as_it_is() {
         assert_stays([&data[..], b"and more than a header of text"].concat());
     }
     assert_stays("x^2 + y^2");
+}
+
+#[test]
+fn gzip_and_zstd_that_end_early_are_damaged() {
+    for format in FORMATS {
+        let data = compress(format, b"a river");
+        let excerpt = Excerpt::of(&aggregate(&[data.slice(..data.len() - 1), data]), 100);
+        assert_eq!(excerpt.is_damaged, format != Compression::Zlib);
+    }
+}
+
+#[test]
+fn zstd_may_begin_with_skippable_frames() {
+    let skippable = b"\x5F\x2A\x4D\x18\x02\0\0\0ab".repeat(2);
+    let data = [&skippable[..], &compress(Compression::Zstd, b"river")[..]].concat();
+    assert_eq!(content(&data.into()).data, "river");
+    for length in 0..=skippable.len() {
+        assert_stays(skippable[..length].to_vec());
+    }
 }
 
 #[test]

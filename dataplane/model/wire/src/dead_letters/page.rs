@@ -126,7 +126,7 @@ impl<'a> PageBuilder<'a> {
 fn shown(record: &FailedRecord, bytes_left: &mut usize) -> DeadRecord {
     let data = &record.data.0;
     let excerpt = Excerpt::of(data, EXCERPT_BYTES_MAX.min(*bytes_left));
-    let decoded = (!excerpt.encodings.is_empty()).then_some(excerpt);
+    let decoded = (!excerpt.is_plain()).then_some(excerpt);
     *bytes_left = bytes_left.saturating_sub(decoded.as_ref().map_or(0, |it| it.data.len()));
     let length = data.len().min(*bytes_left);
     *bytes_left -= length;

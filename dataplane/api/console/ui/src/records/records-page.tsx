@@ -95,7 +95,7 @@ function Status({ search, criteria }: { search: RunningSearch; criteria: Criteri
         {progress.incomplete > 0 && (
           <span class="text-Warning">
             {' '}
-            · {plural(progress.incomplete, 'record')} searched only in part: too large when decoded
+            · {plural(progress.incomplete, 'record')} searched only in part: too large or damaged
           </span>
         )}
         {progress.misrouted > 0 && <> · {plural(progress.misrouted, 'aggregate')} left out: resent by the KPL</>}

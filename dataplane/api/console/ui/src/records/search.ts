@@ -6,7 +6,7 @@ import type { FoundRecord, Search } from '../api/types';
 export type Progress = {
   records: FoundRecord[];
   searched: number;
-  /** Records that expand too far to be searched to their ends. */
+  /** Records that are too large or too damaged to be searched to their ends. */
   incomplete: number;
   /** Aggregated records that the KPL has sent again after a split. */
   misrouted: number;

@@ -208,9 +208,9 @@ def test_wrong_manifests_are_rejected(server):
     # The console does not check a manifest before it sends it.
     spec = {"stream": "good", **to, "filter": [{"data": {"a": 1}}]}
     document = {"apiVersion": "anabranch.dev/v1alpha1", "kind": "Pipe", "metadata": {"name": "good"}, "spec": spec}
-    admin = ("anabranch-admin", (server.data_dir / "admin-key").read_text().strip())
+    admin = ("ANABRANCHADMIN", (server.data_dir / "admin-key").read_text().strip())
     with pytest.raises(urllib.error.HTTPError) as failure:
-        call(server, "ApplyManifests", key=admin, Manifests=[document])
+        call(server, "ApplyManifests", key=admin, region="local", Manifests=[document])
     assert b"1 must be in a list" in failure.value.read()
     assert "no pipe good" in pipe(server, "get", "good").stderr
 

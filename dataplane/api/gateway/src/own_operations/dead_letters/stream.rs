@@ -1,12 +1,11 @@
 //! Reads a page of dead letters from their stream, shard by shard. Like a search, it counts against no limit of a shard.
 
+use std::fmt::Display;
 use std::time::Duration;
 
 use anabranch_domain::catalog::Stream;
 use anabranch_domain::{ShardId, Timestamp};
-use anabranch_shard_api::{
-    Freshness, ReadBatch, ReadFrom, ReadLimits, ReadMode, Reader, ReplicaSelector, ShardClient,
-};
+use anabranch_shard_api::{ReadBatch, ReadFrom, ReadLimits, Reader, ShardClient};
 use anabranch_wire::dead_letters::{LetterPage, PageBuilder, PageQuery};
 use anabranch_wire::{ApiError, ErrorKind, failure_record};
 use tokio::time::Instant;
@@ -74,6 +73,11 @@ impl Scan<'_> {
     }
 }
 
+fn unavailable(cause: impl Display) -> ApiError {
+    let message = format!("A shard does not respond: {cause}. Try again.");
+    ApiError::new(ErrorKind::ServiceUnavailable, message)
+}
+
 pub(super) async fn page(
     shards: &dyn ShardClient,
     stream: &Stream,
@@ -100,17 +104,13 @@ pub(super) async fn page(
             Some(start) if shard.id == start.shard => ReadFrom::Ordinal(start.ordinal),
             _ => ReadFrom::Timestamp(oldest),
         };
-        let mut selector = ReplicaSelector::from_replicas(&shard.replicas, 1, 0, Instant::now());
         loop {
-            let mode = ReadMode {
-                reader: Reader::Search,
-                freshness: Freshness::Applied,
-            };
-            let read = shards.follow(&mut selector, stream, shard, from, LIMITS, mode);
-            let batch = read.await.map_err(|error| {
-                let message = format!("A shard does not respond: {error}. Try again.");
-                ApiError::new(ErrorKind::ServiceUnavailable, message)
-            })?;
+            let read = shards.read(stream, shard, from, LIMITS, Reader::Search);
+            let batch = read.await.map_err(unavailable)?;
+            // The end of a lagging replica would hide the newest dead letters.
+            if batch.may_be_behind && batch.is_at_end() && !batch.is_at_end_of_closed() {
+                return Err(unavailable("it has no leader"));
+            }
             let is_stuck =
                 batch.is_empty() && !batch.is_at_end() && Instant::now() >= scan.deadline;
             if let Some(ordinal) = scan.take(&batch).or(is_stuck.then_some(batch.next.ordinal)) {

@@ -5,26 +5,37 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use anabranch_client::command::{Failure, Outcome, block_on};
-use anabranch_client::{Kinesis, Position, Subscription, list_shards, stream_summary};
-use anabranch_wire::shapes::{PutRecordInput, PutRecordOutput, Record, SubscribeToShardInput};
+use anabranch_client::{Kinesis, Position, Subscription, is_open, list_shards, stream_summary};
+use anabranch_wire::shapes::{
+    PutRecordInput, PutRecordOutput, PutRecordsInput, PutRecordsOutput, PutRecordsRequestEntry,
+    Record, SubscribeToShardInput,
+};
 use anabranch_wire::{Action, Blob};
 use bytes::Bytes;
 use clap::Args;
+use futures_util::future::try_join_all;
 use serde_json::json;
 use tokio::task::LocalSet;
 
 use super::RunArgs;
 use crate::fixture::{create_stream, delete_stream};
 use crate::histogram::{Histogram, nanos};
+use crate::payload::Payload;
 use crate::process::{UsageMeter, Usages};
+use crate::record_queue::RecordQueue;
 use crate::report::Report;
 use crate::window::{Measured, Tally};
 
 /// A subscription lasts five minutes, and a run must end earlier.
 const DURATION_MAX: Duration = Duration::from_mins(4);
 
-/// How long to wait for the last records.
-const DELIVERY_WAIT: Duration = Duration::from_millis(500);
+/// How long to wait for the last records, and how often to look for them.
+const DELIVERY_WAIT: Duration = Duration::from_secs(5);
+const DELIVERY_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The producers of `--all-shards` and their largest call, as in `put-records`.
+const BATCH_PRODUCERS: usize = 4;
+const BATCH_RECORDS_MAX: u64 = 500;
 
 /// Measure the latency from PutRecord to delivery with SubscribeToShard
 ///
@@ -32,13 +43,18 @@ const DELIVERY_WAIT: Duration = Duration::from_millis(500);
 /// record contains the time before its put, so the latency includes the durable write and the delivery.
 #[derive(Debug, Args)]
 pub(crate) struct SubscribeArgs {
-    /// Number of enhanced fan-out consumers, all on the first shard
+    /// Number of enhanced fan-out consumers
     #[arg(long, value_name = "COUNT", default_value_t = 20)]
     consumers: usize,
 
     /// Records written per second
     #[arg(long, value_name = "COUNT", default_value_t = 100)]
     rate: u32,
+
+    /// Write to all shards, in calls of PutRecords as with put-records --rate, and subscribe each consumer to every
+    /// shard. Latencies include the time that a record waits for its call [default: only the first shard]
+    #[arg(long)]
+    all_shards: bool,
 
     #[command(flatten)]
     run: RunArgs,
@@ -94,56 +110,81 @@ struct Results {
 /// State that the producer and the consumers share. All run on one thread.
 struct Shared {
     tally: RefCell<Tally>,
+    /// The latencies of the puts after the warm-up.
+    puts: RefCell<Histogram>,
+    payload: RefCell<Payload>,
     /// The records contain times in nanoseconds since this one.
     origin: Instant,
     counts_from: Instant,
+    ends: Instant,
+}
+
+impl Shared {
+    /// The data of a record whose latency starts at `due`.
+    fn data(&self, due: Instant) -> Blob {
+        let random = self.payload.borrow_mut().data();
+        Blob(with_put_time(due - self.origin, &random))
+    }
+
+    fn count_put(&self, due: Instant) {
+        if due >= self.counts_from {
+            self.puts.borrow_mut().record(nanos(due.elapsed()));
+        }
+    }
 }
 
 async fn measure(args: &SubscribeArgs) -> Result<Results, Failure> {
     let kinesis = Rc::new(args.run.client.connect()?);
     let stream = args.run.stream_name();
     let arn = stream_summary(&kinesis, &stream).await?.stream_arn;
-    let first = list_shards(&kinesis, &stream)
-        .await?
-        .into_iter()
-        .next()
+    let mut shards = list_shards(&kinesis, &stream).await?;
+    shards.retain(is_open);
+    if !args.all_shards {
+        shards.truncate(1);
+    }
+    let first = shards
+        .first()
         .ok_or_else(|| Failure::usage(format!("{stream} has no shard")))?;
     let origin = Instant::now();
     let mut subscriptions = Vec::new();
     for consumer in 0..args.consumers {
         let name = format!("bench-{consumer}");
         let consumer_arn = kinesis.find_or_register_consumer(&arn, &name).await?.arn;
-        let input = SubscribeToShardInput {
-            consumer_arn,
-            shard_id: first.shard_id.clone(),
-            starting_position: Position::Latest.starting_position(),
-            ..SubscribeToShardInput::default()
-        };
-        subscriptions.push(kinesis.subscribe(&input).await?);
+        for shard in &shards {
+            let input = SubscribeToShardInput {
+                consumer_arn: consumer_arn.clone(),
+                shard_id: shard.shard_id.clone(),
+                starting_position: Position::Latest.starting_position(),
+                ..SubscribeToShardInput::default()
+            };
+            subscriptions.push(kinesis.subscribe(&input).await?);
+        }
     }
     let counts_from = Instant::now() + args.run.warmup;
     let shared = Rc::new(Shared {
         tally: RefCell::default(),
+        puts: RefCell::default(),
+        payload: RefCell::new(Payload::new(0, args.run.record_size)),
         origin,
         counts_from,
+        ends: counts_from + args.run.duration,
     });
     for subscription in subscriptions {
         tokio::task::spawn_local(receive(subscription, Rc::clone(&shared)));
     }
     let usage = UsageMeter::start(args.run.server_pid);
-    let puts = produce(
-        args,
-        &kinesis,
-        &stream,
-        &first.hash_key_range.starting_hash_key,
-        &shared,
-    )
-    .await?;
-    tokio::time::sleep(DELIVERY_WAIT).await;
+    if args.all_shards {
+        let queue = RecordQueue::new(args.rate.max(1));
+        let producer = |_| produce_batches(&queue, &kinesis, &stream, &shared);
+        try_join_all((0..BATCH_PRODUCERS).map(producer)).await?;
+    } else {
+        let hash_key = &first.hash_key_range.starting_hash_key;
+        produce(args, &kinesis, &stream, hash_key, &shared).await?;
+    }
+    let puts = shared.puts.take();
+    let missing = wait_for_deliveries(&shared, puts.count() * args.consumers as u64).await;
     let Usages { client, server } = usage.read();
-    let mut tally = std::mem::take(&mut *shared.tally.borrow_mut());
-    let expected = puts.count() * args.consumers as u64;
-    let missing = expected.saturating_sub(tally.latencies.count());
+    let mut tally = shared.tally.take();
     if missing > 0 {
         tally.error("not delivered", missing);
     }
@@ -156,33 +197,75 @@ async fn measure(args: &SubscribeArgs) -> Result<Results, Failure> {
     Ok(Results { measured, puts })
 }
 
-/// Writes records at a constant rate. Returns the latencies of the puts after the warm-up.
+/// Returns the number of deliveries that are still missing at the deadline.
+async fn wait_for_deliveries(shared: &Shared, expected: u64) -> u64 {
+    let deadline = Instant::now() + DELIVERY_WAIT;
+    loop {
+        let missing = expected.saturating_sub(shared.tally.borrow().records);
+        if missing == 0 || Instant::now() >= deadline {
+            return missing;
+        }
+        tokio::time::sleep(DELIVERY_POLL_INTERVAL).await;
+    }
+}
+
+/// Writes single records to one shard at a constant rate.
 async fn produce(
     args: &SubscribeArgs,
     kinesis: &Kinesis,
     stream: &str,
     hash_key: &str,
     shared: &Shared,
-) -> Result<Histogram, Failure> {
-    let mut puts = Histogram::default();
+) -> Result<(), Failure> {
     let mut beat = tokio::time::interval(Duration::from_secs(1) / args.rate.max(1));
-    let ends = shared.counts_from + args.run.duration;
-    while Instant::now() < ends {
+    while Instant::now() < shared.ends {
         beat.tick().await;
         let started = Instant::now();
         let input = PutRecordInput {
             stream_name: Some(stream.to_owned()),
             partition_key: Some("bench".into()),
             explicit_hash_key: Some(hash_key.into()),
-            data: Blob(with_put_time(started - shared.origin, args.run.record_size)),
+            data: shared.data(started),
             ..PutRecordInput::default()
         };
         let _: PutRecordOutput = kinesis.call_once(Action::PutRecord, &input).await?;
-        if started >= shared.counts_from {
-            puts.record(nanos(started.elapsed()));
+        shared.count_put(started);
+    }
+    Ok(())
+}
+
+/// Writes the records that are due in `queue`, with random keys and one call at a time.
+async fn produce_batches(
+    queue: &RecordQueue,
+    kinesis: &Kinesis,
+    stream: &str,
+    shared: &Shared,
+) -> Result<(), Failure> {
+    let sizes = RecordQueue::sizes(BATCH_RECORDS_MAX);
+    let record = |due: &Instant| {
+        let key = shared.payload.borrow_mut().key();
+        PutRecordsRequestEntry {
+            partition_key: Some(key),
+            explicit_hash_key: None,
+            data: shared.data(*due),
+        }
+    };
+    while Instant::now() < shared.ends {
+        let batch = queue.take(&sizes).await;
+        let input = PutRecordsInput {
+            stream_name: Some(stream.to_owned()),
+            records: batch.due.iter().map(record).collect(),
+            ..PutRecordsInput::default()
+        };
+        let output: PutRecordsOutput = kinesis.call_once(Action::PutRecords, &input).await?;
+        for (due, result) in batch.due.iter().zip(&output.records) {
+            match &result.error_code {
+                Some(kind) => shared.tally.borrow_mut().error(kind, 1),
+                None => shared.count_put(*due),
+            }
         }
     }
-    Ok(puts)
+    Ok(())
 }
 
 async fn receive(mut subscription: Subscription, shared: Rc<Shared>) {
@@ -210,10 +293,10 @@ async fn receive(mut subscription: Subscription, shared: Rc<Shared>) {
     }
 }
 
-/// Creates record data that starts with the time of the put.
-fn with_put_time(since: Duration, bytes: u64) -> Bytes {
+/// Replaces the start of `random` with the time of the put.
+fn with_put_time(since: Duration, random: &[u8]) -> Bytes {
     let mut data = format!("{:016x}", nanos(since)).into_bytes();
-    data.resize(usize::try_from(bytes).unwrap_or(0).max(data.len()), b'.');
+    data.extend_from_slice(random.get(data.len()..).unwrap_or_default());
     Bytes::from(data)
 }
 
@@ -231,7 +314,7 @@ mod tests {
 
     #[test]
     fn a_record_contains_the_time_of_its_put() {
-        let data = Blob(with_put_time(Duration::from_millis(1234), 100));
+        let data = Blob(with_put_time(Duration::from_millis(1234), &[7; 100]));
         assert_eq!(data.len(), 100);
         let record = Record {
             data,

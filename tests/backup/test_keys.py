@@ -18,7 +18,7 @@ from backup.test_restore import recovery_key
 from backup.test_status import overview
 from harness import credentials
 from harness import kinesis as k
-from harness.server import binary
+from harness.server import Server, binary
 
 KEY = {"StreamName": STREAM, "EncryptionType": "KMS", "KeyId": "alias/aws/kinesis"}
 DROPPED = "no recovery key any more"
@@ -206,6 +206,41 @@ def test_a_removed_key_of_records_in_the_middle_of_a_chunk_is_reported_until_it_
     site.new_server(*flags, data_dir=site.server.data_dir).start()
     site.back_up()
     site.run("backup", "status", site.url)
+
+
+def test_a_key_that_no_round_has_seen_in_the_key_file_is_reported_until_it_is_back(site: Site) -> None:
+    usual, brief = (base64.b64encode(os.urandom(32)).decode() for _ in range(2))
+    keys = site.scratch / "keys.yaml"
+    keys.write_text(f"default: {usual}")
+    recovery = recovery_key(site)
+    flags = ("--encryption-keys", str(keys), *recovery)
+    put_encrypted(site.start(*flags))
+    assert site.server.stop() == 0
+
+    # Without the bucket, no round runs. Each record fills a block of the chunk, and samples read only the first and the last one.
+    records = [os.urandom(600_000) for _ in range(3)]
+    for key, record in zip([usual, brief, usual], records, strict=True):
+        keys.write_text(f"default: {key}")
+        site.servers.append(Server("--encryption-keys", str(keys), data_dir=site.server.data_dir))
+        kinesis = k.client(site.server.start())
+        put(kinesis, record)
+        if record is records[-1]:
+            kinesis.split_shard(StreamName=STREAM, ShardToSplit=FIRST, NewStartingHashKey="9")
+            k.wait_active(kinesis, STREAM)
+        assert site.server.stop() == 0
+
+    site.new_server(*flags, data_dir=site.server.data_dir).start()
+    assert site.server.stop() == 0
+    site.run("backup", "status", site.url, code=3)
+    site.new_server(*flags, data_dir=site.server.data_dir).start()
+    k.eventually(lambda: MISSING in overview(site), what="the key of the record in the middle")
+
+    keys.write_text(f"default: {usual}\nretired: [{brief}]")
+    restart(site, *flags)
+    site.back_up()
+    site.run("backup", "status", site.url)
+    site.lose_server()
+    assert read(site.recover(*recovery)) == [b"secret", *records]
 
 
 def test_a_damaged_chunk_does_not_end_the_search_for_a_removed_key(site: Site) -> None:

@@ -5,7 +5,7 @@ use std::ops::Range;
 use anabranch_bucket::{Backend, BucketError, Listed, Operation};
 use anabranch_domain::Record;
 use anabranch_domain::backup::{FullCheck, Point};
-use anabranch_domain::tiering::ChunkName;
+use anabranch_domain::tiering::{ChunkName, NewKeys};
 use anabranch_store::entry::{BatchBuilder, RecordKey};
 use bytes::Bytes;
 
@@ -13,6 +13,7 @@ use super::*;
 use crate::findings::Findings;
 use crate::key_check::{KeyCheck, KeyCheckResult};
 use crate::key_removal::KeyRemoval;
+use crate::key_use::take_new_keys;
 use crate::objects::{TAILS, encode, last_tail_round, point_name, round_name};
 
 const START: Timestamp = Timestamp::from_secs(1_700_000_000);
@@ -769,4 +770,48 @@ fn a_removed_key_is_checked_with_a_later_complete_point_unless_it_is_back() {
     assert!(!removal.can_be_checked_with(&point));
     removal.note_change(&keys[..1], &keys, 6);
     assert!(removal.keys.is_empty());
+}
+
+#[test]
+fn new_entries_with_a_lacking_or_unknown_key_need_a_full_key_check_of_a_later_point() {
+    let (site, _) = encrypted_site();
+    let known = [fingerprint_of(1)];
+    for (secret, is_incomplete, lacking) in [(1, false, 0), (2, false, 1), (1, true, 1)] {
+        let mut point = site.point.clone();
+        point.shards.get_mut(&chunk(2, 0).shard).unwrap().new_keys = NewKeys {
+            fingerprints: [fingerprint_of(secret)].into(),
+            is_incomplete,
+        };
+        let new_keys = take_new_keys(&mut point, Some(&site.point), &site.catalog);
+        assert_eq!(point, site.point);
+        let mut removal = KeyRemoval::default();
+        removal.note_new_keys(new_keys, &known, 5);
+        assert_eq!(removal.keys.len(), lacking);
+        point.name.round = 5;
+        assert!(!removal.can_be_checked_with(&point));
+    }
+}
+
+#[tokio::test]
+async fn an_entry_whose_key_cannot_be_read_passes_no_key_check() {
+    let (mut site, _) = encrypted_site();
+    let chunk = add_encrypted_chunk(&mut site, 1);
+    let intact = site.bucket.get_chunk(&chunk).await.unwrap().remove(0);
+    // The length of the records is wrong, although both checksums are right.
+    let mut payload = intact.payload().to_vec();
+    payload[0] = 0xff;
+    let mut header = intact.header();
+    header[4..8].fill(0);
+    header[8..12].copy_from_slice(&crc32c::crc32c(&payload).to_be_bytes());
+    let checksum = crc32c::crc32c_append(crc32c::crc32c(&chunk.shard.to_bytes()), &header);
+    header[4..8].copy_from_slice(&checksum.to_be_bytes());
+    let malformed = Entry::from_parts(intact.key(), &header, payload.into()).unwrap();
+    let (name, bytes) = build_chunk(&[malformed], None);
+    site.backend.0.remove(&chunk.to_string());
+    site.backend.0.insert(&name.to_string(), bytes);
+
+    for mut check in [KeyCheck::default(), KeyCheck::full()] {
+        let found = verdict(&site, &mut check, &[1]).await;
+        assert!(matches!(found, KeyCheckResult::Unreadable(it) if it.contains("length is")));
+    }
 }

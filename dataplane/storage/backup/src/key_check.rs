@@ -17,7 +17,7 @@ use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_domain::retention::trim_horizon;
 use anabranch_domain::tiering::{ChunkName, ShardEnd};
 use anabranch_domain::{ShardUid, Timestamp, with_causes};
-use anabranch_store::entry::Entry;
+use anabranch_store::entry::{Entry, key_fingerprint};
 use futures_util::StreamExt as _;
 use tokio::time::Instant;
 use tracing::warn;
@@ -205,22 +205,49 @@ impl<'a> KeysOfPoint<'a> {
         }
     }
 
-    /// The first unknown key that one of `entries` needs. Only unexpired entries of the point count.
-    pub(crate) fn first_missing(&self, entries: &[Entry]) -> Option<MissingKey> {
-        entries
-            .iter()
-            .filter_map(KeyUse::of)
-            .find_map(|key_use| self.check(key_use))
+    /// Finds the first unknown key that one of `entries` needs, or else an entry whose key cannot be read. Only unexpired entries of
+    /// the point count.
+    pub(crate) fn check_entries(&self, entries: &[Entry]) -> KeyCheckResult {
+        let mut result = KeyCheckResult::Passed;
+        for entry in entries {
+            let shard = entry.key().shard;
+            let index = entry.key().index;
+            let time = entry.envelope().time;
+            match key_fingerprint(entry) {
+                Ok(Some(key)) => {
+                    let key = key.to_string();
+                    if let Some(missing) = self.check(KeyUse {
+                        key,
+                        shard,
+                        index,
+                        time,
+                    }) {
+                        return KeyCheckResult::Missing(missing);
+                    }
+                }
+                Err(error) if self.stream_that_retains(shard, index, time).is_some() => {
+                    result = KeyCheckResult::Unreadable(error.to_string());
+                }
+                Ok(None) | Err(_) => {}
+            }
+        }
+        result
     }
 
     /// Returns the key of `entry` if it is unknown, and if the entry is an unexpired part of the point.
     fn check(&self, entry: KeyUse) -> Option<MissingKey> {
-        let stream = self.streams.get(&entry.shard)?;
-        let span = self.point.shards.get(&entry.shard)?;
+        let stream = self.stream_that_retains(entry.shard, entry.index, entry.time)?;
+        (!self.known.contains(&entry.key)).then(|| describe(entry, stream))
+    }
+
+    /// The stream of an entry, if the entry is an unexpired part of the point.
+    fn stream_that_retains(&self, shard: ShardUid, index: u64, time: Timestamp) -> Option<&Stream> {
+        let stream = *self.streams.get(&shard)?;
+        let span = self.point.shards.get(&shard)?;
         let horizon = trim_horizon(self.point.stopped_at(), stream.retention_hours);
-        let is_needed = (span.start_index..span.end_index).contains(&entry.index)
-            && entry.time >= horizon.max(span.expired_before);
-        (is_needed && !self.known.contains(&entry.key)).then(|| describe(entry, stream))
+        let is_retained = (span.start_index..span.end_index).contains(&index)
+            && time >= horizon.max(span.expired_before);
+        is_retained.then_some(stream)
     }
 }
 
@@ -338,8 +365,13 @@ impl<'a> Search<'a> {
                 }
                 entries => entries?,
             };
-            if let Some(missing) = self.keys.first_missing(&entries) {
-                return Ok(KeyCheckResult::Missing(missing));
+            match self.keys.check_entries(&entries) {
+                KeyCheckResult::Passed => {}
+                unreadable @ KeyCheckResult::Unreadable(_) => {
+                    result = unreadable;
+                    continue;
+                }
+                missing @ KeyCheckResult::Missing(_) => return Ok(missing),
             }
             for key in entries.iter().map(Entry::key) {
                 let read = already_read.entries.entry(key.shard).or_default();
@@ -436,9 +468,10 @@ impl<'a> Search<'a> {
             let read = self.bucket.get_block(&name, &block).await;
             let entries: Result<Vec<Entry>, BucketError> =
                 read.and_then(|stored| stored.all().collect());
-            match entries.map(|entries| self.keys.first_missing(&entries)) {
-                Ok(None) => {}
-                Ok(Some(missing)) => return Ok(KeyCheckResult::Missing(missing)),
+            match entries.map(|entries| self.keys.check_entries(&entries)) {
+                Ok(KeyCheckResult::Passed) => {}
+                Ok(unreadable @ KeyCheckResult::Unreadable(_)) => result = unreadable,
+                Ok(missing @ KeyCheckResult::Missing(_)) => return Ok(missing),
                 Err(error) => result = KeyCheckResult::of_damage(error)?,
             }
         }

@@ -1,19 +1,20 @@
-//! Tracks the encryption keys that were removed from the key file.
+//! Tracks the encryption keys that were removed from the key file, also between two rounds.
 //!
 //! Any record may need such a key. So points carry a warning until a full key check has read all records.
 
 use std::collections::BTreeSet;
 
 use anabranch_domain::backup::Point;
+use anabranch_domain::tiering::NewKeys;
 
-/// Stands for the keys of an earlier point that cannot be read. No key file has it, so only a full check removes it.
+/// Stands for the keys of an unreadable point, or of entries that no leader has reported. No key file has it, so only a full check removes it.
 const UNKNOWN_KEY: &str = "unknown";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KeyRemoval {
     /// The fingerprints of the removed keys. A key stays here until a full check has passed, or until the key is back.
     pub keys: BTreeSet<String>,
-    /// The last round of this process that has seen a change of the keys, or zero.
+    /// The last round of this process that has seen a change of the keys, or new entries with a removed key, or zero.
     round: u64,
 }
 
@@ -22,6 +23,18 @@ impl KeyRemoval {
         self.keys.extend(before.iter().cloned());
         self.keys.retain(|key| !after.contains(key));
         self.round = round;
+    }
+
+    /// Notes the keys of the entries that `round` adds to the backup, unless they are among `known`.
+    pub(crate) fn note_new_keys(&mut self, new: NewKeys, known: &[String], round: u64) {
+        let unknown = new.is_incomplete.then(|| UNKNOWN_KEY.to_owned());
+        for key in new.fingerprints.into_iter().chain(unknown) {
+            if !known.contains(&key) {
+                self.keys.insert(key);
+                // A full check of an earlier point would not read these entries.
+                self.round = round;
+            }
+        }
     }
 
     /// The earlier keys are unknown, so any key may have been removed.
@@ -54,7 +67,7 @@ pub(crate) fn describe_unchecked(key: &str) -> String {
 /// The fingerprint must stay a word of its own, because [`still_missing_key`](crate::restore::still_missing_key) looks for it.
 fn describe_need(key: &str) -> String {
     if key == UNKNOWN_KEY {
-        return "records may need a key of an unreadable restore point".to_owned();
+        return "records may need a key that the backup does not know".to_owned();
     }
     format!("records may need the removed key {key}")
 }

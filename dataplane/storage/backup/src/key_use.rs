@@ -2,8 +2,8 @@
 
 use anabranch_domain::backup::Point;
 use anabranch_domain::catalog::{Snapshot, Stream};
+use anabranch_domain::tiering::NewKeys;
 use anabranch_domain::{ShardUid, Timestamp};
-use anabranch_store::entry::{BatchView, Entry, EntryFault, KeyRing};
 use serde::{Deserialize, Serialize};
 
 /// The streams whose retained records may need keys.
@@ -29,26 +29,33 @@ pub(crate) struct KeyUse {
     pub time: Timestamp,
 }
 
-impl KeyUse {
-    /// Returns `None` if `entry` is not encrypted.
-    pub(crate) fn of(entry: &Entry) -> Option<Self> {
-        Some(Self {
-            key: fingerprint(entry)?,
-            shard: entry.key().shard,
-            index: entry.key().index,
-            time: entry.envelope().time,
-        })
-    }
-}
+/// Removes the keys that the leaders have reported from the spans of `point`, and returns them. `previous` is the point before it.
+pub(crate) fn take_new_keys(
+    point: &mut Point,
+    previous: Option<&Point>,
+    catalog: &Snapshot,
+) -> NewKeys {
+    // The predecessor has checked the records that a restore brings back, and its findings are inherited.
+    let follows_restore = previous.is_none() && point.name.claim.generation > 1;
+    let now = point.stopped_at();
+    let mut all = NewKeys::default();
+    for stream in catalog.streams.values() {
+        for shard in stream.shards.values() {
+            let Some(span) = point.shards.get_mut(&shard.uid) else {
+                continue;
+            };
+            let reported = std::mem::take(&mut span.new_keys);
+            all.fingerprints.extend(reported.fingerprints);
 
-/// The fingerprint of the key that `entry` is encrypted with.
-fn fingerprint(entry: &Entry) -> Option<String> {
-    if !entry.envelope().encrypted {
-        return None;
+            // No leader is asked about a shard that was archived since the previous point.
+            let before = previous.and_then(|previous| previous.shards.get(&shard.uid));
+            let is_unreported = shard.archive.is_some()
+                && span.next_ordinal > before.map_or(0, |before| before.next_ordinal);
+            let is_restored = follows_restore && span.is_closed;
+            all.is_incomplete |= (reported.is_incomplete || is_unreported)
+                && !is_restored
+                && stream.may_have_encrypted_records(now);
+        }
     }
-    // Without any keys, opening the entry fails with an error that names its key.
-    match BatchView::open(entry, &KeyRing::new()).err()?.fault {
-        EntryFault::MissingKey(key) => Some(key.to_string()),
-        _ => None,
-    }
+    all
 }

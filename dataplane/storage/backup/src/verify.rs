@@ -9,7 +9,7 @@ use futures_util::StreamExt as _;
 use futures_util::future::try_join_all;
 
 use crate::chunk_listing::Depth;
-use crate::key_check::KeysOfPoint;
+use crate::key_check::{KeyCheckResult, KeysOfPoint};
 use crate::loaded_point::LoadedPoint;
 use crate::tail_reads::{batches, needed_entries};
 use crate::{BackupError, CONCURRENT_TRANSFERS, Inventory};
@@ -30,11 +30,12 @@ pub async fn verify(
     inventory.check(&loaded.snapshot)?;
 
     let keys = KeysOfPoint::new(&loaded.point, &loaded.snapshot, &loaded.key_fingerprints);
-    let inspect: Inspect<'_> = &|entries| match keys.first_missing(entries) {
+    let inspect: Inspect<'_> = &|entries| match keys.check_entries(entries) {
         // An empty list proves nothing: an operator knows no keys until a pod has answered.
-        Some(missing) if !loaded.key_fingerprints.is_empty() => {
+        KeyCheckResult::Missing(missing) if !loaded.key_fingerprints.is_empty() => {
             Err(BackupError::Incomplete(missing.text))
         }
+        KeyCheckResult::Unreadable(reason) => Err(BackupError::Incomplete(reason)),
         _ => Ok(()),
     };
 

@@ -1,7 +1,7 @@
 //! Converts the messages of `backup.proto`.
 
 use anabranch_domain::backup::{BackedUp, Loss, TailError, TailReport, TailRequest};
-use anabranch_domain::tiering::{Rewind, ShardEnd};
+use anabranch_domain::tiering::{NewKeys, Rewind, ShardEnd};
 use anabranch_domain::{ShardId, Timestamp};
 
 use crate::messages::{Malformed, uid_from};
@@ -21,6 +21,8 @@ pub fn end_to(end: &ShardEnd) -> pb::ShardEnd {
         last_checksum: end.last_checksum,
         has_diverged: end.has_diverged,
         rewind: (end.rewind).map(|Rewind { round, start_index }| pb::Rewind { round, start_index }),
+        new_key_fingerprints: end.new_keys.fingerprints.iter().cloned().collect(),
+        are_new_keys_incomplete: end.new_keys.is_incomplete,
     }
 }
 
@@ -40,6 +42,10 @@ pub fn end_from(end: Option<pb::ShardEnd>) -> Result<ShardEnd, Malformed> {
         last_checksum: end.last_checksum,
         has_diverged: end.has_diverged,
         rewind: (end.rewind).map(|pb::Rewind { round, start_index }| Rewind { round, start_index }),
+        new_keys: NewKeys {
+            fingerprints: end.new_key_fingerprints.into_iter().collect(),
+            is_incomplete: end.are_new_keys_incomplete,
+        },
     })
 }
 
@@ -122,9 +128,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_report_keeps_the_kind_of_each_error() {
+    fn a_report_keeps_the_new_keys_and_the_kind_of_each_error() {
+        let new_keys = NewKeys {
+            fingerprints: ["ab".to_owned()].into(),
+            is_incomplete: true,
+        };
         let results = [
-            Ok(ShardEnd::default()),
+            Ok(ShardEnd {
+                new_keys,
+                ..ShardEnd::default()
+            }),
             Err("it does not lead".to_owned().into()),
             Err(Loss::Broken.into()),
             Err(Loss::NotAccepted.into()),

@@ -22,6 +22,8 @@ struct Confirmed {
     shard: Arc<ShardHandle>,
     /// The bucket already has the entries before this index.
     from: u64,
+    /// The first entry that may have records which the last restore point lacks.
+    first_new: u64,
     /// The end of the log. Its `last_checksum` is still that of the entry before `from`.
     end: ShardEnd,
 }
@@ -62,9 +64,7 @@ pub(crate) async fn upload_tail_within(
     let mut report = TailReport::new();
     for (known, confirmed) in confirmed {
         let end = match confirmed {
-            Ok(Confirmed { shard, from, end }) => {
-                add_entries(&shard, from, end, bytes_max, &mut writer).await
-            }
+            Ok(confirmed) => add_entries(confirmed, bytes_max, &mut writer).await,
             Err(error) => Err(error),
         };
         report.push((known.uid, end));
@@ -152,22 +152,34 @@ async fn confirm(
     } else {
         (shard.checksum_before(from).await).map_err(|it| tail_error(&it))?
     };
+    let first_new = if rewind.is_none() && end.next_ordinal == known.span.next_ordinal {
+        end.end_index
+    } else {
+        backed_up.max(end.start_index)
+    };
     Ok(Confirmed {
         shard,
         from,
+        first_new,
         end: ShardEnd { rewind, ..end },
     })
 }
 
 /// Gives the entries from `from` to `end` to `writer`. Entries after the last record wait for the next record, as they do for a
-/// chunk, so the returned end leaves them out.
+/// chunk, so the returned end leaves them out. It has the keys of all new entries, also of those in chunks.
 async fn add_entries(
-    shard: &ShardHandle,
-    from: u64,
-    end: ShardEnd,
+    confirmed: Confirmed,
     bytes_max: usize,
     writer: &mut TailWriter<'_>,
 ) -> Result<ShardEnd, TailError> {
+    let Confirmed {
+        shard,
+        from,
+        first_new,
+        end,
+    } = confirmed;
+    let reading_keys = shard.keys_of_chunked(first_new..from, bytes_max);
+    let mut keys = reading_keys.await.map_err(|it| tail_error(&it))?;
     let mut next = from;
     let mut end_index = from;
     let mut bytes = 0;
@@ -191,6 +203,7 @@ async fn add_entries(
                 return Err(behind());
             }
         }
+        keys.note(&entries);
         for entry in entries {
             next += 1;
             bytes += entry.payload().len();
@@ -211,6 +224,7 @@ async fn add_entries(
     Ok(ShardEnd {
         end_index,
         last_checksum,
+        new_keys: keys.of(first_new..end_index),
         ..end
     })
 }

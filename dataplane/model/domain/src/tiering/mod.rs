@@ -16,4 +16,4 @@ pub use archive::Archive;
 pub use chunk_name::{ChunkName, InvalidChunkName};
 pub use listing::{ColdRange, ExpiryScan, Search, Target, covered_end};
 pub use policy::{CHUNK_BYTES, LOCAL_RETENTION_MIN, Space, TierPolicy, Waiting};
-pub use shard_end::{Rewind, ShardEnd};
+pub use shard_end::{NewKeys, Rewind, ShardEnd};

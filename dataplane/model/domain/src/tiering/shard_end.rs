@@ -1,5 +1,7 @@
 //! Describes the committed part of a shard's log. With this description and the chunks, a shard can be served without its log.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::ColdRange;
@@ -30,6 +32,17 @@ pub struct ShardEnd {
     /// more once it has trimmed that index.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_diverged: bool,
+    /// Only the answer of a leader to a backup round has this. A restore point does not store it.
+    #[serde(skip)]
+    pub new_keys: NewKeys,
+}
+
+/// The encryption keys of the entries that a log has added since the last restore point. Release 0.3 reports none.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NewKeys {
+    pub fingerprints: BTreeSet<String>,
+    /// Whether the keys of some of these entries are unknown.
+    pub is_incomplete: bool,
 }
 
 /// A backup round has found that the log lost entries of the backup, and uses their indexes again. The round has uploaded the new

@@ -12,6 +12,7 @@ use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::retention::{CLOCK_SKEW_MAX, trim_horizon};
 
 use super::{Backup, RoundState, UploadedCatalog, WrittenPoint};
+use crate::key_use::take_new_keys;
 use crate::objects::{self, CATALOGS, CatalogObject, DELETIONS, Deletions, round_name};
 use crate::{BackupError, Resources, Secrets, inline_credentials};
 
@@ -74,13 +75,6 @@ impl Backup {
             Box::pin(self.check_changed_keys(state, &resources.key_fingerprints)).await;
         }
 
-        let catalog_name = self.upload_catalog(state, &catalog, resources).await?;
-        if let Some(before) = &state.catalog
-            && !Arc::ptr_eq(before, &catalog)
-        {
-            self.record_deletions(before, &catalog, round, time).await?;
-        }
-
         let rolled_back = spans.rolled_back(&catalog, &self.findings.lock().rolled_back);
         self.findings.lock().rolled_back = rolled_back;
         let FinishedSpans {
@@ -96,13 +90,13 @@ impl Backup {
             return Err(BackupError::Incomplete(reason.clone()));
         }
 
-        let point = Point {
+        let mut point = Point {
             name: PointName {
                 claim: self.claim,
                 round,
                 time,
             },
-            catalog: catalog_name,
+            catalog: String::new(),
             shards,
             complete_at: if behind.is_empty() {
                 Some(time)
@@ -112,6 +106,19 @@ impl Backup {
             earliest: Some(earliest),
             behind,
         };
+        // The catalog object says which keys are lacking, so it is uploaded only now.
+        let new_keys = take_new_keys(&mut point, state.point.as_deref(), &catalog);
+        let known = &state.key_fingerprints;
+        self.findings
+            .lock()
+            .key_removal
+            .note_new_keys(new_keys, known, round);
+        point.catalog = self.upload_catalog(state, &catalog, resources).await?;
+        if let Some(before) = &state.catalog
+            && !Arc::ptr_eq(before, &catalog)
+        {
+            self.record_deletions(before, &catalog, round, time).await?;
+        }
         self.upload_point(state, Arc::new(point), catalog).await?;
 
         if let Some(reason) = partial_reason {

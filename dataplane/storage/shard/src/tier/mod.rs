@@ -19,6 +19,7 @@ mod audit;
 mod backup;
 mod cold;
 mod downloads;
+mod entry_keys;
 mod findings;
 mod local;
 mod lost;
@@ -57,6 +58,7 @@ use tokio::sync::{Notify, Semaphore, SemaphorePermit};
 
 use self::audit::AuditDue;
 use self::downloads::Downloads;
+use self::entry_keys::EntryKeys;
 pub use self::findings::ServedFrom;
 use self::findings::{Finding, LastRecheck};
 use self::lost::Evidence;
@@ -97,6 +99,7 @@ struct State {
     paused: Option<String>,
     local_retentions: HashMap<ShardUid, Duration>,
     progress: HashMap<ShardUid, Progress>,
+    entry_keys: HashMap<ShardUid, EntryKeys>,
     /// The open shards whose logs have lost entries that the bucket has.
     losses: HashMap<ShardUid, Evidence>,
     /// The shards that a backup round has rewound, with the leader's term. The newest restore point shows a rewind only later.

@@ -167,6 +167,7 @@ impl Tier {
         let known: HashSet<_> = targets.iter().map(|it| it.shard).collect();
         let mut state = self.state.lock();
         state.progress.retain(|shard, _| known.contains(shard));
+        state.entry_keys.retain(|shard, _| known.contains(shard));
         state.losses.retain(|shard, _| known.contains(shard));
         state.rewound.retain(|shard, _| known.contains(shard));
 

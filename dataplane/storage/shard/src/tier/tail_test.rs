@@ -1,13 +1,16 @@
-//! Tests the layout and the size of the tail that a pod uploads.
+//! Tests the layout, the size and the keys of the tail that a pod uploads.
+
+use std::sync::Arc;
 
 use anabranch_bucket::{Footer, MemoryBackend};
 use anabranch_domain::ShardUid;
 use anabranch_domain::backup::{BackedUp, TailRequest};
-use anabranch_domain::tiering::ShardEnd;
+use anabranch_domain::tiering::{NewKeys, ShardEnd};
+use anabranch_store::entry::RecordKey;
 
-use super::tier_test::{INITIAL_STATE, Server};
+use super::tier_test::{INITIAL_STATE, Server, chunks_in};
 use crate::backup_tail::upload_tail_within;
-use crate::handle_test::{World, records};
+use crate::handle_test::{SHARD, World, records};
 use crate::upload_tail;
 
 fn first_request(shards: &[ShardUid]) -> TailRequest {
@@ -70,4 +73,51 @@ async fn the_blocks_of_slow_shards_are_side_by_side_at_the_start_of_a_tail() {
     blocks.sort_by_key(|it| it.range().start);
     let order: Vec<_> = blocks.iter().map(|it| it.shard.to_bits()).collect();
     assert_eq!(order, [2, 4, 3, 1]);
+}
+
+/// Appends a record that fills a chunk, and returns the fingerprint of its key.
+async fn append_encrypted(server: &Server, secret: u8) -> String {
+    let key = Arc::new(RecordKey::new([secret; 32]));
+    let mut append = records(&["a".repeat(100).as_str(); 6]);
+    append.encryption_key = Some(Arc::clone(&key));
+    server.shard().append(append).await.expect("it appends");
+    key.fingerprint().to_string()
+}
+
+async fn end_after(server: &Server, span: &ShardEnd) -> ShardEnd {
+    server.shard().load().await.expect("it loads");
+    let mut request = first_request(&[SHARD]);
+    request.shards[0].span = span.clone();
+    let mut report = upload_tail(&server.registry, "pod", &request).await;
+    report.remove(0).1.expect("it uploads")
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_reports_the_keys_of_all_new_entries_or_that_it_does_not_know_them() {
+    for (is_restarted, is_trimmed) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut server = Server::new();
+        append_encrypted(&server, 1).await;
+        let span = end_after(&server, &ShardEnd::default()).await;
+        let in_chunk = append_encrypted(&server, 2).await;
+        if is_trimmed {
+            server.world.pass_ms(600_000);
+        }
+        server.settle().await;
+        let chunks = chunks_in(&server.backend);
+        assert!(chunks.iter().any(|it| it.end_index > span.end_index));
+        if is_restarted {
+            server = server.restarted().await;
+        }
+        let in_tail = append_encrypted(&server, 3).await;
+
+        let is_incomplete = is_restarted && is_trimmed;
+        let known = [Some(in_tail), (!is_incomplete).then_some(in_chunk)];
+        let expected = NewKeys {
+            fingerprints: known.into_iter().flatten().collect(),
+            is_incomplete,
+        };
+        let end = end_after(&server, &span).await;
+        assert_eq!(end.new_keys, expected, "{is_restarted} {is_trimmed}");
+        assert_eq!(end_after(&server, &end).await.new_keys, NewKeys::default());
+    }
 }

@@ -277,6 +277,7 @@ impl Tier {
             return Err(LogError::Reloading.into());
         }
 
+        self.note_keys(group, &entries);
         let build = move || Ok::<_, LogError>(build_chunk(&entries, previous_time));
         let (chunk, bytes) = group.journal().read_blocking(build).await?;
         self.bucket.put(&chunk.to_string(), bytes).await?;

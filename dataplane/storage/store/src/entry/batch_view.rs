@@ -74,6 +74,16 @@ pub fn tokens(entry: &Entry) -> Result<Tokens, EntryError> {
     Ok(Tokens { rest: parts.tokens })
 }
 
+/// Returns the fingerprint of the key that `entry` needs, or `None` if it is not encrypted.
+pub fn key_fingerprint(entry: &Entry) -> Result<Option<KeyFingerprint>, EntryError> {
+    if !entry.envelope().encrypted {
+        return Ok(None);
+    }
+    let parts = parts(entry).map_err(|fault| EntryError::new(entry.key(), fault))?;
+    let bytes = parts.encryption.first_chunk();
+    Ok(bytes.copied().map(KeyFingerprint::from_bytes))
+}
+
 /// The tokens of one batch, in the order of the appends.
 #[derive(Clone, Debug)]
 pub struct Tokens {

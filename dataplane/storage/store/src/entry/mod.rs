@@ -25,7 +25,7 @@ mod envelope;
 mod error;
 
 pub use batch_builder::{BatchBuilder, BatchFull, PAYLOAD_BYTES_MAX, stored_len};
-pub use batch_view::{BatchView, RecordView, Records, Tokens, tokens};
+pub use batch_view::{BatchView, RecordView, Records, Tokens, key_fingerprint, tokens};
 pub use control::{Activate, Close};
 pub use encryption::{KeyFingerprint, KeyRing, RecordKey, UnsealError};
 pub use entry_builder::{EntryBuilder, EntryPosition};

@@ -342,7 +342,9 @@ async fn names_in_api(kinesis: &Kinesis, documents: &[Value]) -> Result<Vec<Obje
             .iter()
             .filter(|document| document["kind"] == "DataStream");
         streams.extend(in_files.cloned());
-        let stored = objects::list(kinesis, Kind::DataStream, None).await?;
+        let stored = objects::list(kinesis, Kind::DataStream, None)
+            .await
+            .map_err(objects::explain)?;
         streams.extend(stored.into_iter().filter_map(|stream| stream.manifest));
     }
 

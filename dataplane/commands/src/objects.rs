@@ -63,14 +63,8 @@ pub(crate) async fn manifest_of(
     kind: Kind,
     name: &str,
 ) -> Result<Value, Failure> {
-    let output: GetManifestsOutput = kinesis
-        .call(Operation::GET_MANIFESTS, &query(kind, Some(name)))
-        .await
-        .map_err(explain)?;
-    let manifest = output
-        .objects
-        .into_iter()
-        .find_map(|object| object.manifest);
+    let objects = list(kinesis, kind, Some(name)).await.map_err(explain)?;
+    let manifest = objects.into_iter().find_map(|object| object.manifest);
     manifest.ok_or_else(|| anyhow!("the server cannot read the manifest of {kind} {name}").into())
 }
 
@@ -99,14 +93,11 @@ pub(crate) async fn list(
     kinesis: &Kinesis,
     kind: Kind,
     name: Option<&str>,
-) -> Result<Vec<StoredObject>, Failure> {
+) -> Result<Vec<StoredObject>, CallError> {
     let mut objects = Vec::new();
     let mut input = query(kind, name);
     loop {
-        let page: GetManifestsOutput = kinesis
-            .call(Operation::GET_MANIFESTS, &input)
-            .await
-            .map_err(explain)?;
+        let page: GetManifestsOutput = kinesis.call(Operation::GET_MANIFESTS, &input).await?;
         objects.extend(page.objects);
         if page.next_token.is_none() {
             return Ok(objects);
@@ -122,7 +113,7 @@ pub(crate) async fn print(
     name: Option<&str>,
 ) -> Result<Outcome, Failure> {
     let mut outcome = Outcome::Done;
-    for object in list(kinesis, kind, name).await? {
+    for object in list(kinesis, kind, name).await.map_err(explain)? {
         if let Some(error) = &object.error {
             print_message(&format!("{}: {error}", object.name));
             outcome = Outcome::Partly;

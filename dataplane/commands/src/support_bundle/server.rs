@@ -2,17 +2,17 @@
 
 use std::io;
 
+use anabranch_catalog::manifests::api::Kind;
 use anabranch_client::command::Failure;
 use anabranch_client::{CallError, Kinesis, Operation};
 use anyhow::anyhow;
 use serde_json::{Value, json};
 
 use super::bundle::Bundle;
+use crate::objects;
 
 /// The most streams whose details are collected.
 const DETAILS_MAX: usize = 100;
-/// The most pages of objects of one kind.
-const PAGES_MAX: usize = 40;
 
 /// Why a connection has failed.
 pub(super) fn reason(failure: &Failure) -> String {
@@ -78,24 +78,20 @@ pub(super) async fn collect_status(bundle: &mut Bundle, kinesis: &Kinesis) -> io
 
 /// The manifests of a single server.
 pub(super) async fn collect_objects(bundle: &mut Bundle, kinesis: &Kinesis) -> io::Result<()> {
-    for kind in ["DataStream", "Queue", "StreamConsumer", "Pipe"] {
-        let name = format!("objects/{}s.json", kind.to_lowercase());
-        bundle.add_json(&name, manifests(kinesis, kind)).await?;
+    for kind in [
+        Kind::DataStream,
+        Kind::Queue,
+        Kind::StreamConsumer,
+        Kind::Pipe,
+    ] {
+        let name = format!("objects/{}s.json", kind.to_string().to_lowercase());
+        let manifests = async {
+            match objects::list(kinesis, kind, None).await {
+                Ok(listed) => Ok(json!(listed)),
+                Err(error) => Err(anyhow!(reason_of_call(&error))),
+            }
+        };
+        bundle.add_json(&name, manifests).await?;
     }
     Ok(())
-}
-
-async fn manifests(kinesis: &Kinesis, kind: &str) -> anyhow::Result<Value> {
-    let mut objects = Vec::new();
-    let mut token = Value::Null;
-    for _ in 0..PAGES_MAX {
-        let input = json!({ "Kind": kind, "NextToken": token });
-        let page = call(kinesis, Operation::GET_MANIFESTS, input).await?;
-        objects.extend(page["Objects"].as_array().into_iter().flatten().cloned());
-        token = page["NextToken"].clone();
-        if token.is_null() {
-            return Ok(Value::Array(objects));
-        }
-    }
-    Err(anyhow!("more than {} objects", objects.len()))
 }

@@ -50,14 +50,6 @@ pub(crate) async fn apply(
     Ok(output.objects)
 }
 
-fn query(kind: Kind, name: Option<&str>) -> GetManifestsInput {
-    GetManifestsInput {
-        kind,
-        name: name.map(str::to_owned),
-        next_token: None,
-    }
-}
-
 pub(crate) async fn manifest_of(
     kinesis: &Kinesis,
     kind: Kind,
@@ -69,12 +61,31 @@ pub(crate) async fn manifest_of(
 }
 
 /// Who would undo a change of the object. An endpoint that does not tell, such as AWS, names no owner.
-pub(crate) async fn owner_of(kinesis: &Kinesis, kind: Kind, name: &str) -> Option<String> {
-    let found: GetManifestsOutput = kinesis
-        .call_once(Operation::GET_MANIFESTS, &query(kind, Some(name)))
-        .await
-        .ok()?;
-    found.objects.into_iter().find_map(|object| object.owner)
+pub(crate) async fn owner_of(
+    kinesis: &Kinesis,
+    kind: Kind,
+    name: &str,
+) -> Result<Option<String>, CallError> {
+    let listed = match list(kinesis, kind, Some(name)).await {
+        // The list names the owner also to a caller who may not read the whole manifest.
+        Err(error) if error.kind() == Some("AccessDeniedException") => {
+            list(kinesis, kind, None).await
+        }
+        listed => listed,
+    };
+    match listed {
+        Ok(objects) => {
+            let found = objects.into_iter().find(|object| object.name == name);
+            Ok(found.and_then(|object| object.owner))
+        }
+        Err(error) if is_final_refusal(&error) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+/// Whether the endpoint lacks the operation or the object, or rejects the caller. An emulator may answer 501, "Not Implemented".
+fn is_final_refusal(error: &CallError) -> bool {
+    matches!(error, CallError::Refused { status, .. } if *status == 501 || !error.is_transient())
 }
 
 pub(crate) async fn check_unowned(
@@ -82,10 +93,15 @@ pub(crate) async fn check_unowned(
     kind: Kind,
     name: &str,
 ) -> Result<(), Failure> {
-    match owner_of(kinesis, kind, name).await {
-        Some(owner) => Err(anyhow!("{kind} {name} is managed by {owner}: change it there").into()),
+    match owner_of(kinesis, kind, name).await? {
+        Some(owner) => Err(owned(&format!("{kind} {name}"), &owner)),
         None => Ok(()),
     }
+}
+
+/// The refusal to change an object that has an owner.
+pub(crate) fn owned(title: &str, owner: &str) -> Failure {
+    anyhow!("{title} is managed by {owner}: change it there").into()
 }
 
 /// Calls `GetManifests` for every page. Without a name, it returns all objects of the kind that the caller may see.
@@ -95,7 +111,11 @@ pub(crate) async fn list(
     name: Option<&str>,
 ) -> Result<Vec<StoredObject>, CallError> {
     let mut objects = Vec::new();
-    let mut input = query(kind, name);
+    let mut input = GetManifestsInput {
+        kind,
+        name: name.map(str::to_owned),
+        next_token: None,
+    };
     loop {
         let page: GetManifestsOutput = kinesis.call(Operation::GET_MANIFESTS, &input).await?;
         objects.extend(page.objects);

@@ -359,10 +359,12 @@ async fn delete(
     common: &CommonArgs,
 ) -> Result<(), Failure> {
     let kinesis = common.client.connect()?;
-    if let Some(owner) = objects::owner_of(&kinesis, Kind::DataStream, name).await {
-        print_message(&format!(
+    match objects::owner_of(&kinesis, Kind::DataStream, name).await {
+        Ok(None) => {}
+        Ok(Some(owner)) => print_message(&format!(
             "warning: {name} is managed by {owner}, which may create it again"
-        ));
+        )),
+        Err(error) => print_message(&format!("warning: the owner of {name} is unknown: {error}")),
     }
     kinesis
         .call_without_output(Action::DeleteStream, input)

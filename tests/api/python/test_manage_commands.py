@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import subprocess
 import sys
 from pathlib import Path
+from pipes.stand_ins import StandIn
 
 import pytest
 import yaml
@@ -184,6 +186,14 @@ def test_an_owned_object_names_its_owner_and_is_not_changed(server):
         assert "managed by the manifest directory" in run(server, *command.split(), code=1).stderr
     # Only its queue keeps the stream.
     assert "warning: owned is managed by the manifest directory" in run(server, "streams", "delete", "owned", code=1).stderr
+
+
+@pytest.mark.parametrize(("status", "kind"), [(200, None), (400, "UnknownOperationException")])
+def test_only_an_endpoint_that_names_no_owner_gets_an_update(server, status, kind):
+    answer = lambda request: (status, {}, {"__type": kind}) if b'"Kind"' in request.body else (400, {}, {"__type": "Reached"})  # noqa: E731
+    with contextlib.closing(StandIn(answer)) as endpoint:
+        done = run(server, "streams", "update", "orders", "--on-demand", "--endpoint-url", endpoint.url, code=1)
+    assert ("Reached" if kind else "GetManifests: invalid response") in done.stderr
 
 
 @pytest.mark.nightly

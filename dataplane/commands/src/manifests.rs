@@ -185,7 +185,8 @@ pub async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
         ..ApplyManifestsInput::default()
     };
     let note = if args.dry_run { " (dry run)" } else { "" };
-    for object in send(&args.server, &input).await? {
+    let kinesis = args.server.connect().await?;
+    for object in send(&kinesis, &input).await? {
         let applied = Applied {
             kind: object.kind.to_string().to_lowercase(),
             name: object.name,
@@ -195,9 +196,7 @@ pub async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
         print_line(&format!("{}{note}", applied_line(&applied)))?;
     }
 
-    if !manifests.pipes.is_empty() {
-        warn_of_missing_streams(&args.server.connect().await?, &manifests).await;
-    }
+    warn_of_missing_streams(&kinesis, &manifests).await;
 
     let mut arguments = vec!["apply"];
     arguments.extend(args.dry_run.then_some("--dry-run=server"));
@@ -224,13 +223,13 @@ async fn warn_of_missing_streams(kinesis: &Kinesis, manifests: &Manifests) {
 }
 
 async fn send(
-    server: &ServerArgs,
+    kinesis: &Kinesis,
     input: &ApplyManifestsInput,
 ) -> Result<Vec<AppliedObject>, Failure> {
     if input.manifests.is_empty() {
         return Ok(Vec::new());
     }
-    objects::apply(&server.connect().await?, input).await
+    objects::apply(kinesis, input).await
 }
 
 pub async fn diff(args: DiffArgs) -> Result<Outcome, Failure> {
@@ -255,7 +254,7 @@ async fn print_differences(args: &DiffArgs) -> Result<Outcome, Failure> {
         dry_run: true,
         ..ApplyManifestsInput::default()
     };
-    let mut changed = send(&args.server, &input).await?;
+    let mut changed = send(&args.server.connect().await?, &input).await?;
     changed.retain(|object| {
         matches!(
             object.outcome,

@@ -5,14 +5,17 @@
 //! needs the cluster is done by kubectl, with the permissions of the user. That includes the manifests that a gateway does not take.
 
 use std::ffi::{OsStr, OsString};
-use std::io::{BufRead as _, BufReader, Write as _};
+use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::time::{Duration, Instant};
 
 use anabranch_client::Credentials;
 use anabranch_client::command::{Failure, Outcome};
-use anyhow::Context as _;
+use anyhow::{Context as _, anyhow, ensure};
 use serde_json::{Value, json};
+
+use crate::blocking;
 
 /// The name under which kubectl finds a plugin.
 const PLUGIN: &str = "kubectl-anabranch";
@@ -30,6 +33,8 @@ const TLS_PORT: &str = "kinesis-tls";
 const LOOPBACK_PORT: u16 = 4567;
 /// The label selector of the Secrets with access keys.
 const CREDENTIALS: &str = "anabranch.dev/credentials=true";
+/// How long the plugin waits for kubectl, which may let the user sign in with a browser.
+pub(crate) const TIMEOUT: Duration = Duration::from_mins(5);
 
 /// Whether this program was started as a plugin.
 pub fn is_plugin(program: &OsStr) -> bool {
@@ -53,7 +58,7 @@ pub fn run(arguments: &[OsString]) -> Result<Outcome, Failure> {
     }
 
     let kubectl = Kubectl(options);
-    let gateway = kubectl.gateway()?;
+    let gateway = kubectl.gateway(Instant::now() + TIMEOUT)?;
     program.env("ANABRANCH_ENDPOINT", &gateway.endpoint);
     program.env(NAMESPACE_VARIABLE, &gateway.namespace);
     program.env(OPTIONS_VARIABLE, kubectl.0.join(OsStr::new("\n")));
@@ -124,6 +129,12 @@ pub(crate) struct Kubectl(pub(crate) Vec<OsString>);
 /// A running kubectl. It is ended when the value is dropped.
 pub(crate) struct Process(pub(crate) Child);
 
+/// The result of a kubectl that has ended.
+pub(crate) struct Printed {
+    pub(crate) status: ExitStatus,
+    pub(crate) output: Vec<u8>,
+}
+
 /// A forwarded port of a gateway. It is closed when the value is dropped.
 pub(crate) struct Gateway {
     pub(crate) endpoint: String,
@@ -161,9 +172,9 @@ impl Kubectl {
         child.wait().context("wait for kubectl")
     }
 
-    pub(crate) fn gateway(&self) -> Result<Gateway, Failure> {
-        let service = self.first("service", GATEWAYS)?.ok_or_else(|| {
-            Failure::Other(anyhow::anyhow!(
+    pub(crate) fn gateway(&self, deadline: Instant) -> Result<Gateway, Failure> {
+        let service = self.first("service", GATEWAYS, deadline)?.ok_or_else(|| {
+            Failure::Other(anyhow!(
                 "no gateway in this namespace: choose another one with -n, or install the chart"
             ))
         })?;
@@ -174,16 +185,18 @@ impl Kubectl {
         let port = &service["spec"]["ports"][0];
         let mut forward = if port["name"] == TLS_PORT {
             // The certificate is not for 127.0.0.1. Kubernetes encrypts the tunnel, and it ends inside of the pod.
-            let gateways = self.first("deployment", GATEWAYS)?.unwrap_or(service);
+            let gateways = self
+                .first("deployment", GATEWAYS, deadline)?
+                .unwrap_or(service);
             self.forward("deployment", &gateways, &LOOPBACK_PORT.into())?
         } else {
             self.forward("service", &service, &port["port"])?
         };
 
-        let endpoint = forward.endpoint()?;
+        let endpoint = forward.endpoint(deadline)?;
         let mut credentials = None;
         if std::env::var_os("AWS_ACCESS_KEY_ID").is_none()
-            && let Some(secret) = self.first("secret", CREDENTIALS)?
+            && let Some(secret) = self.first("secret", CREDENTIALS, deadline)?
         {
             credentials = Some(Credentials {
                 access_key_id: entry(&secret, "accessKeyId")?,
@@ -205,19 +218,41 @@ impl Kubectl {
         command
     }
 
+    /// Runs `kubectl ARGUMENTS` with `input`. Its errors go to the terminal.
+    pub(crate) fn read(
+        &self,
+        arguments: &[&str],
+        input: String,
+        deadline: Instant,
+    ) -> anyhow::Result<Printed> {
+        let mut command = self.command();
+        command
+            .args(arguments)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped());
+        let mut process = Process(command.spawn().context("run kubectl")?);
+        let mut stdin = process.0.stdin.take().context("kubectl has no input")?;
+        let mut stdout = process.0.stdout.take().context("kubectl has no output")?;
+        let read = blocking::until(deadline, move || {
+            // The write fails only if kubectl has ended, and then its status tells why.
+            let _ = stdin.write_all(input.as_bytes());
+            drop(stdin);
+            let mut bytes = Vec::new();
+            stdout.read_to_end(&mut bytes).map(|_| bytes)
+        });
+        let timed_out = || format!("`kubectl {}` has not ended in time", arguments.join(" "));
+        Ok(Printed {
+            output: read.with_context(timed_out)??,
+            status: process.0.wait()?,
+        })
+    }
+
     /// The first object with these labels.
-    fn first(&self, kind: &str, labels: &str) -> Result<Option<Value>, Failure> {
-        let listed = self
-            .command()
-            .args(["get", kind, "--selector", labels, "--output", "json"])
-            .stderr(Stdio::inherit())
-            .output()
-            .map_err(|error| Failure::Other(anyhow::Error::new(error).context("run kubectl")))?;
-        if !listed.status.success() {
-            let text = format!("`kubectl get {kind}` failed");
-            return Err(Failure::Other(anyhow::anyhow!(text)));
-        }
-        let list: Value = serde_json::from_slice(&listed.stdout).map_err(anyhow::Error::new)?;
+    fn first(&self, kind: &str, labels: &str, deadline: Instant) -> anyhow::Result<Option<Value>> {
+        let arguments = ["get", kind, "--selector", labels, "--output", "json"];
+        let listed = self.read(&arguments, String::new(), deadline)?;
+        ensure!(listed.status.success(), "`kubectl get {kind}` failed");
+        let list: Value = serde_json::from_slice(&listed.output)?;
         Ok(list["items"].get(0).cloned())
     }
 
@@ -236,23 +271,21 @@ impl Kubectl {
 
 impl Process {
     /// Waits until the port is open. kubectl prints `Forwarding from 127.0.0.1:40213 -> 4567`.
-    fn endpoint(&mut self) -> Result<String, Failure> {
-        let output = self.0.stdout.take();
-        let mut lines = output
-            .into_iter()
-            .flat_map(|stdout| BufReader::new(stdout).lines())
-            .map_while(Result::ok);
-        let address = lines.find_map(|line| {
-            let (address, _) = line.strip_prefix("Forwarding from ")?.split_once(" -> ")?;
-            Some(address.to_owned())
-        });
-        if let Some(address) = address {
+    fn endpoint(&mut self, deadline: Instant) -> anyhow::Result<String> {
+        let stdout = self.0.stdout.take().context("kubectl has no output")?;
+        let found = blocking::until(deadline, move || {
+            let mut lines = BufReader::new(stdout).lines().map_while(Result::ok);
+            let endpoint = lines.find_map(|line| {
+                let (address, _) = line.strip_prefix("Forwarding from ")?.split_once(" -> ")?;
+                Some(format!("http://{address}"))
+            });
             // kubectl prints a line for each connection, and ends if its output is closed.
             std::thread::spawn(move || lines.for_each(drop));
-            return Ok(format!("http://{address}"));
-        }
-        let text = "`kubectl port-forward` opened no port";
-        Err(Failure::Other(anyhow::anyhow!(text)))
+            endpoint
+        });
+        found
+            .context("`kubectl port-forward` opened no port in time")?
+            .context("`kubectl port-forward` opened no port")
     }
 }
 
@@ -291,5 +324,15 @@ mod tests {
         let SplitArguments { options, command } = split(&arguments.map(OsString::from));
         assert_eq!(options, ["-n", "prod", "--context=east"]);
         assert_eq!(command, ["pipe", "pause", "orders", "-o", "json"]);
+    }
+
+    #[test]
+    fn a_silent_port_forward_is_given_up() {
+        // `cat` prints nothing and runs while its input is open.
+        let mut silent = Command::new("cat");
+        silent.stdin(Stdio::piped()).stdout(Stdio::piped());
+        let mut forward = Process(silent.spawn().expect("cat exists"));
+        let error = forward.endpoint(Instant::now()).expect_err("no port");
+        assert!(error.to_string().ends_with("in time"));
     }
 }

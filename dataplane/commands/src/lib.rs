@@ -8,6 +8,7 @@
 
 mod admin;
 pub mod bench;
+mod blocking;
 pub mod channels;
 pub mod completions;
 pub mod consumers;

@@ -14,15 +14,16 @@ use std::ffi::OsString;
 use std::fs::File;
 use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
 use anabranch_client::command::{Failure, Outcome, print_line, print_message};
 use anabranch_client::{Endpoint, read_page, rfc3339, timestamp};
 use anyhow::{Context as _, anyhow};
 use clap::Args;
 
-use self::bundle::{Bundle, FILE_BYTES_MAX};
+use self::bundle::{Bundle, FILE_BYTES_MAX, STEP_TIMEOUT};
 use crate::admin::ServerArgs;
+use crate::blocking;
 use crate::kubectl::Kubectl;
 
 /// Write an archive for a support request, without secrets and records
@@ -92,7 +93,7 @@ pub async fn run(args: SupportBundleArgs) -> Result<Outcome, Failure> {
         None => collect_single_server(&mut bundle, &args).await?,
     }
     for (number, log) in (1..).zip(&args.log) {
-        let text = async { end_of(log).with_context(|| format!("read {}", log.display())) };
+        let text = async { read_log(log).with_context(|| format!("read {}", log.display())) };
         bundle.add_log(&format!("logs/{number}.log"), text).await?;
     }
 
@@ -154,6 +155,13 @@ async fn collect_single_server(
         bundle.note_gap("logs", advice);
     }
     Ok(())
+}
+
+/// The log may be a pipe whose writer does not end.
+fn read_log(path: &Path) -> anyhow::Result<Vec<u8>> {
+    let owned = path.to_owned();
+    let read = blocking::until(Instant::now() + STEP_TIMEOUT, move || end_of(&owned));
+    Ok(read.with_context(|| format!("no end within {} s", STEP_TIMEOUT.as_secs()))??)
 }
 
 /// The end of a file, or the beginning of a pipe.

@@ -14,7 +14,7 @@ use super::{logs, objects, tar};
 
 /// The most that one source may return.
 pub(super) const FILE_BYTES_MAX: usize = 128 << 20;
-const STEP_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 /// After this time, no further step starts.
 const TOTAL_TIMEOUT: Duration = Duration::from_mins(5);
 

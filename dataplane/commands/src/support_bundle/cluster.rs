@@ -2,13 +2,14 @@
 
 use std::io::{self, Read as _};
 use std::process::Stdio;
+use std::time::Instant;
 
 use anabranch_client::Kinesis;
 use anabranch_client::command::{ClientArgs, Failure};
 use anyhow::{Context as _, anyhow, ensure};
 use serde_json::Value;
 
-use super::bundle::{Bundle, FILE_BYTES_MAX};
+use super::bundle::{Bundle, FILE_BYTES_MAX, STEP_TIMEOUT};
 use super::server;
 use crate::kubectl::{Gateway, Kubectl, Process};
 
@@ -54,7 +55,7 @@ pub(super) async fn collect(
     };
 
     // The port stays open until the gateway is dropped.
-    match kubectl.gateway() {
+    match kubectl.gateway(Instant::now() + STEP_TIMEOUT) {
         Ok(gateway) => match connect(client, &gateway) {
             Ok(kinesis) => server::collect_status(bundle, &kinesis).await?,
             Err(failure) => bundle.note_gap("status", &server::reason(&failure)),

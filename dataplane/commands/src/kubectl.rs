@@ -164,10 +164,9 @@ impl Kubectl {
             .stdin(Stdio::piped())
             .spawn()
             .context("run kubectl")?;
-        let list = json!({ "apiVersion": "v1", "kind": "List", "items": documents });
         if let Some(mut input) = child.stdin.take() {
             // The write fails only if kubectl has ended, and then its status tells why.
-            let _ = input.write_all(list.to_string().as_bytes());
+            let _ = input.write_all(list_of(documents).as_bytes());
         }
         child.wait().context("wait for kubectl")
     }
@@ -295,6 +294,11 @@ impl Drop for Process {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
+}
+
+/// The input for `--filename -`.
+pub(crate) fn list_of(documents: &[Value]) -> String {
+    json!({ "apiVersion": "v1", "kind": "List", "items": documents }).to_string()
 }
 
 /// The decoded value of `key` in a Secret.

@@ -3,6 +3,7 @@
 //! The server takes all manifests of a command in one call, and checks them all before it changes anything. A cluster's gateway
 //! takes only streams, queues and consumers, so `kubectl anabranch` then passes the other documents to kubectl.
 
+mod owners;
 mod unified_diff;
 
 use std::time::{Duration, Instant};
@@ -19,13 +20,14 @@ use anyhow::anyhow;
 use clap::Args;
 use serde_json::Value;
 
+use self::owners::Owned;
 use self::unified_diff::unified_diff;
 use crate::admin::{ServerArgs, wait_until_removed};
 use crate::documents::{FileArgs, applied_line, title};
 use crate::kubectl::{Kubectl, gateway_namespace};
 use crate::objects;
 
-/// How long `delete` waits until streams, queues and consumers are gone.
+/// How long `delete` waits until the objects are gone.
 const DELETE_TIMEOUT: Duration = Duration::from_mins(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -130,6 +132,32 @@ impl Documents {
         })
     }
 
+    /// Fails if kubectl would delete an object that has an owner.
+    fn check_unowned(&self) -> Result<(), Failure> {
+        if let Some(kubectl) = &self.kubectl
+            && let Some(first) = owners::owned(kubectl, &self.others)?.first()
+        {
+            return Err(objects::owned(&title(&first.document), &first.owner));
+        }
+        Ok(())
+    }
+
+    /// Takes the documents whose objects have an owner away from kubectl, and returns them. Fails if one differs from its object.
+    fn take_owned(&mut self) -> Result<Vec<Value>, Failure> {
+        let Some(kubectl) = &self.kubectl else {
+            return Ok(Vec::new());
+        };
+        let mut unchanged = Vec::new();
+        for Owned { document, owner } in owners::owned(kubectl, &self.others)? {
+            if owners::would_change(kubectl, &document)? {
+                return Err(objects::owned(&title(&document), &owner));
+            }
+            unchanged.push(document);
+        }
+        self.others.retain(|other| !unchanged.contains(other));
+        Ok(unchanged)
+    }
+
     /// Passes the other documents to `kubectl ARGUMENTS`. Returns `Partly` if they are skipped, and `Failed` if kubectl exits with 1.
     fn pass_others_on(&self, arguments: &[&str]) -> Result<Outcome, Failure> {
         if self.others.is_empty() {
@@ -178,7 +206,8 @@ fn path(kind: Kind, name: &str) -> String {
 
 pub async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
     let manifests = args.files.read_checked()?;
-    let documents = Documents::divide(manifests.documents.clone())?;
+    let mut documents = Documents::divide(manifests.documents.clone())?;
+    let unchanged = documents.take_owned()?;
     let input = ApplyManifestsInput {
         manifests: documents.for_server.clone(),
         dry_run: args.dry_run,
@@ -194,6 +223,11 @@ pub async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
             runtime_api_port: object.runtime_api_port,
         };
         print_line(&format!("{}{note}", applied_line(&applied)))?;
+    }
+    for document in &unchanged {
+        let kind = document["kind"].as_str().unwrap_or_default().to_lowercase();
+        let name = document["metadata"]["name"].as_str().unwrap_or_default();
+        print_line(&format!("{kind}/{name} unchanged{note}"))?;
     }
 
     warn_of_missing_streams(&kinesis, &manifests).await;
@@ -290,6 +324,7 @@ fn yaml(manifest: Option<&Value>) -> anyhow::Result<String> {
 
 pub async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {
     let documents = Documents::divide(args.files.read()?.documents)?;
+    documents.check_unowned()?;
     let mut outcome = Outcome::Done;
     if !documents.for_server.is_empty() {
         let kinesis = args.server.connect().await?;
@@ -320,7 +355,8 @@ pub async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {
         }
     }
 
-    let mut arguments = vec!["delete"];
+    let timeout = format!("--timeout={}s", DELETE_TIMEOUT.as_secs());
+    let mut arguments = vec!["delete", &timeout];
     arguments.extend(args.dry_run.then_some("--dry-run=server"));
     arguments.extend(args.ignore_not_found.then_some("--ignore-not-found"));
     let of_others = documents.pass_others_on(&arguments)?;

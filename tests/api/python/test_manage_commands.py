@@ -18,9 +18,14 @@ from harness.credentials import OWNER, READER, Key, write
 from harness.server import Server, binary
 
 #: Stands in for kubectl in the namespace `shop`. It forwards to the test's server, and prints its other commands.
+#: Helm owns the objects with `helm` in their names.
 KUBECTL = f"""#!{sys.executable}
 import json, os, signal, sys
-if "get" in sys.argv:
+if "get" in sys.argv and "--filename" in sys.argv:
+    marks = dict(annotations=dict([("meta.helm.sh/release-name", "shop")]))
+    owned = [dict(it, metadata=it["metadata"] | marks) for it in json.load(sys.stdin)["items"] if "helm" in it["metadata"]["name"]]
+    print(json.dumps(dict(items=owned)) if owned else "")
+elif "get" in sys.argv:
     service = dict(metadata=dict(name="anabranch", namespace="shop"), spec=dict(ports=[dict(name="kinesis", port=80)]))
     print(json.dumps(dict(items=[service])))
 elif "port-forward" in sys.argv:
@@ -28,8 +33,9 @@ elif "port-forward" in sys.argv:
     signal.alarm(60)
     signal.pause()
 else:
-    print("kubectl", *sys.argv[1:], *(item["kind"] for item in json.load(sys.stdin)["items"]))
-    sys.exit("diff" in sys.argv)
+    items = json.load(sys.stdin)["items"]
+    print("kubectl", *sys.argv[1:], *(item["kind"] for item in items))
+    sys.exit("diff" in sys.argv and items[0]["metadata"]["name"] != "helm-same")
 """
 
 
@@ -216,4 +222,11 @@ def test_the_plugin_passes_to_kubectl_what_a_gateway_does_not_take(server, tmp_p
     assert plugin("diff", text, 1) == "kubectl -n shop diff --filename - Pipe ShardPool\n"
     elsewhere = stream.replace("name: plugin", "name: plugin\n  namespace: staging")
     assert "belongs to the namespace staging" in plugin("delete", elsewhere, 1)
-    assert plugin("delete", text, 0) == "datastream/plugin deleted\nkubectl -n shop delete --filename - Pipe ShardPool\n"
+
+    pipe = manifest("Pipe", "helm", stream="plugin", to={"stream": {"name": "owned"}})
+    secret = "---\n{apiVersion: v1, kind: Secret, metadata: {name: helm}, stringData: {key: value}}\n"
+    for verb, document, kind in [("apply", pipe, "Pipe"), ("delete", pipe, "Pipe"), ("apply", secret, "Secret")]:
+        assert plugin(verb, text + document, 1) == f"error: {kind} helm is managed by the Helm release shop: change it there\n"
+    assert plugin("apply", pipe.replace("helm", "helm-same"), 0) == "pipe/helm-same unchanged\n"
+    deleted = "datastream/plugin deleted\nkubectl -n shop delete --timeout=60s --filename - Pipe ShardPool\n"
+    assert plugin("delete", text, 0) == deleted

@@ -1,0 +1,83 @@
+//! Finds the owners of the objects that kubectl changes. The gateway checks only those of the objects that it takes.
+
+use std::time::Instant;
+
+use anabranch_catalog::manifests::owning_tool;
+use anyhow::{anyhow, ensure};
+use serde_json::Value;
+
+use crate::kubectl::{self, Kubectl, Printed};
+
+/// A document whose object in the cluster belongs to a tool such as Helm.
+pub(super) struct Owned {
+    pub(super) document: Value,
+    pub(super) owner: String,
+}
+
+/// The documents of Anabranch's kinds and of Secrets whose objects have an owner.
+pub(super) fn owned(kubectl: &Kubectl, documents: &[Value]) -> anyhow::Result<Vec<Owned>> {
+    let checked: Vec<Value> = documents
+        .iter()
+        .filter(|it| is_checked(it))
+        .cloned()
+        .collect();
+    if checked.is_empty() {
+        return Ok(Vec::new());
+    }
+    let got = run(
+        kubectl,
+        &["get", "--ignore-not-found", "--output=json"],
+        &checked,
+    )?;
+    ensure!(
+        got.status.success(),
+        "`kubectl get` failed, so the owners of the objects are unknown"
+    );
+    let objects = objects_in(&got.output)?;
+    let with_owner = checked.into_iter().filter_map(|document| {
+        let object = objects.iter().find(|object| {
+            object["kind"] == document["kind"]
+                && object["metadata"]["name"] == document["metadata"]["name"]
+        })?;
+        let metadata = &object["metadata"];
+        let owner = owning_tool(|key| {
+            metadata["annotations"][key]
+                .as_str()
+                .or(metadata["labels"][key].as_str())
+        })?;
+        Some(Owned { document, owner })
+    });
+    Ok(with_owner.collect())
+}
+
+/// Whether `kubectl apply` would change the object of the document.
+pub(super) fn would_change(kubectl: &Kubectl, document: &Value) -> anyhow::Result<bool> {
+    let status = run(kubectl, &["diff"], std::slice::from_ref(document))?.status;
+    match status.code() {
+        Some(0) => Ok(false),
+        Some(1) => Ok(true),
+        _ => Err(anyhow!("`kubectl diff` failed with {status}")),
+    }
+}
+
+/// Another kind may not exist until kubectl has applied the files.
+fn is_checked(document: &Value) -> bool {
+    let version = document["apiVersion"].as_str().unwrap_or_default();
+    document["kind"] == "Secret" || version.starts_with("anabranch.dev/")
+}
+
+fn run(kubectl: &Kubectl, arguments: &[&str], documents: &[Value]) -> anyhow::Result<Printed> {
+    let deadline = Instant::now() + kubectl::TIMEOUT;
+    let with_file = [arguments, &["--filename", "-"]].concat();
+    kubectl.read(&with_file, kubectl::list_of(documents), deadline)
+}
+
+/// kubectl prints nothing, one object, or a list.
+fn objects_in(output: &[u8]) -> serde_json::Result<Vec<Value>> {
+    if output.trim_ascii().is_empty() {
+        return Ok(Vec::new());
+    }
+    let printed: Value = serde_json::from_slice(output)?;
+    let items = printed["items"].as_array().cloned();
+    Ok(items.unwrap_or_else(|| vec![printed]))
+}

@@ -120,6 +120,8 @@ def test_letters_leave_the_list_and_the_count_unless_they_fail_again(server, end
     endpoint.rejected = {"bad-3"}
     assert output(server, "pipe", "replay", "orders", first[bad[1]]) == "1 delivered, 0 dead-lettered again\n"
     assert "already" in run(server, "pipe", "replay", "orders", first[bad[1]]).stderr
+    repeated = output(server, "pipe", "discard", "orders", first[bad[0]], first[bad[1]])
+    assert repeated == "0 discarded, 2 replayed or discarded already\n"
     assert list(dead(server, "orders")) == bad[2:]
     rest = run(server, "pipe", "replay", "orders", "--all")
     assert (rest.stdout, rest.returncode) == ("1 delivered, 1 dead-lettered again\n", 3)

@@ -10,8 +10,9 @@ use anabranch_client::command::{
 use anabranch_client::{Kinesis, Operation, rfc3339};
 use anabranch_wire::Timestamp;
 use anabranch_wire::dead_letters::{
-    DeadLetter, DeadRecord, DescribeReplayInput, DescribeReplayOutput, HandleDeadLettersInput,
-    IDS_MAX, LetterPage, ListDeadLettersInput, ReplayDeadLettersOutput, ReplayStatus,
+    DeadLetter, DeadRecord, DescribeReplayInput, DescribeReplayOutput, DiscardDeadLettersOutput,
+    HandleDeadLettersInput, IDS_MAX, LetterPage, ListDeadLettersInput, ReplayDeadLettersOutput,
+    ReplayStatus,
 };
 use anyhow::anyhow;
 use clap::Args;
@@ -181,25 +182,33 @@ pub(super) async fn discard(args: DiscardArgs) -> Result<Outcome, Failure> {
         ids: args.ids,
     })?;
     let kinesis = args.client.connect()?;
+    let discard =
+        || kinesis.call::<_, DiscardDeadLettersOutput>(Operation::DISCARD_DEAD_LETTERS, &input);
     let result = if input.all {
         // The user may lack the permission to list pipes.
         let pipes = status_of_pipes(&kinesis).await.unwrap_or_default();
         let own = pipes.into_iter().find(|it| it.pipe_name == input.pipe_name);
-        let letters = own.and_then(|pipe| pipe.dead_letters);
-        let count = letters.map(|it| format!("; the status counted {}", group_digits(it.count)));
+        let letters = own.and_then(|pipe| pipe.dead_letters?.count);
+        let count = letters.map(|it| format!("; the status counted {}", group_digits(it)));
+        discard().await?;
         let pipe = &input.pipe_name;
         format!(
             "all dead letters of {pipe} discarded{}",
             count.unwrap_or_default()
         )
+    } else if input.ids.is_empty() {
+        "0 discarded".to_owned()
     } else {
-        format!("{} discarded", group_digits(input.ids.len() as u64))
+        let earlier = discard().await?.already_handled as u64;
+        let discarded = group_digits((input.ids.len() as u64).saturating_sub(earlier));
+        match earlier {
+            0 => format!("{discarded} discarded"),
+            _ => format!(
+                "{discarded} discarded, {} replayed or discarded already",
+                group_digits(earlier)
+            ),
+        }
     };
-    if input.all || !input.ids.is_empty() {
-        let _: Value = kinesis
-            .call(Operation::DISCARD_DEAD_LETTERS, &input)
-            .await?;
-    }
     print_line(&result)?;
     Ok(Outcome::Done)
 }

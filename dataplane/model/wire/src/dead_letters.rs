@@ -39,6 +39,13 @@ pub struct HandleDeadLettersInput {
     pub ids: Vec<String>,
 }
 
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub struct DiscardDeadLettersOutput {
+    /// How many of the IDs of the request were replayed or discarded before it.
+    pub already_handled: usize,
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ReplayDeadLettersOutput {

@@ -10,9 +10,9 @@ use std::collections::BTreeSet;
 
 use anabranch_status::shapes::{DeadLetterSummary, Pipe};
 use anabranch_wire::dead_letters::{
-    DescribeReplayInput, DescribeReplayOutput, HandleDeadLettersInput, Handled, IDS_MAX,
-    LetterPage, ListDeadLettersInput, PageQuery, ReplayDeadLettersOutput, ReplayOrder, Selection,
-    is_id_of,
+    DescribeReplayInput, DescribeReplayOutput, DiscardDeadLettersOutput, HandleDeadLettersInput,
+    Handled, IDS_MAX, LetterPage, ListDeadLettersInput, PageQuery, ReplayDeadLettersOutput,
+    ReplayOrder, Selection, is_id_of,
 };
 use anabranch_wire::pipe_state::{HANDLED, PipeEntries, REPLAYS};
 use anabranch_wire::versioned_json::{Unreadable, decode};
@@ -152,7 +152,7 @@ pub(super) async fn discard(
     services: &Services,
     access: &Access<'_>,
     input: &HandleDeadLettersInput,
-) -> Result<(), ApiError> {
+) -> Result<DiscardDeadLettersOutput, ApiError> {
     let name = &input.pipe_name;
     summary_of(&find_pipe(services, access, name, HANDLE).await?)?;
     check_choice(input)?;
@@ -164,6 +164,7 @@ pub(super) async fn discard(
             return Err(replay_runs(name));
         }
         let mut handled = Handled::of(name, &stored).map_err(|error| unreadable(&error))?;
+        let already_handled = input.ids.iter().filter(|id| handled.contains(id)).count();
         if input.all {
             handled.add_before(asked_at);
         } else {
@@ -175,7 +176,7 @@ pub(super) async fn discard(
             stored.entry(format!("{prefix}{name}")).or_default();
         }
         if entries::write(services, stored, handled.entries(name)).await? {
-            return Ok(());
+            return Ok(DiscardDeadLettersOutput { already_handled });
         }
     }
     Err(contended())

@@ -249,8 +249,7 @@ impl OwnRequest {
             }
             Self::ListConsumers(input) => output(&consumers::list(services, access, input).await?),
             Self::DiscardDeadLetters(input) => {
-                dead_letters::discard(services, access, &input).await?;
-                Ok(Bytes::from_static(b"{}"))
+                output(&dead_letters::discard(services, access, &input).await?)
             }
             Self::ListDeadLetters(input) => {
                 output(&dead_letters::list(services, access, input).await?)

@@ -318,7 +318,7 @@ export type Operations = ManifestOperations & {
   ListDeadLetters: [{ PipeName: string; NextToken?: string }, { DeadLetters: PipeDeadLetter[]; NextToken: string | null }];
   ReplayDeadLetters: [ChosenDeadLetters & { Overwrite: boolean }, { ReplayId: number }];
   DescribeReplay: [{ PipeName: string }, { Replay: Replay | null }];
-  DiscardDeadLetters: [ChosenDeadLetters, Record<string, never>];
+  DiscardDeadLetters: [ChosenDeadLetters, { AlreadyHandled: number }];
   ResetConsumer: [
     { ConsumerName: string; StreamName?: string; Position: 'TrimHorizon' | 'Latest' | { Timestamp: number } },
     { StreamName: string; ShardCount: number },

@@ -52,11 +52,10 @@ function open(name: string, needsOverwrite: boolean): Reading {
     async perform({ verb, choice, cancel, onProgress }: Task) {
       const input = { PipeName: name, ...(choice === 'all' ? { All: true } : { Ids: choice }) };
       if (verb === 'Discard') {
-        await call('DiscardDeadLetters', input);
-        return {
-          text: `Discarded ${choice === 'all' ? 'all dead letters' : plural(choice.length, 'dead letter')}.`,
-          isComplete: true,
-        };
+        const { AlreadyHandled: earlier } = await call('DiscardDeadLetters', input);
+        const discarded = choice === 'all' ? 'all dead letters' : plural(choice.length - earlier, 'dead letter');
+        const note = earlier > 0 ? ` ${count(earlier)} had already been replayed or discarded.` : '';
+        return { text: `Discarded ${discarded}.${note}`, isComplete: true };
       }
       const { ReplayId: id } = await call('ReplayDeadLetters', { ...input, Overwrite: needsOverwrite });
       onProgress('The pipe replays. It continues if you leave this page.');

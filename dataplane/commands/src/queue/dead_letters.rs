@@ -187,6 +187,11 @@ fn decoded(data: &Blob, output: Output) -> Blob {
     if content.is_truncated {
         print_message("warning: a record expands too far, and is printed as it is stored");
     }
+    if content.is_damaged {
+        print_message(
+            "warning: a record has damaged gzip or zstd, which is printed as it is stored",
+        );
+    }
     let shown = if content.is_truncated {
         data
     } else {

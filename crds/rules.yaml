@@ -342,6 +342,25 @@
         urlFrom: {name: chat, key: url}
         headers: [{name: X-Team, value: a}, {name: Authorization, valueFrom: {name: chat, key: token}}]
         tls: {ca: {name: ca, key: ca.crt}, clientCertificate: client}
+- kind: Pipe
+  spec: &mirror
+    source: {arn: &source "arn:aws:kinesis:eu-central-1:123456789012:stream/orders", credentials: aws}
+    to: {stream: {name: orders}}
+    onFailure: {stream: failed}
+- kind: Pipe
+  spec: {<<: *mirror, source: {arn: *source, consumerArn: "arn:aws:kinesis:eu-central-1:123456789012:stream/orders/consumer/a:1"}}
+- kind: Pipe
+  spec: {<<: *mirror, stream: orders}
+  refused: &one "a pipe needs exactly one of stream, for a stream of this server, and source, for a stream elsewhere"
+- {kind: Pipe, spec: {to: {stream: {name: orders}}}, refused: *one}
+- kind: Pipe
+  spec: {<<: *mirror, to: {http: {url: "http://a"}}}
+  refused: &local "a pipe with source requires to.stream without an endpoint: for another target, add a second pipe that reads the copy"
+- {kind: Pipe, spec: {<<: *mirror, to: {stream: {name: a, endpoint: "http://a"}}}, refused: *local}
+- {kind: Pipe, spec: {<<: *mirror, source: {arn: orders}}, refused: "arn must look like arn:aws:kinesis:eu-central-1:123456789012:stream/orders"}
+- kind: Pipe
+  spec: {<<: *mirror, source: {arn: *source, consumerArn: a}}
+  refused: "consumerArn must be the ARN of a consumer of the stream in arn, as RegisterStreamConsumer returns it"
 - {kind: Pipe, spec: {stream: orders, to: {webhook: {}}}, refused: a webhook needs exactly one of url and urlFrom}
 - {kind: Pipe, spec: {stream: orders, to: {http: {url: "http://a", headers: [{name: A}]}}}, refused: a header needs exactly one of value and valueFrom}
 - kind: Pipe

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use crate::pipe::{
     AlertmanagerTarget, ColumnType, Decoding, FileFormat, FunctionScale, FunctionTarget,
-    HttpHeader, HttpTarget, IcebergTarget, KeyTemplate, Mapping, OpenSearchTarget, Pipe, PipeSpec,
-    PipeTarget, PostgresTarget, RedshiftTarget, S3Location, S3Target, SecretKey, SnsTarget,
-    StreamTarget, TargetTls, Upsert, WebhookTarget,
+    HttpHeader, HttpTarget, IcebergTarget, KeyTemplate, Mapping, OpenSearchTarget, Pipe,
+    PipeSource, PipeSpec, PipeTarget, PostgresTarget, RedshiftTarget, S3Location, S3Target,
+    SecretKey, SnsTarget, StreamTarget, TargetTls, Upsert, WebhookTarget,
 };
 use crate::validation::{InvalidSpec, check, invalid, is_api_name};
 use crate::{labels, quantity, refusal};
@@ -26,8 +26,10 @@ pub struct DesiredPipe {
     pub uid: Option<String>,
     /// `ID/NUMBER` if the pipe is that of a channel. See [`channel_revision`].
     pub channel_revision: Option<String>,
-    /// Name of the stream in the Kinesis API.
+    /// The stream that the pipe reads: its name in the Kinesis API, or the ARN of `source`.
     pub stream: String,
+    /// Set if the pipe is a mirror.
+    pub source: Option<PipeSource>,
     /// `TrimHorizon`, `Latest`, an RFC 3339 time or a sequence number.
     pub from: String,
     /// When the object was created, in milliseconds since 1970, if its catalog knows that.
@@ -110,8 +112,7 @@ impl DesiredPipe {
         let name = object.metadata.name.clone().unwrap_or_default();
         check(!name.is_empty(), "metadata.name", "the object needs a name")?;
         check(name.len() <= 52, "metadata.name", refusal::PIPE_NAME)?;
-        let is_stream = is_api_name(&spec.stream);
-        check(is_stream, "spec.stream", refusal::PIPE_STREAM)?;
+        let stream = stream(spec)?;
         check(is_position(&spec.from), "spec.from", refusal::PIPE_FROM)?;
         check_on_failure(spec)?;
         let on_failure = spec.on_failure.as_ref();
@@ -132,7 +133,8 @@ impl DesiredPipe {
             name,
             uid: None,
             channel_revision: channel_revision(object),
-            stream: spec.stream.clone(),
+            stream: stream.to_owned(),
+            source: spec.source.clone(),
             from: spec.from.clone(),
             created_at: None,
             latest_at: None,
@@ -188,6 +190,14 @@ impl DesiredPipe {
         })
     }
 
+    /// The stream of this server whose permissions and encryption apply to the pipe: the one that it reads, or the target of a mirror.
+    pub fn local_stream(&self) -> &str {
+        match &self.target {
+            Target::Stream(target) if self.source.is_some() => &target.name,
+            _ => &self.stream,
+        }
+    }
+
     /// The function that the pipe calls: its target, or its transformation.
     pub fn function(&self) -> Option<&FunctionTarget> {
         match &self.target {
@@ -209,6 +219,7 @@ impl DesiredPipe {
     /// The names of the Secrets that a worker reads for the pipe. The admission policy of the chart checks the same fields.
     pub fn secret_names(&self) -> Vec<&str> {
         let mut names = self.target.secret_names();
+        names.extend(self.source.iter().flat_map(PipeSource::secret_names));
         names.extend(
             self.failure_bucket
                 .iter()
@@ -338,6 +349,22 @@ impl FunctionTarget {
     pub fn window(&self) -> Option<Duration> {
         quantity::duration(self.tumbling_window.as_deref()?)
     }
+}
+
+/// The value of [`DesiredPipe::stream`].
+fn stream(spec: &PipeSpec) -> Result<&str, InvalidSpec> {
+    let has_one = spec.stream.is_empty() == spec.source.is_some();
+    check(has_one, "spec.stream", refusal::STREAM_OR_SOURCE)?;
+    let Some(source) = &spec.source else {
+        let is_stream = is_api_name(&spec.stream);
+        check(is_stream, "spec.stream", refusal::PIPE_STREAM)?;
+        return Ok(&spec.stream);
+    };
+    source.check()?;
+    let target = spec.to.stream.as_ref();
+    let is_local = target.is_some_and(|target| target.endpoint.is_none());
+    check(is_local, "spec.to", refusal::MIRROR_TARGET)?;
+    Ok(&source.arn)
 }
 
 fn is_position(text: &str) -> bool {
@@ -690,6 +717,45 @@ mod tests {
         assert!(!stored.iter().any(|uid| pipe.replaces(*uid)));
         let doubtful = stored.map(|uid| pipe.may_replace(uid));
         assert_eq!(doubtful, [false, true, false, true, false]);
+    }
+
+    #[test]
+    fn a_mirror_reads_its_source_and_belongs_to_its_target() {
+        let arn = "arn:aws:kinesis:eu-central-1:123456789012:stream/orders";
+        let source =
+            json!({ "arn": arn, "credentials": "keys", "tls": { "clientCertificate": "client" } });
+        let spec = json!({ "source": source, "to": { "stream": { "name": "copy" } } });
+        let pipe = parse(&spec).expect("valid");
+        assert_eq!([&pipe.stream, pipe.local_stream()], [arn, "copy"]);
+        assert_eq!(pipe.secret_names(), ["keys", "client"]);
+        let stored = json!(serde_json::from_value::<PipeSpec>(spec).expect("a spec"));
+        assert_eq!(stored.get("stream"), None);
+
+        let local = json!({ "stream": { "name": "copy" } });
+        let remote = json!({ "stream": { "name": "copy", "endpoint": "https://a" } });
+        let other = json!({ "arn": arn, "consumerArn": format!("{arn}2/consumer/a:1") });
+        for (spec, refusal) in [
+            (json!({ "to": local }), refusal::STREAM_OR_SOURCE),
+            (
+                json!({ "stream": "s", "source": source, "to": local }),
+                refusal::STREAM_OR_SOURCE,
+            ),
+            (
+                json!({ "source": source, "to": remote }),
+                refusal::MIRROR_TARGET,
+            ),
+            (
+                json!({ "source": { "arn": "orders" }, "to": local }),
+                refusal::SOURCE_ARN,
+            ),
+            (
+                json!({ "source": other, "to": local }),
+                refusal::SOURCE_CONSUMER,
+            ),
+        ] {
+            let error = parse(&spec).expect_err("refused");
+            assert!(error.ends_with(refusal), "{spec}: {error}");
+        }
     }
 
     #[test]

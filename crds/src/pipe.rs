@@ -8,6 +8,7 @@ mod endpoint;
 mod function;
 mod key_template;
 mod mapping;
+mod source;
 mod status;
 pub mod table_schema;
 mod target;
@@ -25,6 +26,7 @@ pub use mapping::{
     TimePartition,
 };
 use serde::{Deserialize, Serialize};
+pub use source::PipeSource;
 pub use status::PipeStatus;
 pub use target::{
     Compression, FileFormat, IcebergTarget, NewTable, PipeTarget, RedshiftTarget, S3Location,
@@ -87,14 +89,22 @@ use crate::refusal;
 )
 .message(refusal::MAPPING_TARGET))]
 #[x_kube(validation = Rule::new(
-    "!has(self.onFailure) || !has(self.onFailure.stream) || self.onFailure.stream != self.stream"
+    "!has(self.onFailure) || !has(self.onFailure.stream) || !has(self.stream) || self.onFailure.stream != self.stream"
 )
 .message(refusal::FAILURES_INTO_SOURCE))]
+#[x_kube(validation = Rule::new("has(self.stream) != has(self.source)").message(refusal::STREAM_OR_SOURCE))]
+#[x_kube(validation = Rule::new("!has(self.source) || has(self.to.stream) && !has(self.to.stream.endpoint)").message(refusal::MIRROR_TARGET))]
 pub struct PipeSpec {
-    /// Name of the stream in the Kinesis API.
+    /// Name of the stream in the Kinesis API. A pipe has either `stream` or `source`.
+    // A mirror must not have this member. Release 0.3 requires it, and so never takes a mirror for a pipe of a local stream.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = 128))]
     #[x_kube(validation = Rule::new("self.matches('^[a-zA-Z0-9_.-]{1,128}$')").message(refusal::PIPE_STREAM))]
     pub stream: String,
+
+    /// A stream at AWS or at another server. It makes the pipe a mirror, which copies that stream into the stream of `to.stream`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<PipeSource>,
 
     /// Where the pipe starts: `TrimHorizon`, the oldest record; `Latest`, the next new record; a time such as
     /// `2026-01-31T12:00:00Z`, or a date in UTC; or the sequence number of a record. A change resets the pipe to the new position.

@@ -9,11 +9,34 @@ use crate::DesiredPipe;
 use crate::desired_pipe::Target;
 
 /// The pipes that read each stream.
-type Readers<'a> = BTreeMap<&'a str, Vec<&'a DesiredPipe>>;
+type Readers<'a> = BTreeMap<Address<'a>, Vec<&'a DesiredPipe>>;
+
+/// A stream of this server or of another one.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Address<'a> {
+    /// `None` for this server.
+    url: Option<String>,
+    name: &'a str,
+}
+
+impl<'a> Address<'a> {
+    fn new(url: Option<&str>, name: &'a str) -> Self {
+        let url = url.map(|url| url.trim_end_matches('/').to_ascii_lowercase());
+        Self { url, name }
+    }
+
+    /// The stream that `pipe` reads.
+    fn read_by(pipe: &'a DesiredPipe) -> Self {
+        match &pipe.source {
+            Some(source) => Self::new(Some(&source.url()), source.stream_name()),
+            None => Self::new(None, &pipe.stream),
+        }
+    }
+}
 
 /// A stream that a record has reached.
 struct Hop<'a> {
-    stream: &'a str,
+    stream: Address<'a>,
     /// The first pipe on the way that has a filter.
     filtered_by: Option<&'a DesiredPipe>,
     /// Whether a pipe on the way has made a dead letter of the record.
@@ -32,7 +55,10 @@ pub fn pipe_loops<'a>(
     let mut loops = BTreeMap::new();
     for pipe in pipes.into_iter().filter(|it| !it.is_paused) {
         let Some(writer) = last_writer(pipe, &readers) else {
-            readers.entry(&pipe.stream).or_default().push(pipe);
+            readers
+                .entry(Address::read_by(pipe))
+                .or_default()
+                .push(pipe);
             continue;
         };
         let through =
@@ -49,44 +75,45 @@ pub fn pipe_loops<'a>(
 
 /// The pipe that brings a record of `pipe` back into the stream of `pipe`.
 fn last_writer<'a>(pipe: &'a DesiredPipe, readers: &Readers<'a>) -> Option<&'a DesiredPipe> {
+    let own = Address::read_by(pipe);
     let mut open = hops(pipe, None);
     let mut visited = BTreeSet::new();
     while let Some(hop) = open.pop() {
-        if hop.stream == pipe.stream {
+        if hop.stream == own {
             return Some(hop.writer);
         }
         let filter = hop.filtered_by.map(|it| &it.name);
-        if visited.insert((hop.stream, filter, hop.is_dead_letter)) {
-            let next = readers.get(hop.stream).into_iter().flatten();
+        if visited.insert((hop.stream.clone(), filter, hop.is_dead_letter)) {
+            let next = readers.get(&hop.stream).into_iter().flatten();
             open.extend(next.flat_map(|reader| hops(reader, Some(&hop))));
         }
     }
     None
 }
 
-/// The streams of this server to which `pipe` passes a record on.
+/// The streams to which `pipe` passes a record on.
 fn hops<'a>(pipe: &'a DesiredPipe, before: Option<&Hop<'a>>) -> Vec<Hop<'a>> {
     let has_filter = !pipe.filter.is_empty();
     let filtered_by = before.and_then(|it| it.filtered_by);
     if has_filter && filtered_by.is_some_and(|first| first.filter != pipe.filter) {
         return Vec::new();
     }
-    let hop = |stream: &'a str, is_dead_letter: bool| Hop {
+    let hop = |stream: Address<'a>, is_dead_letter: bool| Hop {
         stream,
         filtered_by: filtered_by.or(has_filter.then_some(pipe)),
         is_dead_letter: is_dead_letter || before.is_some_and(|before| before.is_dead_letter),
         writer: pipe,
     };
     let copy = match &pipe.target {
-        Target::Stream(to) if to.endpoint.is_none() && pipe.transform.is_none() => {
-            Some(hop(&to.name, false))
+        Target::Stream(to) if pipe.transform.is_none() => {
+            Some(hop(Address::new(to.endpoint.as_deref(), &to.name), false))
         }
         _ => None,
     };
     let dead_letter = pipe
         .failure_stream
         .as_deref()
-        .map(|stream| hop(stream, true));
+        .map(|stream| hop(Address::new(None, stream), true));
     let hops = copy.into_iter().chain(dead_letter);
     // A dead letter wraps the data, so a filter on the way would not match it again.
     hops.filter(|hop| !(hop.is_dead_letter && hop.filtered_by.is_some()))
@@ -125,6 +152,11 @@ mod tests {
         let paused = |spec| with(spec, "paused", json!(true));
         let mut remote = copy("a", "a");
         remote["to"]["stream"]["endpoint"] = json!("https://other.example");
+        let mirror = |endpoint: &str| {
+            let source =
+                json!({ "arn": "arn:aws:kinesis:us-east-1:0:stream/a", "endpoint": endpoint });
+            json!({ "source": source, "to": { "stream": { "name": "a" } } })
+        };
         for (specs, expected) in [
             (vec![copy("a", "a")], &["0"][..]),
             (vec![only(copy("a", "a"), 1)], &["0"]),
@@ -143,6 +175,15 @@ mod tests {
             (vec![only(copy("a", "b"), 1), only(copy("b", "a"), 2)], &[]),
             (vec![copy("a", "b"), copy("a", "c"), copy("b", "c")], &[]),
             (vec![with(copy("a", "a"), "transform", json!({}))], &[]),
+            (
+                vec![remote.clone(), mirror("https://other.example/")],
+                &["1"],
+            ),
+            (
+                vec![mirror("https://other.example"), remote.clone()],
+                &["1"],
+            ),
+            (vec![mirror("https://third.example"), remote.clone()], &[]),
             (vec![remote], &[]),
         ] {
             assert_eq!(refused(specs.clone()), expected, "{specs:?}");

@@ -188,6 +188,15 @@ pub const STORAGE_CLASS: &str = "storageClass needs a name such as STANDARD or I
 /// `Pipe.spec.onFailure.stream`.
 pub const FAILURES_INTO_SOURCE: &str =
     "onFailure.stream must not be the stream that the pipe reads: name another stream";
+/// `Pipe.spec.stream` and `Pipe.spec.source`.
+pub const STREAM_OR_SOURCE: &str = "a pipe needs exactly one of stream, for a stream of this server, and source, for a stream elsewhere";
+/// `Pipe.spec.to` of a mirror.
+pub const MIRROR_TARGET: &str = "a pipe with source requires to.stream without an endpoint: for another target, add a second pipe that reads the copy";
+/// `Pipe.spec.source.arn`.
+pub const SOURCE_ARN: &str =
+    "arn must look like arn:aws:kinesis:eu-central-1:123456789012:stream/orders";
+/// `Pipe.spec.source.consumerArn`.
+pub const SOURCE_CONSUMER: &str = "consumerArn must be the ARN of a consumer of the stream in arn, as RegisterStreamConsumer returns it";
 /// `Pipe.spec.from`.
 pub const PIPE_FROM: &str = "from must be TrimHorizon, Latest, a time with Z or an offset such as 2026-01-31T12:00:00Z, a date, or a sequence number. For a time ago, use `anabranch pipe move`";
 /// `Pipe.spec.parallelism`.

@@ -30,6 +30,8 @@ HARMLESS = {
     # No release has this value of `decode`.
     "!has(self.decode) || self.decode != 'Debezium' || has(self.to.postgresql) && has(self.to.postgresql.upsert) || "
     "has(self.to.opensearch) && has(self.to.opensearch.upsert)",
+    # Every release requires `stream`, and none has `source`.
+    "has(self.stream) != has(self.source)",
     # Text for people.
     "Manual: requested by this object",
 }
@@ -42,7 +44,7 @@ WIDER = (
 #: Rules that reject a manifest which gave a wrong result. docs/operate/upgrade.md names each.
 CORRECTIONS = {
     # Each dead letter failed again, and made the next one.
-    "!has(self.onFailure) || !has(self.onFailure.stream) || self.onFailure.stream != self.stream",
+    "!has(self.onFailure) || !has(self.onFailure.stream) || !has(self.stream) || self.onFailure.stream != self.stream",
 }
 #: The grammar of Kubernetes' quantities. It replaces the rule `isQuantity`, which cannot read a field without a type.
 QUANTITY = r"^[+-]?[0-9]*(\.[0-9]*)?([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$"

@@ -45,6 +45,7 @@ impl Manifest<'_> {
         let has_header = self.settings.records.record_format_type == "GSR_JSON";
         let spec = PipeSpec {
             stream: self.stream.to_owned(),
+            source: None,
             from: "Latest".to_owned(),
             paused: false,
             decode: has_header.then_some(Decoding::GlueSchemaRegistry),

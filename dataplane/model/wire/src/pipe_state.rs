@@ -153,6 +153,32 @@ pub struct StoredPipeHealth {
     /// `None` if the pipe keeps no dead letters with their records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_letters: Option<StoredDeadLetters>,
+    /// Only for a mirror. Its `stream` is its target.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mirror: Option<MirrorProgress>,
+}
+
+/// Which records of its source a mirror has copied. Times are milliseconds since 1970. A record that the mirror has filtered out,
+/// dead-lettered or discarded counts as copied.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct MirrorProgress {
+    /// The ARN of the source.
+    pub source: String,
+    /// The generation of the lease. After a move, the times start again.
+    pub generation: u64,
+    /// The creation time of the source. `None` until the source has responded.
+    pub source_created: Option<i64>,
+    /// When the mirror first reached the source, by the worker's clock. No copy in the target is older.
+    pub started_at: Option<i64>,
+    /// The mirror has left out no record that arrived at the source from this time on. 0 stands for the whole stream. The time rises
+    /// when records expire unread.
+    pub copied_since: Option<i64>,
+    /// The records that arrived at the source before this time are copied. The lag is the age of this time. `None` until each shard
+    /// has responded.
+    pub copied_until: Option<i64>,
+    /// When the mirror last found that records of the source may be lost.
+    pub lost_at: Option<i64>,
 }
 
 /// What has become of the records of a pipe. A record counts each time that the pipe processes it.

@@ -121,6 +121,7 @@ impl PipeReport {
             target_detail: target::detail(&pipe.target),
             counts: Some(counts),
             dead_letters,
+            mirror: None,
         }
     }
 }

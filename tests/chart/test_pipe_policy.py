@@ -14,6 +14,7 @@ from cluster.kubectl import KubectlError
 
 NAMESPACE = "pipe-authors"
 URL = "http://collector"
+ARN = "arn:aws:kinesis:eu-central-1:123456789012:stream/orders"
 PIPES = {"apiGroups": ["anabranch.dev"], "resources": ["pipes"], "verbs": ["get", "create", "patch", "delete"]}
 
 
@@ -36,6 +37,7 @@ USERS = {
     ],
     "reader": READER,
     "tenant": [*READER, rule("get", "secrets", "mine"), rule("use", "serviceaccounts", "other")],
+    "mover": [rule("create", "datastreams/records", "mine"), rule("get", "secrets", "mine")],
     "editor": [rule("get", "secrets"), rule("get", "configmaps"), rule("create", "pods")],
 }
 
@@ -47,8 +49,12 @@ def render(*arguments: str) -> list[dict]:
 
 
 def pipe(spec: dict, name: str = "pipe") -> str:
-    whole = {"stream": "mine", "to": {"http": {"url": URL}}, **spec}
+    whole = spec if "source" in spec else {"stream": "mine", "to": {"http": {"url": URL}}, **spec}
     return json.dumps({"apiVersion": "anabranch.dev/v1alpha1", "kind": "Pipe", "metadata": {"name": name}, "spec": whole})
+
+
+def mirror(target: str = "mine", **source) -> dict:
+    return {"source": {"arn": ARN, **source}, "to": {"stream": {"name": target}}}
 
 
 @pytest.fixture(scope="module")
@@ -118,6 +124,10 @@ def uses(name: str) -> dict[str, dict]:
     }
     return {
         "source": {"stream": name},
+        "keys of a mirror": mirror(credentials=name),
+        "CA of a mirror": mirror(endpoint="https://site", tls={"ca": key}),
+        "certificate of a mirror": mirror(endpoint="https://site", tls={"clientCertificate": name}),
+        "target of a mirror": mirror(name),
         "dead letters": {"onFailure": {"stream": f"{name}-2"}},
         "dead letters in S3": {"onFailure": {"s3": bucket}},
         "certificate for dead letters": {"onFailure": {"s3": {"bucket": "bucket", "tls": {"clientCertificate": name}}}},
@@ -172,6 +182,14 @@ def test_the_role_of_the_workers_needs_a_permission(denial, use):
     assert [create(denial, user, signing_targets()[use]) for user in ("author", "editor")] == ["", ""]
 
 
+@pytest.mark.parametrize("where", [{}, {"endpoint": URL}], ids=["AWS", "endpoint"])
+def test_a_mirror_needs_its_target_and_either_its_secret_or_the_role_of_the_workers(denial, where):
+    assert create(denial, "mover", mirror(credentials="mine", **where)) == ""
+    assert "you need `use` on serviceaccounts/anabranch-worker" in create(denial, "mover", mirror(**where))
+    assert "you need `create` on datastreams/records" in create(denial, "tenant", mirror(credentials="mine", **where))
+    assert [create(denial, user, mirror(**where)) for user in ("author", "editor")] == ["", ""]
+
+
 def test_an_iceberg_catalog_can_ask_for_the_role_of_the_workers(denial):
     """The policy cannot see whether the Secret has keys for the store."""
     iceberg = lambda **it: {"to": {"iceberg": {"catalog": URL, "table": "web.clicks", **it}}}  # noqa: E731
@@ -189,7 +207,7 @@ def test_a_gateway_writes_only_the_pipes_of_channels(denial, kubectl):
     may = ("auth", "can-i", "create", "pipes", f"--as={gateway}", f"--namespace={NAMESPACE}")
     kubectl.until("the role applies", lambda: "yes" in kubectl(*may))
     assert [create(denial, gateway, uses("role")[use]) for use in ("s3", "keys for iceberg")] == ["", ""]
-    for spec in ({}, uses("role")["function: env"], uses("role")["s3"] | {"transform": {"image": "image"}}):
+    for spec in ({}, mirror(), uses("role")["function: env"], uses("role")["s3"] | {"transform": {"image": "image"}}):
         assert "not that of a channel" in create(denial, gateway, spec)
 
 

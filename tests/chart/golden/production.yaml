@@ -596,7 +596,7 @@ rules:
   - apiGroups: [anabranch.dev]
     resources: [pipes/status]
     verbs: [patch]
-  # Passwords and keys of targets.
+  # Passwords and keys of sources and targets.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get]
@@ -1700,7 +1700,8 @@ spec:
     # Everything that can have `credentials` and `tls`.
     - name: connections
       expression: >-
-        [variables.target, variables.target.?staging.orValue({}), variables.target.?aws.orValue({}), variables.spec.?onFailure.s3.orValue({})]
+        [variables.target, variables.target.?staging.orValue({}), variables.target.?aws.orValue({}), variables.spec.?onFailure.s3.orValue({}),
+        variables.spec.?source.orValue({})]
     # Whether the pipe may sign requests with the IAM role of the workers. A Secret of `iceberg` need not have keys for the store.
     - name: usesWorkerRole
       expression: >-
@@ -1708,6 +1709,7 @@ spec:
         || (has(variables.target.staging) && !has(variables.target.staging.credentials))
         || (has(variables.target.aws) && !has(variables.target.aws.credentials))
         || (variables.spec.?onFailure.s3.hasValue() && !has(variables.spec.onFailure.s3.credentials))
+        || (has(variables.spec.source) && !has(variables.spec.source.credentials))
         || ('iceberg' in variables.spec.to && !has(variables.target.awsCredentials)
         && !['s3.access-key-id', 's3.secret-access-key'].all(key, key in variables.target.?properties.orValue({})))
     # The same fields as `DesiredPipe::secret_names`, and those of the function.
@@ -1770,7 +1772,8 @@ spec:
         || ('s3' in variables.spec.to || 'iceberg' in variables.spec.to) && !has(variables.spec.transform)
       message: "the pipe is not that of a channel: a gateway may write only pipes to s3 and iceberg, without a transform"
     - reason: Forbidden
-      expression: variables.readsAllSecrets || authorizer.group('anabranch.dev').resource('datastreams').subresource('records').namespace(request.namespace).name(variables.spec.stream).check('get').allowed()
+      expression: >-
+        !has(variables.spec.stream) || variables.readsAllSecrets || authorizer.group('anabranch.dev').resource('datastreams').subresource('records').namespace(request.namespace).name(variables.spec.stream).check('get').allowed()
       messageExpression: >-
         'the pipe reads the stream ' + string(variables.spec.stream) + ': you need `get` on datastreams/records with this name'
     - reason: Forbidden

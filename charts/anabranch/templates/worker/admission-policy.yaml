@@ -55,7 +55,8 @@ spec:
     # Everything that can have `credentials` and `tls`.
     - name: connections
       expression: >-
-        [variables.target, variables.target.?staging.orValue({}), variables.target.?aws.orValue({}), variables.spec.?onFailure.s3.orValue({})]
+        [variables.target, variables.target.?staging.orValue({}), variables.target.?aws.orValue({}), variables.spec.?onFailure.s3.orValue({}),
+        variables.spec.?source.orValue({})]
     # Whether the pipe may sign requests with the IAM role of the workers. A Secret of `iceberg` need not have keys for the store.
     - name: usesWorkerRole
       expression: >-
@@ -63,6 +64,7 @@ spec:
         || (has(variables.target.staging) && !has(variables.target.staging.credentials))
         || (has(variables.target.aws) && !has(variables.target.aws.credentials))
         || (variables.spec.?onFailure.s3.hasValue() && !has(variables.spec.onFailure.s3.credentials))
+        || (has(variables.spec.source) && !has(variables.spec.source.credentials))
         || ('iceberg' in variables.spec.to && !has(variables.target.awsCredentials)
         && !['s3.access-key-id', 's3.secret-access-key'].all(key, key in variables.target.?properties.orValue({})))
     # The same fields as `DesiredPipe::secret_names`, and those of the function.
@@ -112,7 +114,8 @@ spec:
         || ('s3' in variables.spec.to || 'iceberg' in variables.spec.to) && !has(variables.spec.transform)
       message: "the pipe is not that of a channel: a gateway may write only pipes to s3 and iceberg, without a transform"
     - reason: Forbidden
-      expression: variables.readsAllSecrets || {{ $records }}.name(variables.spec.stream).check('get').allowed()
+      expression: >-
+        !has(variables.spec.stream) || variables.readsAllSecrets || {{ $records }}.name(variables.spec.stream).check('get').allowed()
       messageExpression: >-
         'the pipe reads the stream ' + string(variables.spec.stream) + ': you need `get` on datastreams/records with this name'
     - reason: Forbidden

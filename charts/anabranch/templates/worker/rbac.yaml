@@ -27,7 +27,7 @@ rules:
   - apiGroups: [anabranch.dev]
     resources: [pipes/status]
     verbs: [patch]
-  # Passwords and keys of targets.
+  # Passwords and keys of sources and targets.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get]

@@ -180,12 +180,12 @@ class Store(Service):
         return duckdb.sql(text.replace("FILES", str(files))).fetchall() if files else []
 
 
-def java_command(source: Path, scratch: Path) -> list[str]:
-    """Runs a source file with the libraries of the `pom.xml` beside it."""
+def java_command(source: Path, scratch: Path, project: Path | None = None) -> list[str]:
+    """Runs a source file with the libraries of the `pom.xml` in `project`, or else beside it."""
     classpath = scratch / "classpath"
     maven = ["mvn", "--quiet", "--batch-mode", "--no-transfer-progress", "dependency:build-classpath"]
     env = {**os.environ, "MAVEN_OPTS": " ".join(SHORT_LIVED_JVM)}
-    subprocess.run([*maven, f"-Dmdep.outputFile={classpath}"], cwd=source.parent, env=env, check=True)
+    subprocess.run([*maven, f"-Dmdep.outputFile={classpath}"], cwd=project or source.parent, env=env, check=True)
     return ["java", *SHORT_LIVED_JVM, "-Xmx512m", "-cp", classpath.read_text(), str(source)]
 
 

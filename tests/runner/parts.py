@@ -101,7 +101,10 @@ PARTS = (
         Lane.INSTALL,
     ),
     Part("kubernetes", "tools/setup/packages.sh cluster && cd tests && python3 -m cluster build", Lane.INSTALL, needs_root=True),
-    Part("pipe-targets", "tools/setup/packages.sh pipes && tools/setup/packages.sh java && tools/setup/versitygw.sh"),
+    Part(
+        "pipe-targets",
+        "tools/setup/packages.sh pipes && tools/setup/packages.sh java && tools/setup/versitygw.sh && tools/setup/kinesalite.sh",
+    ),
     Part("rocksdb", "tools/setup/packages.sh build && . tools/setup/cargo-env.sh dev"),
     Part("build", 'tools/setup/build.sh "$ANABRANCH_PROFILE"', needs=("rocksdb",)),
     Part("build-tests", "tools/setup/cargo.sh test --locked --workspace --tests --no-run", needs=("rocksdb",)),

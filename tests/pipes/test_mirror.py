@@ -1,0 +1,225 @@
+"""A mirror copies each record of a stream elsewhere, in the order of its key, and its lag is never too low."""
+
+from __future__ import annotations
+
+import re
+import time
+from dataclasses import replace
+from pipes import kpl
+from pipes.mirrors import MIRROR, Mirror, OtherSite, create, manifest, merge, split
+from pipes.sources import Kinesalite
+from pipes.stand_ins import Moto, manifests, put
+from pipes.test_catalog import apply, pipe
+from pipes.test_control import anabranch
+from pipes.test_formats import SHARD, listed
+from pipes.workers import crash
+
+import pytest
+
+from harness import kinesis as k
+from harness.clock import Clock, needs_faketime
+from harness.lossy_proxy import Link
+from harness.server import Server
+from harness.waiting import eventually
+from releases.archive import LAST, built
+
+
+@pytest.fixture(scope="module")
+def site():
+    with OtherSite() as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def kinesalite():
+    with Kinesalite() as running:
+        yield running
+
+
+@pytest.fixture(scope="module")
+def moto():
+    with Moto() as running:
+        yield running
+
+
+@pytest.fixture
+def mirror(request, server) -> Mirror:
+    """The parameter is the fixture of the source, or `fan-out` for that of the second site."""
+    is_fan_out = request.param == "fan-out"
+    return Mirror(request.getfixturevalue("site" if is_fan_out else request.param), server, is_fan_out=is_fan_out)
+
+
+def nightly(*values: str) -> list:
+    return [pytest.param(it, marks=pytest.mark.nightly) for it in values]
+
+
+@pytest.mark.parametrize("mirror", ["kinesalite", "fan-out", *nightly("site")], indirect=True)
+def test_each_record_arrives_once_and_in_order_through_reshards_on_both_sides(mirror, start_pipe):
+    mirror.write()
+    split(mirror.there, mirror.name)
+    mirror.write()
+    start_pipe(mirror.manifest())
+    mirror.wait_for_copies()
+    for reshard in (merge, split):
+        mirror.write()
+        reshard(mirror.there, mirror.name)
+        mirror.write()
+        reshard(mirror.here, mirror.target)
+    mirror.wait_for_copies()
+    assert len(mirror.copies()) == len(mirror.written)
+    assert not mirror.listed().get("LastError")
+
+
+def test_the_state_names_what_is_wrong_with_the_source(site, server, start_pipe):
+    mirror = Mirror(site, server)
+    mirror.write()
+    missing = mirror.spec["arn"].replace(mirror.name, "missing")
+    itself = {"arn": k.stream_arn(mirror.target), "endpoint": server.endpoint}
+    cases = {
+        "secret": (mirror.spec, replace(MIRROR, secret_key="wrong"), "check source.credentials"),
+        "key": (mirror.spec, replace(MIRROR, access_key="AKIAUNKNOWN000000000"), "check source.credentials"),
+        "missing": (mirror.spec | {"arn": missing}, MIRROR, f"{missing} does not exist"),
+        "itself": (itself, MIRROR, f"the source is the stream {mirror.target} of this server"),
+    }
+    put(mirror.here, mirror.target, "local")
+    texts = [manifest(f"{mirror.name}-{name}", source, mirror.target, key) for name, (source, key, _) in cases.items()]
+    process = start_pipe("---\n".join(texts))
+    for name, (_, _, cause) in cases.items():
+        pattern = f"{mirror.name}-{name}: .*{re.escape(cause)}"
+        eventually(lambda: re.search(pattern, process.log()), what=pattern, details=process.log)  # noqa: B023
+        assert listed(server, f"{mirror.name}-{name}").get("Mirror", {}).get("LagSeconds") is None
+    assert mirror.copies() == [("k", b"local")]
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("mirror", ["site", "fan-out"], indirect=True)
+def test_the_lag_grows_and_nothing_is_lost_while_the_link_or_the_worker_is_away(mirror, server, start_pipe):
+    def wait_for_lag(since: float) -> None:
+        """The records that are written meanwhile cannot be copied."""
+        mirror.write()
+        eventually(lambda: time.time() - since > 3 and mirror.copied_until(), what="a lag of some seconds")
+        assert mirror.listed()["Mirror"]["LagSeconds"] >= 3
+
+    with Link(mirror.source.port) as link:
+        text = mirror.manifest(endpoint=link.endpoint)
+        worker = start_pipe(text)
+        mirror.write()
+        eventually(mirror.copied_until, what="a known lag", details=mirror.listed)
+        mirror.write()
+        link.cut()
+        wait_for_lag(time.time())
+        mirror.wait_for("waiting for the source")
+        split(mirror.there, mirror.name)
+        mirror.write()
+        assert pipe(server, "wait", mirror.name, "--wait", "1s").returncode == 1
+        link.repair()
+        mirror.wait_for_copies()
+
+        mirror.write()
+        crash(worker, mirror.name)
+        wait_for_lag(time.time())
+        split(mirror.here, mirror.target)
+        merge(mirror.there, mirror.name)
+        mirror.write()
+        start_pipe(text)
+        anabranch(server, "pipe", "wait", mirror.name, "--wait", "50s")
+        assert set(mirror.copies()) == mirror.written.keys()
+        mirror.wait_for_copies()
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("mirror", ["kinesalite"], indirect=True)
+def test_a_backlog_counts_as_lag_although_the_source_reports_none(mirror, server, start_pipe):
+    """kinesalite sets MillisBehindLatest to 0 in each response of an open shard. A response has at most 10,000 records."""
+    for _ in range(44):
+        mirror.write(500)
+    start_pipe(mirror.manifest())
+    anabranch(server, "pipe", "wait", mirror.name, "--wait", "50s")
+    assert mirror.copies() == kpl.by_key(list(mirror.written))
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("mirror", ["kinesalite", "moto", "site"], indirect=True)
+def test_a_source_that_is_created_again_is_read_from_its_start(mirror, start_pipe):
+    """kinesalite and moto accept the iterators of the earlier stream, and moto its sequence numbers too."""
+    mirror.write()
+    start_pipe(mirror.manifest())
+    mirror.wait_for_copies()
+    mirror.there.delete_stream(StreamName=mirror.name)
+    k.wait_gone(mirror.there, mirror.name)
+    mirror.wait_for("does not exist")
+    create(mirror.there, mirror.name, 2)
+    mirror.write(100)
+    mirror.wait_for_copies()
+    mirror.wait_for("deleted and created again", "LastError")
+
+
+@pytest.mark.nightly
+def test_a_mirror_leaves_most_calls_of_a_shard_to_other_consumers(site, server, start_pipe):
+    """A shard allows five calls a second. The other consumer makes three, and fails at a throttled one."""
+    mirror = Mirror(site, server, shards=1)
+    mirror.write()
+    start_pipe(mirror.manifest())
+    mirror.wait_for_copies()
+    iterator, count = k.iterator(mirror.there, mirror.name), 0
+    for _ in range(12):
+        mirror.write()
+        page = mirror.there.get_records(ShardIterator=iterator)
+        iterator, count = page["NextShardIterator"], count + len(page["Records"])
+        time.sleep(1 / 3)
+    assert count == len(mirror.written)
+    mirror.wait_for_copies()
+    assert not re.search(rf'read_throttled\w*\{{[^}}]*stream="{mirror.name}"[^}}]*\}} [1-9]', site.metrics())
+
+
+@needs_faketime
+@pytest.mark.nightly
+def test_records_that_expire_at_the_source_are_reported(tmp_path):
+    clock = Clock(tmp_path / "clock")
+    settings = ("--retention-interval", "200ms", "--trust-clock", "--clock-skew-max", "7d")
+    with OtherSite(*settings, env=clock.environment()) as site, Server(*settings, env=clock.environment()) as server:
+        mirror = Mirror(site, server, shards=1)
+        mirror.here.increase_stream_retention_period(StreamName=mirror.target, RetentionPeriodHours=48)
+        mirror.write()
+        apply(server, mirror.manifest())
+        eventually(mirror.copied_until, what="a known lag", details=mirror.listed)
+        mirror.wait_for_copies()
+        server.stop()
+        put(mirror.there, mirror.name, "lost")
+        site.stop()
+        clock.set("+25h")
+        site.start()
+        eventually(lambda: not k.read_all(mirror.there, mirror.name, SHARD), what="the end of the retention", pause=0.5)
+        mirror.write()
+        server.start()
+        mirror.wait_for_copies()
+        mirror.wait_for("may have expired before the mirror read them", "LastError")
+        assert re.search(rf'anabranch_pipe_records_expired_total\{{pipe="{mirror.name}"\}} [1-9]', server.metrics())
+
+
+@pytest.mark.nightly
+def test_the_last_release_runs_its_other_pipes_and_leaves_the_mirror_alone(site, monkeypatch):
+    """The source has the name of a local stream, which the last release must not copy."""
+    with Server() as server:
+        mirror = Mirror(site, server)
+        for stream in (mirror.name, "copy"):
+            create(mirror.here, stream, 1)
+        apply(
+            server,
+            mirror.manifest() + "---\n" + manifests({"local": {"stream": mirror.name, "to": {"stream": {"name": "copy"}}}}),
+        )
+        mirror.write()
+        mirror.wait_for_copies()
+        server.stop()
+        with monkeypatch.context() as old:
+            old.setenv("ANABRANCH_BIN", str(built(LAST) / "bin/anabranch"))
+            server.start()
+            before = mirror.copies()
+            mirror.write()
+            put(mirror.here, mirror.name, "local")
+            assert [it["Data"] for it in k.read_all(mirror.here, "copy", SHARD, at_least=1)] == [b"local"]
+            assert mirror.copies() == before
+            server.stop()
+        server.start()
+        mirror.wait_for_copies()
+        assert len(mirror.copies()) == len(mirror.written)

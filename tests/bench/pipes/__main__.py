@@ -15,13 +15,14 @@ import time
 from pathlib import Path
 from pipes.programs import Postgres, Store
 
+from bench.pipes import mirror
 from bench.pipes.consumers import LIMIT_MIB, STREAM, Cost, Kcl, run_pipe, start_pipe
 from bench.pipes.targets import FunctionTarget, ParquetTarget, PostgresTarget
 from e2e.installation import target_dir
 from harness import kinesis
 from harness.server import Server
 
-CASES = ("latency", "kcl", "shards", "memory")
+CASES = ("latency", "kcl", "shards", "memory", "mirror")
 SHARDS = 4
 MANY_SHARDS = 400
 PIPES = 20
@@ -30,6 +31,8 @@ RATIO_AIM = 5
 SHARE_AIM = 0.5
 LATENCY_AIM = 20
 LATENCY_CALLS = 200
+MIRROR_LAG_AIM = 2
+MIRROR_RATIO_AIM = 3
 
 
 def fill(client, stream: str, count: int) -> None:
@@ -153,6 +156,24 @@ class Bench:
             f"at most {peak:,} MiB are resident. Aim: {LIMIT_MIB:,} MiB, {verdict(peak <= LIMIT_MIB)}."
         )
 
+    def mirror(self) -> str:
+        load = mirror.Load(self.chosen.shard_rate, self.chosen.seconds)
+        pipe, application = mirror.by_mirror(load, self.scratch), mirror.by_kcl(load, Kcl(self.scratch, "fan-out"))
+        ratio = pipe.cost.records_per_core_second / application.cost.records_per_core_second
+        lines = [
+            "| Copy by fan-out | Records/s | Lag: p50 | Lag: maximum | Records/s per core | Memory |",
+            "|---|--:|--:|--:|--:|--:|",
+            pipe.row("Mirror"),
+            application.row("KCL"),
+            "",
+            f"{mirror.SHARDS} shards are written at a limit of {load.shard_rate} records/s each, with records of 1 KiB. "
+            f"The measurement takes {load.seconds:g} s, after as long a warm-up. "
+            f"Aim for the mirror's lag: below {MIRROR_LAG_AIM} s, {verdict(max(pipe.lags) < MIRROR_LAG_AIM)}. "
+            f"It copies {ratio:.1f} times as many records per core. "
+            f"Aim: {MIRROR_RATIO_AIM}, {verdict(ratio >= MIRROR_RATIO_AIM)}.",
+        ]
+        return "\n".join(lines)
+
 
 def main() -> int:
     arguments = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -161,6 +182,10 @@ def main() -> int:
     arguments.add_argument("--cases", default=",".join(CASES), help="some of these cases")
     arguments.add_argument("--only", default="postgres,parquet,function", help="some of these targets")
     arguments.add_argument("--retrieval", choices=["polling", "fan-out"], default="polling", help="how the KCL reads")
+    arguments.add_argument(
+        "--shard-rate", type=int, default=30, help="the limit of each shard of the mirror's source, in records/s"
+    )
+    arguments.add_argument("--seconds", type=float, default=60, help="how long the case `mirror` warms up, and measures")
     chosen = arguments.parse_args()
     if unknown := set(chosen.cases.split(",")) - set(CASES):
         arguments.error(f"no such case: {', '.join(unknown)}")

@@ -4,18 +4,21 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 from pipes.programs import PipeProcess, peak_mib
 
 from harness.kinesis import eventually
+from harness.process import Process
 from harness.server import REGION, Server
 
 STREAM = "records"
 TIMEOUT = 900.0
 # That of the chart's workers.
 LIMIT_MIB = 1024
+PIPE_MEMORY = {"ANABRANCH_PIPE_MEMORY_LIMIT": f"{LIMIT_MIB}Mi", "MALLOC_ARENA_MAX": "2"}
 # The share of the records after which the KCL's time counts: by then, the JVM has compiled the code.
 WARM_UP = 1 / 3
 
@@ -69,8 +72,7 @@ spec:
         for copy in range(1, copies + 1)
     ]
     manifest.write_text(json.dumps(secret) + "".join(pipes))
-    limit = {"ANABRANCH_PIPE_MEMORY_LIMIT": f"{LIMIT_MIB}Mi", "MALLOC_ARENA_MAX": "2"}
-    return PipeProcess(server, scratch / f"{name}.log", ("--file", str(manifest)), limit)
+    return PipeProcess(server, scratch / f"{name}.log", ("--file", str(manifest)), PIPE_MEMORY)
 
 
 def run_pipe(server: Server, stream: str, target, records: int, scratch: Path, copies: int = 1) -> Cost:
@@ -99,34 +101,28 @@ class Kcl:
         subprocess.run(["javac", "-d", classes, "-cp", libraries.read_text(), *sources], check=True, timeout=TIMEOUT)
         self.classpath = f"{classes}:{libraries.read_text()}"
 
-    def run(self, server: Server, target, count: int) -> Cost:
-        target.clear()
+    def start(self, server: Server, stream: str, sink: str, url: str) -> Process:
         command = ["java", "-Xmx1g", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", self.classpath, "Application"]
         environment = {
-            **os.environ,
             "AWS_ENDPOINT_URL": server.endpoint,
             "AWS_REGION": REGION,
             "AWS_ACCESS_KEY_ID": "access",
             "AWS_SECRET_ACCESS_KEY": "secret",
             "AWS_EC2_METADATA_DISABLED": "true",
         }
-        progress, log = self.scratch / "kcl.progress", self.scratch / "kcl.log"
-        with progress.open("wb") as output, log.open("wb") as errors:
-            process = subprocess.Popen(
-                [*command, STREAM, self.retrieval, target.name, target.url],
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=errors,
-                env=environment,
-            )
+        return Process([*command, stream, self.retrieval, sink, url], self.scratch / f"kcl-{sink}.log", env=environment).spawn()
+
+    def run(self, server: Server, target, count: int) -> Cost:
+        target.clear()
+        application = self.start(server, STREAM, target.name, target.url)
+        progress = application.log_path
         try:
-            wait_for(target, count, process, log)
+            wait_for(target, count, application.process, progress)
             # The last position is stored after the records.
             eventually(lambda: any(step[1] >= count for step in read_steps(progress)), what="the last position")
-            peak = peak_mib(process.pid)
+            peak = peak_mib(application.process.pid)
         finally:
-            process.kill()
-            process.wait()
+            application.kill()
         # The threads print in any order.
         steps = sorted(read_steps(progress))
         first = next(step for step in steps if step[0] >= count * WARM_UP)
@@ -138,5 +134,5 @@ class Kcl:
 
 def read_steps(progress: Path) -> list[list[int]]:
     """For each call: the records processed and stored so far, and the processor time in ms."""
-    complete = progress.read_text().rpartition("\n")[0]
-    return [[int(number) for number in line.split()] for line in complete.splitlines()]
+    steps = re.findall(r"(?m)^(\d+) (\d+) (\d+)\n", progress.read_text())
+    return [[int(number) for number in step] for step in steps]

@@ -24,7 +24,7 @@ import software.amazon.kinesis.retrieval.fanout.FanOutConfig;
 import software.amazon.kinesis.retrieval.polling.PollingConfig;
 
 /**
- * Reads a stream from its start: Application STREAM polling|fan-out postgres|parquet|function URL.
+ * Reads a stream from its start: Application STREAM polling|fan-out postgres|parquet|stream|function URL.
  *
  * <p>After each call, it prints how many records it has processed and stored, and the processor time in ms.
  */
@@ -86,6 +86,7 @@ public final class Application implements ShardRecordProcessor {
         attempt(() -> sink = switch (target) {
             case "postgres" -> new PostgresSink(url);
             case "parquet" -> new ParquetSink(url);
+            case "stream" -> new StreamSink(url);
             default -> new FunctionSink(url, input.shardId());
         });
     }

@@ -202,6 +202,12 @@ def test_only_an_endpoint_that_names_no_owner_gets_an_update(server, status, kin
     assert ("Reached" if kind else "GetManifests: invalid response") in done.stderr
 
 
+def test_a_pipe_whose_status_is_unknown_is_not_moved_without_its_pause(server):
+    with contextlib.closing(StandIn(lambda request: (200, {}, {}))) as endpoint:
+        done = run(server, "pipe", "move", "orders", "--to", "latest", "--endpoint-url", endpoint.url, code=1)
+    assert "ListPipes: invalid response" in done.stderr and len(endpoint.requests) == 1
+
+
 @pytest.mark.nightly
 def test_the_plugin_passes_to_kubectl_what_a_gateway_does_not_take(server, tmp_path: Path):
     (tmp_path / "kubectl").write_text(KUBECTL)

@@ -79,8 +79,11 @@ pub(super) async fn move_pipe(args: MoveArgs) -> Result<Outcome, Failure> {
 ///
 /// Until a running pipe notices a move, it would deliver records from after the new position, and then deliver them again.
 async fn pause_for_move(args: &ControlArgs) -> Result<bool, Failure> {
-    // The user may lack the permission to list pipes.
-    let pipe = status_of(args).await.ok().flatten();
+    let pipe = match status_of(args).await {
+        // The user may lack the permission to list pipes.
+        Err(Failure::Call(error)) if error.kind() == Some("AccessDeniedException") => None,
+        listed => listed?,
+    };
     if pipe.is_none_or(|pipe| pipe.is_paused || pipe.has_lost_worker) {
         return Ok(false);
     }

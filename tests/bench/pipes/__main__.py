@@ -33,6 +33,8 @@ LATENCY_AIM = 20
 LATENCY_CALLS = 200
 MIRROR_LAG_AIM = 2
 MIRROR_RATIO_AIM = 3
+# Random keys do not fill each shard to its limit.
+LOAD_SHARE_MIN = 0.8
 
 
 def fill(client, stream: str, count: int) -> None:
@@ -160,6 +162,7 @@ class Bench:
         load = mirror.Load(self.chosen.shard_rate, self.chosen.seconds)
         pipe, application = mirror.by_mirror(load, self.scratch), mirror.by_kcl(load, Kcl(self.scratch, "fan-out"))
         ratio = pipe.cost.records_per_core_second / application.cost.records_per_core_second
+        is_loaded = pipe.records_per_second >= LOAD_SHARE_MIN * mirror.SHARDS * load.shard_rate
         lines = [
             "| Copy by fan-out | Records/s | Lag: p50 | Lag: maximum | Records/s per core | Memory |",
             "|---|--:|--:|--:|--:|--:|",
@@ -168,7 +171,8 @@ class Bench:
             "",
             f"{mirror.SHARDS} shards are written at a limit of {load.shard_rate} records/s each, with records of 1 KiB. "
             f"The measurement takes {load.seconds:g} s, after as long a warm-up. "
-            f"Aim for the mirror's lag: below {MIRROR_LAG_AIM} s, {verdict(max(pipe.lags) < MIRROR_LAG_AIM)}. "
+            f"Aim for the mirror's lag: below {MIRROR_LAG_AIM} s with at least {LOAD_SHARE_MIN:.0%} of that load, "
+            f"{verdict(is_loaded and max(pipe.lags) < MIRROR_LAG_AIM)}. "
             f"It copies {ratio:.1f} times as many records per core. "
             f"Aim: {MIRROR_RATIO_AIM}, {verdict(ratio >= MIRROR_RATIO_AIM)}.",
         ]

@@ -23,7 +23,7 @@ export PATH := $(ANABRANCH_CACHE)/bin:$(PATH)
 
 # The dev profile rebuilds in seconds. What is measured or published is a release build. PROFILE=… on the command line wins.
 PROFILE = dev
-build release-check bench bench-replicated bench-pipes bench-tiered image dist: PROFILE = release
+build release-check bench bench-replicated bench-page bench-pipes bench-tiered image dist: PROFILE = release
 export ANABRANCH_PROFILE = $(PROFILE)
 export ANABRANCH_BIN ?= $(CARGO_TARGET_DIR)/$(if $(filter dev,$(PROFILE)),debug,release)/anabranch
 # BINARIES=FOLDER measures the binaries in that folder, and builds nothing.
@@ -119,10 +119,18 @@ bench-replicated: $(if $(BINARIES),,binaries) ## Compare three replicas with one
 	@tools/setup/packages.sh cluster
 	@cd tests && python3 -m cluster build && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m bench.replicated $(ARGS)
 
-.PHONY: bench-plot
-bench-plot: ## Draw throughput against shard count, from the last reports of bench and bench-replicated
-	@"$$(tools/setup/python.sh tests/bench/requirements.txt)/bin/python" tests/bench/comparison/shard_plot.py \
-		$(or $(ARGS),target/bench/shards.svg target/bench/report.json target/bench/replicated.json)
+PAGE_REPORTS = target/bench/page
+PAGE_FLAGS = --seconds 3 --out $(CURDIR)/$(PAGE_REPORTS) $(ARGS)
+
+.PHONY: bench-page
+bench-page: ## Measure, and write the performance page and the figures that other pages quote (root; REPORTS="FILE…" only writes)
+ifndef REPORTS
+	@rm -rf $(PAGE_REPORTS)
+	@$(MAKE) bench ARGS="--only anabranch,ferro,shards,put-record,get-records,subscribe,resources $(PAGE_FLAGS)"
+	@$(MAKE) bench-replicated ARGS="--only put-record,shards,paced,fan-out,backlog,consumers,failover $(PAGE_FLAGS)"
+endif
+	@PYTHONPATH=tests "$$(tools/setup/python.sh tests/bench/requirements.txt)/bin/python" -m bench.page \
+		$(or $(REPORTS),$(PAGE_REPORTS)/*.json)
 
 .PHONY: bench-pipes
 bench-pipes: binaries ## Compare pipes with applications that use the Kinesis Client Library (ARGS="--only postgres")

@@ -318,6 +318,7 @@ PARTS = (
         needs=("python",),
     ),
     check("runner", "tools/setup/pytest.sh 0 runner", "tests/runner", needs=("python",)),
+    check("bench-page", "tools/setup/pytest.sh 0 bench/page", "tests/bench", "README.md", "docs/deploy", needs=("python",)),
     check("mutations-apply", "tests/mutations/run --check", *RUST, "operator", "tests/mutations"),
     # One test at a time, because it measures the memory of its process.
     Part(

@@ -19,7 +19,9 @@ from bench.comparison.report import markdown
 
 #: The row with four shards, which all servers have.
 BASIC = "basic"
-ROWS = (BASIC, *many_shards.ROWS, *queues.ROWS, *queues.LONG_ROWS)
+#: The disk, and what only Anabranch is asked: reads from the disk, and its memory at rest.
+RESOURCES = "resources"
+ROWS = (BASIC, RESOURCES, *many_shards.ROWS, *queues.ROWS, *queues.LONG_ROWS)
 SYSTEMS = tuple(dict.fromkeys((*peers.ALL, *queues.PEERS)))
 
 
@@ -69,24 +71,23 @@ def measure(arguments: argparse.Namespace, scale: workloads.Scale, scratch: Path
     chosen = named(arguments.only) or list(SYSTEMS)
     rows = [row for row in ROWS if row in arguments.only] or [row for row in ROWS if row not in queues.LONG_ROWS]
     results["manyShards"] = many_shards.measure(chosen, rows, arguments, scratch / "shards")
-    if BASIC in rows or "queues" in rows:
+    if {BASIC, RESOURCES, "queues"} & set(rows):
         results["disk"] = workloads.attempt("the disk", lambda: disk(scratch))
     results["queues"] = queues.measure(chosen, rows, arguments.shards, scale.seconds, scratch / "queues")
-    if BASIC not in rows:
-        return results
-    for number, peer in enumerate(it for it in chosen if it in peers.ALL):
+    if peers.FERROKINESIS.name in results["manyShards"]:
+        results["versions"] = {peers.FERROKINESIS.name: peers.ferrokinesis_version()}
+    for number, peer in enumerate(it for it in chosen if it in peers.ALL and BASIC in rows):
         folder = scratch / f"server-{number}"
         # Those far behind are run against the whole list only when there is time for it.
         brief = not arguments.full and peer in peers.OTHERS
         results["servers"][peer.name] = one(peer, folder, scale, brief)
         workloads.clear(folder)
-        if peer is peers.ANABRANCH:
-            results["cold"] = workloads.attempt("anabranch: cold reads", lambda: workloads.cold_reads(scratch / "cold", scale))
-            workloads.clear(scratch / "cold")
-            results["idle"] = workloads.attempt("anabranch: at rest", lambda: workloads.idle(scratch / "idle", scale))
-            if "failed" in results["idle"]:
-                results["idle"] = {}
-            workloads.clear(scratch / "idle")
+    if RESOURCES in rows and peers.ANABRANCH in chosen:
+        results["cold"] = workloads.attempt("anabranch: cold reads", lambda: workloads.cold_reads(scratch / "cold", scale))
+        workloads.clear(scratch / "cold")
+        results["idle"] = workloads.attempt("anabranch: at rest", lambda: workloads.idle(scratch / "idle", scale))
+        if "failed" in results["idle"]:
+            results["idle"] = {}
     return results
 
 
@@ -115,6 +116,7 @@ def machine() -> dict:
     return {
         "processor": model,
         "processors": os.cpu_count(),
+        "hasShaInstructions": any({"sha_ni", "sha2"} & set(line.split()) for line in cpuinfo),
         "memoryGib": round(memory / (1 << 30)),
         "kernel": f"Linux {platform.release()}",
     }

@@ -20,7 +20,6 @@ def rows(results: dict) -> list[Row]:
     return [
         *put_records(results),
         *one_producer(results),
-        *many_producers(results),
         *reads(results),
         *fan_out(results),
         *idle(results),
@@ -49,21 +48,12 @@ def synced(results: dict, work: str, member: str) -> float | None:
 
 
 def put_records(results: dict) -> list[Row]:
-    ours = figure(results, "anabranch", "put-records", "recordsPerSecond")
-    theirs = figure(results, "ferrokinesis", "put-records", "recordsPerSecond")
     speed = figure(results, "anabranch", "put-records", "megabytesPerSecond")
     p50 = figure(results, "anabranch", "put-records", "latencyMs", "p50")
     p99 = figure(results, "anabranch", "put-records", "latencyMs", "p99")
     disk = synced(results, "512 KiB", "megabytesPerSecond")
     work = "PutRecords, 500 × 1 KiB, 4 producers, durable"
     return [
-        row(
-            work,
-            "≥ 3 × ferrokinesis (memory)",
-            (ours, theirs),
-            lambda a, b: f"{a:,.0f} / {b:,.0f} records/s = {a / b:.2f} ×",
-            lambda a, b: a >= 3 * b,
-        ),
         row(
             work,
             "≥ 70 % of the disk's synced writes",
@@ -103,37 +93,10 @@ def one_producer(results: dict) -> list[Row]:
     ]
 
 
-def many_producers(results: dict) -> list[Row]:
-    found = []
-    for producers in (32, 256):
-        workload = f"put-record-{producers}"
-        ours = figure(results, "anabranch", workload, "recordsPerSecond")
-        theirs = figure(results, "ferrokinesis", workload, "recordsPerSecond")
-        found.append(
-            row(
-                f"PutRecord 1 KiB, {producers} producers",
-                "≥ ferrokinesis (memory)",
-                (ours, theirs),
-                lambda a, b: f"{a:,.0f} / {b:,.0f} records/s = {a / b:.2f} ×",
-                lambda a, b: a >= b,
-            )
-        )
-    return found
-
-
 def reads(results: dict) -> list[Row]:
-    ours = figure(results, "anabranch", "get-records", "megabytesPerSecond")
-    theirs = figure(results, "ferrokinesis", "get-records", "megabytesPerSecond")
     cold = ((results.get("cold") or {}).get("read") or {}).get("megabytesPerSecond")
     disk = (results.get("disk") or {}).get("readMegabytesPerSecond")
     return [
-        row(
-            "GetRecords, 4 consumers, cached",
-            "≥ 3 × ferrokinesis (memory)",
-            (ours, theirs),
-            lambda a, b: f"{a:.0f} / {b:.0f} MB/s = {a / b:.2f} ×",
-            lambda a, b: a >= 3 * b,
-        ),
         row(
             "GetRecords, 4 consumers, cold",
             "≥ 70 % of the disk's sequential read",

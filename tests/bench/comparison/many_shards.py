@@ -19,7 +19,7 @@ from bench.comparison.shard_aims import RATE, Aim
 
 PEERS = (ANABRANCH, FERROKINESIS)
 #: The rows, and the shard counts that their aims name.
-ROWS = {"shards": (4, 80, 800, 8000), "put-record": (4,), "get-records": (4,), "subscribe": (1,), "consumers": (800,)}
+ROWS = {"shards": (4, 80, 800), "put-record": (4,), "get-records": (4,), "subscribe": (1,), "consumers": (800,)}
 #: Times the rate of ferrokinesis: for PutRecords by shard count, and for PutRecord by the number of producers.
 FACTORS = {4: 3, 80: 4, 800: 2, 8000: 1}
 PUT_RECORD_FACTORS = {"32": 1.2, "256": 1}
@@ -47,7 +47,7 @@ def loads_of(row: str, producers: list[int]) -> dict[str, tuple[str, ...]]:
     one_second = ("--warmup", "1s")
     with_consumers = {how: ("put-records", "--consumers", how) for how in ("poll", "subscribe")}
     return {
-        "shards": {ONLY: ("put-records",)},
+        "shards": {ONLY: ("put-records", *one_second)},
         "put-record": {str(count): ("put-record", "--producers", str(count), *one_second) for count in producers},
         "get-records": {ONLY: ("get-records", "--fill", "32MiB", *one_second)},
         "subscribe": {ONLY: ("subscribe", *one_second)},

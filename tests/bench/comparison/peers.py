@@ -6,6 +6,7 @@ imitate AWS are made short, and everything else is as it comes.
 
 from __future__ import annotations
 
+import json
 import os
 import shutil
 import subprocess
@@ -117,6 +118,12 @@ def ferrokinesis() -> Path:
         subprocess.run(command, check=True, env={**os.environ, "CARGO_TARGET_DIR": str(build)}, cwd="/")
         shutil.rmtree(build, ignore_errors=True)
     return binary
+
+
+def ferrokinesis_version() -> str:
+    """With its name, as cargo recorded it."""
+    (package,) = json.loads((PEERS / "ferrokinesis" / ".crates2.json").read_text())["installs"]
+    return " ".join(package.split()[:2])
 
 
 def npm(package: str) -> Path:

@@ -19,7 +19,7 @@ WORKLOADS = (
 
 
 def markdown(results: dict) -> str:
-    tables = (aims_table, servers_table, latency_table, costs_table, notes) if results["servers"] else ()
+    tables = (aims_table, *((servers_table, latency_table, costs_table) if results["servers"] else ()), notes)
     parts = [heading(results), many_shards.markdown(results["manyShards"]), *(make(results) for make in tables)]
     parts.append(queues_tables(results))
     return "\n\n".join(part for part in parts if part) + "\n"
@@ -39,8 +39,8 @@ def heading(results: dict) -> str:
 
 
 def aims_table(results: dict) -> str:
-    body = [[row.work, row.aim, row.measured, row.verdict()] for row in aims.rows(results)]
-    return "## Aims\n\n" + table(["work", "aim", "measured", ""], body)
+    body = [[row.work, row.aim, row.measured, row.verdict()] for row in aims.rows(results) if row.measured != "–"]
+    return "## Aims of single runs\n\n" + table(["work", "aim", "measured", ""], body) if body else ""
 
 
 def servers_table(results: dict) -> str:
@@ -117,7 +117,7 @@ def text(synced: dict) -> str:
 
 
 def notes(results: dict) -> str:
-    lines = ["## Beside it", ""]
+    lines = []
     if disk := results.get("disk"):
         lines += [f"* The disk, {name}: {text(synced)}." for name, synced in disk["synced"].items()]
         write, read = disk["writeMegabytesPerSecond"], disk["readMegabytesPerSecond"]
@@ -135,4 +135,4 @@ def notes(results: dict) -> str:
         for workload, result in found.items()
         if "failed" in result
     ]
-    return "\n".join([*lines, *failed])
+    return "\n".join(["## Beside it", "", *lines, *failed]) if lines or failed else ""

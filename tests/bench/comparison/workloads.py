@@ -29,7 +29,7 @@ BRIEF_SECONDS = 2
 
 @dataclass(frozen=True)
 class Scale:
-    """How long and how much; the quick run is about six minutes."""
+    """How long and how much."""
 
     seconds: int
     fill_mib: int

@@ -36,6 +36,8 @@ MEASUREMENTS: dict[str, Callable[[testbed.Testbed, int, Plan], dict]] = {
     "create": many_shards.create,
     "shards": many_shards.puts,
     "paced": many_shards.paced,
+    "fan-out": many_shards.fan_out,
+    "backlog": many_shards.backlog,
     "consumers": many_shards.consumers,
     "reshard": resharding.reshard,
     "burst": resharding.burst,
@@ -115,7 +117,8 @@ class Report:
         text = "\n\n".join(part for part in parts if part) + "\n"
         self._folder.mkdir(parents=True, exist_ok=True)
         (self._folder / "replicated.md").write_text(text)
-        results = {"title": "Three replicas", "manyShards": self.many}
+        versions = {NATS: f"NATS JetStream {nats.VERSION[1:]}", KAFKA: f"Kafka {kafka.VERSION}"}
+        results = {"title": "Three replicas", "versions": versions, "manyShards": self.many}
         (self._folder / "replicated.json").write_text(json.dumps(results, indent=2) + "\n")
         return text
 

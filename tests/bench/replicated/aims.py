@@ -57,6 +57,16 @@ def paced(shards: int, ours: dict, others: dict[str, dict]) -> list[Row]:
     return [at_pace(Aim(it, 0.5, KAFKA_TITLE).judge(work, ours[ONLY], of_kafka(others)), ours[ONLY]) for it in (P50, P99)]
 
 
+def fan_out(shards: int, ours: dict, others: dict[str, dict]) -> list[Row]:
+    work = f"From put to consumer, {PACE:,} records/s, {shards:,} shards"
+    aims = (Aim(P50, None, KAFKA_TITLE), Aim(P99, 0.5, KAFKA_TITLE))
+    return [at_pace(aim.judge(work, ours[ONLY], of_kafka(others)), ours[ONLY]) for aim in aims]
+
+
+def backlog(shards: int, ours: dict, others: dict[str, dict]) -> list[Row]:
+    return [Aim(RATE, 1.5, "a Kafka consumer group").judge(f"Read a backlog, {shards:,} shards", ours[ONLY], of_kafka(others))]
+
+
 def at_pace(row: Row, ours: runs.Runs) -> Row:
     """A latency meets its aim only at the rate that the aim names."""
     rate = runs.median(ours, runs.rate)
@@ -145,6 +155,8 @@ JUDGES: dict[str, shard_aims.Judge] = {
     "put-record": put_record,
     "shards": throughput,
     "paced": paced,
+    "fan-out": fan_out,
+    "backlog": backlog,
     "consumers": shard_aims.consumers,
     "memory": memory,
     "create": create,

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import contextlib
+import functools
+import itertools
 import json
 import re
 import shutil
@@ -13,9 +15,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from bench.comparison.processes import Process, free_port
-from bench.comparison.runs import ONLY
+from bench.comparison.runs import ONLY, median, p99, take_turns, troubles
 from bench.replicated.usage import Usage, told
-from bench.replicated.work import BATCH, GROUPS, MANY, ONE, PACE, PACED, RECORD_BYTES, SATURATED, Figure, Plan
+from bench.replicated.work import BACKLOG_RECORDS, BATCH, GROUPS, MANY, ONE, PACE, PACED, RECORD_BYTES, SATURATED, Figure, Plan
 
 LOAD = Path(__file__).resolve().parent / "load-kafka"
 VERSION = re.search(r"<kafka.version>(.*)</kafka.version>", (LOAD / "pom.xml").read_text()).group(1)
@@ -30,8 +32,13 @@ WARM_UP_SECONDS = 5
 FIRST_WARM_UP_SECONDS = 20
 #: Of a run that follows another one of the same load.
 NEXT_WARM_UP_SECONDS = 2
-#: The rows that Kafka has too, and the words that select their loads in `Keyed.java`.
-ROWS = {"shards": "batches 0 0", "paced": f"paced {PACE} 5"}
+#: The rows that Kafka has too, and their loads in `Keyed.java`. Of two values of `linger.ms`, the one with the lower p99 counts.
+ROWS = {
+    "shards": ("batches",),
+    "paced": (f"paced {PACE} 5",),
+    "fan-out": (f"fan-out {PACE} 5", f"fan-out {PACE} 0"),
+    "backlog": (f"backlog {BACKLOG_RECORDS}",),
+}
 
 
 def install(cache: Path) -> str:
@@ -60,6 +67,8 @@ inter.broker.listener.name=PLAINTEXT
 log.dirs={data}
 min.insync.replicas=2
 auto.create.topics.enable=false
+offsets.topic.num.partitions=1
+log.segment.delete.delay.ms=0
 """
 
 
@@ -143,9 +152,15 @@ class Client:
         self._running.close()
 
     def measure(self, row: str, partitions: int, plan: Plan) -> dict:
-        first_warm_up = WARM_UP_SECONDS if self._process else FIRST_WARM_UP_SECONDS
-        warm_ups = [first_warm_up] + [NEXT_WARM_UP_SECONDS] * (plan.repetitions - 1)
-        return {ONLY: [self._run(ROWS[row], partitions, warm_up, plan.seconds) for warm_up in warm_ups]}
+        warm_ups = itertools.chain(
+            [WARM_UP_SECONDS if self._process else FIRST_WARM_UP_SECONDS], itertools.repeat(NEXT_WARM_UP_SECONDS)
+        )
+
+        def run(load: str) -> dict:
+            return self._run(load, partitions, next(warm_ups), plan.seconds)
+
+        found = take_turns({load: functools.partial(run, load) for load in ROWS[row]}, plan.repetitions)
+        return {ONLY: min(found.values(), key=lambda reports: (bool(troubles(reports)), median(reports, p99)))}
 
     def _start(self) -> subprocess.Popen[str]:
         class_path = install(self._cache)
@@ -164,11 +179,11 @@ class Client:
         deadline.start()
         try:
             with Usage(self._pids) as usage:
-                print(load, partitions, warm_up, seconds, file=process.stdin, flush=True)
+                print(partitions, warm_up, seconds, load, file=process.stdin, flush=True)
                 line = next((line for line in process.stdout if line.startswith("{")), None)
         finally:
             deadline.cancel()
         if line is None:
             log = (self._scratch / "client.log").read_text()[-2000:]
             raise RuntimeError(f"the client of Kafka ended\n{log}")
-        return told(json.loads(line) | {"processes": usage.of_last(seconds)})
+        return told(json.loads(line) | {"load": load, "processes": usage.of_last(seconds)})

@@ -12,10 +12,10 @@ from concurrent.futures import ThreadPoolExecutor
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from bench.comparison.runs import ONLY, take_turns
+from bench.comparison.runs import ONLY, take_turns, troubles
 from bench.replicated.testbed import CHANGE_SECONDS_MAX, Testbed
 from bench.replicated.usage import told
-from bench.replicated.work import BATCH, PACE, Plan
+from bench.replicated.work import BACKLOG_RECORDS, BATCH, PACE, Plan
 from harness import kinesis as k
 
 #: The load beside a reshard, a failover or a measurement of memory. 30 minutes of it take 11 GB on the three disks.
@@ -23,6 +23,7 @@ STEADY = ("--rate", "2000")
 #: Calls that fill the caches of a pod: 100 MB.
 FILL_CALLS = 200
 WARM_UP_CALLS = 100
+FILL_SECONDS_MAX = 180
 SMALL_POD = "512Mi"
 FEW_SHARDS = 4
 #: So little that the generator and the gateway, on the same machine, can offer ten times the capacity of the pods.
@@ -39,24 +40,49 @@ def put_record(bed: Testbed, shards: int, plan: Plan) -> dict:
 
 
 def puts(bed: Testbed, shards: int, plan: Plan) -> dict:
-    return repeat({ONLY: warm_stream(bed, shards, plan)}, plan)
+    return repeat({ONLY: put_records(bed, shards, plan)}, plan)
 
 
 def paced(bed: Testbed, shards: int, plan: Plan) -> dict:
-    return repeat({ONLY: functools.partial(warm_stream(bed, shards, plan), "--rate", str(PACE))}, plan)
+    return repeat({ONLY: functools.partial(put_records(bed, shards, plan), "--rate", str(PACE))}, plan)
+
+
+def fan_out(bed: Testbed, shards: int, plan: Plan) -> dict:
+    """From the time when a record is due at its producer to its delivery, with one subscription to each shard."""
+    name = warm_stream(bed, shards)
+    flags = ("--all-shards", "--consumers", "1", "--rate", str(PACE))
+    return repeat({ONLY: functools.partial(bed.run, "subscribe", name, shards, plan.seconds, *flags)}, plan)
+
+
+def backlog(bed: Testbed, shards: int, plan: Plan) -> dict:
+    """Four consumers divide the shards, and read them from the start again and again."""
+    name = f"backlog-{shards}"
+    bed.delete(name)
+    bed.stream(name, shards)
+    filled = bed.put(name, shards, FILL_SECONDS_MAX, "--count", str(BACKLOG_RECORDS // BATCH))
+    if problems := troubles([filled]):
+        raise RuntimeError(f"the backlog is incomplete{problems}")
+    # Like the consumers of Kafka, each has a thread and decodes its records.
+    flags = ("--fill", "0", "--divide", "--decode", "--threads", "4")
+    return repeat({ONLY: functools.partial(bed.run, "get-records", name, shards, plan.seconds, *flags)}, plan)
 
 
 def consumers(bed: Testbed, shards: int, plan: Plan) -> dict:
-    put = warm_stream(bed, shards, plan)
+    put = put_records(bed, shards, plan)
     return repeat({"alone": put} | {how: functools.partial(put, "--consumers", how) for how in ("poll", "subscribe")}, plan)
 
 
-def warm_stream(bed: Testbed, shards: int, plan: Plan) -> Callable[..., dict]:
-    """Returns a load of PutRecords. A new stream is slower until all its shards have leaders and records."""
+def put_records(bed: Testbed, shards: int, plan: Plan) -> Callable[..., dict]:
+    """A load, which takes further flags of the generator."""
+    return functools.partial(bed.put, warm_stream(bed, shards), shards, plan.seconds)
+
+
+def warm_stream(bed: Testbed, shards: int) -> str:
+    """Returns its name. A new stream is slower until all its shards have leaders and records."""
     name = f"puts-{shards}"
     bed.stream(name, shards)
-    bed.put(name, shards, 120, "--count", str(WARM_UP_CALLS))
-    return functools.partial(bed.put, name, shards, plan.seconds)
+    bed.put(name, shards, FILL_SECONDS_MAX, "--count", str(WARM_UP_CALLS))
+    return name
 
 
 def repeat(loads: dict[str, Callable[[], dict]], plan: Plan) -> dict:
@@ -75,7 +101,7 @@ def memory(bed: Testbed, shards: int, plan: Plan) -> dict:
     for size, count, seconds in (("few", FEW_SHARDS, plan.seconds), ("many", shards, plan.memory_seconds)):
         name = f"small-{count}"
         bed.stream(name, count, memory=SMALL_POD)
-        found[f"{size}Fill"] = told(bed.put(name, count, 180, "--count", str(FILL_CALLS)))
+        found[f"{size}Fill"] = told(bed.put(name, count, FILL_SECONDS_MAX, "--count", str(FILL_CALLS)))
         found[size] = told(bed.put(name, count, seconds, *STEADY))
     return found
 

@@ -14,6 +14,8 @@ GROUPS = 4
 PACE = 20_000
 #: Records of one call.
 BATCH = 500
+#: More than the pods' own caches hold. Both systems read them from the page cache.
+BACKLOG_RECORDS = 500_000
 FULL_MEMORY_SECONDS = 1800
 
 #: The names of the other systems in the results.
@@ -34,6 +36,8 @@ ROWS = {
     "create": (800,),
     "shards": (4, 80, 800),
     "paced": (80,),
+    "fan-out": (80,),
+    "backlog": (80,),
     "consumers": (800,),
     "reshard": (800,),
     "burst": (100,),

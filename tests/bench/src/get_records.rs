@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use anabranch_client::command::{Failure, Outcome, block_on, parse_bytes};
 use anabranch_client::{Kinesis, list_shards};
 use anabranch_wire::Action;
-use anabranch_wire::shapes::{GetRecordsInput, GetShardIteratorInput};
+use anabranch_wire::shapes::{GetRecordsInput, GetRecordsOutput, GetShardIteratorInput};
 use clap::Args;
 use serde_json::json;
 
@@ -47,6 +47,11 @@ pub(crate) struct GetRecordsArgs {
     /// Divide the shards between the consumers, so that each record is read once per round, not once per consumer
     #[arg(long)]
     divide: bool,
+
+    /// Decode each record, as an SDK does. This takes CPU time from a server on the same machine [default: only count
+    /// the records]
+    #[arg(long)]
+    decode: bool,
 
     #[command(flatten)]
     run: RunArgs,
@@ -96,6 +101,7 @@ pub(crate) fn run(args: &GetRecordsArgs) -> Result<Outcome, Failure> {
                 target: &target,
                 stream: &stream,
                 record_bytes: args.run.record_size,
+                decodes: args.decode,
                 window: &window,
                 tally,
             };
@@ -138,6 +144,7 @@ struct Consumer<'a> {
     target: &'a Target,
     stream: &'a str,
     record_bytes: u64,
+    decodes: bool,
     window: &'a Window,
     tally: Rc<RefCell<Tally>>,
 }
@@ -205,7 +212,7 @@ impl Consumer<'_> {
                     self.refused(response.status, response.body);
                     return Ok(Round::Refused);
                 }
-                let records = record_count(self.target.codec, response.body, self.record_bytes);
+                let records = self.count(response.body);
                 if records > 0 && self.window.counts(ended) {
                     self.tally.borrow_mut().success(
                         started,
@@ -224,6 +231,19 @@ impl Consumer<'_> {
             }
         }
         Ok(Round::Done)
+    }
+
+    /// The number of records in a response.
+    fn count(&self, body: &[u8]) -> u64 {
+        let codec = self.target.codec;
+        if !self.decodes {
+            return record_count(codec, body, self.record_bytes);
+        }
+        let decoded: Result<GetRecordsOutput, _> = anabranch_wire::decode_response(codec, body);
+        if decoded.is_err() {
+            self.tally.borrow_mut().error("invalid response", 1);
+        }
+        decoded.map_or(0, |output| output.records.len() as u64)
     }
 
     fn next(&self, body: &[u8]) -> Option<String> {

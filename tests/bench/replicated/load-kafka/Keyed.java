@@ -1,83 +1,119 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.nio.ByteBuffer;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
-import java.util.HashSet;
+import java.util.HashMap;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Callable;
 import java.util.concurrent.Executors;
+import java.util.concurrent.FutureTask;
 import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.LongAdder;
 import java.util.concurrent.locks.LockSupport;
+import java.util.function.LongConsumer;
+import java.util.stream.IntStream;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
+import org.apache.kafka.common.serialization.ByteBufferDeserializer;
 
 /**
- * The load of `anabranch-bench put-records` on Kafka: records with random keys, acknowledged by all replicas in sync.
+ * The loads of `anabranch-bench` on Kafka: records with random keys, acknowledged by all replicas in sync.
  * Arguments: servers, bytes of a record, records of a batch.
  *
- * Each line of the input is one measurement: partitions, records a second (0: as many as are taken), seconds of warm-up, seconds.
- * Each result is a line of JSON.
+ * Each line of the input is one run: partitions, seconds of warm-up, seconds, and one of these loads. Each result is a line of JSON.
+ *
+ *   batches               as many records as are taken
+ *   paced RATE LINGER     so many records a second; a latency ends with the acknowledgement
+ *   fan-out RATE LINGER   the same; a latency ends when a consumer has the record
+ *   backlog RECORDS       a consumer group reads so many records again and again
  */
 public final class Keyed {
     private static final int PRODUCERS = 4;
+    private static final int CONSUMERS = 4;
     private static final long SECOND = 1_000_000_000L;
+    private static final Duration POLL = Duration.ofMillis(100);
+    /** How long a consumer waits for the last records. */
+    private static final long DELIVERY_WAIT = 5 * SECOND;
 
     private final String servers;
+    private final String topic;
     private final int partitions;
+    private final long warmUp;
+    private final long seconds;
     private final byte[] data;
     private final List<Long> latencies = Collections.synchronizedList(new ArrayList<>());
-    private final LongAdder acknowledged = new LongAdder();
+    private final LongAdder counted = new LongAdder();
     private final LongAdder failed = new LongAdder();
-    private long from;
-    private long to;
+    private volatile long from = Long.MAX_VALUE;
+    private volatile long to = Long.MAX_VALUE;
 
-    private Keyed(String servers, int partitions, int recordBytes) {
+    private Keyed(String servers, int recordBytes, String[] words) {
         this.servers = servers;
-        this.partitions = partitions;
+        partitions = Integer.parseInt(words[0]);
+        warmUp = Long.parseLong(words[1]);
+        seconds = Long.parseLong(words[2]);
+        topic = (words[3].equals("backlog") ? "backlog-" : "keyed-") + partitions;
         data = new byte[recordBytes];
         ThreadLocalRandom.current().nextBytes(data);
     }
 
     public static void main(String[] arguments) throws Exception {
         var input = new BufferedReader(new InputStreamReader(System.in));
-        var created = new HashSet<Integer>();
+        int batch = Integer.parseInt(arguments[2]);
+        String existing = null;
         for (String line; (line = input.readLine()) != null; ) {
             var words = line.split(" ");
-            var load = new Keyed(arguments[0], Integer.parseInt(words[3]), Integer.parseInt(arguments[1]));
-            if (created.add(load.partitions)) {
-                load.createTopic();
+            var run = new Keyed(arguments[0], Integer.parseInt(arguments[1]), words);
+            boolean isNew = !run.topic.equals(existing);
+            if (isNew) {
+                run.replaceTopic(existing);
+                existing = run.topic;
             }
-            int rate = Integer.parseInt(words[1]);
-            long seconds = Long.parseLong(words[5]);
-            load.from = System.nanoTime() + Long.parseLong(words[4]) * SECOND;
-            load.to = load.from + seconds * SECOND;
-            if (rate == 0) {
-                load.sendBatches(Integer.parseInt(arguments[2]));
-            } else {
-                load.sendAtRate(rate);
+            switch (words[3]) {
+                case "batches" -> {
+                    run.startClock();
+                    run.sendBatches(batch, Long.MAX_VALUE);
+                }
+                case "paced" -> run.sendAtRate(Integer.parseInt(words[4]), Integer.parseInt(words[5]), due -> run.count(due, 1));
+                case "fan-out" -> run.sendToConsumer(Integer.parseInt(words[4]), Integer.parseInt(words[5]));
+                case "backlog" -> {
+                    if (isNew) {
+                        run.sendBatches(batch, Long.parseLong(words[4]) / batch / PRODUCERS);
+                    }
+                    run.readBacklog();
+                }
+                default -> throw new IllegalArgumentException(line);
             }
-            load.print(seconds);
+            run.print();
         }
     }
 
-    private String topic() {
-        return "keyed-" + partitions;
+    private void startClock() {
+        from = System.nanoTime() + warmUp * SECOND;
+        to = from + seconds * SECOND;
     }
 
-    /** Returns when every partition has taken a record. */
-    private void createTopic() throws Exception {
+    /** No run has an idle topic beside it. Returns when every partition has taken a record. */
+    private void replaceTopic(String existing) throws Exception {
         try (var admin = Admin.create(Map.<String, Object>of("bootstrap.servers", servers))) {
-            admin.createTopics(List.of(new NewTopic(topic(), partitions, (short) 3))).all().get();
+            if (existing != null) {
+                admin.deleteTopics(List.of(existing)).all().get();
+            }
+            admin.createTopics(List.of(new NewTopic(topic, partitions, (short) 3))).all().get();
         }
         try (var client = client(5, 16 << 10)) {
             for (int partition = 0; partition < partitions; partition++) {
-                client.send(new ProducerRecord<>(topic(), partition, null, data));
+                client.send(new ProducerRecord<>(topic, partition, null, data));
             }
         }
     }
@@ -89,7 +125,7 @@ public final class Keyed {
     }
 
     private ProducerRecord<byte[], byte[]> record() {
-        return new ProducerRecord<>(topic(), HexFormat.of().toHexDigits(ThreadLocalRandom.current().nextLong()).getBytes(), data);
+        return new ProducerRecord<>(topic, HexFormat.of().toHexDigits(ThreadLocalRandom.current().nextLong()).getBytes(), data);
     }
 
     /** Room for twice a partition's share of so many records. The client allocates this much for each partition. */
@@ -98,10 +134,10 @@ public final class Keyed {
     }
 
     /** Each producer hands over a batch, flushes it, and waits for all of it, as a call of PutRecords does. */
-    private void sendBatches(int records) throws Exception {
+    private void sendBatches(int records, long callsOfEach) throws Exception {
         Callable<Void> producer = () -> {
             try (var client = client(1000, batchBytes(records))) {
-                while (System.nanoTime() < to) {
+                for (long call = 0; call < callsOfEach && System.nanoTime() < to; call++) {
                     long begun = System.nanoTime();
                     var taken = new LongAdder();
                     for (int sent = 0; sent < records; sent++) {
@@ -113,9 +149,13 @@ public final class Keyed {
             }
             return null;
         };
-        var threads = Executors.newFixedThreadPool(PRODUCERS);
+        inThreads(PRODUCERS, producer);
+    }
+
+    private static void inThreads(int count, Callable<Void> work) throws Exception {
+        var threads = Executors.newFixedThreadPool(count, Keyed::daemon);
         try {
-            for (var result : threads.invokeAll(Collections.nCopies(PRODUCERS, producer))) {
+            for (var result : threads.invokeAll(Collections.nCopies(count, work))) {
                 result.get();
             }
         } finally {
@@ -123,19 +163,29 @@ public final class Keyed {
         }
     }
 
-    /** One client with the default linger of 5 ms. A latency starts when its record is due. */
-    private void sendAtRate(int rate) {
-        try (var client = client(5, batchBytes(rate / 20))) {
-            client.partitionsFor(topic());
+    /** A failure of the main thread ends the process. */
+    private static Thread daemon(Runnable work) {
+        var thread = new Thread(work);
+        thread.setDaemon(true);
+        return thread;
+    }
+
+    /** One client. Each record starts with the time when it was due, which `acknowledged` gets too. */
+    private void sendAtRate(int rate, int lingerMs, LongConsumer acknowledged) {
+        try (var client = client(lingerMs, batchBytes(rate / 20))) {
+            client.partitionsFor(topic);
+            startClock();
             for (long next = System.nanoTime(); next < to && System.nanoTime() < to; next += SECOND / rate) {
                 long due = next;
                 // Once a millisecond, like the timer of anabranch-bench.
                 while (System.nanoTime() < due) {
                     LockSupport.parkNanos(1_000_000);
                 }
+                // The client copies the data before `send` returns.
+                ByteBuffer.wrap(data).putLong(0, due);
                 client.send(record(), (result, failure) -> {
                     if (failure == null) {
-                        count(due, 1);
+                        acknowledged.accept(due);
                     } else {
                         failed.increment();
                     }
@@ -144,19 +194,98 @@ public final class Keyed {
         }
     }
 
+    /** It neither copies records nor verifies checksums, and the kernel sizes its socket buffers, as for anabranch-bench. */
+    private KafkaConsumer<ByteBuffer, ByteBuffer> consumer(Map<String, Object> more) {
+        var settings = new HashMap<>(more);
+        settings.putAll(Map.of(
+            "bootstrap.servers", servers, "enable.auto.commit", false, "check.crcs", false, "max.poll.records", 10_000,
+            "receive.buffer.bytes", -1));
+        return new KafkaConsumer<>(settings, new ByteBufferDeserializer(), new ByteBufferDeserializer());
+    }
+
+    private List<TopicPartition> allPartitions() {
+        return IntStream.range(0, partitions).mapToObj(partition -> new TopicPartition(topic, partition)).toList();
+    }
+
+    /** One consumer waits at the end of all partitions. */
+    private void sendToConsumer(int rate, int lingerMs) throws Exception {
+        try (var consumer = consumer(Map.of())) {
+            consumer.assign(allPartitions());
+            consumer.seekToEnd(allPartitions());
+            allPartitions().forEach(consumer::position);
+            var sent = new LongAdder();
+            var sending = new FutureTask<Void>(() -> sendAtRate(rate, lingerMs, due -> sent.add(due >= from ? 1 : 0)), null);
+            daemon(sending).start();
+            while (!sending.isDone()) {
+                receive(consumer);
+            }
+            sending.get();
+            long deadline = System.nanoTime() + DELIVERY_WAIT;
+            while (counted.sum() < sent.sum() && System.nanoTime() < deadline) {
+                receive(consumer);
+            }
+            failed.add(Math.max(0, sent.sum() - counted.sum()));
+        }
+    }
+
+    private void receive(KafkaConsumer<ByteBuffer, ByteBuffer> consumer) {
+        var records = consumer.poll(POLL);
+        long now = System.nanoTime();
+        for (var record : records) {
+            long due = record.value().getLong();
+            if (due >= from) {
+                latencies.add(now - due);
+                counted.increment();
+            }
+        }
+    }
+
+    /** The clock starts when each member has partitions. No fetch waits at the end of a partition, and nothing is committed. */
+    private void readBacklog() throws Exception {
+        Map<String, Object> settings = Map.of(
+            "group.id", "bench-" + System.nanoTime(), "auto.offset.reset", "earliest", "fetch.max.wait.ms", 0);
+        var joined = new AtomicInteger();
+        inThreads(CONSUMERS, () -> {
+            try (var consumer = consumer(settings)) {
+                var ends = consumer.endOffsets(allPartitions());
+                consumer.subscribe(List.of(topic));
+                boolean hasJoined = false;
+                while (System.nanoTime() < to) {
+                    long begun = System.nanoTime();
+                    var records = consumer.poll(POLL);
+                    if (!records.isEmpty()) {
+                        count(begun, records.count());
+                    }
+                    for (var partition : records.partitions()) {
+                        if (consumer.position(partition) >= ends.get(partition)) {
+                            consumer.seek(partition, 0);
+                        }
+                    }
+                    if (!hasJoined && !consumer.assignment().isEmpty()) {
+                        hasJoined = true;
+                        if (joined.incrementAndGet() == Math.min(CONSUMERS, partitions)) {
+                            startClock();
+                        }
+                    }
+                }
+            }
+            return null;
+        });
+    }
+
     private void count(long begun, long records) {
         long ended = System.nanoTime();
         if (ended >= from && ended < to) {
             latencies.add(ended - begun);
-            acknowledged.add(records);
+            counted.add(records);
         }
     }
 
-    private void print(long seconds) {
+    private void print() {
         Collections.sort(latencies);
         var errors = failed.sum() == 0 ? "{}" : "{\"failed\": " + failed.sum() + "}";
         System.out.println(
-            "{\"recordsPerSecond\": " + acknowledged.sum() / (double) seconds + ", \"errors\": " + errors
+            "{\"recordsPerSecond\": " + counted.sum() / (double) seconds + ", \"errors\": " + errors
                 + ", \"latencyMs\": {\"p50\": " + quantile(0.5) + ", \"p99\": " + quantile(0.99) + "}}");
     }
 

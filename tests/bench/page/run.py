@@ -1,0 +1,57 @@
+"""The results of one run of `make bench` and `make bench-replicated`. Pure."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from bench.comparison.runs import ONLY, Runs
+from bench.comparison.shard_aims import OURS
+
+FERROKINESIS = "ferrokinesis"
+SHARD_COUNTS = (4, 80, 800)
+
+
+class IncompleteRunError(Exception):
+    """A measurement that the pages show failed, or is not in the report."""
+
+
+@dataclass(frozen=True)
+class Report:
+    """The JSON report of one benchmark."""
+
+    content: dict
+
+    def at(self, *path: str) -> dict:
+        found = self.content
+        for name in path:
+            if name not in found:
+                raise IncompleteRunError(f"{self.content['title']}: {'/'.join(path)} is not in the report")
+            found = found[name]
+            if isinstance(found, dict) and "failed" in found:
+                raise IncompleteRunError(f"{self.content['title']}: {'/'.join(path)} failed: {found['failed']}")
+        return found
+
+    def result(self, row: str, shards: int, system: str = OURS) -> dict:
+        return self.at("manyShards", system, row, str(shards))
+
+    def runs(self, row: str, shards: int, load: str = ONLY, system: str = OURS) -> Runs:
+        return list(self.at("manyShards", system, row, str(shards), load))
+
+
+@dataclass(frozen=True)
+class Run:
+    single: Report
+    replicated: Report
+
+    @classmethod
+    def of(cls, reports: list[dict]) -> Run:
+        """A later report replaces the rows of an earlier one, so that a failed row can be repeated alone."""
+        by_title: dict[str, dict] = {title: {"title": title} for title in ("Single server", "Three replicas")}
+        for report in reports:
+            merged = by_title[report["title"]]
+            rows = merged.get("manyShards", {})
+            for system, by_row in report["manyShards"].items():
+                for row, by_shards in by_row.items():
+                    rows.setdefault(system, {}).setdefault(row, {}).update(by_shards)
+            merged |= report | {"manyShards": rows}
+        return cls(*map(Report, by_title.values()))

@@ -1,0 +1,140 @@
+"""The pages and the aims, from a small report."""
+
+import re
+
+import pytest
+
+from bench.comparison import shard_aims
+from bench.page import pages, quotes
+from bench.page.run import IncompleteRunError, Run
+from bench.replicated import aims
+
+RATE = 20_000
+
+
+def runs(rate=RATE, latency=2.0, **more):
+    """Three runs whose median is the last one. At 20,000 records/s, a record takes 30 µs in the pods and 5 µs in the gateway."""
+    processes = {"gateway": 0.1, "puts-shards-0": 0.3, "puts-shards-1": 0.3, "client": 1.0}
+    return [
+        {
+            "seconds": 3.0,
+            "recordsPerSecond": rate * share,
+            "latencyMs": {"p50": latency * share, "p99": 5 * latency * share},
+            "processes": {name: {"cores": cores, "peakMib": 100} for name, cores in processes.items()},
+            "consumers": {"recordsPerSecond": rate, "lagMs": {"max": 1200}},
+            "warnings": 0,
+            **more,
+        }
+        for share in (2, 0.9, 1)
+    ]
+
+
+def rows(rate, latency):
+    steps = [("shards", "4"), ("shards", "80"), ("shards", "800"), ("get-records", "4"), ("subscribe", "1"), ("backlog", "80")]
+    found = {"put-record": {"4": {count: runs(rate, latency) for count in ("1", "32", "256")}}}
+    for row, shards in steps:
+        found.setdefault(row, {})[shards] = {"runs": runs(rate, latency)}
+    return found | {row: {"80": {"runs": runs(RATE, latency)}} for row in ("paced", "fan-out")}
+
+
+@pytest.fixture
+def single():
+    synced = {"megabytesPerSecond": 204.8, "p50Ms": 0.1}
+    return {
+        "title": "Single server",
+        "machine": {"processors": 2, "processor": "a CPU", "memoryGib": 8, "hasShaInstructions": False},
+        "versions": {"ferrokinesis": "ferrokinesis 1"},
+        "manyShards": {"anabranch": rows(100_000, 0.5), "ferrokinesis": rows(50_000, 0.25)},
+        "disk": {"synced": {f"{size} KiB over {it} blocks": synced for size in (4, 512) for it in ("new", "existing")}},
+        "cold": {"read": {"megabytesPerSecond": 300}, "writeAmplification": 1.03},
+        "idle": {case: {"residentMib": 30} for case in ("empty", "1000 shards", "10000 streams")},
+    }
+
+
+@pytest.fixture
+def replicated():
+    ours = rows(RATE, 2.0) | {
+        "consumers": {"800": {"alone": runs(), "poll": runs(16_000), "subscribe": runs(10_000)}},
+        "failover": {"1000": {"seconds": 2.54, "healthySeconds": 0.1, "led": 334, "load": runs()[0]}},
+    }
+    return {
+        "title": "Three replicas",
+        "versions": {"NATS": "NATS 2", "Kafka": "Kafka 4"},
+        "manyShards": {
+            "anabranch": ours,
+            "NATS": rows(5_000, 1.0),
+            "Kafka": rows(10_000, 8.0),
+            "single server": rows(40_000, 1.0),
+        },
+    }
+
+
+def test_the_page_has_medians_with_their_spread_and_no_aims(single, replicated):
+    page = pages.texts(Run.of([single, replicated]))[pages.PERFORMANCE]
+    assert "| `PutRecord`, 32 producers | 20,000 records/s (18,000 to 40,000) | 5,000 records/s (4,500 to 10,000) |" in page
+    assert "| `PutRecords`, 800 shards: CPU time for a record | 35.0 µs (17.5 to 38.9) |" in page
+    assert "| `SubscribeToShard` | 10,000 records/s (9,000 to 20,000) | 50 % | 1.20 s |" in page
+    assert "| A single server | 102 MB/s | 50 % |" in page
+    assert "| Three replicas on one disk | 61.4 MB/s | 30 % |" in page
+    assert "median of 3 runs of 3 s" in page
+    assert "after 2.5 s" in " ".join(page.split())
+    assert not re.search(r"\baims?\b|missed", page)
+
+
+def test_each_headline_is_a_row_of_the_page(single, replicated):
+    texts = pages.texts(Run.of([single, replicated]))
+    assert "| Three replicas, one `PutRecord` | p50 2.00 ms | NATS JetStream, with fsync: p50 1.00 ms |" in texts[pages.README]
+    figures = re.compile(r"[\d,.]+ (?:records/s|ms)").findall
+    page_rows = [figures(line) for line in texts[pages.PERFORMANCE].splitlines()]
+    headlines = [figures(line) for line in texts[pages.README].splitlines() if line.startswith(("| Single", "| Three"))]
+    assert len(headlines) == 6
+    assert [headline for headline in headlines if headline not in page_rows] == []
+
+
+def test_sizing_plans_twice_the_measured_cores(single, replicated):
+    run = Run.of([single, replicated])
+    sizing = pages.texts(run)[pages.SIZING]
+    assert "plan 0.60 cores across the shard pods and 0.10 across" in sizing
+    assert re.search(r"^\| 50 MiB/s \| 80 \| 3 \| [^|]+ \| 3.1 \| 0.52 \|$", sizing, re.MULTILINE)
+    assert quotes.sizing(sizing, run) == sizing
+    with pytest.raises(quotes.ChangedPageError):
+        quotes.sizing("# Another page", run)
+
+
+def test_errors_and_a_missed_rate_stand_beside_their_figure(single, replicated):
+    replicated["manyShards"]["anabranch"]["fan-out"]["80"]["runs"] = runs(12_000, errors={"not delivered": 2})
+    page = pages.texts(Run.of([single, replicated]))[pages.PERFORMANCE]
+    assert "p99 | 10.0 ms (9.00 to 20.0); reached only 12,000 records/s; 6 × not delivered |" in page
+
+
+def test_a_failed_row_writes_no_page_until_it_is_repeated(single, replicated):
+    replicated["manyShards"]["Kafka"]["backlog"]["80"] = {"failed": "the client ended"}
+    with pytest.raises(IncompleteRunError, match="Kafka/backlog/80/runs failed: the client ended"):
+        pages.texts(Run.of([single, replicated]))
+    repeated = {"title": "Three replicas", "manyShards": {"Kafka": {"backlog": {"80": {"runs": runs(777)}}}}}
+    assert "777 records/s" in pages.texts(Run.of([single, replicated, repeated]))[pages.README]
+    with pytest.raises(IncompleteRunError, match="is not in the report"):
+        pages.texts(Run.of([single]))
+
+
+def verdicts(replicated, work):
+    return [row.met for row in shard_aims.rows(replicated["manyShards"], aims.JUDGES) if row.work.startswith(work)]
+
+
+def test_the_aims_compare_medians(replicated):
+    assert verdicts(replicated, "PutRecord, 32 producers") == [True, True]
+    assert verdicts(replicated, "PutRecord, 1 producer") == [False, None]
+    assert verdicts(replicated, "PutRecords") == [False, False, False]
+    assert verdicts(replicated, "Read a backlog") == [True]
+    assert verdicts(replicated, "From put to consumer") == [None, True]
+    assert verdicts(replicated, "800 shards, each") == [True, False]
+
+
+def test_no_aim_is_met_with_errors_on_either_side(replicated):
+    results = replicated["manyShards"]
+    results["anabranch"]["backlog"]["80"]["runs"][0]["errors"] = {"InternalFailure": 1}
+    results["NATS"]["put-record"]["4"]["32"][0]["errors"] = {"failed": 1}
+    results["anabranch"]["fan-out"]["80"]["runs"] = runs(12_000)
+    assert verdicts(replicated, "Read a backlog") == [False]
+    assert verdicts(replicated, "PutRecord, 32 producers") == [None, True]
+    assert verdicts(replicated, "From put to consumer") == [False, False]

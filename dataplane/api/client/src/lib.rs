@@ -72,6 +72,7 @@
 //! repeats a write that may already have taken effect, so it cannot write a record twice. [`Kinesis::call_once`] does
 //! not retry. [`CallError::is_throttling`] and [`CallError::is_transient`] classify the remaining errors.
 
+mod address;
 mod call_error;
 pub mod command;
 mod connection;
@@ -88,6 +89,7 @@ mod streams;
 mod subscription;
 mod trust;
 
+pub use address::StreamAddress;
 pub use call_error::CallError;
 pub use consumer::RegisteredConsumer;
 pub use credentials::Credentials;

@@ -8,6 +8,7 @@ use anabranch_user_files::{NamedPosition, TimeError, parse_time};
 use anabranch_wire::Timestamp;
 use anabranch_wire::shapes::{GetShardIteratorInput, StartingPosition};
 
+use crate::address::StreamAddress;
 use crate::command::units::parse_duration;
 
 /// The formats that `--from` accepts, for `--help`.
@@ -78,8 +79,10 @@ impl Position {
     /// The request for a shard iterator at this position.
     pub fn shard_iterator_input(&self, stream: &str, shard: &str) -> GetShardIteratorInput {
         let start = self.starting_position();
+        let address = StreamAddress::of(stream);
         GetShardIteratorInput {
-            stream_name: Some(stream.to_owned()),
+            stream_name: address.name,
+            stream_arn: address.arn,
             shard_id: shard.to_owned(),
             shard_iterator_type: start.kind,
             starting_sequence_number: start.sequence_number,

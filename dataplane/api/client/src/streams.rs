@@ -4,11 +4,10 @@ use std::time::{Duration, Instant};
 
 use anabranch_wire::Action;
 use anabranch_wire::shapes::{
-    DescribeStreamSummaryInput, DescribeStreamSummaryOutput, ListShardsInput, ListShardsOutput,
-    Shard, StreamDescriptionSummary,
+    DescribeStreamSummaryOutput, ListShardsInput, ListShardsOutput, Shard, StreamDescriptionSummary,
 };
 
-use super::{CallError, Kinesis};
+use super::{CallError, Kinesis, StreamAddress};
 use crate::command::outcome::Failure;
 use crate::command::units::group_digits;
 
@@ -18,12 +17,9 @@ pub const STATUS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Calls `DescribeStreamSummary`.
 pub async fn stream_summary(
     kinesis: &Kinesis,
-    name: &str,
+    stream: &str,
 ) -> Result<StreamDescriptionSummary, CallError> {
-    let input = DescribeStreamSummaryInput {
-        stream_name: Some(name.to_owned()),
-        ..DescribeStreamSummaryInput::default()
-    };
+    let input = StreamAddress::of(stream).summary_input();
     let output: DescribeStreamSummaryOutput =
         kinesis.call(Action::DescribeStreamSummary, &input).await?;
     Ok(output.stream_description_summary)
@@ -55,8 +51,10 @@ pub async fn wait_until_active(
 /// Returns all shards of a stream, open and closed, that still hold records. Calls `ListShards` for every page.
 pub async fn list_shards(kinesis: &Kinesis, stream: &str) -> Result<Vec<Shard>, CallError> {
     let mut shards = Vec::new();
+    let address = StreamAddress::of(stream);
     let mut input = ListShardsInput {
-        stream_name: Some(stream.to_owned()),
+        stream_name: address.name,
+        stream_arn: address.arn.clone(),
         ..ListShardsInput::default()
     };
     loop {
@@ -66,6 +64,7 @@ pub async fn list_shards(kinesis: &Kinesis, stream: &str) -> Result<Vec<Shard>, 
             Some(token) => {
                 input = ListShardsInput {
                     next_token: Some(token),
+                    stream_arn: address.arn.clone(),
                     ..ListShardsInput::default()
                 }
             }

@@ -9,7 +9,7 @@ use anabranch_wire::shapes::{
 
 use super::retry::retrying;
 use super::{Event, ReaderContext};
-use crate::{CallError, Kinesis, Position, list_shards};
+use crate::{CallError, Kinesis, Position, StreamAddress, list_shards};
 
 /// The pause after the service throttled a read.
 const THROTTLED_BACKOFF: Duration = Duration::from_secs(1);
@@ -24,6 +24,7 @@ pub(super) async fn read(
     loop {
         let input = GetRecordsInput {
             shard_iterator: iterator.clone(),
+            stream_arn: StreamAddress::of(&context.options.stream).arn,
             ..GetRecordsInput::default()
         };
         let call = || context.kinesis.call(Action::GetRecords, &input);

@@ -5,7 +5,7 @@ use anabranch_wire::{Action, Timestamp};
 use tokio::sync::OnceCell;
 
 use super::polling;
-use crate::{CallError, Kinesis, Position};
+use crate::{CallError, Kinesis, Position, StreamAddress};
 
 /// The start of a reader in all shards of a stream. A sequence number is valid only in its own shard, so the other shards
 /// start when its record arrived.
@@ -62,6 +62,7 @@ impl StreamStart {
         };
         let input = GetRecordsInput {
             shard_iterator,
+            stream_arn: StreamAddress::of(&self.stream).arn,
             limit: Some(1),
             ..GetRecordsInput::default()
         };

@@ -7,16 +7,17 @@ use anabranch_domain::Backoff;
 use anabranch_wire::service::OWN_TARGET_PREFIX;
 use anabranch_wire::shapes::{PutRecordsInput, PutRecordsOutput};
 use anabranch_wire::sigv4::{AmzDate, Scope, Signer};
-use anabranch_wire::{Action, Codec, ErrorResponse, TARGET_PREFIX, pipe_state};
+use anabranch_wire::{Action, Codec, ErrorResponse, TARGET_PREFIX, Timestamp, pipe_state};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri, header};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
+use jiff::fmt::rfc2822::DateTimeParser;
 use parking_lot::RwLock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{CallError, Credentials, Endpoint, Scheme, Subscription, trust};
+use super::{CallError, Credentials, Endpoint, Scheme, StreamAddress, Subscription, trust};
 use crate::connection::{Buffers, Connections, Protocol, SendError, Sender};
 
 /// The longest accepted response: 10 MiB of records as base64, with room for the JSON around them.
@@ -237,6 +238,21 @@ impl Kinesis {
             KeyOrder::Unknown
         };
         Ok((output, order))
+    }
+
+    /// The time of the server in whole seconds, from its response to a description of `stream`.
+    pub async fn server_time(&self, stream: &str) -> Result<Timestamp, CallError> {
+        let operation = Action::DescribeStreamSummary.into();
+        let input = StreamAddress::of(stream).summary_input();
+        let response = self.send(operation, self.encode(operation, &input)).await?;
+        let date = response.headers().get(header::DATE);
+        let time =
+            date.and_then(|date| DateTimeParser::new().parse_timestamp(date.as_bytes()).ok());
+        time.map(|time| Timestamp(time.as_millisecond()))
+            .ok_or_else(|| CallError::Unreadable {
+                action: operation.name,
+                reason: "it has no header Date".to_owned(),
+            })
     }
 
     /// Calls `SubscribeToShard` and returns the open event stream.

@@ -240,9 +240,9 @@ pub async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
 /// A pipe may be applied before its streams, but a missing stream is more often a misspelt one.
 async fn warn_of_missing_streams(kinesis: &Kinesis, manifests: &Manifests) {
     for pipe in &manifests.pipes {
-        for name in std::iter::once(&pipe.stream).chain(&pipe.failure_stream) {
+        for name in std::iter::once(pipe.local_stream()).chain(pipe.failure_stream.as_deref()) {
             let mut in_files = manifests.streams.iter();
-            if !in_files.any(|stream| stream.stream_name == *name)
+            if !in_files.any(|stream| stream.stream_name == name)
                 && let Err(Failure::Call(error)) =
                     objects::manifest_of(kinesis, Kind::DataStream, name).await
                 && error.kind() == Some("ResourceNotFoundException")

@@ -169,6 +169,13 @@ impl Kinesis {
         self
     }
 
+    /// Encodes the operations of AWS with `codec`.
+    #[must_use]
+    pub fn with_codec(mut self, codec: Codec) -> Self {
+        self.codec = codec;
+        self
+    }
+
     /// How long one request may take.
     pub const fn timeout(&self) -> Duration {
         self.timeout

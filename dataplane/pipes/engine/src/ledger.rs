@@ -29,6 +29,8 @@ pub(crate) struct Ledger {
     plan_changed: Option<u64>,
     /// Other entries that are not stored yet.
     entries: BTreeMap<String, PendingEntry>,
+    /// False before the first shards are opened, and from the end of a shard until its children are.
+    has_all_shards: bool,
 }
 
 #[derive(Debug)]
@@ -139,6 +141,7 @@ impl Ledger {
             plan,
             plan_changed: None,
             entries: BTreeMap::new(),
+            has_all_shards: false,
         }
     }
 
@@ -193,6 +196,25 @@ impl Ledger {
                 progress.add(record.sequence_number, record.user_records);
             }
         });
+    }
+
+    /// Notes that all records of a shard were read that arrived before `time`.
+    pub(crate) fn read_until(&mut self, shard: &Text, time: i64) {
+        if let Some(shard) = self.shards.get_mut(shard) {
+            shard.progress.read_until(time);
+        }
+    }
+
+    /// Notes that each shard of the stream is open here, is finished, or waits for one that is open.
+    pub(crate) fn opened_all(&mut self) {
+        self.has_all_shards = true;
+    }
+
+    /// The time before which the records of all shards are finished, if it is known.
+    pub(crate) fn finished_until(&self) -> Option<i64> {
+        let open = self.shards.values().filter(|shard| !shard.is_ended);
+        let earliest = open.map(|shard| shard.progress.finished_until()).min();
+        earliest.flatten().filter(|_| self.has_all_shards)
     }
 
     pub(crate) fn next_ordinal(&self, shard: &Text) -> Option<u64> {
@@ -297,6 +319,7 @@ impl Ledger {
         let known = self.shards.get(shard);
         let is_finished = known.is_some_and(|known| known.progress.is_finished());
         if is_finished {
+            self.has_all_shards = false;
             self.change(shard, |shard| shard.is_ended = true);
         }
         is_finished

@@ -17,6 +17,7 @@
 //! | The path of a record | `shard_task`, `intake`, `route`, `feeder`, `queue`, `batcher`, `lane`, `retry` |
 //! | Stored progress | `progress`, `ledger`, `journal`, `stored`, `state` |
 //! | Failed records | `dead_letters`, `replay` (the command), `replays` (the worker), `listing` |
+//! | Mirrors, which read a stream elsewhere | `mirror`, `source_reader`, `own_stream` |
 //! | Pipes in a process without Kubernetes | [`local`] |
 //! | Memory | `budget`, [`memory_limit`] |
 //! | What users see | `report`, `health`, `preview` |
@@ -42,7 +43,9 @@ mod ledger;
 mod listing;
 pub mod local;
 pub mod memory_limit;
+mod mirror;
 mod open;
+mod own_stream;
 mod pipe_task;
 mod preview;
 mod progress;
@@ -59,6 +62,7 @@ mod shard_task;
 mod shards;
 #[cfg(test)]
 mod simulation;
+mod source_reader;
 mod spread;
 mod state;
 mod stored;
@@ -66,7 +70,8 @@ mod tasks;
 mod worker;
 
 pub use anabranch_pipes_targets::{
-    Connections, Environment, FunctionHost, FunctionScaler, FunctionSettings, Runtimes, http_client,
+    Connections, Environment, FunctionHost, FunctionScaler, FunctionSettings, Runtimes,
+    SourceClient, http_client, source_problem,
 };
 
 pub use self::configured::ConfiguredPipe;

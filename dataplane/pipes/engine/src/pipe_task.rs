@@ -8,6 +8,7 @@ use std::time::Duration;
 use anabranch_crds::desired_pipe::Target as Spec;
 use anabranch_pipes_records::{DeliveryError, RunKind, Source};
 use anabranch_wire::pipe_state::{PipeEntries, PipeLease};
+use anabranch_wire::shapes::StreamDescriptionSummary;
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
@@ -20,14 +21,15 @@ use crate::configured::ConfiguredPipe;
 use crate::intake::Intake;
 use crate::journal::{Counter, Journal, Owner};
 use crate::ledger::Ledger;
+use crate::mirror::{SourceWatch, read_failure};
 use crate::replays::Replays;
-use crate::report::PipeReport;
+use crate::report::{Cause, PipeReport};
 use crate::retry::RETRY_BACKOFF;
 use crate::run::{Run, within};
 use crate::services::{Outputs, Services};
 use crate::shards::{Membership, OPEN_TIMEOUT, Shards, report_expired};
 use crate::state::{PipeState, TOTALS};
-use crate::stored::{PositionBuilder, ReplayOrder, stream_key};
+use crate::stored::{PositionBuilder, ReplayOrder, source_key, stream_key};
 use crate::tasks::{Stop, Tasks};
 
 /// How often changed positions are stored. After a crash, at most this much is sent again.
@@ -64,11 +66,20 @@ struct Started {
     shards: Shards,
 }
 
+/// The stream that a run reads.
+struct Input {
+    /// The services with the streams of its server.
+    services: Arc<dyn Services>,
+    summary: StreamDescriptionSummary,
+    /// See [`PositionBuilder::stream`].
+    key: String,
+}
+
 impl PipeTask {
     /// Runs the pipe until `stop` is cancelled or the lease is lost.
     pub(crate) async fn run(self, stop: CancellationToken) {
         let pipe = &self.configured.pipe.name;
-        self.report.reads(&self.configured.pipe.stream);
+        self.report.reads(self.configured.pipe.local_stream());
         let mut is_restart = false;
         loop {
             let problem = match self.run_once(&stop, is_restart).await {
@@ -133,7 +144,11 @@ impl PipeTask {
             return started;
         }
         let place = self.report.new_place();
-        self.report.slow_start(place);
+        let cause = match self.configured.pipe.source {
+            Some(_) => Cause::Source,
+            None => Cause::Target,
+        };
+        self.report.slow_start(place, cause);
         let started = starting.await;
         self.report.clear(place);
         started
@@ -151,8 +166,8 @@ impl PipeTask {
             ));
         }
         anabranch_pipes_records::Filter::parse(&pipe.filter).map_err(Stop::Problem)?;
-        let summary = self.services.summary(&pipe.stream).await?;
-        if summary.stream_status == "CREATING" {
+        let input = self.input().await?;
+        if input.summary.stream_status == "CREATING" {
             // The stream does not have all of its shards yet.
             let problem = format!("the stream {} is being created", pipe.stream);
             return Err(Stop::Problem(problem));
@@ -175,16 +190,17 @@ impl PipeTask {
         let builder = PositionBuilder {
             pipe: pipe.name.clone(),
             worker: self.worker.clone(),
-            stream: stream_key(&pipe.stream, &summary),
+            stream: input.key.clone(),
         };
         let ledger = Ledger::new(builder.clone(), None);
         let counter = self.counter(share.unwrap_or(0)).await?;
         let journal = Arc::new(Journal::new(owner, ledger, counter, revision));
-        let run = self
-            .open(Source::new(pipe, &summary), journal, tasks)
-            .await?;
+        let run = self.open(&input, journal, tasks).await?;
 
         let start = parse_start(&self.lease.start).map_err(Stop::Problem)?;
+        if pipe.source.is_some() {
+            tasks.spawn(SourceWatch::new(&run, &input.summary, &start).run());
+        }
         let mut shards = Shards::new(
             Arc::clone(&run),
             self.state.clone(),
@@ -214,6 +230,33 @@ impl PipeTask {
         Ok(Started { run, shards })
     }
 
+    async fn input(&self) -> Result<Input, Stop> {
+        let pipe = &self.configured.pipe;
+        let Some(source) = &pipe.source else {
+            let summary = self.services.summary(&pipe.stream).await?;
+            return Ok(Input {
+                services: Arc::clone(&self.services),
+                key: stream_key(&pipe.stream, &summary),
+                summary,
+            });
+        };
+        let connecting = self.services.of_source(&self.configured, source);
+        let services = within(OPEN_TIMEOUT, connecting)
+            .await
+            .map_err(|error| Stop::Problem(error.to_string()))?;
+        let described = services.summary(&source.arn).await;
+        let summary = described.map_err(|error| read_failure(pipe, error))?;
+        services
+            .check_elsewhere(&summary)
+            .await
+            .map_err(Stop::Problem)?;
+        Ok(Input {
+            services,
+            key: source_key(source, &summary),
+            summary,
+        })
+    }
+
     /// Continues the stored counts of a share. No earlier write may be on its way.
     async fn counter(&self, share: usize) -> Result<Counter, Stop> {
         let pipe = &self.configured.pipe.name;
@@ -228,7 +271,7 @@ impl PipeTask {
 
     async fn open(
         &self,
-        source: Source,
+        input: &Input,
         journal: Arc<Journal>,
         tasks: &Arc<Tasks>,
     ) -> Result<Arc<Run>, Stop> {
@@ -242,8 +285,8 @@ impl PipeTask {
         let intake = Intake::new(&self.configured.pipe, capabilities.unit);
         Ok(Arc::new(Run {
             configured: Arc::clone(&self.configured),
-            source,
-            services: Arc::clone(&self.services),
+            source: Source::new(&self.configured.pipe, &input.summary),
+            services: Arc::clone(&input.services),
             budget: Arc::clone(&self.budget),
             report: Arc::clone(&self.report),
             outputs,

@@ -7,14 +7,16 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use anabranch_client::{
-    Position, ReadOptions, ShardEvent, ShardReader, StreamStart, list_shards, select_shards,
-    stream_summary,
+    CallError, Kinesis, Position, ReadOptions, ShardEvent, ShardReader, StreamStart, list_shards,
+    select_shards, stream_summary,
 };
 use anabranch_crds::desired_pipe::Target as Spec;
 use anabranch_pipes_records::{
     Batch, DeliveryError, FilterVerdict, Source, Target, Transform, Transformed,
 };
-use anabranch_pipes_targets::{Environment, ShardStates, StoredEntry};
+use anabranch_pipes_targets::{
+    Environment, ShardStates, SourceClient, StoredEntry, source_problem,
+};
 use anabranch_wire::content::{EXCERPT_BYTES_MAX, Excerpt, Members};
 use anabranch_wire::pipe_state::COLUMNS;
 use anabranch_wire::shapes::Record;
@@ -27,6 +29,7 @@ use crate::assignment::parse_start;
 use crate::configured::ConfiguredPipe;
 use crate::intake::{Decoded, Intake};
 use crate::open::{open_target, open_transform};
+use crate::own_stream::check_elsewhere;
 use crate::state::PipeState;
 
 /// How long the function of a transformation may take to start.
@@ -80,9 +83,8 @@ pub async fn preview(
         return Err(problem.clone());
     }
     let pipe = &configured.pipe;
-    let kinesis = &environment.kinesis;
     let states = Arc::new(ReadOnlyStates {
-        state: PipeState::new(Arc::clone(kinesis)),
+        state: PipeState::new(Arc::clone(&environment.kinesis)),
         columns: format!("{COLUMNS}{}", pipe.name),
         is_denied: AtomicBool::new(false),
     });
@@ -91,15 +93,24 @@ pub async fn preview(
         .map_err(|error| error.to_string())?;
     let mut warnings = check_destinations(configured, environment, declared_streams).await?;
 
+    let kinesis = &server_of_stream(configured, environment).await?;
+    let problem = |error: CallError| match pipe.source {
+        Some(_) => source_problem(&pipe.stream, &error),
+        None => error.to_string(),
+    };
+    let summary = stream_summary(kinesis, &pipe.stream)
+        .await
+        .map_err(problem)?;
+    if pipe.source.is_some() {
+        check_elsewhere(kinesis, &summary, &environment.kinesis).await?;
+    }
+
     let preview = PipePreview {
         intake: Intake::new(pipe, target.capabilities().unit)?,
         target,
         transform: open_transform(configured, environment),
         calls_function: matches!(pipe.target, Spec::Function(_)),
-        source: {
-            let summary = stream_summary(kinesis, &pipe.stream).await;
-            Source::new(pipe, &summary.map_err(|error| error.to_string())?)
-        },
+        source: Source::new(pipe, &summary),
     };
 
     // New records are not waited for.
@@ -107,24 +118,21 @@ pub async fn preview(
         "Latest" => Position::TrimHorizon,
         from => parse_start(from)?,
     };
-    let known = list_shards(kinesis, &pipe.stream)
-        .await
-        .map_err(|error| error.to_string())?;
+    let known = list_shards(kinesis, &pipe.stream).await.map_err(problem)?;
     let mut left = count;
     let start = StreamStart::new(&pipe.stream, start);
     for shard in select_shards(start.position(), &known) {
         let from = start.in_shard(kinesis, &shard.shard_id).await;
         let options = ReadOptions {
             stream: pipe.stream.clone(),
-            from: from.map_err(|error| error.to_string())?,
+            from: from.map_err(problem)?,
             follow: false,
             poll_interval: Duration::ZERO,
             consumer_arn: None,
         };
         let mut reader = ShardReader::start(Arc::clone(kinesis), options, &shard.shard_id);
         while left > 0
-            && let ShardEvent::Records(records) =
-                reader.next().await.map_err(|error| error.to_string())?
+            && let ShardEvent::Records(records) = reader.next().await.map_err(problem)?
         {
             for record in records.into_iter().take(left) {
                 left -= 1;
@@ -140,6 +148,19 @@ pub async fn preview(
     let warning = "a pipe that has run keeps its inferred columns, which were not checked: that needs anabranch:ListPipeState";
     warnings.extend(states.is_denied.load(Relaxed).then(|| warning.to_owned()));
     Ok(warnings)
+}
+
+/// The server with the stream that the pipe reads.
+async fn server_of_stream(
+    configured: &ConfiguredPipe,
+    environment: &Environment,
+) -> Result<Arc<Kinesis>, String> {
+    let Some(source) = &configured.pipe.source else {
+        return Ok(Arc::clone(&environment.kinesis));
+    };
+    let client = SourceClient::new(source, &configured.secrets, &environment.connections)
+        .map_err(|error| error.to_string())?;
+    client.kinesis().await.map_err(|error| error.to_string())
 }
 
 /// Fails if the pipe would write to a bucket, or to a stream of this server, that does not exist. Returns warnings.

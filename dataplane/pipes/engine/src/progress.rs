@@ -11,6 +11,8 @@ pub(crate) struct Progress {
     unfinished: BTreeMap<Text, Unfinished>,
     /// The last record that was added.
     last: Option<Text>,
+    /// All records that arrived before this time are added. Only a mirror knows it.
+    read_until: Option<i64>,
 }
 
 #[derive(Debug)]
@@ -18,6 +20,8 @@ struct Unfinished {
     /// The record before it.
     previous: Option<Text>,
     user_records: usize,
+    /// [`Progress::read_until`] before the record was added.
+    read_until: Option<i64>,
 }
 
 impl Progress {
@@ -26,6 +30,7 @@ impl Progress {
         Self {
             unfinished: BTreeMap::new(),
             last: position,
+            read_until: None,
         }
     }
 
@@ -36,6 +41,7 @@ impl Progress {
             let record = Unfinished {
                 previous,
                 user_records,
+                read_until: self.read_until,
             };
             self.unfinished.insert(sequence_number, record);
         }
@@ -66,6 +72,17 @@ impl Progress {
             Some((_, first)) => first.previous.as_ref(),
             None => self.last.as_ref(),
         }
+    }
+
+    /// Notes that all records are added that arrived before `time`.
+    pub(crate) fn read_until(&mut self, time: i64) {
+        self.read_until = self.read_until.max(Some(time));
+    }
+
+    /// The time before which all records are finished, if it is known.
+    pub(crate) fn finished_until(&self) -> Option<i64> {
+        let first = self.unfinished.first_key_value();
+        first.map_or(self.read_until, |(_, first)| first.read_until)
     }
 
     /// The number of unfinished user records of a record.

@@ -3,6 +3,7 @@
 mod entry;
 mod fill;
 mod last_error;
+mod mirror;
 mod rejected;
 mod shares;
 mod skipped;
@@ -16,13 +17,16 @@ use std::time::{Duration, SystemTime};
 
 use anabranch_pipes_records::mapping::UnmappedSummary;
 use anabranch_pipes_records::shorten;
-use anabranch_wire::pipe_state::{PAUSED_STATE, RecordId, STARTING, state_without_content};
+use anabranch_wire::pipe_state::{
+    MirrorProgress, PAUSED_STATE, RecordId, STARTING, state_without_content,
+};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::{error, warn};
 
 use self::fill::Fill;
 use self::last_error::LastError;
+pub(crate) use self::mirror::SourceFacts;
 use self::rejected::RecentRejections;
 use self::shares::add_share;
 use self::skipped::SkippedRecords;
@@ -91,6 +95,7 @@ struct Facts {
     last_error: LastError,
     /// The sequence number of a record that is skipped if the target rejects it again.
     skipped: Option<String>,
+    mirror: Option<MirrorProgress>,
 }
 
 /// The last sample of `Facts::batch_time`.
@@ -136,6 +141,8 @@ pub(crate) enum Cause {
     Configuration,
     /// The server of the stream does not answer.
     Stream,
+    /// The source of a mirror cannot be read.
+    Source,
 }
 
 /// Why a shard does not continue.
@@ -149,6 +156,8 @@ struct Trouble {
     error: String,
 }
 
+/// How the state of a mirror begins while it cannot read.
+pub(crate) const WAITING_FOR_SOURCE: &str = "waiting for the source";
 /// A trouble is reported only if it lasts longer than this. Bisecting a batch often ends it.
 const TROUBLE_MIN: Duration = Duration::from_millis(500);
 /// The most entries of `expired_until`: twice the open shards of the largest stream.
@@ -381,6 +390,24 @@ impl PipeReport {
         self.lost(pipe, &what);
     }
 
+    /// How far the pipe has copied its source. `None` unless it is a mirror.
+    pub fn mirror(&self) -> Option<MirrorProgress> {
+        self.facts.lock().mirror.clone()
+    }
+
+    /// Notes what a mirror has learnt about its source, and reports a loss.
+    pub(crate) fn saw_source(&self, pipe: &str, source: SourceFacts) {
+        let mut facts = self.facts.lock();
+        let progress = facts.mirror.as_mut();
+        let Some(loss) = progress.and_then(|progress| mirror::observe(progress, source)) else {
+            return;
+        };
+        // The unknown number counts as one record, so that the alert fires.
+        facts.expired += 1;
+        drop(facts);
+        self.lost(pipe, &loss);
+    }
+
     /// Shows a loss as the last error, and logs it unless it is that already.
     pub(crate) fn lost(&self, pipe: &str, what: &str) {
         if self.facts.lock().last_error.note_loss(what) {
@@ -419,8 +446,8 @@ impl PipeReport {
     }
 
     /// Notes a slow start, but only in the state. As the last error, it would outlast the start and hide the next dead letters.
-    pub(crate) fn slow_start(&self, place: Place) {
-        self.hold_up(place, Cause::Target, "the pipe has not started yet");
+    pub(crate) fn slow_start(&self, place: Place, cause: Cause) {
+        self.hold_up(place, cause, "the pipe has not started yet");
     }
 
     fn hold_up(&self, place: Place, cause: Cause, error: &str) {
@@ -462,7 +489,7 @@ impl PipeReport {
             .min_by_key(|trouble| match trouble.cause {
                 Cause::Record(_) => 0,
                 Cause::Configuration => 1,
-                Cause::Target | Cause::Stream => 2,
+                Cause::Target | Cause::Stream | Cause::Source => 2,
             });
         let blocked = worst.and_then(|trouble| match &trouble.cause {
             Cause::Record(record) => Some(record.clone()),
@@ -531,6 +558,7 @@ impl Trouble {
             Cause::Target => (PipePhase::TargetUnavailable, for_target()),
             Cause::Configuration => (PipePhase::NotRunning, for_target()),
             Cause::Stream => (PipePhase::NotRunning, "waiting for the stream".to_owned()),
+            Cause::Source => (PipePhase::NotRunning, WAITING_FOR_SOURCE.to_owned()),
         };
         let since = rfc3339_seconds(self.since);
         (phase, format!("{what} since {since}: {}", self.error))
@@ -724,7 +752,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_slow_start_is_a_state_and_no_error() {
         let report = PipeReport::default();
-        report.slow_start(report.new_place());
+        report.slow_start(report.new_place(), Cause::Target);
         tokio::time::advance(TROUBLE_MIN).await;
         let health = report.health();
         assert!(health.state.ends_with("the pipe has not started yet"));

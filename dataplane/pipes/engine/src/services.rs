@@ -5,17 +5,18 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use anabranch_client::{
-    CallError, Position, ShardEvent, ShardReader, ShardSubscriber, StreamStart, list_shards,
-    stream_summary, timestamp,
+    CallError, Kinesis, Position, ShardEvent, ShardReader, ShardSubscriber, StreamAddress,
+    StreamStart, list_shards, stream_summary, timestamp,
 };
+use anabranch_crds::pipe::PipeSource;
 use anabranch_domain::SequenceNumber;
 use anabranch_pipes_records::{DeliveryError, Source, Target, Transform};
-use anabranch_pipes_targets::{Environment, ShardStates};
+use anabranch_pipes_targets::{Environment, ShardStates, SourceClient};
 use anabranch_wire::Action;
 use anabranch_wire::dead_letters::{LetterPage, PageQuery};
 use anabranch_wire::shapes::{
-    GetRecordsInput, GetRecordsOutput, GetShardIteratorOutput, Shard, StreamDescriptionSummary,
-    SubscribeToShardInput,
+    DescribeStreamSummaryOutput, GetRecordsInput, GetRecordsOutput, GetShardIteratorOutput, Shard,
+    StreamDescriptionSummary, SubscribeToShardInput,
 };
 use async_trait::async_trait;
 use futures_util::StreamExt as _;
@@ -24,6 +25,7 @@ use futures_util::stream::{BoxStream, unfold};
 use crate::configured::ConfiguredPipe;
 use crate::dead_letters::{self, DeadLetters};
 use crate::open::{open_target, open_transform};
+use crate::{own_stream, source_reader};
 
 /// Where the records of a pipe go.
 #[derive(Clone, Debug)]
@@ -40,6 +42,13 @@ pub(crate) type ShardEvents = BoxStream<'static, Result<ShardEvent, CallError>>;
 pub(crate) trait Services: Debug + Send + Sync {
     /// Milliseconds since 1970.
     fn now(&self) -> i64;
+
+    /// The same services, but with the streams of the server that has the `source` of a mirror.
+    async fn of_source(
+        &self,
+        configured: &ConfiguredPipe,
+        source: &PipeSource,
+    ) -> Result<Arc<dyn Services>, DeliveryError>;
 
     async fn summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError>;
 
@@ -77,6 +86,11 @@ pub(crate) trait Services: Debug + Send + Sync {
         states: Arc<dyn ShardStates>,
     ) -> Result<Outputs, DeliveryError>;
 
+    /// Fails if the source of a mirror, which has this summary, is a stream of the pipe's own server.
+    async fn check_elsewhere(&self, _summary: &StreamDescriptionSummary) -> Result<(), String> {
+        Ok(())
+    }
+
     /// Fails if a bucket of the pipe is missing, or its store does not know the keys.
     async fn check_buckets(&self, _configured: &ConfiguredPipe) -> Result<(), DeliveryError> {
         Ok(())
@@ -94,16 +108,33 @@ pub(crate) trait Services: Debug + Send + Sync {
 
 /// The services of a real server and real targets.
 #[derive(Debug)]
-pub(crate) struct RealServices(pub(crate) Arc<Environment>);
+pub(crate) struct RealServices {
+    environment: Arc<Environment>,
+    /// The server with the streams.
+    kinesis: Arc<Kinesis>,
+    /// Set if that is the server of a mirror's source.
+    remote: Option<Remote>,
+}
+
+#[derive(Debug)]
+struct Remote {
+    source: PipeSource,
+    client: SourceClient,
+}
 
 impl RealServices {
+    pub(crate) fn new(environment: Arc<Environment>) -> Self {
+        Self {
+            kinesis: Arc::clone(&environment.kinesis),
+            environment,
+            remote: None,
+        }
+    }
+
     async fn iterator(&self, stream: &str, shard: &str, at: Position) -> Result<String, CallError> {
         let input = at.shard_iterator_input(stream, shard);
-        let output: GetShardIteratorOutput = self
-            .0
-            .kinesis
-            .call(Action::GetShardIterator, &input)
-            .await?;
+        let output: GetShardIteratorOutput =
+            self.kinesis.call(Action::GetShardIterator, &input).await?;
         Ok(output.shard_iterator.unwrap_or_default())
     }
 }
@@ -114,22 +145,51 @@ impl Services for RealServices {
         timestamp(SystemTime::now()).as_millis()
     }
 
+    async fn of_source(
+        &self,
+        configured: &ConfiguredPipe,
+        source: &PipeSource,
+    ) -> Result<Arc<dyn Services>, DeliveryError> {
+        let client = SourceClient::new(source, &configured.secrets, &self.environment.connections)?;
+        let kinesis = client.kinesis().await;
+        Ok(Arc::new(Self {
+            environment: Arc::clone(&self.environment),
+            kinesis: kinesis.map_err(|error| DeliveryError::Configuration(error.to_string()))?,
+            remote: Some(Remote {
+                source: source.clone(),
+                client,
+            }),
+        }))
+    }
+
     async fn summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError> {
-        stream_summary(&self.0.kinesis, stream).await
+        let Some(remote) = &self.remote else {
+            return stream_summary(&self.kinesis, stream).await;
+        };
+        // A mirror asks every few seconds. That also renews the keys of its readers, and makes retries unnecessary.
+        let kinesis = remote.client.kinesis().await?;
+        let input = StreamAddress::of(stream).summary_input();
+        let output: DescribeStreamSummaryOutput = kinesis
+            .call_once(Action::DescribeStreamSummary, &input)
+            .await?;
+        Ok(output.stream_description_summary)
     }
 
     async fn shards(&self, stream: &str) -> Result<Vec<Shard>, CallError> {
-        list_shards(&self.0.kinesis, stream).await
+        list_shards(&self.kinesis, stream).await
     }
 
     async fn start_in(&self, start: &StreamStart, shard: &str) -> Result<Position, CallError> {
-        start.in_shard(&self.0.kinesis, shard).await
+        start.in_shard(&self.kinesis, shard).await
     }
 
     fn read(&self, source: &Source, _: &str, shard: &str, from: Position) -> ShardEvents {
+        if let Some(remote) = &self.remote {
+            return source_reader::read(Arc::clone(&self.kinesis), &remote.source, shard, from);
+        }
         // The creation time 0 stands for a pipe, which needs no registration.
         let consumer = format!("{}/consumer/{}:0", source.stream_arn, source.pipe);
-        let reader = ShardSubscriber::new(Arc::clone(&self.0.kinesis), &consumer, shard, from);
+        let reader = ShardSubscriber::new(Arc::clone(&self.kinesis), &consumer, shard, from);
         let events = unfold(reader, |mut reader| async move {
             let event = reader.next().await;
             Some((event, reader))
@@ -143,7 +203,7 @@ impl Services for RealServices {
         shard: &str,
         position: &Position,
     ) -> Result<bool, CallError> {
-        ShardReader::is_caught_up(&self.0.kinesis, stream, shard, position).await
+        ShardReader::is_caught_up(&self.kinesis, stream, shard, position).await
     }
 
     async fn ordinal_at(
@@ -160,7 +220,6 @@ impl Services for RealServices {
             ..Default::default()
         };
         let event = self
-            .0
             .kinesis
             .subscribe(&input)
             .await?
@@ -188,7 +247,7 @@ impl Services for RealServices {
             limit: Some(1),
             ..GetRecordsInput::default()
         };
-        let output: GetRecordsOutput = self.0.kinesis.call(Action::GetRecords, &input).await?;
+        let output: GetRecordsOutput = self.kinesis.call(Action::GetRecords, &input).await?;
         Ok(output
             .records
             .first()
@@ -210,14 +269,18 @@ impl Services for RealServices {
         states: Arc<dyn ShardStates>,
     ) -> Result<Outputs, DeliveryError> {
         Ok(Outputs {
-            target: open_target(configured, &self.0, states).await?,
-            transform: open_transform(configured, &self.0),
-            dead_letters: dead_letters::open(configured, &self.0)?,
+            target: open_target(configured, &self.environment, states).await?,
+            transform: open_transform(configured, &self.environment),
+            dead_letters: dead_letters::open(configured, &self.environment)?,
         })
     }
 
+    async fn check_elsewhere(&self, summary: &StreamDescriptionSummary) -> Result<(), String> {
+        own_stream::check_elsewhere(&self.kinesis, summary, &self.environment.kinesis).await
+    }
+
     async fn check_buckets(&self, configured: &ConfiguredPipe) -> Result<(), DeliveryError> {
-        configured.check_buckets(&self.0).await
+        configured.check_buckets(&self.environment).await
     }
 
     async fn letter_page(
@@ -225,6 +288,6 @@ impl Services for RealServices {
         configured: &ConfiguredPipe,
         query: &PageQuery,
     ) -> Result<LetterPage, String> {
-        dead_letters::page_of_bucket(configured, &self.0, query).await
+        dead_letters::page_of_bucket(configured, &self.environment, query).await
     }
 }

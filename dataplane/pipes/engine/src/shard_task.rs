@@ -3,7 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_client::{Position, ShardEvent};
+use anabranch_client::{CallError, Position, ShardEvent};
+use anabranch_domain::Backoff;
+use anabranch_pipes_targets::source_problem;
 use anabranch_wire::Aggregate;
 use anabranch_wire::shapes::{ChildShard, Record};
 use futures_util::StreamExt as _;
@@ -15,7 +17,9 @@ use crate::expiry::Expiry;
 use crate::intake::Decoded;
 use crate::lane::ShardHandle;
 use crate::ledger::ReadRecord;
+use crate::mirror::read_failure;
 use crate::report::{Cause, Place};
+use crate::retry::RETRY_BACKOFF;
 use crate::route::{Route, share};
 use crate::run::Run;
 use crate::tasks::Stop;
@@ -73,6 +77,7 @@ impl ShardTask {
         let budget = share(&run);
         let _subscription = budget.hold(Use::Subscription, 1);
         let mut admitted = None;
+        let mut backoff = RETRY_BACKOFF;
 
         loop {
             let event = tokio::select! {
@@ -87,7 +92,16 @@ impl ShardTask {
                     continue;
                 }
             };
-            match event.transpose()? {
+            let event = match event.transpose() {
+                Ok(event) => event,
+                Err(error) => {
+                    admitted = None;
+                    self.wait_for_source(error, &mut backoff).await?;
+                    events = read(self.position.clone());
+                    continue;
+                }
+            };
+            match event {
                 // The connection was lost during the wait. The shard stays admitted.
                 Some(ShardEvent::Announced { .. }) if admitted.is_some() => {}
                 Some(ShardEvent::Announced { bytes }) => {
@@ -100,6 +114,11 @@ impl ShardTask {
                     if self.hand_over(records, &budget, response).await? != HandedOver::All {
                         events = read(self.position.clone());
                     }
+                }
+                Some(ShardEvent::ReadUntil(time)) => {
+                    run.journal.ledger().read_until(&shard.id, time);
+                    run.report.clear(self.place);
+                    backoff = RETRY_BACKOFF;
                 }
                 Some(ShardEvent::Ended { children }) => {
                     if let Some(expiry) = &self.expiry {
@@ -114,6 +133,18 @@ impl ShardTask {
                 }
             }
         }
+    }
+
+    /// Reports an error of a mirror's source, and waits while the other shards continue. Any other pipe starts again, and so does a
+    /// mirror whose stream or shard is gone.
+    async fn wait_for_source(&self, error: CallError, backoff: &mut Backoff) -> Result<(), Stop> {
+        let pipe = self.run.pipe();
+        if pipe.source.is_none() || error.kind() == Some("ResourceNotFoundException") {
+            return Err(read_failure(pipe, error));
+        }
+        let problem = source_problem(&pipe.stream, &error);
+        self.run.report.trouble(self.place, Cause::Source, &problem);
+        self.run.pause(backoff).await
     }
 
     /// Tells the lanes if the server confirms that they have all records.

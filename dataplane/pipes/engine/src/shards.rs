@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep};
 use crate::expiry::{self, Expiry};
 use crate::lane::ShardHandle;
 use crate::ledger::{InTarget, Resume};
+use crate::mirror::read_failure;
 use crate::route::{FileLane, Route};
 use crate::run::{Run, within};
 use crate::shard_order::{KnownShards, ShardOrder, has_expired};
@@ -76,6 +77,10 @@ struct Ready {
 /// Moves the expired records that the ledger has found into the report.
 pub(crate) fn report_expired(run: &Run) {
     let expired = run.journal.ledger().take_expired();
+    // The sequence numbers of a mirror's source can have gaps.
+    if run.pipe().source.is_some() {
+        return;
+    }
     for (shard, ordinals) in expired {
         run.report
             .expired(&run.source.pipe, &shard, Some(&ordinals));
@@ -219,7 +224,13 @@ impl Shards {
 
     /// Lists the shards, and gives each a worker.
     async fn list(&mut self) -> Result<Vec<Shard>, Stop> {
-        let listed = self.run.services.shards(&self.run.pipe().stream).await?;
+        let pipe = self.run.pipe();
+        let listing = self.run.services.shards(&pipe.stream).await;
+        let listed = listing.map_err(|error| read_failure(pipe, error))?;
+        if pipe.source.is_some() {
+            // Without a load, the pipe stays on one worker, which so knows how far all shards are copied.
+            return Ok(listed);
+        }
         let mut counts = vec![open_shards(&listed).len()];
         if self.membership.is_some() {
             let PositionBuilder { pipe, stream, .. } = &self.builder;
@@ -342,11 +353,15 @@ impl Shards {
                         self.run.report.expired(&self.builder.pipe, parent, None);
                     }
                 }
-                let expiry = Expiry::new(&self.state, listing, first(id));
+                let is_local = self.run.pipe().source.is_none();
+                let expiry = Expiry::new(&self.state, listing, first(id)).filter(|_| is_local);
                 ready.push(self.open(shard, resume, stored, expiry).await?);
             }
         }
         self.polls = (is_waiting && self.layout.is_some()) || self.is_newer_than(listed);
+        if !self.polls {
+            self.run.journal.ledger().opened_all();
+        }
         Ok(ready)
     }
 
@@ -380,7 +395,10 @@ impl Shards {
                 Position::At(floor.sequence_number.to_string())
             }
             Some(floor) => Position::After(floor.sequence_number.to_string()),
-            None => self.run.services.start_in(&self.start, &shard.id).await?,
+            None => {
+                let start = self.run.services.start_in(&self.start, &shard.id).await;
+                start.map_err(|error| read_failure(self.run.pipe(), error))?
+            }
         };
 
         let start = match self.start.position() {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use anabranch_crds::pipe::PipeSource;
 use anabranch_domain::ShardId;
 use anabranch_pipes_records::{Checkpoint, Origin, PlannedFiles};
 use anabranch_wire::Text;
@@ -276,7 +277,19 @@ pub(crate) struct PositionBuilder {
     pub stream: String,
 }
 
-/// The value of [`PositionBuilder::stream`] for a stream.
+/// The value of [`PositionBuilder::stream`] for the source of a mirror. No local stream has `@` in its name, so no server takes the
+/// mirror for a consumer of one. The creation time is in milliseconds.
+pub(crate) fn source_key(source: &PipeSource, summary: &StreamDescriptionSummary) -> String {
+    let account = source.arn.split(':').nth(4).unwrap_or_default();
+    let created = summary.stream_creation_timestamp.as_millis();
+    format!(
+        "{account}:{}@{}:{created}",
+        source.stream_name(),
+        source.region()
+    )
+}
+
+/// The value of [`PositionBuilder::stream`] for a local stream.
 pub(crate) fn stream_key(name: &str, summary: &StreamDescriptionSummary) -> String {
     let account = summary.stream_arn.split(':').nth(4).unwrap_or_default();
     let created = summary.stream_creation_timestamp.as_millis() / 1000;
@@ -326,6 +339,7 @@ mod tests {
     const PLAN_INSIDE: &str = r#"{"endsInside":{"shardId-000000000001":"4959.2.0"},"layouts":[{"prefix":""}],"name":"20260131T120000Z-0000abcd","paths":2,"records":7}"#;
     const WINDOW: &str = r#"{"position":"4959","start":1766000000000,"state":{"sum":3}}"#;
     const HEALTH: &str = r#"{"blocked":{"SequenceNumber":"4959","ShardId":"shardId-000000000001"},"isReady":false,"lastError":"e","rate":"1/s","state":"stuck","stream":"orders","target":"s3"}"#;
+    const MIRROR_HEALTH: &str = r#"{"blocked":null,"isReady":true,"lastError":null,"mirror":{"copiedSince":0,"copiedUntil":1766000009000,"generation":1,"lostAt":null,"source":"arn:aws:kinesis:eu-central-1:123456789012:stream/orders","sourceCreated":1766000000000,"startedAt":1766000005000},"rate":null,"state":"running","stream":"orders","target":"stream"}"#;
     const LAYOUT: &str = r#"{"epoch":3,"generation":1,"manifest":7,"shares":[{"shards":[0,2],"worker":"w"},{"shards":[1],"worker":"x"}],"stream":"000000000000:orders:1766000000"}"#;
     const SHARE: &str = r#"{"batchesPercent":150,"blocked":null,"epoch":3,"fillPercent":null,"lastError":null,"perMinute":60,"phase":"Running","state":"running","stream":"orders","unmapped":null}"#;
     const TOTALS: &str = r#"{"lastLetter":7,"letters":1,"records":{"DeadLettered":3,"Delivered":5,"Discarded":0,"Filtered":2}}"#;
@@ -370,6 +384,7 @@ mod tests {
         assert_eq!(ends(PLAN_WITH_PATHS), ends(PLAN_INSIDE));
         assert_versioned::<ShardWindow>(WINDOW);
         assert_versioned::<StoredPipeHealth>(HEALTH);
+        assert_versioned::<StoredPipeHealth>(MIRROR_HEALTH);
         assert_versioned::<ReplayOrder>(REPLAY);
         assert_versioned::<Layout>(LAYOUT);
         assert_versioned::<ShareReport>(SHARE);

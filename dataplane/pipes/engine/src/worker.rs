@@ -121,7 +121,7 @@ impl Worker {
     pub fn new(settings: WorkerSettings) -> Self {
         let state = PipeState::new(Arc::clone(&settings.environment.kinesis));
         let budget = Budget::within(settings.environment.memory_limit);
-        let services = Arc::new(RealServices(settings.environment));
+        let services = Arc::new(RealServices::new(settings.environment));
         Self::with(
             settings.group,
             settings.id,
@@ -602,19 +602,26 @@ impl Worker {
 
         let is_paused = pipe.is_paused || state.paused.contains(name);
         let held = self.held.get(name).filter(|_| !is_paused);
-        let chosen = held.map(|held| held.balancer.workers(name, &self.id, workers));
+        let chosen = held
+            .filter(|_| pipe.source.is_none())
+            .map(|held| held.balancer.workers(name, &self.id, workers));
 
         let report = self.report(name);
         report.set_others(&[]);
         report.stopping();
         if held.is_none() {
             report.stopped(None);
-            report.resume(&pipe.stream, state.health.get(name), &state.totals(name));
+            report.resume(
+                pipe.local_stream(),
+                state.health.get(name),
+                &state.totals(name),
+            );
         }
         if before.is_none() {
             report.forget_totals();
         }
         report.add_stored(&state.totals(name));
+        report.resume_mirror(pipe, lease.generation, state.health.get(name));
         if pipe.may_replace(uid) {
             report.warning(name, UNKNOWN_SCOPE);
         }
@@ -673,19 +680,20 @@ impl Worker {
             changed: Arc::default(),
         });
 
-        let origin = OriginTask {
+        // The owner stores the origin. A mirror has none, because the sequence numbers of its source do not count records.
+        let has_origin = share.unwrap_or(0) == 0 && configured.pipe.source.is_none();
+        let origin = has_origin.then(|| OriginTask {
             pipe: name.clone(),
             stream: configured.pipe.stream.clone(),
             lease: lease.clone(),
             state: self.state.clone(),
             services: Arc::clone(&self.services),
             report: Arc::clone(&report),
-        };
+        });
 
-        let task = if configured.pipe.is_paused || is_paused {
+        let work: BoxFuture<'static, ()> = if configured.pipe.is_paused || is_paused {
             report.paused();
-            self.tasks
-                .spawn(origin.beside(stop.clone().cancelled_owned()))
+            Box::pin(stop.clone().cancelled_owned())
         } else {
             info!(pipe = name, share, "pipe started");
             let task = PipeTask {
@@ -700,11 +708,11 @@ impl Worker {
                 replay: orders,
                 paused: self.paused.subscribe(),
             };
-            let running = Box::pin(task.run(stop.clone()));
-            match share {
-                Some(1..) => self.tasks.spawn(running),
-                _ => self.tasks.spawn(origin.beside(running)),
-            }
+            Box::pin(task.run(stop.clone()))
+        };
+        let task = match origin {
+            Some(origin) => self.tasks.spawn(origin.beside(work)),
+            None => self.tasks.spawn(work),
         };
 
         let running = Running {

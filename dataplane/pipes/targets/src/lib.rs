@@ -11,7 +11,7 @@
 //!
 //! A [`Connector`] creates the clients of a target from the Secrets of its pipe. A target that has to remember something stores it
 //! through [`ShardStates`] or [`PipeStore`], which the engine implements. [`FunctionHost`] is the other end of a
-//! [`FunctionTarget`]: it runs beside the function, and serves the APIs of AWS Lambda.
+//! [`FunctionTarget`]: it runs beside the function, and serves the APIs of AWS Lambda. A [`SourceClient`] reads the source of a mirror.
 
 #![allow(
     unexpected_cfgs,
@@ -36,7 +36,7 @@ mod upsert;
 mod webhook;
 
 pub use alertmanager::AlertmanagerTarget;
-pub use connection::{Connections, Connector, s3_failure};
+pub use connection::{Connections, Connector, SourceClient, s3_failure, source_problem};
 pub use environment::{Environment, http_client};
 pub use files::{IcebergTable, RedshiftTable, S3Files};
 pub use former::is_former_lease;

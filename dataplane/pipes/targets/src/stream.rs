@@ -284,13 +284,8 @@ impl OtherServer {
             .as_deref()
             .or_else(|| region_in_host(endpoint.host()));
         let secret = stream.credentials.as_deref();
-        let credentials = if secret.is_none() && endpoint.is_loopback() && !connector.has_aws_role()
-        {
-            let placeholder = Credentials::discover(|_| None, true);
-            AwsCredentials::fixed(placeholder.map_err(DeliveryError::Configuration)?)
-        } else {
-            connector.aws(secret, region.unwrap_or(FORMER_REGION))?
-        };
+        let credentials =
+            connector.kinesis_keys(&endpoint, secret, region.unwrap_or(FORMER_REGION))?;
         Ok(Self {
             region: region.map(str::to_owned),
             endpoint,

@@ -32,8 +32,8 @@ pub struct ShardSubscriber {
     open: Option<OpenSubscription>,
     /// The number of subscriptions in a row that another subscription of the same consumer has ended.
     conflicts: u32,
-    /// Whether the last event has reached the newest record.
-    is_at_end: bool,
+    /// `MillisBehindLatest` of the last event.
+    millis_behind: Option<i64>,
     /// Set by the last event of a closed shard.
     children: Option<Vec<ChildShard>>,
 }
@@ -61,7 +61,7 @@ pub(super) async fn read(
                 if !context.send(Event::Records { shard, records }).await {
                     return Ok(());
                 }
-                let is_caught_up = subscriber.is_at_end && subscriber.children.is_none();
+                let is_caught_up = subscriber.millis_behind() == Some(0);
                 if is_caught_up && !context.options.follow {
                     context.send(Event::CaughtUp).await;
                     return Ok(());
@@ -71,7 +71,7 @@ pub(super) async fn read(
                 context.send(Event::Ended { shard, children }).await;
                 return Ok(());
             }
-            ShardEvent::Announced { .. } | ShardEvent::CaughtUp => {}
+            ShardEvent::Announced { .. } | ShardEvent::ReadUntil(_) | ShardEvent::CaughtUp => {}
         }
     }
 }
@@ -87,9 +87,14 @@ impl ShardSubscriber {
             patience: Duration::ZERO,
             open: None,
             conflicts: 0,
-            is_at_end: false,
+            millis_behind: None,
             children: None,
         }
+    }
+
+    /// `MillisBehindLatest` of the last event. `None` before the first event, and after the last one of a closed shard.
+    pub fn millis_behind(&self) -> Option<i64> {
+        self.millis_behind.filter(|_| self.children.is_none())
     }
 
     /// Waits for the next event. If the connection is lost after an announcement, another one can follow.
@@ -118,7 +123,7 @@ impl ShardSubscriber {
                     if let Some(number) = &event.continuation_sequence_number {
                         self.position = Position::After(number.to_string());
                     }
-                    self.is_at_end = event.millis_behind_latest == 0;
+                    self.millis_behind = Some(event.millis_behind_latest);
                     self.children = event.child_shards;
                     return Ok(ShardEvent::Records(event.records));
                 }

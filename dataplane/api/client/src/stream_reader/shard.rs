@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use super::{Event, ReadOptions, ReaderContext, pass_on_panic, polling};
-use crate::{CallError, Kinesis, Position};
+use crate::{CallError, Kinesis, Position, StreamAddress};
 
 /// Responses that are read ahead. Each has at most 10 MiB of records, and usually far fewer.
 const READ_AHEAD: usize = 1;
@@ -25,10 +25,12 @@ pub struct ShardReader {
 /// What a [`ShardReader`] or a [`ShardSubscriber`](super::ShardSubscriber) returns.
 #[derive(Debug)]
 pub enum ShardEvent {
-    /// The next call will receive a response of this many bytes. Only a subscriber returns this.
+    /// The next call will receive a response of about this many bytes. A [`ShardReader`] does not return this.
     Announced { bytes: usize },
     /// Records in order, possibly none.
     Records(Vec<Record>),
+    /// All records that arrived before this time were returned, in milliseconds since 1970. Only the reader of a mirror returns this.
+    ReadUntil(i64),
     /// The newest record was read, and the reader does not follow.
     CaughtUp,
     /// The closed shard was read to its end.
@@ -62,6 +64,7 @@ impl ShardReader {
     ) -> Result<bool, CallError> {
         let input = GetRecordsInput {
             shard_iterator: polling::iterator_at(kinesis, stream, shard, position).await?,
+            stream_arn: StreamAddress::of(stream).arn,
             limit: Some(1),
             ..GetRecordsInput::default()
         };

@@ -11,6 +11,7 @@ use std::fmt::Debug;
 use std::ops::Range;
 use std::sync::Arc;
 
+use anabranch_crds::pipe::PipeSource;
 use anabranch_pipes_records::{Batch, DeliveryError};
 use anabranch_pipes_targets::Environment;
 use anabranch_wire::dead_letters::{LetterPage, PageQuery};
@@ -44,7 +45,7 @@ pub(crate) fn open(
         (Some(name), _) => Some(Arc::new(stream::FailureStream {
             kinesis: Arc::clone(&environment.kinesis),
             name: name.clone(),
-            source: pipe.stream.clone(),
+            source: pipe.local_stream().to_owned(),
         })),
         (None, Some(location)) => {
             let bucket = bucket::FailureBucket {
@@ -79,8 +80,10 @@ pub(crate) async fn page_of_bucket(
     };
     let mut page = bucket.page(&pipe.name, query).await?;
     // The permission and the encryption of a page are those of the pipe's present stream.
+    let source = pipe.source.as_ref();
+    let stream = source.map_or(pipe.stream.as_str(), PipeSource::stream_name);
     for letter in &mut page.dead_letters {
-        if letter.stream_name != pipe.stream {
+        if letter.stream_name != stream {
             letter.records.clear();
             "(not shown, because the pipe now reads another stream)".clone_into(&mut letter.error);
         }

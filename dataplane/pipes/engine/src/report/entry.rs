@@ -1,12 +1,13 @@
 //! Builds and reads the entry `health/PIPE`, which the owner of a pipe stores for the status.
 
+use anabranch_crds::DesiredPipe;
 use anabranch_wire::pipe_state::StoredPipeHealth;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::rejected::{RecentRejections, Tally};
 use super::totals::Totals;
-use super::{PipeReport, target};
+use super::{PipeReport, mirror, target};
 use crate::configured::ConfiguredPipe;
 use crate::health::PipePhase;
 use crate::stored::TotalsByShare;
@@ -68,15 +69,24 @@ impl PipeReport {
         if let Some(tally) = losses.unreadable {
             self.skipped.unreadable.recent.lock().resume(tally);
         }
-        let Some(tally) = losses.rejected else { return };
+        if losses.rejected.is_none() && entry["mirror"]["lostAt"].is_null() {
+            return;
+        }
         self.reads(stream);
         let mut facts = self.facts.lock();
-        facts.recent_rejections.resume(tally);
+        if let Some(tally) = losses.rejected {
+            facts.recent_rejections.resume(tally);
+        }
         if entry["stream"] == stream
             && let Some(line) = entry["lastError"].as_str()
         {
             facts.last_error.resume(line);
         }
+    }
+
+    /// Continues the progress of a mirror from the stored entry, unless the lease has another `generation`.
+    pub(crate) fn resume_mirror(&self, pipe: &DesiredPipe, generation: u64, entry: Option<&Value>) {
+        self.facts.lock().mirror = mirror::resumed(pipe, generation, health_in(entry));
     }
 
     pub(crate) fn forget_totals(&self) {
@@ -101,11 +111,11 @@ impl PipeReport {
 
     fn stored_health(&self, configured: &ConfiguredPipe) -> StoredPipeHealth {
         let pipe = &configured.pipe;
-        let health = self.health_in(&pipe.stream);
+        let health = self.health_in(pipe.local_stream());
         let counts = self.totals.lock().sum();
         let dead_letters = self.totals.lock().dead_letters(pipe);
         StoredPipeHealth {
-            stream: pipe.stream.clone(),
+            stream: pipe.local_stream().to_owned(),
             target: configured.target_name().to_owned(),
             is_ready: health.is_ready(),
             is_starting: health.phase == PipePhase::Starting,
@@ -121,7 +131,7 @@ impl PipeReport {
             target_detail: target::detail(&pipe.target),
             counts: Some(counts),
             dead_letters,
-            mirror: None,
+            mirror: self.mirror(),
         }
     }
 }

@@ -6,6 +6,7 @@
 //!
 //! `PIPE_SEEDS=1..5000 cargo test -p anabranch-pipes --lib simulation` runs more seeds.
 
+mod mirrors;
 mod replays;
 mod stories;
 mod targets;
@@ -58,6 +59,8 @@ struct Scenario {
     fails_over: bool,
     /// Whether some workers have another group, or report no feature level.
     is_mixed: bool,
+    /// Whether the stream is elsewhere. Its sequence numbers then have gaps, and it sends empty responses before records.
+    is_mirror: bool,
 }
 
 impl Scenario {
@@ -75,6 +78,7 @@ impl Scenario {
             names_records: fastrand::bool(),
             fails_over: kind == Kind::Database && chance(400),
             is_mixed: chance(200),
+            is_mirror: false,
         }
     }
 
@@ -108,6 +112,12 @@ impl Scenario {
             "batch": { "records": records, "window": window },
             "retry": { "attempts": fastrand::u32(..3), "bisect": bisect },
         });
+        if self.is_mirror {
+            spec["stream"] = json!("");
+            spec["source"] = json!({ "arn": "arn:aws:kinesis:eu-central-1:123456789012:stream/s" });
+            spec["to"] = json!({ "stream": { "name": "s" } });
+            spec["parallelism"] = json!(1);
+        }
         if self.transforms {
             spec["transform"] = json!({});
         }

@@ -22,6 +22,7 @@ fn simulation(kind: Kind) -> Simulation {
         names_records: true,
         fails_over: false,
         is_mixed: false,
+        is_mirror: false,
     })
 }
 

@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use anabranch_client::{CallError, Position, ShardEvent, StreamStart};
+use anabranch_crds::pipe::PipeSource;
 use anabranch_domain::{SequenceNumber, ShardId};
 use anabranch_pipes_records::{DeliveryError, Source};
 use anabranch_pipes_targets::ShardStates;
@@ -26,6 +27,7 @@ use super::Scenario;
 use super::targets::{self, Received};
 use crate::configured::ConfiguredPipe;
 use crate::services::{Outputs, Services, ShardEvents};
+use crate::source_reader::read_until;
 use crate::state::StateStore;
 
 /// Partition keys are the numbers below this one, and are their own hash keys.
@@ -33,6 +35,8 @@ pub(super) const KEYS: u32 = 12;
 const START_MILLIS: i64 = 1_767_312_000_000;
 /// The first shards are old enough for expired records.
 const CREATED_MILLIS: i64 = START_MILLIS - 7_200_000;
+/// The distance between the ordinals of two records in the source of a mirror.
+const GAP: usize = 2_121;
 /// That of the real client.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -123,7 +127,8 @@ impl World {
         let found = shards.find(|(_, it)| !it.is_closed && it.keys.contains(&key));
         let (index, shard) = found.expect("the open shards have all keys");
         let created = time(shard.created);
-        let ordinal = shard.records.len() as u64;
+        let step = if self.scenario.is_mirror { GAP } else { 1 };
+        let ordinal = (shard.records.len() * step) as u64;
         let number = SequenceNumber::record(created, number_of(index), ordinal, time(self.now()));
         shard.records.push(Record {
             sequence_number: Text::from(number.to_string()),
@@ -290,6 +295,53 @@ impl Link {
         answer.ok().flatten().ok_or_else(no_answer)
     }
 
+    /// One call of a mirror to its source. A response with records claims to have no lag, as on some servers.
+    async fn poll(&self, shard: usize, mut next: usize) -> Result<Vec<ShardEvent>, CallError> {
+        sleep(up_to(1_000)).await;
+        let asked = self.world.now();
+        let answer = self.call(move |facts| {
+            let unread = facts.shards[shard].records.get(next);
+            let arrival = unread.and_then(|record| record.approximate_arrival_timestamp);
+            if let Some(arrival) = arrival.filter(|_| chance(300)) {
+                let behind = (asked - arrival.as_millis()).max(1);
+                return vec![
+                    ShardEvent::Records(Vec::new()),
+                    ShardEvent::ReadUntil(read_until(asked, &[], behind)),
+                ];
+            }
+            let records = match facts.event(shard, &mut next) {
+                Some(ShardEvent::Records(records)) => records,
+                Some(_) => {
+                    return vec![ShardEvent::Ended {
+                        children: Vec::new(),
+                    }];
+                }
+                None => Vec::new(),
+            };
+            let time = read_until(asked, &records, 0);
+            vec![ShardEvent::Records(records), ShardEvent::ReadUntil(time)]
+        });
+        answer.await
+    }
+
+    fn read_source(&self, shard: usize, from: &Position) -> ShardEvents {
+        let start = (self.clone(), ordinal(from).div_ceil(GAP));
+        let calls = unfold(start, move |(link, mut next)| async move {
+            let events = match link.poll(shard, next).await {
+                Ok(events) => {
+                    if let Some(ShardEvent::Records(records)) = events.first() {
+                        next += records.len();
+                    }
+                    let announced = ShardEvent::Announced { bytes: 2_000 };
+                    [announced].into_iter().chain(events).map(Ok).collect()
+                }
+                Err(error) => vec![Err(error)],
+            };
+            Some((futures_util::stream::iter(events), (link, next)))
+        });
+        calls.flatten().boxed()
+    }
+
     async fn next_event(&self, shard: usize, next: &mut usize) -> Result<ShardEvent, CallError> {
         let has_faults = self.world.facts().has_faults;
         if has_faults && chance(3) {
@@ -357,11 +409,23 @@ impl Services for Link {
         self.world.now()
     }
 
+    async fn of_source(
+        &self,
+        _: &ConfiguredPipe,
+        _: &PipeSource,
+    ) -> Result<Arc<dyn Services>, DeliveryError> {
+        Ok(Arc::new(self.clone()))
+    }
+
     async fn summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError> {
-        let summary = StreamDescriptionSummary {
+        let mut summary = StreamDescriptionSummary {
             stream_arn: format!("arn:aws:kinesis:us-east-1:000000000000:stream/{stream}"),
+            retention_period_hours: 24,
             ..StreamDescriptionSummary::default()
         };
+        if stream.starts_with("arn:") {
+            stream.clone_into(&mut summary.stream_arn);
+        }
         self.call(|_| summary).await
     }
 
@@ -374,6 +438,9 @@ impl Services for Link {
     }
 
     fn read(&self, _: &Source, _: &str, shard: &str, from: Position) -> ShardEvents {
+        if self.world.scenario.is_mirror {
+            return self.read_source(shard_index(shard), &from);
+        }
         let start = (self.clone(), shard_index(shard), ordinal(&from));
         let events = unfold(start, |(link, shard, mut next)| async move {
             let event = link.next_event(shard, &mut next).await;

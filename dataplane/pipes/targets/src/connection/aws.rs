@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use anabranch_aws::{AwsKeys, IdentityError, IdentitySource, Renewing};
-use anabranch_client::Credentials;
+use anabranch_client::{Credentials, Endpoint};
 use anabranch_pipes_records::DeliveryError;
 use anabranch_wire::sigv4::{AmzDate, Scope, Signer};
 use reqwest::Method;
@@ -55,8 +55,22 @@ impl Connector<'_> {
         }))
     }
 
+    /// The keys for a Kinesis API. A server on this machine needs none, unless the manifest or the process has some.
+    pub(crate) fn kinesis_keys(
+        &self,
+        endpoint: &Endpoint,
+        secret: Option<&str>,
+        region: &str,
+    ) -> Result<AwsCredentials, DeliveryError> {
+        if secret.is_none() && endpoint.is_loopback() && !self.has_aws_role() {
+            let placeholder = Credentials::discover(|_| None, true).map_err(misconfigured)?;
+            return Ok(AwsCredentials::fixed(placeholder));
+        }
+        self.aws(secret, region)
+    }
+
     /// Whether the process has a role other than that of its node.
-    pub(crate) fn has_aws_role(&self) -> bool {
+    fn has_aws_role(&self) -> bool {
         self.connections.identity.is_configured()
     }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use anabranch_consumers::{ConsumerLag, Kind};
+use anabranch_consumers::{ConsumerLag, Kind, MirrorLag};
 use anabranch_domain::StreamName;
 use parking_lot::Mutex;
 
@@ -13,9 +13,9 @@ const DAY: u64 = 24 * HOUR;
 /// An older measurement does not show whether a worker is running.
 const MEASUREMENT_AGE_MAX: Duration = Duration::from_secs(30);
 
-/// The lag of each consumer, by stream.
+/// The lag of each consumer, by the name of its stream. That of a mirror is under the ARN of its source.
 #[derive(Debug, Default)]
-pub struct ConsumerLagStatus(Mutex<BTreeMap<StreamName, Vec<MeasuredLag>>>);
+pub struct ConsumerLagStatus(Mutex<BTreeMap<String, Vec<MeasuredLag>>>);
 
 #[derive(Debug)]
 struct MeasuredLag {
@@ -42,30 +42,39 @@ impl MeasuredLag {
 
 impl ConsumerLagStatus {
     /// Replaces the previous measurement.
-    pub fn replace(&self, lags: &[ConsumerLag]) {
-        let mut streams = BTreeMap::<StreamName, Vec<MeasuredLag>>::new();
-        for lag in lags {
-            if let Some(stream) = &lag.stream {
-                let is_owned = lag.shards.iter().any(|shard| shard.owner.is_some());
-                let unowned_measurements = if lag.kind == Kind::Pipe && !is_owned {
-                    let before =
-                        self.read_pipe(stream, &lag.consumer, |last| last.unowned_measurements);
-                    before.unwrap_or(0).saturating_add(1)
-                } else {
-                    0
-                };
-                streams
-                    .entry(stream.clone())
-                    .or_default()
-                    .push(MeasuredLag {
-                        consumer: lag.consumer.clone(),
-                        kind: lag.kind,
-                        seconds: lag.lower_bound().map_or(0, |bound| bound.seconds),
-                        is_known: lag.total().is_some(),
-                        unowned_measurements,
-                        measured: Instant::now(),
-                    });
+    pub fn replace(&self, lags: &[ConsumerLag], mirrors: &[MirrorLag]) {
+        let of_consumers = lags.iter().filter_map(|lag| {
+            let is_owned = lag.shards.iter().any(|shard| shard.owner.is_some());
+            let measured = MeasuredLag {
+                consumer: lag.consumer.clone(),
+                kind: lag.kind,
+                seconds: lag.lower_bound().map_or(0, |bound| bound.seconds),
+                is_known: lag.total().is_some(),
+                unowned_measurements: u32::from(lag.kind == Kind::Pipe && !is_owned),
+                measured: Instant::now(),
+            };
+            Some((lag.stream.as_ref()?.to_string(), measured))
+        });
+        let of_mirrors = mirrors.iter().map(|mirror| {
+            let measured = MeasuredLag {
+                consumer: mirror.pipe.clone(),
+                kind: Kind::Pipe,
+                seconds: mirror.seconds.unwrap_or(0),
+                is_known: mirror.seconds.is_some(),
+                unowned_measurements: u32::from(!mirror.has_worker),
+                measured: Instant::now(),
+            };
+            (mirror.progress.source.clone(), measured)
+        });
+
+        let mut streams = BTreeMap::<String, Vec<MeasuredLag>>::new();
+        for (stream, mut lag) in of_consumers.chain(of_mirrors) {
+            if lag.unowned_measurements > 0 {
+                let before =
+                    self.read_pipe(&stream, &lag.consumer, |last| last.unowned_measurements);
+                lag.unowned_measurements = before.unwrap_or(0).saturating_add(1);
             }
+            streams.entry(stream).or_default().push(lag);
         }
         *self.0.lock() = streams;
     }
@@ -74,7 +83,7 @@ impl ConsumerLagStatus {
     pub fn of(&self, stream: &StreamName) -> Option<String> {
         let streams = self.0.lock();
         let slowest = streams
-            .get(stream)?
+            .get(stream.as_str())?
             .iter()
             .max_by_key(|lag| (lag.seconds / MINUTE, !lag.is_known))?;
         Some(if slowest.is_known && slowest.seconds < MINUTE {
@@ -86,24 +95,21 @@ impl ConsumerLagStatus {
 
     /// `status.lag` of a pipe.
     pub fn of_pipe(&self, stream: &str, pipe: &str) -> Option<String> {
-        self.read_pipe(&stream.parse().ok()?, pipe, MeasuredLag::text)
+        self.read_pipe(stream, pipe, MeasuredLag::text)
     }
 
     /// Whether no worker runs a pipe. This takes two measurements, because one can fall into a handover between
     /// workers.
     pub fn has_lost_workers(&self, stream: &str, pipe: &str) -> bool {
-        let Ok(stream) = stream.parse() else {
-            return false;
-        };
         let has_lost = |lag: &MeasuredLag| {
             lag.unowned_measurements > 1 && lag.measured.elapsed() < MEASUREMENT_AGE_MAX
         };
-        self.read_pipe(&stream, pipe, has_lost) == Some(true)
+        self.read_pipe(stream, pipe, has_lost) == Some(true)
     }
 
     fn read_pipe<T>(
         &self,
-        stream: &StreamName,
+        stream: &str,
         pipe: &str,
         read: impl FnOnce(&MeasuredLag) -> T,
     ) -> Option<T> {
@@ -132,6 +138,28 @@ mod tests {
     use anabranch_domain::ShardId;
 
     use super::*;
+
+    #[test]
+    fn a_mirror_has_a_lag_and_is_no_consumer_of_its_target() {
+        let progress = serde_json::json!({ "source": "arn:source", "generation": 0 });
+        let mirror = [MirrorLag {
+            pipe: "copy".to_owned(),
+            stream: "orders".to_owned(),
+            progress: serde_json::from_value(progress).expect("progress"),
+            seconds: Some(200),
+            has_worker: false,
+        }];
+        let status = ConsumerLagStatus::default();
+        for has_lost_workers in [false, true] {
+            status.replace(&[], &mirror);
+            assert_eq!(
+                status.has_lost_workers("arn:source", "copy"),
+                has_lost_workers
+            );
+        }
+        assert_eq!(status.of_pipe("arn:source", "copy").as_deref(), Some("3m"));
+        assert_eq!(status.of(&"orders".parse().expect("a name")), None);
+    }
 
     #[test]
     fn the_status_names_the_slowest_consumer() {
@@ -172,7 +200,7 @@ mod tests {
         ];
         let status = ConsumerLagStatus::default();
         for (lags, expected) in cases {
-            status.replace(&lags);
+            status.replace(&lags, &[]);
             let text = status.of(&"orders".parse().expect("a name"));
             assert_eq!(text.as_deref(), expected, "{lags:?}");
         }

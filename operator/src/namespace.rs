@@ -13,7 +13,7 @@ use anabranch_catalog_kube::{
     CatalogConfig, KubernetesCatalog, NewStreamDefaults, Restored, Role, follow_pod_addresses,
     with_causes,
 };
-use anabranch_consumers::{ConsumerLag, ConsumerMetrics, ConsumerMonitor, known_lags};
+use anabranch_consumers::{ConsumerLag, ConsumerMetrics, ConsumerMonitor, MirrorLag, known_lags};
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::quota::Limits;
 use anabranch_net::{InternalTls, connector_for};
@@ -134,8 +134,8 @@ impl Tasks {
         };
         let for_status = Arc::clone(&outputs.for_status);
         let for_scaling = Arc::clone(&outputs.for_scaling);
-        let report = move |lags: &[ConsumerLag]| {
-            for_status.replace(lags);
+        let report = move |lags: &[ConsumerLag], mirrors: &[MirrorLag]| {
+            for_status.replace(lags, mirrors);
             for_scaling.replace(known_lags(lags));
         };
 

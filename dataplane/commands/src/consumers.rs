@@ -1,4 +1,8 @@
-//! `anabranch consumers`: shows how far each consumer is behind, and moves a stopped one.
+//! `anabranch consumers`: shows how far each consumer is behind, and moves or imports a stopped one.
+
+mod import;
+mod leases;
+mod unprocessed;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
@@ -41,12 +45,21 @@ Examples:
     anabranch consumers reset billing --to 2h
 
   Skip everything that is not processed:
-    anabranch consumers reset billing --to latest";
+    anabranch consumers reset billing --to latest
+
+  Continue in the copy of a mirror, near the checkpoints at its source:
+    aws dynamodb scan --table-name billing --consistent-read --output json > leases.json
+    anabranch consumers import billing --leases leases.json -f mirror.yaml";
 
 #[derive(Debug, Subcommand)]
 enum ConsumersCommand {
     /// Reset a stopped consumer to another position
     Reset(ResetArgs),
+    /// Start a consumer in the copy of a mirror, near its checkpoints at the source
+    ///
+    /// Waits until the mirror has caught up, and asks the source for the oldest record that the consumer has not processed. The
+    /// consumer starts a minute before that record, so it repeats some records. If it could skip one, the command fails.
+    Import(import::ImportArgs),
 }
 
 #[derive(Debug, Args)]
@@ -59,18 +72,29 @@ struct ResetArgs {
     /// The stream, if the consumer reads several
     #[arg(long)]
     stream: Option<String>,
-    /// How long to watch whether a worker still renews its leases: longer than a third of its failover time
-    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = parse_duration)]
-    watch: Duration,
+    /// Create the lease table and the leases of a consumer that has never run here. Only for the KCL with one stream
+    #[arg(long, requires = "stream")]
+    create: bool,
+    #[command(flatten)]
+    watch: WatchArgs,
     #[command(flatten)]
     client: ClientArgs,
     #[command(flatten)]
     output: OutputArgs,
 }
 
+#[derive(Debug, Args)]
+struct WatchArgs {
+    /// How long to watch whether a worker still renews its leases: longer than a third of its failover time
+    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = parse_duration)]
+    watch: Duration,
+}
+
 pub async fn run(args: ConsumersArgs) -> Result<Outcome, Failure> {
-    if let Some(ConsumersCommand::Reset(reset)) = args.command {
-        return run_reset(reset).await;
+    match args.command {
+        Some(ConsumersCommand::Reset(reset)) => return run_reset(reset).await,
+        Some(ConsumersCommand::Import(args)) => return Box::pin(import::run(args)).await,
+        None => {}
     }
     let kinesis = args.client.connect()?;
     let consumers = list(&kinesis, args.stream.as_deref()).await?;
@@ -140,22 +164,15 @@ async fn run_reset(args: ResetArgs) -> Result<Outcome, Failure> {
     let position = position(args.to)?;
     let kinesis = args.client.connect()?;
 
-    let before = renewals(&kinesis, &args.consumer).await?;
-    args.output
-        .print_status("watching whether a worker is running");
-    tokio::time::sleep(args.watch).await;
-    if renewals(&kinesis, &args.consumer).await? != before {
-        return Err(Failure::Other(anyhow::anyhow!(
-            "{} is running: stop all its workers, then try again",
-            args.consumer
-        )));
-    }
-
     let mut input = json!({ "ConsumerName": args.consumer, "Position": position });
     if let Some(stream) = args.stream {
         input["StreamName"] = stream.into();
     }
-    let reset: Value = kinesis.call(Operation::RESET_CONSUMER, &input).await?;
+    // Release 0.3 rejects the member.
+    if args.create {
+        input["Create"] = true.into();
+    }
+    let reset = reset_stopped(&kinesis, &args.consumer, &input, &args.watch, &args.output).await?;
     match args.output.output {
         Output::Json => print_json(&reset)?,
         Output::Text => print_line(&format!(
@@ -166,6 +183,28 @@ async fn run_reset(args: ResetArgs) -> Result<Outcome, Failure> {
         ))?,
     }
     Ok(Outcome::Done)
+}
+
+/// Calls `ResetConsumer` with `input`, unless a worker of the consumer is running.
+async fn reset_stopped(
+    kinesis: &Kinesis,
+    consumer: &str,
+    input: &Value,
+    watch: &WatchArgs,
+    output: &OutputArgs,
+) -> Result<Value, Failure> {
+    let before = renewals(kinesis, consumer).await?;
+    // A consumer without leases has no running worker to watch.
+    if !before.is_empty() {
+        output.print_status("watching whether a worker is running");
+        tokio::time::sleep(watch.watch).await;
+        if renewals(kinesis, consumer).await? != before {
+            return Err(Failure::Other(anyhow::anyhow!(
+                "{consumer} is running: stop all its workers, then try again"
+            )));
+        }
+    }
+    Ok(kinesis.call(Operation::RESET_CONSUMER, input).await?)
 }
 
 /// The renewal marks of the consumer's leases. They change while one of its workers is running.

@@ -5,6 +5,7 @@ mod control;
 mod dead_letters;
 mod local;
 mod replay;
+pub(crate) mod wait;
 
 use std::ffi::OsString;
 use std::net::SocketAddr;
@@ -121,6 +122,10 @@ enum PipeCommand {
     Skip(ControlArgs),
     /// Reset a pipe to another position
     Move(MoveArgs),
+    /// Wait until a mirror has copied all records that its source has now
+    ///
+    /// The exit code is 3 if the mirror has discarded records, or has dead letters.
+    Wait(wait::WaitArgs),
     Dead(dead_letters::DeadArgs),
     /// Replay dead letters, so that the pipe delivers them again
     ///
@@ -194,7 +199,7 @@ struct ReplayArgs {
 }
 
 /// Earlier releases did not have these commands, so their users may have streams with these names.
-const LATER_COMMANDS: [&str; 6] = ["apply", "dead", "delete", "discard", "get", "list"];
+const LATER_COMMANDS: [&str; 7] = ["apply", "dead", "delete", "discard", "get", "list", "wait"];
 /// The flags that `pipe STREAM` had in release 0.2, and that none of these commands has.
 const FUNCTION_FLAGS: [&str; 4] = ["--runtime-api", "--from", "--function-timeout", "--log"];
 
@@ -225,6 +230,7 @@ pub async fn run(args: PipeArgs) -> Result<Outcome, Failure> {
         Some(PipeCommand::Resume(args)) => control::resume(&args).await,
         Some(PipeCommand::Skip(args)) => control::skip_record(&args).await,
         Some(PipeCommand::Move(args)) => control::move_pipe(args).await,
+        Some(PipeCommand::Wait(args)) => wait::run(args).await,
         Some(PipeCommand::Dead(args)) => dead_letters::show(&args).await,
         Some(PipeCommand::Replay(args)) => replay::run(args).await,
         Some(PipeCommand::Discard(args)) => dead_letters::discard(args).await,

@@ -18,7 +18,7 @@ use anabranch_wire::Timestamp;
 use clap::Args;
 use serde_json::json;
 
-use crate::table::{LagCells, counted, level_prefix, table};
+use crate::table::{LagCells, counted, level_prefix, state_with_lag, table};
 
 /// Show what the streams do, and what is wrong
 ///
@@ -321,7 +321,11 @@ fn pipes(pipes: &[Pipe], problems: &[Problem]) -> String {
                 None => pipe.target.clone(),
             },
             pipe.rate.clone().unwrap_or_else(|| "-".to_owned()),
-            format!("{}{state}", level_prefix(pipe.level)),
+            format!(
+                "{}{}",
+                level_prefix(pipe.level),
+                state_with_lag(pipe, state)
+            ),
         ]
     });
     let notes = pipes.iter().flat_map(|pipe| {
@@ -335,8 +339,9 @@ fn pipes(pipes: &[Pipe], problems: &[Problem]) -> String {
             .as_ref()
             .filter(is_new)
             .map(|error| format!("last error at {error}"));
-        let notes = pipe_totals(pipe)
+        let notes = mirror_source(pipe)
             .into_iter()
+            .chain(pipe_totals(pipe))
             .chain(error)
             .chain(pipe.unmapped.clone());
         notes.map(|note| format!("{}: {note}", pipe.pipe_name))
@@ -344,6 +349,21 @@ fn pipes(pipes: &[Pipe], problems: &[Problem]) -> String {
     let mut lines = vec![table(&["PIPE", "TO", "RATE", "STATE"], rows)];
     lines.extend(notes);
     lines.join("\n")
+}
+
+/// What a mirror copies, and what its copy lacks.
+fn mirror_source(pipe: &Pipe) -> Option<String> {
+    let mirror = pipe.mirror.as_ref()?;
+    let time = |millis| rfc3339(Timestamp(millis));
+    let since = mirror.copied_since.filter(|since| *since > 0);
+    let parts = [
+        Some(format!("mirror of {}", mirror.source)),
+        since.map(|since| format!("complete from {}", time(since))),
+        mirror
+            .lost_at
+            .map(|at| format!("found at {} that records may be lost", time(at))),
+    ];
+    Some(parts.into_iter().flatten().collect::<Vec<_>>().join(", "))
 }
 
 /// What has become of the records of a pipe.

@@ -1,7 +1,7 @@
 //! Formats the tables that the commands print, and the cells that several tables share.
 
 use anabranch_client::command::{align_columns, group_digits};
-use anabranch_status::shapes::{Consumer, Lag, Level};
+use anabranch_status::shapes::{Consumer, Lag, Level, Pipe};
 
 /// Aligns `rows` below `header`. The text has no line feed at its end.
 pub(crate) fn table(header: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
@@ -22,6 +22,15 @@ pub(crate) fn level_prefix(level: Level) -> &'static str {
         Level::Ok => "",
         Level::Warning => "warning: ",
         Level::Error => "ERROR: ",
+    }
+}
+
+/// Adds the lag of a mirror to its `state`. Other pipes have their lag among the consumers.
+pub(crate) fn state_with_lag(pipe: &Pipe, state: &str) -> String {
+    match pipe.mirror.as_ref().map(|mirror| mirror.lag_seconds) {
+        Some(Some(seconds)) => format!("{state} ({} s behind)", group_digits(seconds)),
+        Some(None) => format!("{state} (lag unknown)"),
+        None => state.to_owned(),
     }
 }
 

@@ -115,17 +115,16 @@ impl PipeController {
             }
         }
 
-        let lag = self.lags.of_pipe(&pipe.spec.stream, &pipe.name_any());
+        let source = pipe.spec.source.as_ref();
+        let stream = source.map_or(&pipe.spec.stream, |source| &source.arn);
+        let lag = self.lags.of_pipe(stream, &pipe.name_any());
         if lag.is_some() && lag != pipe.status.as_ref().and_then(|status| status.lag.clone()) {
             let body = Patch::Merge(json!({ "status": { "lag": lag } }));
             let pipes = self.context.api::<Pipe>();
             let params = PatchParams::default();
             pipes.patch_status(&pipe.name_any(), &params, &body).await?;
         }
-        if self
-            .lags
-            .has_lost_workers(&pipe.spec.stream, &pipe.name_any())
-        {
+        if self.lags.has_lost_workers(stream, &pipe.name_any()) {
             self.write_no_worker(pipe).await?;
         }
         Ok(())

@@ -43,6 +43,7 @@ pub(crate) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
     let mut problems = Vec::from_iter(facts.recovery.map(recovery_needed));
     problems.extend(rejected.or_else(|| lifecycle(facts.status)));
     problems.extend(facts.pipes.iter().filter_map(pipe));
+    problems.extend(facts.pipes.iter().filter_map(mirror_behind));
     problems.extend(write_load(facts));
     let retention = Duration::from_secs(u64::from(facts.retention_hours) * 3_600);
     problems.extend(
@@ -74,6 +75,18 @@ fn lag_problem(consumer: &Consumer, pipes: &[Pipe], retention: Duration) -> Opti
         LAG_MAX.saturating_add(pipe.batch_window),
         retention,
     )
+}
+
+/// The problem of a mirror that is too far behind, as in the alert `AnabranchMirrorLag`.
+fn mirror_behind(pipe: &Pipe) -> Option<Problem> {
+    let lag = Duration::from_secs(pipe.mirror.as_ref()?.lag_seconds?);
+    (lag > LAG_MAX).then(|| Problem {
+        level: Level::Warning,
+        text: format!("Mirror {} is {} behind its source.", pipe.pipe_name, duration(lag)),
+        advice: "If it runs and does not catch up, give this stream more shards, or let it read by enhanced fan-out.".to_owned(),
+        screen: Screen::Pipes,
+        name: Some(pipe.pipe_name.clone()),
+    })
 }
 
 /// The worst problem, or that there is none.
@@ -114,7 +127,7 @@ pub(crate) fn health(facts: &Facts<'_>, problems: &[Problem]) -> Health {
 /// The name of a consumer or pipe whose lag is unknown.
 pub(crate) fn unknown_lag<'a>(facts: &Facts<'a>) -> Option<&'a str> {
     let consumer = facts.consumers.iter().find(|it| it.lag.is_none());
-    let pipe = facts.pipes.iter().find(|it| it.lag.is_none());
+    let pipe = facts.pipes.iter().find(|it| it.has_unknown_lag());
     let consumer = consumer.map(|it| it.consumer_name.as_str());
     consumer.or(pipe.map(|it| it.pipe_name.as_str()))
 }

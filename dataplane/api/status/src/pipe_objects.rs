@@ -6,7 +6,7 @@ use std::time::Duration;
 use anabranch_catalog::pipes::PipeObject;
 use anabranch_wire::pipe_state::STARTING;
 
-use crate::shapes::{Level, Pipe};
+use crate::shapes::{Level, Mirror, Pipe};
 
 /// A pipe is in the list from the moment that it is applied, and also if it cannot start.
 pub fn with_pipe_objects(reported: Vec<Pipe>, objects: &[PipeObject]) -> Vec<Pipe> {
@@ -14,9 +14,10 @@ pub fn with_pipe_objects(reported: Vec<Pipe>, objects: &[PipeObject]) -> Vec<Pip
     let mut pipes: BTreeMap<String, Pipe> = reported.collect();
     for object in objects {
         let desired = object.desired.as_ref();
+        let source = desired.ok().and_then(|it| it.source.as_ref());
         let pipe = pipes.entry(object.name.clone()).or_insert_with(|| Pipe {
             pipe_name: object.name.clone(),
-            stream_name: desired.map(|it| it.stream.clone()).unwrap_or_default(),
+            stream_name: desired.map_or("", |it| it.local_stream()).to_owned(),
             target: desired.map_or("", |it| it.target.name()).to_owned(),
             level: Level::Warning,
             state: STARTING.to_owned(),
@@ -31,6 +32,10 @@ pub fn with_pipe_objects(reported: Vec<Pipe>, objects: &[PipeObject]) -> Vec<Pip
             target_detail: None,
             counts: None,
             dead_letters: None,
+            mirror: source.map(|source| Mirror {
+                source: source.arn.clone(),
+                ..Mirror::default()
+            }),
             has_only_rejections: false,
             batch_window: Duration::ZERO,
         });

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use anabranch_consumers::{ConsumerLag, Kind};
+use anabranch_consumers::{ConsumerLag, Kind, MirrorLag};
 use anabranch_domain::Timestamp;
 use anabranch_wire::dead_letters::Handled;
 use anabranch_wire::pipe_state::{
@@ -13,7 +13,7 @@ use anabranch_wire::pipe_state::{
 use anabranch_wire::versioned_json::{Unreadable, decode};
 
 use crate::overview::shape;
-use crate::shapes::{Consumer, ConsumerKind, DeadLetterSummary, Level, Pipe};
+use crate::shapes::{Consumer, ConsumerKind, DeadLetterSummary, Level, Mirror, Pipe};
 
 /// A worker without a heartbeat for this time has crashed. Workers write one every 3 s, by their own clocks.
 const LOST_AFTER: Duration = Duration::from_secs(20);
@@ -131,6 +131,7 @@ pub fn pipes(
         }
         let rate = health.rate.clone().filter(|_| silence.is_some());
         Pipe {
+            mirror: MirrorLag::of(name, &health, entries, now).map(mirror_shape),
             pipe_name: name.to_owned(),
             stream_name: health.stream,
             target: health.target,
@@ -152,6 +153,17 @@ pub fn pipes(
         }
     });
     pipes.collect()
+}
+
+fn mirror_shape(lag: MirrorLag) -> Mirror {
+    Mirror {
+        source: lag.progress.source,
+        started_at: lag.progress.started_at,
+        copied_since: lag.progress.copied_since,
+        copied_until: lag.progress.copied_until,
+        lost_at: lag.progress.lost_at,
+        lag_seconds: lag.seconds,
+    }
 }
 
 /// The number in a rate such as `1200/s` or `<1/s`. Workers of all releases store this text.

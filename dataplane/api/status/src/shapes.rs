@@ -314,12 +314,39 @@ pub struct Pipe {
     /// `None` if the pipe keeps no dead letters that can be listed.
     #[serde(default)]
     pub dead_letters: Option<DeadLetterSummary>,
+    /// Only for a mirror. Its `stream_name` is that of its target, and it has no `lag`, because its records cannot be counted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mirror: Option<Mirror>,
     /// Whether the pipe runs, and its only problem is that it has lately dead-lettered or discarded records.
     #[serde(skip)]
     pub has_only_rejections: bool,
     /// How long a record may wait for its batch.
     #[serde(skip)]
     pub batch_window: std::time::Duration,
+}
+
+impl Pipe {
+    pub(crate) fn has_unknown_lag(&self) -> bool {
+        let mirror = self.mirror.as_ref();
+        mirror.map_or(self.lag.is_none(), |mirror| mirror.lag_seconds.is_none())
+    }
+}
+
+/// How far a mirror has copied its source.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Mirror {
+    /// The ARN of the source.
+    pub source: String,
+    /// When the mirror began to copy, or was last moved.
+    pub started_at: Option<i64>,
+    /// The mirror has passed every record that arrived at the source between these times. 0 is the start of the source.
+    pub copied_since: Option<i64>,
+    pub copied_until: Option<i64>,
+    /// When the mirror last found that records of the source may be lost.
+    pub lost_at: Option<i64>,
+    /// The age of `copied_until`, rounded up. `None` if it is unknown.
+    pub lag_seconds: Option<u64>,
 }
 
 /// The dead letters of a pipe. They are either in a stream or in a bucket.

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 
 use crate::admin::{ServerArgs, status_of_pipes, wait_until_removed};
 use crate::documents::{FileArgs, applied_line, print_manifest, title};
-use crate::table::{level_prefix, table};
+use crate::table::{level_prefix, state_with_lag, table};
 
 #[derive(Debug, Args)]
 struct CatalogArgs {
@@ -157,9 +157,19 @@ pub(super) async fn list(args: ListArgs) -> Result<Outcome, Failure> {
         return Ok(Outcome::Done);
     }
     let rows = pipes.into_iter().map(|pipe| {
-        let state = format!("{}{}", level_prefix(pipe.level), short_state(&pipe));
+        let state = format!(
+            "{}{}",
+            level_prefix(pipe.level),
+            state_with_lag(&pipe, &short_state(&pipe))
+        );
         let rate = pipe.rate.unwrap_or_else(|| "-".to_owned());
-        vec![pipe.pipe_name, pipe.stream_name, pipe.target, rate, state]
+        match pipe.mirror {
+            Some(mirror) => {
+                let target = format!("{} {}", pipe.target, pipe.stream_name);
+                vec![pipe.pipe_name, mirror.source, target, rate, state]
+            }
+            None => vec![pipe.pipe_name, pipe.stream_name, pipe.target, rate, state],
+        }
     });
     print_line(&table(&["PIPE", "STREAM", "TO", "RATE", "STATE"], rows))?;
     Ok(Outcome::Done)

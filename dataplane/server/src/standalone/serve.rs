@@ -163,7 +163,7 @@ impl RunningServer {
         let catalog = Arc::clone(&services.catalog);
         let snapshot = move || catalog.snapshot();
         let lags = Arc::clone(&self.lags);
-        let report = move |measured: &[ConsumerLag]| lags.replace(known_lags(measured));
+        let report = move |measured: &[ConsumerLag], _: &[_]| lags.replace(known_lags(measured));
         tasks.spawn_graceful(
             "consumer monitor",
             consumers.run(snapshot, report, tasks.stop_token()),

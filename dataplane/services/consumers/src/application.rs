@@ -87,13 +87,17 @@ pub fn applications<'a>(snapshot: &'a Snapshot, leases: &'a [ListedLease]) -> Ve
         .collect()
 }
 
-/// `None` for a fan-out consumer that was deregistered, because it is not behind.
+/// `None` for a fan-out consumer that was deregistered, because it is not behind, and for a mirror, which reads no stream here.
 fn application_of<'a>(
     snapshot: &'a Snapshot,
     group: Group<'a>,
     members: &[&'a ListedLease],
 ) -> Option<Application<'a>> {
     let kind = group.kind;
+    // A mirror names its source `STREAM@REGION`.
+    if kind == Kind::Pipe && group.stream.is_some_and(|name| name.contains('@')) {
+        return None;
+    }
     let mut streams: Vec<_> = snapshot
         .streams
         .values()
@@ -166,7 +170,18 @@ fn fits(stream: &Stream, leases: &BTreeMap<ShardId, &Lease>) -> bool {
     is_possible && is_known
 }
 
-impl Application<'_> {
+impl<'s> Application<'s> {
+    /// An application of the Kinesis Client Library that has never run.
+    pub fn without_leases(name: &'s str, stream: &'s Arc<Stream>) -> Self {
+        Self {
+            name,
+            kind: Kind::LeaseTable,
+            streams: vec![stream],
+            leases: BTreeMap::new(),
+            pipe_start: None,
+        }
+    }
+
     /// The key of the lease for a shard, in the form of the application's other keys.
     pub fn lease_key(&self, shard: ShardId) -> String {
         let any = self.leases.values().next();

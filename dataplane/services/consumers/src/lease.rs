@@ -9,6 +9,7 @@ use anabranch_domain::sequence_number::ClientSequenceNumber;
 use anabranch_shard_api::{StateClient, StateError, StateRequest};
 use anabranch_wire::lease::Lease;
 use bytes::Bytes;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 /// The request to the tables that returns all leases, as a JSON array of [`ListedLease`].
@@ -90,9 +91,20 @@ pub async fn leases(
     snapshot: &Snapshot,
     states: &dyn StateClient,
 ) -> Result<Vec<ListedLease>, StateError> {
+    let listed = ask_tables(snapshot, states, LIST_LEASES, Bytes::new()).await?;
+    Ok(listed.unwrap_or_default())
+}
+
+/// Executes a request that only reads. `None` if no client has ever used the tables.
+pub(crate) async fn ask_tables<T: DeserializeOwned>(
+    snapshot: &Snapshot,
+    states: &dyn StateClient,
+    operation: &str,
+    body: Bytes,
+) -> Result<Option<T>, StateError> {
     let stream = snapshot.streams.get(TABLES_STREAM);
     let Some(stream) = stream.filter(|stream| stream.is_serving()) else {
-        return Ok(Vec::new());
+        return Ok(None);
     };
     let shard = stream
         .shards
@@ -100,11 +112,13 @@ pub async fn leases(
         .next()
         .ok_or_else(|| failed(&"the stream of the tables has no shard"))?;
     let request = StateRequest {
-        operation: LIST_LEASES.to_owned(),
-        body: Bytes::new(),
+        operation: operation.to_owned(),
+        body,
     };
     let response = states.execute(stream, shard, request).await?;
-    serde_json::from_slice(&response.body).map_err(|error| failed(&error))
+    serde_json::from_slice(&response.body)
+        .map(Some)
+        .map_err(|error| failed(&error))
 }
 
 fn failed(error: &dyn fmt::Display) -> StateError {

@@ -17,6 +17,7 @@ mod cache;
 mod lag;
 mod lease;
 mod metrics;
+mod mirror;
 mod monitor;
 
 pub use anabranch_wire::lease::Lease;
@@ -25,4 +26,5 @@ pub use cache::LagCache;
 pub use lag::{ConsumerLag, Lag, ShardLag, known_lags, measure, select_stream};
 pub use lease::{Checkpoint, LIST_LEASES, LeaseKey, ListedLease, STORE_POSITIONS, leases};
 pub use metrics::ConsumerMetrics;
+pub use mirror::MirrorLag;
 pub use monitor::ConsumerMonitor;

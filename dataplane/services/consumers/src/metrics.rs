@@ -10,6 +10,7 @@ use prometheus::{IntGaugeVec, Opts, Registry};
 
 use crate::application::Kind;
 use crate::lag::{ConsumerLag, Lag};
+use crate::mirror::MirrorLag;
 
 /// Streams with shard-level metrics have one series for each shard, as in CloudWatch. So the lag of a consumer is
 /// `max by (stream, consumer) (anabranch_consumer_lag_seconds)` and
@@ -23,6 +24,7 @@ pub struct ConsumerMetrics {
     records: IntGaugeVec,
     expiry: IntGaugeVec,
     unknown_shards: IntGaugeVec,
+    mirror_seconds: IntGaugeVec,
     shown: Arc<Mutex<Shown>>,
 }
 
@@ -32,6 +34,8 @@ struct Shown {
     lags: HashSet<Labels>,
     /// The stream and the name of each consumer.
     consumers: HashSet<[String; 2]>,
+    /// The stream and the name of each mirror.
+    mirrors: HashSet<[String; 2]>,
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -69,8 +73,17 @@ impl ConsumerMetrics {
             &["stream", "consumer"],
         )?;
         registry.register(Box::new(unknown_shards.clone()))?;
+        let mirror_seconds = IntGaugeVec::new(
+            Opts::new(
+                "anabranch_mirror_lag_seconds",
+                "Age of the time up to which a mirror has copied its source. An unknown lag has no series",
+            ),
+            &["stream", "pipe"],
+        )?;
+        registry.register(Box::new(mirror_seconds.clone()))?;
         Ok(Self {
             unknown_shards,
+            mirror_seconds,
             seconds: gauge(
                 "anabranch_consumer_lag_seconds",
                 "Age of the oldest record that a consumer has not processed, by its last checkpoint",
@@ -136,7 +149,27 @@ impl ConsumerMetrics {
             let _ = self.records.remove_label_values(&values);
             let _ = self.expiry.remove_label_values(&values);
         }
-        *before = shown;
+        before.lags = shown.lags;
+        before.consumers = shown.consumers;
+    }
+
+    /// Exports the known lags of these mirrors, and removes the series of all others.
+    pub(crate) fn show_mirrors(&self, mirrors: &[MirrorLag]) {
+        let mut shown = HashSet::new();
+        for mirror in mirrors {
+            if let Some(seconds) = mirror.seconds {
+                let labels = [mirror.stream.clone(), mirror.pipe.clone()];
+                self.mirror_seconds
+                    .with_label_values(&labels)
+                    .set(gauge(seconds));
+                shown.insert(labels);
+            }
+        }
+        let mut before = self.shown.lock();
+        for labels in before.mirrors.difference(&shown) {
+            let _ = self.mirror_seconds.remove_label_values(labels);
+        }
+        before.mirrors = shown;
     }
 }
 

@@ -6,12 +6,14 @@ use std::time::Duration;
 use anabranch_domain::catalog::Snapshot;
 use anabranch_process::Clock;
 use anabranch_shard_api::{ShardClient, StateClient};
+use anabranch_wire::pipe_state::PipeEntries;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::lag::{ConsumerLag, measure};
 use crate::metrics::ConsumerMetrics;
+use crate::mirror::{MirrorLag, pipe_entries};
 
 /// The usual scrape interval of Prometheus.
 const INTERVAL: Duration = Duration::from_secs(15);
@@ -29,18 +31,25 @@ impl ConsumerMonitor {
     pub async fn run(
         self,
         snapshot: impl Fn() -> Arc<Snapshot> + Send,
-        mut report: impl FnMut(&[ConsumerLag]) + Send,
+        mut report: impl FnMut(&[ConsumerLag], &[MirrorLag]) + Send,
         stop: CancellationToken,
     ) {
         let mut ticks = interval(INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let rounds = async {
             let mut lags = Vec::<ConsumerLag>::new();
+            let mut entries = PipeEntries::new();
             loop {
                 ticks.tick().await;
                 let snapshot = snapshot();
                 match measure(&snapshot, &*self.shards, &*self.states, &*self.clock).await {
-                    Ok(measured) => lags = measured,
+                    Ok(measured) => {
+                        lags = measured;
+                        match pipe_entries(&snapshot, &*self.states).await {
+                            Ok(listed) => entries = listed,
+                            Err(error) => warn!(%error, "lag of the mirrors not measured"),
+                        }
+                    }
                     Err(error) => {
                         warn!(%error, "lag of the consumers not measured");
                         for shard in lags.iter_mut().flat_map(|lag| &mut lag.shards) {
@@ -49,7 +58,10 @@ impl ConsumerMonitor {
                     }
                 }
                 self.metrics.show(&lags, &snapshot);
-                report(&lags);
+                // Without new entries, the lag of a mirror grows from its last known progress.
+                let mirrors = MirrorLag::all(&entries, self.clock.now());
+                self.metrics.show_mirrors(&mirrors);
+                report(&lags, &mirrors);
             }
         };
         stop.run_until_cancelled(rounds).await;

@@ -10,7 +10,7 @@
 use std::collections::BTreeSet;
 
 use anabranch_consumers::{Application, Kind, Lease, applications, leases, select_stream};
-use anabranch_domain::catalog::{Shard, Stream};
+use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::lineage::ShardFilter;
 use anabranch_domain::{SequenceNumber, Timestamp};
 use anabranch_shard_api::{ReadFrom, StateRequest};
@@ -19,7 +19,7 @@ use anabranch_wire::{Action, ApiError, ErrorKind};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use super::parse;
+use super::{find_stream, parse};
 use crate::access::Access;
 use crate::replicated_state::send_to_tables;
 use crate::request::checkpoint::number_before;
@@ -29,6 +29,8 @@ use crate::services::Services;
 
 /// The size limit of `BatchWriteItem`.
 const BATCH_MAX: usize = 25;
+/// The key of the library's lease tables.
+const KCL_KEY: &str = "leaseKey";
 /// The key of the lease tables of the port to Go.
 const GO_KEY: &str = "ShardID";
 
@@ -39,6 +41,9 @@ pub(super) struct Input {
     /// Required if the consumer reads several streams.
     stream_name: Option<String>,
     position: Position,
+    /// Whether a consumer without leases gets its first ones, and a lease table if it has none.
+    #[serde(default)]
+    create: bool,
 }
 
 #[derive(Clone, Copy, Deserialize)]
@@ -61,9 +66,9 @@ pub(super) async fn reset(
         .map_err(|error| tables_unavailable(&error))?;
     let mut candidates = applications(&snapshot, &leases);
     candidates.retain(|candidate| candidate.name == name && candidate.kind == Kind::LeaseTable);
-    if candidates.is_empty() {
-        let message = format!("Consumer {name} has no leases.");
-        return Err(ApiError::new(ErrorKind::ResourceNotFoundException, message));
+    let is_new = candidates.is_empty();
+    if is_new {
+        candidates.push(new_application(services, access, &snapshot, &input)?);
     }
     if let Some(stream) = &input.stream_name {
         for application in &mut candidates {
@@ -92,13 +97,17 @@ pub(super) async fn reset(
     let starts = starts(services, stream, input.position).await?;
     let count = starts.len();
     let request = json!({ "TableName": name });
-    let description = call(
+    let description = match call(
         services,
         application,
         TableOperation::DescribeTable,
         &request,
     )
-    .await?;
+    .await
+    {
+        Err(_) if is_new => create_table(services, application).await?,
+        described => described?,
+    };
     if description["Table"]["KeySchema"][0]["AttributeName"] == GO_KEY {
         check_expired(application, services.now())?;
         let items = items_for_go(services, stream, &starts).await?;
@@ -107,7 +116,7 @@ pub(super) async fn reset(
         let item =
             |start: &Start<'_>| item(application, start.shard, &start.checkpoint, services.now());
         let items = starts.iter().map(item).collect();
-        write(services, application, "leaseKey", items).await?;
+        write(services, application, KCL_KEY, items).await?;
     }
     // The permission for the table does not reveal which streams exist.
     let may_know = input.stream_name.is_some()
@@ -115,6 +124,56 @@ pub(super) async fn reset(
             .into_iter()
             .any(|action| access.may_on_stream(action, stream_name));
     Ok(json!({ "StreamName": may_know.then_some(stream_name), "ShardCount": count }))
+}
+
+/// The application that `input` creates, if it may create one.
+fn new_application<'a>(
+    services: &Services,
+    access: &Access<'_>,
+    snapshot: &'a Snapshot,
+    input: &'a Input,
+) -> Result<Application<'a>, ApiError> {
+    let name = &input.consumer_name;
+    let Some(stream_name) = input.stream_name.as_ref().filter(|_| input.create) else {
+        let message = format!("Consumer {name} has no leases.");
+        return Err(ApiError::new(ErrorKind::ResourceNotFoundException, message));
+    };
+    access.require(
+        TableOperation::CreateTable.permission(),
+        &access.table(name),
+    )?;
+    // The leases show the shards of the stream.
+    access.require(
+        Action::ListShards.permission(),
+        &access.stream_named(stream_name),
+    )?;
+    if !services.offers_tables {
+        return Err(invalid_argument(
+            "The lease tables of this server are off (--tables off).",
+        ));
+    }
+    let stream = find_stream(snapshot, stream_name)?;
+    // A stream that is being created has no open shard, and an application without leases starts at its initial position.
+    if !stream.is_serving() {
+        return Err(invalid_argument(format!(
+            "Stream {stream_name} is not active."
+        )));
+    }
+    Ok(Application::without_leases(name, stream))
+}
+
+/// Creates the lease table as the library does. Version 3 adds its index itself.
+async fn create_table(
+    services: &Services,
+    application: &Application<'_>,
+) -> Result<Value, ApiError> {
+    let table = json!({
+        "TableName": application.name,
+        "KeySchema": [{ "AttributeName": KCL_KEY, "KeyType": "HASH" }],
+        "AttributeDefinitions": [{ "AttributeName": KCL_KEY, "AttributeType": "S" }],
+        "BillingMode": "PAY_PER_REQUEST",
+    });
+    call(services, application, TableOperation::CreateTable, &table).await
 }
 
 /// A shard, and its new checkpoint.
@@ -213,8 +272,9 @@ fn item(
     checkpoint: &SequenceNumber,
     now: Timestamp,
 ) -> Value {
+    let key = application.lease_key(shard.id);
     let mut item = json!({
-        "leaseKey": { "S": application.lease_key(shard.id) },
+        KCL_KEY: { "S": key },
         // A worker that still runs loses its lease, because the counter differs.
         "leaseCounter": { "N": now.as_millis().to_string() },
         "checkpoint": { "S": checkpoint.to_string() },
@@ -223,6 +283,11 @@ fn item(
         "startingHashKey": { "S": shard.range.start().to_string() },
         "endingHashKey": { "S": shard.range.end().to_string() },
     });
+    // An application with several streams reads both parts of the key from attributes of their own.
+    if let Some((stream, shard_id)) = key.rsplit_once(':') {
+        item["streamName"] = json!({ "S": stream });
+        item["shardId"] = json!({ "S": shard_id });
+    }
     let parents: Vec<_> = shard.parents().map(|parent| parent.to_string()).collect();
     if !parents.is_empty() {
         item["parentShardId"] = json!({ "SS": parents });

@@ -140,6 +140,8 @@ export type Pipe = {
   TargetDetail: string | null;
   Counts: PipeCounts | null;
   DeadLetters: PipeDeadLetters | null;
+  /** Only for a mirror, whose `StreamName` is that of its target. */
+  Mirror?: { Source: string; CopiedSince: number | null; LostAt: number | null; LagSeconds: number | null };
 };
 
 export type Limits = { WriteBytes: number | null; WriteRecords: number | null; ReadBytes: number | null };

@@ -2,9 +2,10 @@
 
 import type { Consumer, Pipe } from '../api/types';
 import { Message } from '../components/message';
+import { Time } from '../components/time';
 import { DeadLetters } from '../dead-letters/dead-letters';
 import { pipeSource } from '../dead-letters/pipe-source';
-import { shorten } from '../format';
+import { duration, shorten } from '../format';
 import { ManageButtons } from '../manage/buttons';
 import { to } from '../router';
 import { BlockedRecord } from './blocked-record';
@@ -25,24 +26,39 @@ type Props = {
 };
 
 export function PipeCard({ pipe, shards = [], mayRead, mayUpdate, isWithStream = false, onChange }: Props) {
-  const { Blocked: blocked, Level: level, State: state, LastError: error, DeadLetters: letters } = pipe;
+  const { Blocked: blocked, Level: level, State: state, LastError: error, DeadLetters: letters, Mirror: mirror } = pipe;
   const isWell = level === 'Ok';
   // The rate is that of the last minute. A pipe that is behind and well sends records, so a rate of 0 is outdated.
   const hasRate = pipe.Rate !== null && !pipe.IsPaused && !(pipe.Rate === '0/s' && (pipe.Lag?.Seconds ?? 0) >= 1);
+  const stream = isWithStream && <a href={to('streams', pipe.StreamName)}>{pipe.StreamName}</a>;
+  const lastError = error && !state.includes(error.replace(TIME, '')) && (
+    <p class="mono">
+      <Message text={shorten(error)} />
+    </p>
+  );
   return (
     <ReaderCard
       name={pipe.PipeName}
       level={level}
       kind={
         <>
-          pipe {isWithStream && <a href={to('streams', pipe.StreamName)}>{pipe.StreamName}</a>} → {pipe.Target}
-          {pipe.TargetDetail && ` ${pipe.TargetDetail}`}
+          {mirror ? (
+            <>
+              mirror {mirror.Source} → {stream || pipe.StreamName}
+            </>
+          ) : (
+            <>
+              pipe {stream} → {pipe.Target}
+              {pipe.TargetDetail && ` ${pipe.TargetDetail}`}
+            </>
+          )}
           {isWell && ` · ${shorten(state)}`}
           {isWell && hasRate && ` ${pipe.Rate}`}
           {pipe.Unmapped && <Message text={`; ${shorten(pipe.Unmapped)}`} />}
         </>
       }
       lag={pipe.Lag}
+      lagText={mirror && mirror.LagSeconds !== null ? duration(mirror.LagSeconds) : undefined}
       stream={pipe.StreamName}
       shards={shards}
       isOpen={false}
@@ -57,17 +73,24 @@ export function PipeCard({ pipe, shards = [], mayRead, mayUpdate, isWithStream =
     >
       <div class="body">
         {pipe.Counts && <PipeCounts counts={pipe.Counts} />}
+        {!!mirror?.CopiedSince && (
+          <p class="muted">
+            The copy is complete from <Time at={mirror.CopiedSince} />.
+          </p>
+        )}
+        {!!mirror?.LostAt && (
+          <p class="text-Warning">
+            Records may be lost, as the mirror found at <Time at={mirror.LostAt} />.
+          </p>
+        )}
+        {isWell && !!mirror?.LostAt && lastError}
         {!isWell && (
           <>
             <p class={`text-${level}`}>
               <Message text={shorten(state)} />
             </p>
-            {error && !state.includes(error.replace(TIME, '')) && (
-              <p class="mono">
-                <Message text={shorten(error)} />
-              </p>
-            )}
-            {blocked && <BlockedRecord stream={pipe.StreamName} blocked={blocked} mayRead={mayRead} />}
+            {lastError}
+            {blocked && <BlockedRecord stream={pipe.StreamName} blocked={blocked} mayRead={mayRead && !mirror} />}
             {blocked && mayUpdate && <SkipRecord pipe={pipe} blocked={blocked} onChange={onChange} />}
           </>
         )}

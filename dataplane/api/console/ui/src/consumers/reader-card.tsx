@@ -14,6 +14,8 @@ type Props = {
   level: Level | null;
   kind: ComponentChildren;
   lag: Lag | null;
+  /** Replaces the text for `lag`. */
+  lagText?: ComponentChildren;
   stream: string;
   shards: Consumer['Shards'];
   isOpen: boolean;
@@ -21,7 +23,7 @@ type Props = {
   children?: ComponentChildren;
 };
 
-export function ReaderCard({ name, level, kind, lag, stream, shards, isOpen, actions, children }: Props) {
+export function ReaderCard({ name, level, kind, lag, lagText, stream, shards, isOpen, actions, children }: Props) {
   const target = useScrollTarget(name);
   const [isExpanded, setExpanded] = useState(isOpen);
   const isSlow = level !== null && level !== 'Ok';
@@ -35,7 +37,7 @@ export function ReaderCard({ name, level, kind, lag, stream, shards, isOpen, act
           <small>{kind}</small>
         </div>
         <span class={`lag ${isSlow ? `text-${level}` : ''}`}>
-          <LagText lag={lag} shards={shards} />
+          {lagText ?? <LagText lag={lag} shards={shards} />}
         </span>
         {shards.length === 0 ? (
           <span />

@@ -43,7 +43,11 @@ export function PipeFields({ entries, onEntries }: Secret) {
   return (
     <>
       <div class="pair">
-        <TextField path="spec.stream" label="Source stream" list={STREAMS} required />
+        {valueAt(manifest, 'spec.source') === undefined ? (
+          <TextField path="spec.stream" label="Source stream" list={STREAMS} required />
+        ) : (
+          <TextField path="spec.source.arn" label="ARN of the source" required />
+        )}
         <ChoiceField
           path="spec.from"
           label="Start"

@@ -1,0 +1,255 @@
+//! `anabranch consumers import`: starts an application in the copy of a mirror, near its checkpoints at the source.
+//!
+//! The two streams have different shards, so no checkpoint here equals one there. But a copy arrives after its original. So an
+//! application skips nothing if it starts here before its oldest unprocessed record arrived there.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anabranch_client::command::{
+    ClientArgs, Failure, Outcome, Output, OutputArgs, parse_duration, print_json, print_line,
+};
+use anabranch_client::{Kinesis, list_shards, rfc3339, stream_summary};
+use anabranch_crds::Manifests;
+use anabranch_pipes::{Connections, SourceClient, source_problem};
+use anabranch_status::shapes::{Consumer, ConsumerKind, Pipe};
+use anabranch_wire::Timestamp;
+use anabranch_wire::shapes::StreamDescriptionSummary;
+use anyhow::{Context as _, anyhow, ensure};
+use clap::Args;
+use serde_json::{Value, json};
+
+use super::leases::Leases;
+use super::unprocessed::oldest_arrival;
+use super::{WatchArgs, list, reset_stopped};
+use crate::pipe::wait::{rejected_records, wait_for_mirror};
+use crate::table::counted;
+
+/// The largest accepted difference between the clocks of the two servers.
+const SKEW_MAX_MILLIS: i64 = 30_000;
+/// How much earlier the application starts. It covers the clocks, and that arrival times are approximate.
+const MARGIN_MILLIS: i64 = 2 * SKEW_MAX_MILLIS;
+const HOUR_MILLIS: i64 = 3_600_000;
+
+#[derive(Debug, Args)]
+pub(super) struct ImportArgs {
+    /// Name of the application here, which is that of its lease table
+    consumer: String,
+    /// Its lease table at the source, as `aws dynamodb scan` prints it
+    #[arg(long, value_name = "FILE")]
+    leases: PathBuf,
+    /// YAML file with the running mirror, and the Secrets for its source
+    #[arg(long, short, value_name = "FILE")]
+    file: PathBuf,
+    /// How long to wait for the mirror to catch up, and then for the source
+    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = parse_duration)]
+    wait: Duration,
+    #[command(flatten)]
+    watch: WatchArgs,
+    #[command(flatten)]
+    client: ClientArgs,
+    #[command(flatten)]
+    output: OutputArgs,
+}
+
+pub(super) async fn run(args: ImportArgs) -> Result<Outcome, Failure> {
+    let manifests =
+        Manifests::read_files(std::slice::from_ref(&args.file)).map_err(anyhow::Error::new)?;
+    let mut mirrors = manifests
+        .pipes
+        .iter()
+        .filter_map(|pipe| Some((pipe, pipe.source.as_ref()?)));
+    let (Some((desired, source)), None) = (mirrors.next(), mirrors.next()) else {
+        return Err(Failure::usage(
+            "the file must have exactly one Pipe with a source",
+        ));
+    };
+    let arn = &source.arn;
+    let stream = desired.local_stream();
+    let leases =
+        read_leases(&args.leases, arn).with_context(|| args.leases.display().to_string())?;
+
+    let kinesis = args.client.connect()?;
+    let consumer = &args.consumer;
+    if !leases.can_be_created
+        && find_application(&kinesis, consumer, stream)
+            .await?
+            .is_none()
+    {
+        let advice = "start it here once, stop it, and import it again";
+        return Err(anyhow!("{consumer} reads several streams or uses the port to Go, so it must create its own leases: {advice}").into());
+    }
+    // Afterwards all processed records are copied, so the repeats can be counted.
+    let pipe = wait_for_mirror(&kinesis, &desired.name, args.wait).await?;
+    if pipe.stream_name != stream
+        || pipe
+            .mirror
+            .as_ref()
+            .is_none_or(|mirror| mirror.source != *arn)
+    {
+        return Err(anyhow!(
+            "the running {} has another source or target than the file",
+            desired.name
+        )
+        .into());
+    }
+
+    let connections = Connections::from_process();
+    let client =
+        SourceClient::new(source, &manifests.secrets, &connections).map_err(anyhow::Error::msg)?;
+    let of_source = |error| anyhow!(source_problem(arn, &error));
+    let remote = client.kinesis().await.map_err(of_source)?;
+    // A record that the reads below miss arrives after these times.
+    let (there, here) = tokio::join!(remote.server_time(arn), kinesis.server_time(stream));
+    let now = agreed_time(there.map_err(of_source)?, here?)?;
+    let checkpoints = leases.in_shards(&list_shards(&remote, arn).await.map_err(of_source)?)?;
+    let reading = tokio::time::timeout(args.wait, oldest_arrival(&remote, arn, &checkpoints));
+    let arrival = reading
+        .await
+        .context("the source is not read in time: raise --wait")??;
+
+    let oldest = arrival.map_or(now, |arrival| arrival.min(now));
+    let start = Timestamp((oldest.0 - MARGIN_MILLIS).max(0) / 1000 * 1000);
+    let time = rfc3339(start).replace(".000", "");
+    let target = stream_summary(&kinesis, stream).await?;
+    check_copies(&pipe, &target, oldest, now).map_err(|reason| {
+        let reset =
+            format!("anabranch consumers reset {consumer} --stream {stream} --to {time} --create");
+        anyhow!("{consumer} could skip records, because {reason}. To accept that, run `{reset}`")
+    })?;
+
+    let input = json!({
+        "ConsumerName": consumer,
+        "StreamName": stream,
+        "Position": { "Timestamp": start.0 },
+        "Create": leases.can_be_created,
+    });
+    let mut reset = reset_stopped(&kinesis, consumer, &input, &args.watch, &args.output).await?;
+    // The import has succeeded, also if the count fails.
+    let imported = find_application(&kinesis, consumer, stream).await;
+    let repeated = imported.ok().and_then(|found| Some(found?.lag?.records));
+    if args.output.output == Output::Json {
+        reset["Start"] = time.into();
+        reset["RepeatedRecordsMax"] = repeated.into();
+        print_json(&reset)?;
+    } else {
+        let repeats = repeated.map_or("the records since then".to_owned(), |count| {
+            counted(count, "record")
+        });
+        print_line(&format!(
+            "{consumer} starts in {stream} at {time}, and repeats at most {repeats}"
+        ))?;
+    }
+    Ok(Outcome::Done)
+}
+
+fn read_leases(file: &Path, arn: &str) -> anyhow::Result<Leases> {
+    let scan: Value = serde_json::from_slice(&std::fs::read(file)?)
+        .context("not the JSON of `aws dynamodb scan`")?;
+    Leases::of_scan(&scan, arn)
+}
+
+/// The application with its leases for a stream here, if it has any.
+async fn find_application(
+    kinesis: &Kinesis,
+    name: &str,
+    stream: &str,
+) -> Result<Option<Consumer>, Failure> {
+    let mut consumers = list(kinesis, Some(stream)).await?.into_iter();
+    Ok(consumers.find(|consumer| {
+        consumer.consumer_name == name && consumer.kind == ConsumerKind::Application
+    }))
+}
+
+/// The earlier of the times of the two servers.
+fn agreed_time(source: Timestamp, local: Timestamp) -> anyhow::Result<Timestamp> {
+    let skew = (source.0 - local.0).abs();
+    ensure!(
+        skew <= SKEW_MAX_MILLIS,
+        "the clocks of the source and this server differ by {} s, so their times cannot be compared: correct the wrong one",
+        skew / 1000
+    );
+    Ok(source.min(local))
+}
+
+/// Fails unless `target` has a copy of each record that arrived at the source from `oldest` on.
+fn check_copies(
+    pipe: &Pipe,
+    target: &StreamDescriptionSummary,
+    oldest: Timestamp,
+    now: Timestamp,
+) -> anyhow::Result<()> {
+    let name = &pipe.pipe_name;
+    let copy_again = format!("`anabranch pipe move {name} --to {}`", rfc3339(oldest));
+    let unknown = "the mirror has not stored where it began";
+    let mirror = pipe.mirror.as_ref().context(unknown)?;
+    let since = Timestamp(mirror.copied_since.context(unknown)?);
+    ensure!(
+        since <= oldest,
+        "the copy is complete only from {}: copy the earlier records with {copy_again}",
+        rfc3339(since)
+    );
+    let first_copy = mirror
+        .started_at
+        .context(unknown)?
+        .max(oldest.0 - MARGIN_MILLIS);
+    ensure!(
+        first_copy >= target.stream_creation_timestamp.0,
+        "{} was created after the mirror began: copy the records again with {copy_again}",
+        target.stream_name
+    );
+    ensure!(
+        first_copy > now.0 - i64::from(target.retention_period_hours) * HOUR_MILLIS,
+        "copies may have expired: raise the retention of {}, and copy them again with {copy_again}",
+        target.stream_name
+    );
+    rejected_records(pipe).map_or(Ok(()), |rejected| Err(anyhow!(rejected)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clocks_that_differ_are_refused() {
+        let agreed = |source, local| agreed_time(Timestamp(source), Timestamp(local)).ok();
+        assert_eq!(agreed(100_000, 130_000), Some(Timestamp(100_000)));
+        assert_eq!(agreed(130_000, 100_000), Some(Timestamp(100_000)));
+        assert_eq!(agreed(100_000, 131_000), None);
+        assert_eq!(agreed(131_000, 100_000), None);
+    }
+
+    #[test]
+    fn a_copy_with_a_gap_is_refused() {
+        // All times are in hours. The stream was created at 10 and keeps records for 24, and it is now 100.
+        let check = |since: i64, discarded: u64, started: i64, oldest: i64| {
+            let pipe = json!({
+                "PipeName": "m", "StreamName": "s", "Target": "stream", "Level": "Ok", "State": "running", "IsPaused": false,
+                "Mirror": { "Source": "arn", "CopiedSince": since * HOUR_MILLIS, "StartedAt": started * HOUR_MILLIS },
+                "Counts": { "Discarded": discarded },
+            });
+            let target = StreamDescriptionSummary {
+                retention_period_hours: 24,
+                stream_creation_timestamp: Timestamp(10 * HOUR_MILLIS),
+                ..StreamDescriptionSummary::default()
+            };
+            let pipe = serde_json::from_value(pipe).expect("a pipe");
+            let checked = check_copies(
+                &pipe,
+                &target,
+                Timestamp(oldest * HOUR_MILLIS),
+                Timestamp(100 * HOUR_MILLIS),
+            );
+            checked
+                .err()
+                .map(|error| error.to_string())
+                .unwrap_or_default()
+        };
+        assert_eq!(check(90, 0, 0, 90), "");
+        assert_eq!(check(0, 0, 99, 50), "");
+        assert!(check(91, 0, 0, 90).contains("complete only from"));
+        assert!(check(0, 0, 0, 76).contains("may have expired"));
+        assert!(check(0, 0, 5, 9).contains("created after the mirror began"));
+        assert!(check(0, 2, 0, 90).contains("discarded 2 records"));
+    }
+}

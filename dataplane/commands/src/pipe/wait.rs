@@ -1,0 +1,88 @@
+//! `anabranch pipe wait`: waits until a mirror has caught up.
+
+use std::time::Duration;
+
+use anabranch_client::Kinesis;
+use anabranch_client::command::{
+    ClientArgs, Failure, Outcome, parse_duration, print_line, print_message,
+};
+use anabranch_status::shapes::{Level, Pipe};
+use anyhow::{Context as _, anyhow};
+use clap::Args;
+use tokio::time::{Instant, sleep};
+
+use crate::admin::status_of_pipes;
+use crate::table::{counted, state_with_lag};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+#[derive(Debug, Args)]
+pub(super) struct WaitArgs {
+    /// Name of the mirror
+    pipe: String,
+    /// How long to wait before the command fails
+    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = parse_duration)]
+    wait: Duration,
+    #[command(flatten)]
+    client: ClientArgs,
+}
+
+pub(super) async fn run(args: WaitArgs) -> Result<Outcome, Failure> {
+    let pipe = wait_for_mirror(&args.client.connect()?, &args.pipe, args.wait).await?;
+    print_line(&format!("{} has caught up", args.pipe))?;
+    let Some(rejected) = rejected_records(&pipe) else {
+        return Ok(Outcome::Done);
+    };
+    print_message(&format!("warning: {rejected}"));
+    Ok(Outcome::Partly)
+}
+
+/// Waits until the mirror has passed all records that its source has now, and returns its status.
+pub(crate) async fn wait_for_mirror(
+    kinesis: &Kinesis,
+    name: &str,
+    wait: Duration,
+) -> Result<Pipe, Failure> {
+    let started = Instant::now();
+    let mut has_warned = false;
+    loop {
+        // The lag is compared with a duration, so the clock of this machine does not matter.
+        let waited = started.elapsed();
+        let mut pipes = status_of_pipes(kinesis).await?.into_iter();
+        let pipe = pipes.find(|pipe| pipe.pipe_name == name).with_context(|| {
+            format!("no pipe {name}, or the key lacks kinesis:ListStreamConsumers for its stream")
+        })?;
+        let mirror = pipe.mirror.as_ref().with_context(|| {
+            format!("{name} is no mirror: `anabranch consumers` shows how far it is behind")
+        })?;
+        if mirror
+            .lag_seconds
+            .is_some_and(|lag| lag <= waited.as_secs())
+        {
+            return Ok(pipe);
+        }
+        let state = state_with_lag(&pipe, &pipe.state);
+        if waited >= wait {
+            return Err(anyhow!("{name} has not caught up: {state}").into());
+        }
+        if !has_warned && (pipe.level == Level::Error || pipe.has_lost_worker || pipe.is_paused) {
+            print_message(&format!("{name}: {state}"));
+            has_warned = true;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// A sentence about the records that the mirror has passed without a copy, except those that a user has dealt with.
+pub(crate) fn rejected_records(pipe: &Pipe) -> Option<String> {
+    let counts = pipe.counts?;
+    let letters = pipe.dead_letters.as_ref();
+    let count = counts.discarded + letters.map_or(counts.dead_lettered, |letters| letters.count);
+    let records = counted(count, "record");
+    (count > 0).then(|| {
+        format!(
+            "{} has dead-lettered or discarded {records}",
+            pipe.pipe_name
+        )
+    })
+}

@@ -155,6 +155,21 @@ tests:
               summary: 'Records expired before pipe late read them'
               runbook: docs/runbooks/pipe-records-expired.md
               console: /console/pipes
+  - name: a mirror whose source is away
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_mirror_lag_seconds{namespace="a", stream="s", pipe="away"}', values: '0+60x20'}
+      - {series: 'anabranch_mirror_lag_seconds{namespace="a", stream="s", pipe="well"}', values: '3x20'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: AnabranchMirrorLag, exp_alerts: []}
+      - eval_time: 12m
+        alertname: AnabranchMirrorLag
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a, stream: s, pipe: away}
+            exp_annotations:
+              summary: 'Mirror away is 12m 0s behind its source'
+              runbook: docs/runbooks/mirror-lag.md
+              console: /console/pipes
   - name: pipes that give up records, at once, later and never
     interval: 1m
     input_series:

@@ -51,8 +51,13 @@ ZERO = {
     "AnabranchQueueLimitReached",
     "AnabranchQueueDeadLetters",
 }
-#: No process here has a certificate, and no record expires.
-WITHOUT_VALUE = {"AnabranchCertificateExpiring", "AnabranchPipeRecordsExpired", "AnabranchQueueRecordsExpired"}
+#: No process here has a certificate, no record expires, and no pipe is a mirror.
+WITHOUT_VALUE = {
+    "AnabranchCertificateExpiring",
+    "AnabranchMirrorLag",
+    "AnabranchPipeRecordsExpired",
+    "AnabranchQueueRecordsExpired",
+}
 
 MANIFEST = """
 apiVersion: anabranch.dev/v1alpha1

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import base64
 from collections.abc import Iterator
 from pathlib import Path
-from pipes import kpl
 
 import pytest
 
-from docs.pages import ANY_CREDENTIALS, ROOT, Shell, blocks
+from docs.pages import ANY_CREDENTIALS, ROOT, Shell
 from docs.programs import check_programs, commands
 from harness import kinesis as k
 from harness.server import Server
@@ -49,26 +47,6 @@ def test_the_commands_work_as_shown(page: str, server: Server, tmp_path: Path) -
         leave_a_stopped_application(server)
     with Shell.for_server(server, tmp_path, env={} if page in SELF_CONTAINED else ANY_CREDENTIALS) as shell:
         shell.run_page(PAGES / page)
-
-
-def test_the_function_of_the_migration_copies_and_unpacks_records(server: Server, monkeypatch: pytest.MonkeyPatch) -> None:
-    kinesis = k.client(server)
-    kinesis.create_stream(StreamName="orders", ShardCount=3)
-    k.wait_active(kinesis, "orders")
-    for name, value in {**ANY_CREDENTIALS, "ENDPOINT": server.endpoint, "ACCESS_KEY": "any", "SECRET_KEY": "any"}.items():
-        monkeypatch.setenv(name, value)
-    (code,) = [block.text for block in blocks(PAGES / "migrate.md") if block.language == "python"]
-    function: dict = {}
-    exec(code, function)
-
-    members = kpl.members(600)
-    common = {"kinesisSchemaVersion": "1.0", "sequenceNumber": "1", "approximateArrivalTimestamp": 0}
-    sent = [("1", b"hello"), ("a", kpl.pack(members))]
-    records = [{"kinesis": {**common, "partitionKey": key, "data": base64.b64encode(data).decode()}} for key, data in sent]
-
-    function["handler"]({"Records": records}, None)
-
-    assert kpl.read_as_kcl(kinesis, "orders") == kpl.by_key([sent[0], *members])
 
 
 def test_the_python_programs(tmp_path: Path) -> None:

@@ -177,6 +177,29 @@ def test_a_stopped_consumer_is_moved(server, kinesis, dynamodb, stream):
     assert consumer(server, application)["Lag"]["Records"] == 5
 
 
+def test_a_consumer_that_has_never_run_gets_its_leases(server, kinesis, dynamodb, stream):
+    put(kinesis, stream, 4)
+    without_table, with_empty_table = k.unique_name("app"), k.unique_name("app")
+    create_leases(dynamodb, with_empty_table, {})
+    for application in (without_table, with_empty_table):
+        for position, records in [("1h", 4), ("latest", 0)]:
+            done = command(server, "reset", application, "--stream", stream, "--to", position, "--create", "--watch", "1ms")
+            assert done.returncode == 0, done.stderr
+            assert next_records(kinesis, dynamodb, application, stream) == records
+    for application, target, reason in [("never-created", "no-such-stream", "does not exist"), ("a b", stream, "tableName")]:
+        done = command(server, "reset", application, "--stream", target, "--to", "latest", "--create")
+        assert done.returncode == 1 and reason in done.stderr, done.stderr
+        assert application not in dynamodb.list_tables()["TableNames"]
+
+
+def test_the_leases_of_a_consumer_of_several_streams_keep_their_attributes(server, kinesis, dynamodb, stream):
+    application, identifier = k.unique_name("app"), f"123456789012:{stream}:1"
+    create_leases(dynamodb, application, {f"{identifier}:{SHARD}": put(kinesis, stream, 1)[0]})
+    assert command(server, "reset", application, "--to", "trim-horizon", "--watch", "1ms").returncode == 0
+    (lease,) = dynamodb.scan(TableName=application)["Items"]
+    assert (lease["streamName"]["S"], lease["shardId"]["S"]) == (identifier, SHARD)
+
+
 def test_a_consumer_of_the_port_to_go_is_moved(server, kinesis, dynamodb, stream):
     application = k.unique_name("app")
     key = {"KeySchema": [{"AttributeName": "ShardID", "KeyType": "HASH"}], "BillingMode": "PAY_PER_REQUEST"}

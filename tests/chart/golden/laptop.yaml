@@ -371,6 +371,14 @@ data:
               summary: 'Records expired before pipe {{ $labels.pipe }} read them'
               runbook: docs/runbooks/pipe-records-expired.md
               console: '/console/pipes'
+          - alert: AnabranchMirrorLag
+            expr: max by (namespace, stream, pipe) (anabranch_mirror_lag_seconds) > 300
+            for: 5m
+            labels: {severity: warning}
+            annotations:
+              summary: 'Mirror {{ $labels.pipe }} is {{ $value | humanizeDuration }} behind its source'
+              runbook: docs/runbooks/mirror-lag.md
+              console: '/console/pipes'
           - alert: AnabranchQueueLimitReached
             expr: max by (namespace, stream, queue) (anabranch_queue_limit_reached) == 1
             for: 5m

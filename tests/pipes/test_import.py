@@ -1,0 +1,131 @@
+"""`consumers import` and `pipe wait`. test_mirror_libraries.py imports a real KCL application."""
+
+from __future__ import annotations
+
+import datetime
+import json
+import subprocess
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from pipes import kpl
+from pipes.mirrors import Mirror, OtherSite, split
+
+import pytest
+
+from harness import kinesis as k
+from harness.clock import Clock, needs_faketime
+from harness.server import Server, binary
+from harness.waiting import eventually
+
+FIRST, SECOND = "shardId-000000000000", "shardId-000000000001"
+
+
+@pytest.fixture(scope="module")
+def site() -> Iterator[OtherSite]:
+    with OtherSite() as running:
+        yield running
+
+
+def run(server: Server, *arguments: str | Path) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([binary(), *arguments, "--endpoint-url", server.endpoint], capture_output=True, text=True, timeout=90)
+
+
+def scan(leases: dict[str, str], member: int = 0) -> dict:
+    common = {"checkpointSubSequenceNumber": {"N": str(member)}}
+    return {"Items": [{"leaseKey": {"S": key}, "checkpoint": {"S": at}, **common} for key, at in leases.items()]}
+
+
+def imported(mirror: Mirror, folder: Path, leases: object) -> subprocess.CompletedProcess[str]:
+    name = k.unique_name("app")
+    files = folder / f"{name}.json", folder / f"{name}.yaml"
+    files[0].write_text(json.dumps(leases))
+    files[1].write_text(mirror.manifest())
+    done = run(mirror.server, "consumers", "import", name, "--leases", files[0], "-f", files[1], "-o", "json")
+    assert (name in k.client(mirror.server, "dynamodb").list_tables()["TableNames"]) == (done.returncode == 0), done.stderr
+    return done
+
+
+def start(mirror: Mirror, start_pipe, manifest: str | None = None) -> None:
+    start_pipe(manifest or mirror.manifest())
+    eventually(lambda: mirror.name in run(mirror.server, "pipe", "list").stdout, what="the mirror")
+
+
+def test_wrong_input_is_refused_with_the_reason(site, server, tmp_path):
+    mirror = Mirror(site, server)
+    good = scan({FIRST: "TRIM_HORIZON"})
+    for leases, reason in [
+        ([], "has no Items"),
+        (scan({}), "has no lease for"),
+        (good | {"LastEvaluatedKey": {"leaseKey": {"S": FIRST}}}, "only a part of the table"),
+        (good | {"NextToken": "x"}, "only a part of the table"),
+        (good | {"ScannedCount": 2}, "only a part of the table"),
+        (scan({f"{mirror.spec['arn'].split(':')[4]}:{mirror.name}:1:{FIRST}": "TRIM_HORIZON"}), "must create its own leases"),
+        (good, f"no pipe {mirror.name}"),
+    ]:
+        done = imported(mirror, tmp_path, leases)
+        assert done.returncode == 1 and reason in done.stderr, done.stderr
+
+
+@pytest.mark.nightly
+def test_a_mirror_that_began_later_is_refused(site, server, start_pipe, tmp_path):
+    mirror = Mirror(site, server)
+    mirror.write()
+    start(mirror, start_pipe, mirror.manifest().replace('"to":', '"from": "Latest", "to":'))
+    done = imported(mirror, tmp_path, scan({FIRST: "TRIM_HORIZON", SECOND: "TRIM_HORIZON"}))
+    assert done.returncode == 1 and "could skip records, because the copy is complete only from" in done.stderr, done.stderr
+    assert f"mirror of {mirror.spec['arn']}, complete from" in run(server, "status", mirror.target).stdout
+
+
+@pytest.mark.nightly
+@needs_faketime
+def test_a_source_with_another_time_is_refused(server, start_pipe, tmp_path):
+    clock = Clock(tmp_path / "clock")
+    clock.set("-120")
+    with OtherSite(env=clock.environment()) as site:
+        mirror = Mirror(site, server)
+        start(mirror, start_pipe)
+        done = imported(mirror, tmp_path, scan({FIRST: "TRIM_HORIZON"}))
+    assert done.returncode == 1 and "the clocks of the source and this server differ" in done.stderr, done.stderr
+
+
+def test_an_application_starts_a_minute_before_its_oldest_unprocessed_record(server, start_pipe, tmp_path):
+    with Server() as site:
+        mirror = Mirror(site, server, shards=1)
+        kpl.put_aggregate(mirror.there, mirror.name, kpl.members(3))
+        (aggregate,) = k.read_all(mirror.there, mirror.name, FIRST)
+        start(mirror, start_pipe)
+        # The wait lasts at least a second, so the next record gives another start.
+        assert run(server, "pipe", "wait", mirror.name).stdout == f"{mirror.name} has caught up\n"
+        assert len(mirror.copies()) == 3
+        split(mirror.there, mirror.name)
+        mirror.there.put_record(StreamName=mirror.name, PartitionKey="k", ExplicitHashKey="0", Data=b"in the child")
+        (of_child,) = k.read_all(mirror.there, mirror.name, SECOND)
+        empty, number = "shardId-000000000002", aggregate["SequenceNumber"]
+        cases = [
+            (scan({FIRST: "TRIM_HORIZON"}), aggregate),
+            (scan({FIRST: number}, member=1), aggregate),
+            (scan({FIRST: number}, member=2), of_child),
+            (scan({FIRST: "SHARD_END", empty: "LATEST"}), of_child),
+            (scan({empty: "TRIM_HORIZON"}), of_child),
+            (scan({SECOND: of_child["SequenceNumber"]}), None),
+            (scan({SECOND: "LATEST"}), "its lease has only LATEST"),
+            (scan({FIRST: "AT_TIMESTAMP"}), "its lease has only AT_TIMESTAMP"),
+            (scan({SECOND: number}), f"cannot continue in {SECOND}"),
+            (scan({SECOND: "SHARD_END"}), "of another stream"),
+        ]
+        with ThreadPoolExecutor(len(cases)) as pool:
+            results = list(pool.map(lambda case: imported(mirror, tmp_path, case[0]), cases))
+
+    def start_for(record: dict) -> datetime.datetime:
+        return record["ApproximateArrivalTimestamp"].replace(microsecond=0) - datetime.timedelta(minutes=1)
+
+    for (leases, expected), done in zip(cases, results, strict=True):
+        if isinstance(expected, str):
+            assert done.returncode == 1 and expected in done.stderr, (leases, done.stderr)
+            continue
+        assert done.returncode == 0, (leases, done.stderr)
+        output = json.loads(done.stdout)
+        found = datetime.datetime.fromisoformat(output["Start"])
+        assert found == start_for(expected) if expected else found > start_for(of_child), leases
+        assert output["RepeatedRecordsMax"] <= 4

@@ -7,7 +7,6 @@ use anabranch_crds::DesiredPipe;
 use anabranch_wire::dead_letters::LetterCounts;
 use anabranch_wire::pipe_state::{PipeCounts, StoredDeadLetters, StoredPipeHealth};
 
-use crate::configured::upserts;
 use crate::stored::{ShareTotals, TotalsByShare};
 
 #[derive(Debug, Default)]

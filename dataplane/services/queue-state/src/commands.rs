@@ -326,7 +326,11 @@ pub(crate) fn trim(edit: &mut Edit<'_>, trim: &Trim) -> Executed {
     let first = trim.first.unwrap_or(cursor.end);
     expired += first.saturating_sub(cursor.next);
     cursor.next = cursor.next.max(first);
-    cursor.end = cursor.end.max(first);
+    if first > cursor.end {
+        cursor.end = first;
+        // Another replica may still have the record before the new end. With an earlier time, it would pass for a replacement.
+        cursor.arrival = cursor.arrival.max(clock);
+    }
     if trim.first.is_none() {
         cursor.is_closed = true;
         cursor.expired_at.get_or_insert(clock);

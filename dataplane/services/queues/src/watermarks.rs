@@ -79,10 +79,8 @@ impl Queues {
         let known = Timestamp::from_millis(cursor.arrival);
         let later = ReadFrom::Timestamp(known.plus(Duration::from_millis(1)));
         // The cursor has seen no record that arrived later than `known`. If one has an ordinal before its end, it is a new one.
-        let first_later = with_deadline(shards.locate(stream, shard, later))
-            .await?
-            .ordinal;
-        if first_later >= cursor.end {
+        let first_later = || with_deadline(shards.locate(stream, shard, later));
+        if first_later().await?.ordinal >= cursor.end {
             return Ok(None);
         }
 
@@ -100,9 +98,16 @@ impl Queues {
         }
 
         let end = batch.high_watermark;
-        let is_replaced = |arrival: Timestamp| arrival > known && arrival <= end.last_arrival;
-        let is_lost =
-            end.next_ordinal < cursor.end || batch.last_arrival().is_some_and(is_replaced);
-        Ok(is_lost.then_some(first_later))
+        // If that record has expired, the read returns a later one, whose arrival says nothing about a loss.
+        let has_last = batch.next.ordinal == cursor.end;
+        let is_new = |arrival: Timestamp| arrival > known && arrival <= end.last_arrival;
+        let is_replaced = has_last && batch.last_arrival().is_some_and(is_new);
+        if end.next_ordinal >= cursor.end && !is_replaced {
+            return Ok(None);
+        }
+
+        // The first result may be the end of a lagging replica. The read has found the leader since.
+        let first_lost = first_later().await?.ordinal;
+        Ok((first_lost < cursor.end).then_some(first_lost))
     }
 }

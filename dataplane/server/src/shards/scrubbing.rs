@@ -89,7 +89,7 @@ async fn scrub(
                     round_lost = 0;
                     options.interval
                 } else {
-                    Duration::from_millis(read.bytes.saturating_mul(1_000) / rate)
+                    Duration::from_millis(read.disk_bytes.saturating_mul(1_000) / rate)
                 }
             }
             Err(failed) => {

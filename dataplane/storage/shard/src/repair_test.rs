@@ -304,6 +304,17 @@ fn an_unrepairable_entry_fails_reads_with_its_index() {
 const ANY_STATE: InitialState = InitialState::open(Timestamp::EPOCH);
 
 #[test]
+fn the_scrub_counts_a_page_for_each_small_entry() {
+    let (cluster, _) = damaged_at(2, &[]);
+    let process = cluster.processes[0].as_ref().expect("it runs");
+    let mut scrubber = Scrubber::new(Arc::clone(&process.registry));
+    let step = cluster.run(0, |_| async move { scrubber.step().await });
+    let step = step.expect("readable");
+    assert!(step.bytes < 4096, "{step:?}");
+    assert!(step.disk_bytes > 10 * 4096, "{step:?}");
+}
+
+#[test]
 fn damage_is_reported_across_restarts_until_that_entry_is_replaced() {
     let (mut cluster, _) = damaged_at(2, &[]);
     for slot in [2, 1, 0] {

@@ -20,13 +20,19 @@ use super::ShardRegistry;
 use crate::faults::Difference;
 use crate::start_check::try_keys;
 
-/// A step ends after reading this many bytes.
+/// A step ends after the disk has read this many bytes.
 const STEP_BYTES_ENOUGH: usize = 1 << 20;
+/// The disk reads whole pages, and the entries of a shard lie between those of others. So an entry costs on average a page more
+/// than its size.
+const PAGE_BYTES: usize = 4 << 10;
 
 /// Result of one step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Scrubbed {
+    /// The size of the entries.
     pub bytes: u64,
+    /// An estimate of what the disk has read for them.
+    pub disk_bytes: u64,
     /// Damaged entries that could not be replaced from another replica.
     pub lost: u64,
     /// True at the end of the disk. The next step starts over.
@@ -46,6 +52,7 @@ pub struct Scrubber {
 struct Scan {
     end: ScanEnd,
     bytes: u64,
+    disk_bytes: u64,
     /// The entries to compare with the other replicas.
     samples: Vec<LogKey>,
 }
@@ -81,6 +88,7 @@ impl Scrubber {
         let Scan {
             end,
             bytes,
+            disk_bytes,
             samples,
         } = scanned.await??;
         for key in samples {
@@ -88,6 +96,7 @@ impl Scrubber {
         }
         let mut scrubbed = Scrubbed {
             bytes,
+            disk_bytes,
             ..Scrubbed::default()
         };
         match end {
@@ -149,6 +158,7 @@ fn scan(registry: &ShardRegistry, next_key: Option<LogKey>) -> Result<Scan, LogE
     };
     let mut previous = None::<LogKey>;
     let mut bytes = 0;
+    let mut disk_bytes = 0;
     let mut end = None::<ScanEnd>;
     let mut samples = Vec::new();
     let mut last_position = Position::default();
@@ -166,6 +176,7 @@ fn scan(registry: &ShardRegistry, next_key: Option<LogKey>) -> Result<Scan, LogE
             return ControlFlow::Break(());
         }
         bytes += value.len();
+        disk_bytes += value.len() + PAGE_BYTES;
         let Ok(entry) = Entry::decode(key, &value) else {
             end = Some(ScanEnd::Damaged(key));
             return ControlFlow::Break(());
@@ -177,7 +188,7 @@ fn scan(registry: &ShardRegistry, next_key: Option<LogKey>) -> Result<Scan, LogE
         samples.extend(previous.filter(|previous| previous.shard != key.shard || !has_same_leader));
         last_position = position;
         previous = Some(key);
-        if bytes >= STEP_BYTES_ENOUGH {
+        if disk_bytes >= STEP_BYTES_ENOUGH {
             end = Some(ScanEnd::StepComplete(next(key)));
             return ControlFlow::Break(());
         }
@@ -191,6 +202,7 @@ fn scan(registry: &ShardRegistry, next_key: Option<LogKey>) -> Result<Scan, LogE
     Ok(Scan {
         end,
         bytes: bytes as u64,
+        disk_bytes: disk_bytes as u64,
         samples,
     })
 }

@@ -15,6 +15,7 @@ from pipes.stand_ins import StandIn, dead_letters_to, manifests, put
 from pipes.test_catalog import apply, create
 from pipes.test_encryption import MARK, encrypt, marks_in_log
 from pipes.test_formats import listed
+from pipes.workers import call
 
 import pytest
 
@@ -155,6 +156,29 @@ def test_reading_needs_both_streams_and_a_wrong_id_changes_nothing(server, endpo
     assert dead(server, "guarded") == {}
     line = rf'user=\S+/operator operation="anabranch:DiscardDeadLetters" outcome="succeeded".*{letter}'
     eventually(lambda: re.search(line, server.log()), what="the audit line")
+
+
+@pytest.mark.nightly
+def test_unreadable_marks_give_no_count_and_fail_a_replay_that_then_continues(server, endpoint):
+    def state(operation: str, **body) -> dict:
+        return call(server, operation, key=("access", SECRET), **body)
+
+    start(server, "later", endpoint, "bad")
+    dead(server, "later", 1)
+    marks = state("ListPipeState", Prefixes=["handled/later"])["Entries"]
+    state("WritePipeState", Entries={"handled/later": {"version": 2}})
+    endpoint.rejected = set()
+    replay = ("pipe", "replay", "later", "--from", "trim-horizon")
+    done = run(server, *replay)
+    assert done.returncode == 1 and "not marked as handled: handled/later has version 2" in done.stderr
+    pipe = status(server, "later")
+    assert pipe["DeadLetters"]["Count"] is None and "handled/later has version 2" in pipe["State"]
+
+    state("WritePipeState", Entries=marks)
+    output(server, *replay)
+    assert (endpoint.taken, dead(server, "later")) == (["bad"], {})
+    before = state("ListPipeState", Prefixes=["handled/later", "handled-before/later"])["Entries"]
+    assert before["handled-before/later"] == before["handled/later"]["before"] > marks["handled/later"]["before"]
 
 
 @pytest.mark.nightly

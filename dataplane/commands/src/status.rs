@@ -373,10 +373,10 @@ fn pipe_totals(pipe: &Pipe) -> Option<String> {
     let filtered = group_digits(counts.filtered);
     let dead_lettered = group_digits(counts.dead_lettered);
     let discarded = group_digits(counts.discarded);
-    let waiting = match pipe.dead_letters.as_ref().map_or(0, |it| it.count) {
-        0 => String::new(),
-        1 => "; 1 dead letter waits".to_owned(),
-        count => format!("; {} dead letters wait", group_digits(count)),
+    let waiting = match pipe.dead_letters.as_ref().and_then(|it| it.count) {
+        None | Some(0) => String::new(),
+        Some(1) => "; 1 dead letter waits".to_owned(),
+        Some(count) => format!("; {} dead letters wait", group_digits(count)),
     };
     Some(format!(
         "{delivered} delivered, {filtered} filtered, {dead_lettered} dead-lettered, {discarded} discarded{waiting}"

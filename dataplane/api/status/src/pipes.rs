@@ -43,18 +43,21 @@ fn rejections(health: &StoredPipeHealth) -> Option<String> {
     Some(format!("{records} recently {fate}"))
 }
 
-/// Counts the dead letters that are not `handled`, and that have not expired by `now`.
+/// Counts the dead letters that are not `handled`, and that have not expired by `now`. `handled` is `None` if it is unreadable.
 fn dead_letters(
     stored: &StoredDeadLetters,
-    mut handled: Handled,
+    handled: Option<Handled>,
     retention: impl Fn(&str) -> Option<Duration>,
     now: Timestamp,
 ) -> DeadLetterSummary {
-    if let Some(retention) = stored.stream.as_deref().and_then(retention) {
-        handled.add_before(now.minus(retention).as_millis().cast_signed());
-    }
+    let count = handled.map(|mut handled| {
+        if let Some(retention) = stored.stream.as_deref().and_then(retention) {
+            handled.add_before(now.minus(retention).as_millis().cast_signed());
+        }
+        stored.written.without(&handled)
+    });
     DeadLetterSummary {
-        count: stored.written.without(&handled),
+        count,
         stream: stored.stream.clone(),
         bucket: stored.bucket.clone(),
         needs_overwrite: stored.needs_overwrite,
@@ -116,14 +119,18 @@ pub fn pipes(
                 state: NO_WORKER.to_owned(),
             },
         };
-        let handled = Handled::of(name, entries).unwrap_or_default();
-        let has_marks = handled.has_marks();
+        let handled = Handled::of(name, entries);
+        if let Err(error) = &handled {
+            level = level.max(Level::Warning);
+            state = format!("{state}, but {error}");
+        }
+        let has_marks = handled.as_ref().is_ok_and(Handled::has_marks);
         let stored = health.dead_letters.as_ref();
-        let dead_letters = stored.map(|stored| dead_letters(stored, handled, &retention, now));
+        let dead_letters = stored.map(|stored| dead_letters(stored, handled.ok(), &retention, now));
         let are_handled = has_marks
             && dead_letters
                 .as_ref()
-                .is_some_and(|letters| letters.count == 0);
+                .is_some_and(|letters| letters.count == Some(0));
         let rejections = rejections(&health).filter(|_| level == Level::Ok && !are_handled);
         if let Some(rejections) = &rejections {
             level = Level::Warning;
@@ -254,7 +261,7 @@ mod tests {
             ]);
             let retention = |_: &str| Some(Duration::from_secs(retention));
             let pipe = pipes(&entries, &[], retention, Timestamp::from_secs(1_000)).remove(0);
-            let counted = pipe.dead_letters.map(|it| it.count);
+            let counted = pipe.dead_letters.and_then(|it| it.count);
             assert_eq!((counted, pipe.level), (Some(count), level));
         }
     }

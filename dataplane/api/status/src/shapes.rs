@@ -353,8 +353,9 @@ pub struct Mirror {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DeadLetterSummary {
-    /// Those that the workers have counted, and that are neither replayed, discarded nor expired.
-    pub count: u64,
+    /// Those that the workers have counted, and that are neither replayed, discarded nor expired. `None` if this release cannot read
+    /// which ones are replayed or discarded.
+    pub count: Option<u64>,
     pub stream: Option<String>,
     pub bucket: Option<String>,
     /// Whether a replay can replace newer rows or documents.

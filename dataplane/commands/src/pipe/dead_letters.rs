@@ -188,7 +188,7 @@ pub(super) async fn discard(args: DiscardArgs) -> Result<Outcome, Failure> {
         // The user may lack the permission to list pipes.
         let pipes = status_of_pipes(&kinesis).await.unwrap_or_default();
         let own = pipes.into_iter().find(|it| it.pipe_name == input.pipe_name);
-        let letters = own.and_then(|pipe| Some(pipe.dead_letters?.count));
+        let letters = own.and_then(|pipe| pipe.dead_letters?.count);
         let count = letters.map(|it| format!("; the status counted {}", group_digits(it)));
         discard().await?;
         let pipe = &input.pipe_name;

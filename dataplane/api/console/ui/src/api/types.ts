@@ -104,7 +104,7 @@ export type Blocked = { ShardId: string; SequenceNumber: string };
 export type PipeCounts = { Delivered: number; Filtered: number; DeadLettered: number; Discarded: number };
 
 /** `Count` has those that are neither replayed nor discarded. */
-export type PipeDeadLetters = { Count: number; Stream: string | null; Bucket: string | null; NeedsOverwrite: boolean };
+export type PipeDeadLetters = { Count: number | null; Stream: string | null; Bucket: string | null; NeedsOverwrite: boolean };
 
 export type PipeDeadLetter = {
   Id: string;

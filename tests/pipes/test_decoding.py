@@ -52,6 +52,16 @@ def test_all_commands_show_the_same_content_and_also_the_stored_bytes(server, ki
     assert found(server, stream, "--contains", "five") == [b"five"]
 
 
+def test_damaged_data_gets_a_warning_and_a_skippable_frame_is_skipped(server, kinesis, make_stream):
+    stream = make_stream()
+    damaged = [gzip.compress(b"cut")[:-1], zstd(b"cut")[:-1]]
+    put(kinesis, stream, *damaged, b"x^2", bytes.fromhex("502a4d18 01000000 ff") + zstd(b"framed"))
+    for command in (["tail", stream, *ALL, "--decode"], ["records", stream]):
+        printed = run(server, *command)
+        assert printed.stdout.endswith(b"framed\n") and printed.stderr.count(b"has damaged gzip or zstd") == 2
+    assert b"2 records are too large or damaged" in run(server, "records", stream, "--contains", "absent").stderr
+
+
 def test_a_bomb_is_printed_as_it_is_stored(server, kinesis, make_stream):
     stream = make_stream()
     bomb = zstd(bytes(1 << 20)) * 4096

@@ -14,6 +14,8 @@ use anabranch_wire::Timestamp;
 use clap::Args;
 use serde_json::{Value, json};
 
+use crate::record::warn_of_damage;
+
 /// Find records of a stream by partition key and content
 ///
 /// Searches all shards in the order of arrival. Deaggregates records that the KPL has aggregated, and decompresses gzip, zlib
@@ -144,6 +146,9 @@ fn print(record: &FoundRecord, output: Output) -> Result<(), Failure> {
     line.extend_from_slice(&stdout.data(&data));
     line.push(b'\n');
     std::io::stdout().lock().write_all(&line)?;
+    if record.is_damaged {
+        warn_of_damage(&record.sequence_number);
+    }
     if record.is_truncated {
         print_message(&format!(
             "warning: record {} has {} bytes, and only its beginning is shown; `anabranch get` prints all of it",

@@ -429,6 +429,7 @@ fn shape(
         data: base64_simd::STANDARD.encode_to_string(&decoded.shown),
         is_truncated: decoded.is_incomplete || (decoded.shown.len() as u64) < decoded.size,
         encodings: part.encodings(decoded.compression),
+        is_damaged: decoded.is_damaged,
     }
 }
 

@@ -600,4 +600,7 @@ pub struct FoundRecord {
     pub is_truncated: bool,
     /// `KPL`, and `gzip`, `zlib` or `zstd`. `dead letter` if the data is that of a record inside a dead letter.
     pub encodings: Vec<String>,
+    /// Whether `data` has gzip or zstd that cannot be expanded.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_damaged: bool,
 }

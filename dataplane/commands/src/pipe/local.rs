@@ -100,7 +100,9 @@ fn print_preview(record: PreviewedRecord) {
     };
     let content = &record.content;
     let data = String::from_utf8_lossy(content.data.as_ref());
-    let encodings = if content.encodings.is_empty() {
+    let encodings = if content.is_damaged {
+        "[damaged gzip or zstd] ".to_owned()
+    } else if content.encodings.is_empty() {
         String::new()
     } else {
         format!("[not decoded: {}] ", content.encodings.join(", "))

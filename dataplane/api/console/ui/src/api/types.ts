@@ -47,7 +47,7 @@ export type QueueAction =
   | 'UpdateDeadLetterQueueRecordsVisibility';
 
 /** The beginning of a record's data in base64. `Encodings` names what the server has decoded it from. */
-export type Excerpt = { Data: string; IsTruncated: boolean; Encodings: string[] };
+export type Excerpt = { Data: string; IsTruncated: boolean; Encodings: string[]; IsDamaged?: boolean };
 
 export type Backlog = { Visible: number; InFlight: number; DeadLetters: number; OldestSeconds: number };
 

@@ -50,6 +50,7 @@ export function RecordData({ excerpt, size, form, children }: Props) {
         <span class="muted">
           {bytes(size)}
           {excerpt.Encodings.length > 0 && `, decoded from ${excerpt.Encodings.join(' and ')}`}
+          {excerpt.IsDamaged && ', with damaged gzip or zstd that is shown as it is stored'}
           {excerpt.IsTruncated && `, only the first ${bytes(content.bytes.length)} are shown`}
         </span>
         {children && <span class="end">{children}</span>}

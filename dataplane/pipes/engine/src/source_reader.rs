@@ -78,7 +78,7 @@ fn now() -> i64 {
 }
 
 fn subscribe(subscriber: ShardSubscriber) -> BoxStream<'static, Event> {
-    let subscribed = now();
+    let started = now();
     let steps = unfold(subscriber, move |mut subscriber| async move {
         let asked = now();
         let event = subscriber.next().await;
@@ -93,7 +93,7 @@ fn subscribe(subscriber: ShardSubscriber) -> BoxStream<'static, Event> {
             } else if received - asked >= FRESH_AFTER_MILLIS {
                 asked
             } else {
-                subscribed
+                started
             };
             progress = Some(Ok(ShardEvent::ReadUntil(read_until(sent, records, behind))));
         }

@@ -16,6 +16,7 @@ use anabranch_shard_api::{
 use futures_util::future::join_all;
 use tokio::net::TcpListener;
 
+use crate::Elections;
 use crate::replicated_test::{TIME_LIMIT, pod};
 use crate::serving_test::{Cluster, connected};
 
@@ -386,6 +387,9 @@ async fn a_replica_that_missed_the_close_does_not_confirm_that_the_shard_is_open
     };
     let target = ShardTarget::of(&cluster.stream, &parent);
     cluster.create(&parent).await;
+    for registry in &cluster.pods {
+        tokio::spawn(Elections::new(registry.clone()).lead_leaderless_shards());
+    }
     let majority = without(&cluster, &[0]);
     until_ok(async || majority.confirm_not_closed(target).await).await;
     until_ok(async || majority.close(target, 1, &[ShardId::FIRST]).await).await;

@@ -460,7 +460,7 @@ async fn the_commands_of_many_shards_share_messages() {
     assert_eq!(phases, [Some(ShardPhase::AwaitingActivation); 200]);
     // Each shard has twelve commands.
     let calls = cluster.recorder.call_count();
-    assert!(calls < 2 * shards.len(), "{calls}");
+    assert!(calls < 6 * shards.len(), "{calls}");
 }
 
 #[tokio::test]

@@ -77,7 +77,8 @@ pub(crate) async fn wait_for_mirror(
 pub(crate) fn rejected_records(pipe: &Pipe) -> Option<String> {
     let counts = pipe.counts?;
     let letters = pipe.dead_letters.as_ref();
-    let count = counts.discarded + letters.map_or(counts.dead_lettered, |letters| letters.count);
+    let waiting = letters.and_then(|letters| letters.count);
+    let count = counts.discarded + waiting.unwrap_or(counts.dead_lettered);
     let records = counted(count, "record");
     (count > 0).then(|| {
         format!(

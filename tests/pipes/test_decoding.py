@@ -74,7 +74,7 @@ def test_a_bomb_is_printed_as_it_is_stored(server, kinesis, make_stream):
 
 def test_a_search_says_what_it_has_decoded_and_left_out_in_dead_letters(server, kinesis, make_stream):
     def letter(data: bytes) -> dict:
-        record = {"sequenceNumber": "1", "partitionKey": "k", "approximateArrivalTimestamp": 1, "data": base64.b64encode(data).decode()}
+        record = {"partitionKey": "k", "data": base64.b64encode(data).decode()}
         return {"KinesisBatchInfo": {"streamArn": ""}, "payload": json.dumps({"Records": [{"kinesis": record}]})}
 
     stream = make_stream()

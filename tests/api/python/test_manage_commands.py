@@ -23,7 +23,8 @@ KUBECTL = f"""#!{sys.executable}
 import json, os, signal, sys
 if "get" in sys.argv and "--filename" in sys.argv:
     marks = dict(annotations=dict([("meta.helm.sh/release-name", "shop")]))
-    owned = [dict(it, metadata=it["metadata"] | marks) for it in json.load(sys.stdin)["items"] if "helm" in it["metadata"]["name"]]
+    items = json.load(sys.stdin)["items"]
+    owned = [dict(it, metadata=it["metadata"] | marks) for it in items if "helm" in it["metadata"]["name"]]
     print(json.dumps(dict(items=owned)) if owned else "")
 elif "get" in sys.argv:
     service = dict(metadata=dict(name="anabranch", namespace="shop"), spec=dict(ports=[dict(name="kinesis", port=80)]))

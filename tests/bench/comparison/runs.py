@@ -83,7 +83,9 @@ def troubles(reports: Iterable[dict]) -> str:
     found: collections.Counter[str] = collections.Counter()
     for report in reports:
         found.update(report.get("errors", {}))
-        found.update(report.get("consumers", {}).get("errors", {}))
+        # A report of puts has the results of its consumers here, and a report of reads has their number.
+        if isinstance(report.get("consumers"), dict):
+            found.update(report["consumers"]["errors"])
         found["restart"] += report.get("restarts", 0)
         found["run without records"] += not rate(report)
     return "".join(f"; {count:,} × {kind}" for kind, count in found.items() if count)

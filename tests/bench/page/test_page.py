@@ -21,7 +21,7 @@ def runs(rate=RATE, latency=2.0, **more):
             "recordsPerSecond": rate * share,
             "latencyMs": {"p50": latency * share, "p99": 5 * latency * share},
             "processes": {name: {"cores": cores, "peakMib": 100} for name, cores in processes.items()},
-            "consumers": {"recordsPerSecond": rate, "lagMs": {"max": 1200}},
+            "consumers": 4,
             "warnings": 0,
             **more,
         }
@@ -53,8 +53,9 @@ def single():
 
 @pytest.fixture
 def replicated():
+    read = {"recordsPerSecond": 10_000, "lagMs": {"max": 1200}, "errors": {}}
     ours = rows(RATE, 2.0) | {
-        "consumers": {"800": {"alone": runs(), "poll": runs(16_000), "subscribe": runs(10_000)}},
+        "consumers": {"800": {"alone": runs(), "poll": runs(16_000, consumers=read), "subscribe": runs(10_000, consumers=read)}},
         "failover": {"1000": {"seconds": 2.54, "healthySeconds": 0.1, "led": 334, "load": runs()[0]}},
     }
     return {

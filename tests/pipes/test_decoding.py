@@ -58,7 +58,7 @@ def test_damaged_data_gets_a_warning_and_a_skippable_frame_is_skipped(server, ki
     put(kinesis, stream, *damaged, b"x^2", bytes.fromhex("502a4d18 01000000 ff") + zstd(b"framed"))
     for command in (["tail", stream, *ALL, "--decode"], ["records", stream]):
         printed = run(server, *command)
-        assert printed.stdout.endswith(b"framed\n") and printed.stderr.count(b"has damaged gzip or zstd") == 2
+        assert printed.stdout.split()[-1] == b"framed" and printed.stderr.count(b"has damaged gzip or zstd") == 2
     assert b"2 records are too large or damaged" in run(server, "records", stream, "--contains", "absent").stderr
 
 

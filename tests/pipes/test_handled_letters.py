@@ -168,7 +168,7 @@ def test_unreadable_marks_give_no_count_and_fail_a_replay_that_then_continues(se
     marks = state("ListPipeState", Prefixes=["handled/later"])["Entries"]
     state("WritePipeState", Entries={"handled/later": {"version": 2}})
     endpoint.rejected = set()
-    replay = ("pipe", "replay", "later", "--from", "trim-horizon")
+    replay = ("pipe", "replay", "--pipe", "later")
     done = run(server, *replay)
     assert done.returncode == 1 and "not marked as handled: handled/later has version 2" in done.stderr
     pipe = status(server, "later")

@@ -114,6 +114,7 @@ impl PipeReport {
         let health = self.health_in(pipe.local_stream());
         let counts = self.totals.lock().sum();
         let dead_letters = self.totals.lock().dead_letters(pipe);
+        let rejected_records = self.facts.lock().recent_rejections.count();
         StoredPipeHealth {
             stream: pipe.local_stream().to_owned(),
             target: configured.target_name().to_owned(),
@@ -125,7 +126,7 @@ impl PipeReport {
             blocked: health.blocked,
             unmapped: health.unmapped_fields,
             starts: self.starts.of(pipe),
-            rejected_records: self.facts.lock().recent_rejections.count(),
+            rejected_records,
             has_dead_letters: pipe.failure_stream.is_some() || pipe.failure_bucket.is_some(),
             batch_window_seconds: pipe.batch.window.as_secs(),
             target_detail: target::detail(&pipe.target),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import threading
-from pipes.workers import crash
+from pipes.workers import call, crash
 
 import pytest
 
@@ -54,6 +54,15 @@ def test_a_record_that_does_not_fit_is_named_and_the_others_of_its_batch_are_wri
     pipe = start_pipe(pipe_to(postgres.url, stream, table))
     pipe.wait_for('invalid input syntax for type bigint: "seven"')
     assert postgres.query(f"SELECT id FROM {table}") == [(1,)]
+
+
+def test_a_discarded_record_is_counted_before_the_database_passes_it(server, kinesis, make_stream, start_pipe, postgres, table):
+    stream = make_stream()
+    put(kinesis, stream, {"id": "seven"}, {"id": 2})
+    start_pipe(pipe_to(postgres.url, stream, table) + "  retry: {attempts: 0}\n")
+    eventually(lambda: postgres.query(f"SELECT id FROM {table}") == [(2,)], what="the row behind the discarded record")
+    (totals,) = call(server, "ListPipeState", Prefixes=[f"totals/{stream}/"])["Entries"].values()
+    assert totals["records"]["Discarded"] == 1
 
 
 def test_a_wrong_table_says_what_to_do(kinesis, make_stream, start_pipe, postgres):

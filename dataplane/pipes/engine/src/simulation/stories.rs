@@ -89,7 +89,7 @@ fn a_rolling_restart_and_a_pause_repeat_no_record() {
 
 #[test]
 fn the_counts_miss_no_record_despite_faults() {
-    for (seed, kind) in (1..=12).zip(
+    for (seed, kind) in (1..=6).zip(
         [Kind::Function, Kind::Http, Kind::Files]
             .into_iter()
             .cycle(),

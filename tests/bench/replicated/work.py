@@ -14,7 +14,7 @@ GROUPS = 4
 PACE = 20_000
 #: Records of one call.
 BATCH = 500
-#: More than the pods' own caches hold. Both systems read them from the page cache.
+#: More than the pods' own caches hold, and less than the page cache does.
 BACKLOG_RECORDS = 500_000
 FULL_MEMORY_SECONDS = 1800
 

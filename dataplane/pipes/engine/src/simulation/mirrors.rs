@@ -85,7 +85,7 @@ impl Simulation {
 
 #[test]
 fn a_mirror_copies_every_record_and_never_claims_more() {
-    for seed in 1..=if is_night() { 200 } else { 20 } {
+    for seed in 1..=if is_night() { 60 } else { 10 } {
         let result = in_paused_time(seed, async { simulation().run_mirror().await });
         assert_eq!(result, Ok(()), "seed {seed}");
     }

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import re
+import subprocess
 import time
 from dataclasses import replace
 from pipes import kpl
 from pipes.mirrors import MIRROR, Mirror, OtherSite, create, manifest, merge, split
 from pipes.sources import Kinesalite
 from pipes.stand_ins import Moto, manifests, put
-from pipes.test_catalog import apply, pipe
+from pipes.test_catalog import apply
 from pipes.test_control import anabranch
 from pipes.test_formats import SHARD, listed
 from pipes.workers import crash
@@ -111,7 +112,9 @@ def test_the_lag_grows_and_nothing_is_lost_while_the_link_or_the_worker_is_away(
         mirror.wait_for("waiting for the source")
         split(mirror.there, mirror.name)
         mirror.write()
-        assert pipe(server, "wait", mirror.name, "--wait", "1s").returncode == 1
+        with pytest.raises(subprocess.CalledProcessError) as failed:
+            anabranch(server, "pipe", "wait", mirror.name, "--wait", "1s")
+        assert "has not caught up: waiting for the source" in failed.value.stderr
         link.repair()
         mirror.wait_for_copies()
 
@@ -134,6 +137,7 @@ def test_a_backlog_counts_as_lag_although_the_source_reports_none(mirror, server
     for _ in range(44):
         mirror.write(500)
     start_pipe(mirror.manifest())
+    eventually(lambda: "Mirror" in mirror.listed(), what="the start of the worker")
     anabranch(server, "pipe", "wait", mirror.name, "--wait", "50s")
     assert mirror.copies() == kpl.by_key(list(mirror.written))
 

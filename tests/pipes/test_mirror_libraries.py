@@ -90,9 +90,8 @@ def lease_scan(site: Server) -> str:
 @needs_faketime
 @pytest.mark.nightly
 def test_an_imported_application_skips_no_record_and_repeats_only_recent_ones(tmp_path):
-    """The clock of both servers begins ten minutes early, so that the records are minutes apart."""
+    """The clock of both servers jumps, so that the old records, the checkpoints and the import are five minutes apart."""
     clock, tls_port = Clock(tmp_path / "clock"), free_port()
-    clock.set("-10m")
     Authority(tmp_path)
     tls = ("--tls-listen", f"127.0.0.1:{tls_port}", "--tls-cert", f"{tmp_path}/server.crt", "--tls-key", f"{tmp_path}/server.key")
     with OtherSite(*tls, env=clock.environment()) as site, Server(env=clock.environment()) as server:
@@ -114,16 +113,17 @@ def test_an_imported_application_skips_no_record_and_repeats_only_recent_ones(tm
             with Kcl(site, tmp_path) as before:
                 old = application.write("old-1") + application.write("old-2")
                 wait_for_copies(old)
-                clock.set("-5m")
+                before.wait_for_records(old)
+                clock.set("+5m")
                 processed = application.write("processed")
-                before.wait_for_records(old + processed)
+                before.wait_for_records(processed)
             unprocessed = application.write("before-the-split")
             split(there, STREAM)
             here.update_shard_count(StreamName=STREAM, TargetShardCount=8, ScalingType="UNIFORM_SCALING")
             k.wait_active(here, STREAM)
             unprocessed += application.write("after-the-split")
             wait_for_copies(unprocessed)
-            clock.set("+0")
+            clock.set("+10m")
 
             (tmp_path / "leases.json").write_text(lease_scan(site))
             files = ("--leases", f"{tmp_path}/leases.json", "-f", f"{tmp_path}/mirror.yaml")
@@ -134,6 +134,7 @@ def test_an_imported_application_skips_no_record_and_repeats_only_recent_ones(tm
 
         first_shard = k.read_all(there, STREAM, "shardId-000000000001")
         assert any(it["Data"].startswith(kpl.MAGIC) for it in first_shard), "the KPL has not aggregated"
-        assert first_copies(after.seen()) == kpl.by_key(processed + unprocessed)
-        assert len(processed) <= imported["RepeatedRecordsMax"]
+        repeated = set(after.seen()) & set(processed)
+        assert [it for it in first_copies(after.seen()) if it not in repeated] == kpl.by_key(unprocessed)
+        assert len(repeated) <= imported["RepeatedRecordsMax"]
         assert first_copies(kpl.read_as_kcl(here, STREAM)) == kpl.by_key(old + processed + unprocessed)

@@ -27,6 +27,13 @@ def site() -> Iterator[OtherSite]:
         yield running
 
 
+@pytest.fixture
+def server() -> Iterator[Server]:
+    """Beside another stream that was created in the same second, the repeats of a new application cannot be counted."""
+    with Server() as running:
+        yield running
+
+
 def run(server: Server, *arguments: str | Path) -> subprocess.CompletedProcess[str]:
     return subprocess.run([binary(), *arguments, "--endpoint-url", server.endpoint], capture_output=True, text=True, timeout=90)
 
@@ -42,7 +49,7 @@ def imported(mirror: Mirror, folder: Path, leases: object) -> subprocess.Complet
     files[0].write_text(json.dumps(leases))
     files[1].write_text(mirror.manifest())
     done = run(mirror.server, "consumers", "import", name, "--leases", files[0], "-f", files[1], "-o", "json")
-    assert (name in k.client(mirror.server, "dynamodb").list_tables()["TableNames"]) == (done.returncode == 0), done.stderr
+    assert (name in run(mirror.server, "consumers").stdout) == (done.returncode == 0), done.stderr
     return done
 
 

@@ -1436,7 +1436,7 @@ spec:
         app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: prometheus
       annotations:
-        checksum/config: 0e26880ca31a49139eb4632a8c55386bf737d42bbaef8b038b594725ba16c911
+        checksum/config: 9ad222d65ad3436282af0298d1ef69969677084f0236fa6a7889c3b65c1959c8
     spec:
       automountServiceAccountToken: false
       securityContext:

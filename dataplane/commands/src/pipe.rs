@@ -7,7 +7,6 @@ mod local;
 mod replay;
 pub(crate) mod wait;
 
-use std::ffi::OsString;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
@@ -196,28 +195,6 @@ struct ReplayArgs {
     overwrite: bool,
     #[command(flatten)]
     client: ClientArgs,
-}
-
-/// Earlier releases did not have these commands, so their users may have streams with these names.
-const LATER_COMMANDS: [&str; 7] = ["apply", "dead", "delete", "discard", "get", "list", "wait"];
-/// The flags that `pipe STREAM` had in release 0.2, and that none of these commands has.
-const FUNCTION_FLAGS: [&str; 4] = ["--runtime-api", "--from", "--function-timeout", "--log"];
-
-/// Rewrites `pipe list --runtime-api ADDRESS` to `pipe --runtime-api ADDRESS list`. After a flag, clap expects no command, so it takes
-/// `list` for the name of a stream.
-pub fn move_stream_behind_flags(arguments: &mut [OsString]) {
-    let is_function_flag = |word: &OsString| {
-        let name = word.to_str().and_then(|word| word.split('=').next());
-        name.is_some_and(|name| FUNCTION_FLAGS.contains(&name))
-    };
-    if let [_, command, words @ ..] = arguments
-        && *command == "pipe"
-        && let [stream, flags @ ..] = &*words
-        && LATER_COMMANDS.iter().any(|name| stream == name)
-        && flags.iter().any(is_function_flag)
-    {
-        words.rotate_left(1);
-    }
 }
 
 pub async fn run(args: PipeArgs) -> Result<Outcome, Failure> {

@@ -5,6 +5,7 @@
 mod config_file;
 #[cfg(test)]
 mod options_test;
+mod stream_names;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -118,7 +119,6 @@ pub fn main() -> ExitCode {
     completions::answer_shell(Cli::command);
     let mut arguments: Vec<OsString> = std::env::args_os().collect();
     bench::forward_help(&mut arguments);
-    pipe::move_stream_behind_flags(&mut arguments);
 
     let program = arguments.first();
     let outcome = if program.is_some_and(|program| kubectl::is_plugin(program)) {
@@ -141,7 +141,11 @@ fn parse(arguments: &[OsString]) -> Result<Cli, Failure> {
             standalone.override_help(STANDALONE_SUMMARY)
         });
     }
-    let matches = command.try_get_matches_from(arguments)?;
+    let matches = command.try_get_matches_from(arguments).or_else(|error| {
+        stream_names::with_command_as_stream(arguments)
+            .and_then(|rewritten| Cli::command().try_get_matches_from(rewritten).ok())
+            .ok_or(error)
+    })?;
     let Some(path) = config_path(&matches) else {
         return Ok(Cli::from_arg_matches(&matches)?);
     };
@@ -214,6 +218,40 @@ mod tests {
     #[test]
     fn the_command_line_is_well_formed() {
         Cli::command().debug_assert();
+    }
+
+    #[test]
+    fn a_stream_may_have_the_name_of_a_later_command() {
+        let parsed = |line: &str| {
+            let words = ["anabranch"].into_iter().chain(line.split(' '));
+            let arguments: Vec<_> = words.map(OsString::from).collect();
+            parse(&arguments).ok().map(|cli| format!("{cli:?}"))
+        };
+        for line in [
+            "consumers import",
+            "consumers import -o json",
+            "pipe wait",
+            "pipe dead --name audit",
+            "pipe discard --region eu-west-1",
+            "pipe list --from latest",
+        ] {
+            let name = line.split(' ').nth(1).expect("a second word");
+            let expected = format!("command: None, stream: Some({name:?})");
+            assert!(parsed(line).expect(line).contains(&expected), "{line}");
+        }
+        assert!(
+            parsed("pipe wait copy")
+                .expect("it is valid")
+                .contains("Some(Wait(")
+        );
+        for line in [
+            "consumers import billing",
+            "pipe wait --help",
+            "pipe discard --all",
+            "pipe delete",
+        ] {
+            assert_eq!(parsed(line), None, "{line}");
+        }
     }
 
     #[test]

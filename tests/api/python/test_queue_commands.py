@@ -70,8 +70,8 @@ def add_dead_letters(queue: Queue, count: int) -> list[bytes]:
 
 
 @contextlib.contextmanager
-def delaying(server: Server, operation: str, wait: Callable[[], object]) -> Iterator[SimpleNamespace]:
-    """A proxy that passes on the response to `operation` when `wait` has returned."""
+def delaying(server: Server, operation: str, wait: Callable[[], object], is_old: bool = False) -> Iterator[SimpleNamespace]:
+    """A proxy that passes on the response to `operation` when `wait` has returned. If `is_old`, it hides what release 0.3 lacks."""
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self):
@@ -83,7 +83,8 @@ def delaying(server: Server, operation: str, wait: Callable[[], object]) -> Iter
             for name, value in response.headers.items():
                 self.send_header(name, value)
             self.end_headers()
-            self.wfile.write(response.body)
+            # A client ignores an unknown member, and this one has the same length.
+            self.wfile.write(re.sub(rb'"Anabranch(?=DeadSince|RequestedAt)', b'"Unknown__', response.body) if is_old else response.body)
 
         def log_message(self, *_):
             pass
@@ -257,6 +258,23 @@ def test_all_leaves_an_earlier_record_that_fails_after_the_start(server, strict,
         done = run(proxy, "queue", verb, strict.name, "--all")
     assert data(strict.take(1, dead=True)) == [b"late"]
     assert (done.returncode, done.stderr) == (0, f"11 {verb}ed\n1 left, which failed again or arrived meanwhile\n")
+
+
+def test_a_discard_of_all_stops_at_the_count_of_its_start_if_the_server_tells_no_times(server, strict):
+    strict.put(b"late")
+    in_flight = strict.take(1, VisibilityTimeoutSeconds=600)
+    add_dead_letters(strict, 3)
+    wait_for_backlog(server, strict, DeadLetters=3)
+
+    def fail_once() -> None:
+        if in_flight:
+            strict.set_visibility([in_flight.pop()], 0)
+            assert strict.receive() == []
+
+    with delaying(server, "ReceiveDeadLetterQueueRecords", fail_once, is_old=True) as proxy:
+        done = run(proxy, "queue", "discard", strict.name, "--all")
+    assert (done.returncode, done.stderr) == (0, "3 discarded\n1 left, which failed again or arrived meanwhile\n")
+    assert len(strict.take(1, dead=True)) == 1
 
 
 def test_a_dead_letter_is_decoded_on_one_line(server, strict):

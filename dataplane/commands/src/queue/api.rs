@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use anabranch_client::command::Failure;
-use anabranch_client::{CallError, Kinesis};
+use anabranch_client::{CallError, Kinesis, Operation};
+use anabranch_status::shapes::StreamDetails;
 use anabranch_wire::Action;
 use anabranch_wire::shapes::{
     AcknowledgeQueueRecordsErrorEntry, AcknowledgeQueueRecordsInput, AcknowledgeQueueRecordsOutput,
@@ -12,6 +13,7 @@ use anabranch_wire::shapes::{
     UpdateDeadLetterQueueRecordsVisibilityInput,
     UpdateDeadLetterQueueRecordsVisibilityRequestEntry,
 };
+use serde_json::json;
 
 /// The most records of a receive, and the most entries of the other calls.
 pub(super) const BATCH_MAX: usize = 10;
@@ -66,6 +68,29 @@ impl Queue {
 
     pub(super) fn arn(&self) -> &str {
         &self.arn
+    }
+
+    /// The number of dead letters, as the status has it.
+    pub(super) async fn count_dead_letters(&self) -> Result<u64, Failure> {
+        let queues = list_queues(&self.kinesis).await?;
+        let own = queues.iter().find(|queue| queue.queue_arn == self.arn);
+        let own = own.ok_or_else(|| anyhow::anyhow!("queue {} does not exist", self.arn))?;
+        let input = json!({ "StreamName": super::stream_name(own) });
+        let details: StreamDetails = self
+            .kinesis
+            .call(Operation::DESCRIBE_STREAM_STATUS, &input)
+            .await?;
+        let status = details
+            .stream
+            .queues
+            .iter()
+            .find(|it| it.queue_arn == self.arn);
+        let backlog = status.and_then(|status| status.backlog);
+        let unknown = || {
+            anyhow::anyhow!("the number of dead letters is not known: see `anabranch status`")
+                .into()
+        };
+        backlog.map(|it| it.dead_letters).ok_or_else(unknown)
     }
 
     /// Makes one call of `action`, which is one of the two receives. It may wait for a shorter time than `wait`.

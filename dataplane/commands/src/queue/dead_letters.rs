@@ -217,7 +217,7 @@ async fn settle_all(target: &Target, settlement: Settlement) -> Result<Outcome, 
     let queue = target.find().await?;
     let mut in_flight = InFlight::new(&queue);
     let mut tally = Tally::new(settlement);
-    let result = until_interrupted(settle_each(&mut in_flight, &mut tally)).await;
+    let result = until_interrupted(settle_each(&mut in_flight, &mut tally, settlement)).await;
     let left = in_flight.handles.len() as u64;
     let result = in_flight.release(result).await;
     let reported = tally.report(&target.output);
@@ -238,7 +238,17 @@ async fn settle_all(target: &Target, settlement: Settlement) -> Result<Outcome, 
 
 /// Replays or discards the dead letters batch by batch. It always ends, because it takes only those that existed at
 /// its start, and each of them only once.
-async fn settle_each(in_flight: &mut InFlight<'_>, tally: &mut Tally) -> Result<Outcome, Failure> {
+async fn settle_each(
+    in_flight: &mut InFlight<'_>,
+    tally: &mut Tally,
+    settlement: Settlement,
+) -> Result<Outcome, Failure> {
+    // Release 0.3 does not tell when a record has failed. So a discard takes no more such dead letters than the queue has now.
+    // Other dead letters need no count, which the caller may not be allowed to read.
+    let limit = match settlement {
+        Settlement::Discard => in_flight.queue.count_dead_letters().await,
+        _ => Ok(u64::MAX),
+    };
     // The start is the server's time of the first receive. A server of release 0.3 does not tell it.
     let local_start = timestamp(SystemTime::now());
     let mut started = None;
@@ -249,10 +259,18 @@ async fn settle_each(in_flight: &mut InFlight<'_>, tally: &mut Tally) -> Result<
     while !tally.is_stopped {
         let mut records = in_flight.receive(BATCH_MAX).await?;
         let received = records.len();
+        let undated_max = match limit {
+            Ok(count) => count,
+            Err(failure) if records.iter().any(|record| record.dead_since.is_none()) => {
+                return Err(failure);
+            }
+            Err(_) => 0,
+        };
         records.retain(|record| {
             let start = *started.get_or_insert(record.requested_at.unwrap_or(local_start));
             // A dead letter without a time became one after its first receive.
             record.dead_since.unwrap_or(record.first_receive_timestamp) <= start
+                && (record.dead_since.is_some() || (seen.len() as u64) < undated_max)
                 && seen.insert(hasher.hash_one(&record.record_id))
         });
         if !records.is_empty() {

@@ -86,7 +86,9 @@ class QueueReading implements Reading {
     return { letters: records.map(letterOf), hasMore: records.length > 0 };
   }
 
-  async perform({ verb, choice, cancel, onProgress }: Task): Promise<Report> {
+  async perform({ verb, choice, count, cancel, onProgress }: Task): Promise<Report> {
+    // Release 0.3 does not tell when a record has failed. So a discard takes no more such dead letters than the user saw.
+    const undatedMax = verb === 'Discard' ? count : Infinity;
     let done = 0;
     const text = () => `${DONE[verb]} ${plural(done, 'dead letter')}`;
     const settle = async (ids: string[]) => {
@@ -99,7 +101,7 @@ class QueueReading implements Reading {
       if (failed[0]) throw new Error(failed[0].ErrorMessage ?? failed[0].ErrorCode);
     };
     try {
-      await (choice === 'all' ? this.settleAll(settle, cancel) : inBatches(choice, settle));
+      await (choice === 'all' ? this.settleAll(settle, undatedMax, cancel) : inBatches(choice, settle));
     } catch (failure) {
       throw new Error(`${text()}, and then failed: ${failure instanceof Error ? failure.message : failure}`, { cause: failure });
     }
@@ -132,7 +134,7 @@ class QueueReading implements Reading {
   }
 
   /** It always ends, because it takes only the dead letters that existed at its start, and each of them only once. */
-  private async settleAll(settle: (ids: string[]) => Promise<void>, cancel: AbortSignal): Promise<void> {
+  private async settleAll(settle: (ids: string[]) => Promise<void>, undatedMax: number | null, cancel: AbortSignal): Promise<void> {
     // The start is the server's time of the first receive, in seconds.
     const localStart = now() / 1000;
     let started: number | undefined;
@@ -142,13 +144,18 @@ class QueueReading implements Reading {
     let lastProgress = performance.now();
     await inLanes(async () => {
       const records = await this.receive();
-      const due = records.filter((record) => {
+      const ids: string[] = [];
+      for (const record of records) {
         started ??= record.AnabranchRequestedAt ?? localStart;
+        if (record.AnabranchDeadSince === undefined) {
+          if (undatedMax === null) throw new Error('The number of dead letters is not known. Try again.');
+          if (taken.size >= undatedMax) continue;
+        }
         // A dead letter without a time became one after its first receive.
-        return (record.AnabranchDeadSince ?? record.FirstReceiveTimestamp) <= started && !taken.has(record.RecordId);
-      });
-      const ids = due.map((record) => record.RecordId);
-      for (const id of ids) taken.add(id);
+        if ((record.AnabranchDeadSince ?? record.FirstReceiveTimestamp) > started || taken.has(record.RecordId)) continue;
+        taken.add(record.RecordId);
+        ids.push(record.RecordId);
+      }
       if (ids.length > 0) {
         await settle(ids);
         lastProgress = performance.now();

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use super::*;
 use crate::findings::Findings;
 use crate::key_check::{KeyCheck, KeyCheckResult};
-use crate::key_removal::KeyRemoval;
+use crate::key_removal::{KeyGap, KeyRemoval, describe_unknown};
 use crate::key_use::take_new_keys;
 use crate::objects::{TAILS, encode, last_tail_round, point_name, round_name};
 
@@ -785,11 +785,34 @@ fn new_entries_with_a_lacking_or_unknown_key_need_a_full_key_check_of_a_later_po
         let new_keys = take_new_keys(&mut point, Some(&site.point), &site.catalog);
         assert_eq!(point, site.point);
         let mut removal = KeyRemoval::default();
-        removal.note_new_keys(new_keys, &known, 5);
+        let mut gap = KeyGap {
+            have_keys_changed: true,
+            ..KeyGap::default()
+        };
+        removal.note_new_keys(new_keys, &mut gap, &known, 5);
+        assert_eq!(describe_unknown(&removal.keys).is_some(), is_incomplete);
         assert_eq!(removal.keys.len(), lacking);
         point.name.round = 5;
         assert!(!removal.can_be_checked_with(&point));
     }
+}
+
+#[test]
+fn unreported_entries_start_no_search_unless_the_keys_change_too() {
+    let known = [fingerprint_of(1)];
+    let unreported = NewKeys {
+        is_incomplete: true,
+        ..NewKeys::default()
+    };
+    let mut gap = KeyGap::default();
+    let mut removal = KeyRemoval::default();
+    removal.note_new_keys(unreported, &mut gap, &known, 5);
+    assert_eq!(removal, KeyRemoval::default());
+
+    // An operator that has just started may learn the keys only in a later round.
+    gap.have_keys_changed = true;
+    removal.note_new_keys(NewKeys::default(), &mut gap, &known, 6);
+    assert!(describe_unknown(&removal.keys).is_some());
 }
 
 #[tokio::test]

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use anabranch_domain::backup::Point;
 use anabranch_domain::tiering::NewKeys;
 
-/// Stands for the keys of an unreadable point, or of entries that no leader has reported. No key file has it, so only a full check removes it.
+/// Stands for the keys of an unreadable point, or of a [`KeyGap`]. No key file has it, so only a full check removes it.
 const UNKNOWN_KEY: &str = "unknown";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,6 +18,16 @@ pub(crate) struct KeyRemoval {
     round: u64,
 }
 
+/// What has happened since the last complete point.
+///
+/// A leader often cannot tell the keys of some new entries, as after an election under load. That alone is no sign of a missing key.
+/// But if the key file has changed too, it may have had further keys in between.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct KeyGap {
+    pub have_keys_changed: bool,
+    pub has_unreported_entries: bool,
+}
+
 impl KeyRemoval {
     pub(crate) fn note_change(&mut self, before: &[String], after: &[String], round: u64) {
         self.keys.extend(before.iter().cloned());
@@ -26,8 +36,16 @@ impl KeyRemoval {
     }
 
     /// Notes the keys of the entries that `round` adds to the backup, unless they are among `known`.
-    pub(crate) fn note_new_keys(&mut self, new: NewKeys, known: &[String], round: u64) {
-        let unknown = new.is_incomplete.then(|| UNKNOWN_KEY.to_owned());
+    pub(crate) fn note_new_keys(
+        &mut self,
+        new: NewKeys,
+        gap: &mut KeyGap,
+        known: &[String],
+        round: u64,
+    ) {
+        gap.has_unreported_entries |= new.is_incomplete;
+        let may_hide_key = gap.has_unreported_entries && gap.have_keys_changed;
+        let unknown = may_hide_key.then(|| UNKNOWN_KEY.to_owned());
         for key in new.fingerprints.into_iter().chain(unknown) {
             if !known.contains(&key) {
                 self.keys.insert(key);
@@ -62,6 +80,11 @@ impl KeyRemoval {
 pub(crate) fn describe_unchecked(key: &str) -> String {
     let need = describe_need(key);
     format!("{need} (the search for such records has not ended)")
+}
+
+/// Describes the search for unknown keys, if it is among those for the `removed` keys of a point.
+pub(crate) fn describe_unknown(removed: &BTreeSet<String>) -> Option<String> {
+    removed.get(UNKNOWN_KEY).map(|key| describe_unchecked(key))
 }
 
 /// The fingerprint must stay a word of its own, because [`still_missing_key`](crate::restore::still_missing_key) looks for it.

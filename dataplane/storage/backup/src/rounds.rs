@@ -19,6 +19,7 @@ use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
 use crate::findings::Findings;
+use crate::key_removal::KeyGap;
 use crate::{BackupError, Claim, Installation, RecoveryKey, Resources};
 
 mod maintenance;
@@ -85,6 +86,7 @@ struct RoundState {
     uploaded: Option<UploadedCatalog>,
     /// The finding about a missing key that `uploaded` has.
     missing_key: Option<String>,
+    key_gap: KeyGap,
     /// The removed keys that `uploaded` has.
     removed_keys: BTreeSet<String>,
     /// The fingerprints of the keys in the last round that knew them, or else in `point`.

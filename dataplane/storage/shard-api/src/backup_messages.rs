@@ -56,6 +56,7 @@ pub fn request_to(request: &TailRequest) -> pb::UploadTailRequest {
         is_internal: shard.is_internal,
         is_loss_accepted: shard.is_loss_accepted,
         resend_from: shard.resend_from,
+        may_need_keys: shard.may_need_keys,
     });
     pb::UploadTailRequest {
         generation: request.generation,
@@ -72,6 +73,7 @@ pub fn request_from(request: &pb::UploadTailRequest) -> Result<TailRequest, Malf
             is_internal: shard.is_internal,
             is_loss_accepted: shard.is_loss_accepted,
             resend_from: shard.resend_from,
+            may_need_keys: shard.may_need_keys,
         })
     });
     Ok(TailRequest {

@@ -22,7 +22,7 @@ struct Confirmed {
     shard: Arc<ShardHandle>,
     /// The bucket already has the entries before this index.
     from: u64,
-    /// The first entry that may have records which the last restore point lacks.
+    /// The first entry that may have encrypted records which the last restore point lacks.
     first_new: u64,
     /// The end of the log. Its `last_checksum` is still that of the entry before `from`.
     end: ShardEnd,
@@ -152,10 +152,11 @@ async fn confirm(
     } else {
         (shard.checksum_before(from).await).map_err(|it| tail_error(&it))?
     };
-    let first_new = if rewind.is_none() && end.next_ordinal == known.span.next_ordinal {
-        end.end_index
-    } else {
+    let has_new_records = rewind.is_some() || end.next_ordinal != known.span.next_ordinal;
+    let first_new = if known.may_need_keys && has_new_records {
         backed_up.max(end.start_index)
+    } else {
+        from
     };
     Ok(Confirmed {
         shard,

@@ -32,6 +32,9 @@ pub struct BackedUp {
     pub is_loss_accepted: bool,
     /// Set if the bucket has lost entries: the leader must upload again from this index.
     pub resend_from: Option<u64>,
+    /// Whether the stream was ever encrypted. Only then does the leader read entries just to learn their keys.
+    #[serde(default)]
+    pub may_need_keys: bool,
 }
 
 /// How a log relates to its backup.
@@ -195,6 +198,7 @@ impl RoundSpans {
                 is_internal: stream.name.is_internal(),
                 is_loss_accepted: self.is_loss_accepted,
                 resend_from: None,
+                may_need_keys: stream.may_have_encrypted_records(stream.created),
             }));
         }
         wanted

@@ -124,6 +124,7 @@ impl Backup {
             return;
         }
         let before = std::mem::replace(&mut state.key_fingerprints, known.to_vec());
+        state.key_gap.have_keys_changed = true;
         self.findings
             .lock()
             .key_removal

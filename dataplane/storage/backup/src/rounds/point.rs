@@ -12,6 +12,7 @@ use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::retention::{CLOCK_SKEW_MAX, trim_horizon};
 
 use super::{Backup, RoundState, UploadedCatalog, WrittenPoint};
+use crate::key_removal::KeyGap;
 use crate::key_use::take_new_keys;
 use crate::objects::{self, CATALOGS, CatalogObject, DELETIONS, Deletions, round_name};
 use crate::{BackupError, Resources, Secrets, inline_credentials};
@@ -112,7 +113,7 @@ impl Backup {
         self.findings
             .lock()
             .key_removal
-            .note_new_keys(new_keys, known, round);
+            .note_new_keys(new_keys, &mut state.key_gap, known, round);
         point.catalog = self.upload_catalog(state, &catalog, resources).await?;
         if let Some(before) = &state.catalog
             && !Arc::ptr_eq(before, &catalog)
@@ -123,6 +124,9 @@ impl Backup {
 
         if let Some(reason) = partial_reason {
             return Err(BackupError::Incomplete(reason));
+        }
+        if are_keys_known {
+            state.key_gap = KeyGap::default();
         }
         if is_loss_accepted {
             self.installation.end_acceptance().await;

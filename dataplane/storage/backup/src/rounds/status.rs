@@ -6,6 +6,7 @@ use tracing::{error, info, warn};
 
 use super::{Backup, RoundState};
 use crate::BackupError;
+use crate::key_removal::describe_unknown;
 use crate::key_use::encrypted_streams;
 use crate::secrets::unsaved_secrets;
 
@@ -33,7 +34,11 @@ impl Backup {
                 &mut status.unsaved_secrets,
                 state.and_then(RoundState::unsaved_secrets),
             );
-            set_key_problem(&mut status.missing_key, findings.missing_key.clone());
+            let unknown_keys = state.and_then(RoundState::unknown_keys);
+            set_key_problem(
+                &mut status.missing_key,
+                findings.missing_key.clone().or(unknown_keys),
+            );
             set_last_error(status, error);
             if let Some(state) = state {
                 set_newest_point(status, state);
@@ -43,6 +48,13 @@ impl Backup {
 }
 
 impl RoundState {
+    /// The warning for a newest point whose restore would be partial with any key file, until a search has ended.
+    fn unknown_keys(&self) -> Option<String> {
+        let warning = describe_unknown(&self.removed_keys)?;
+        let mut encrypted = encrypted_streams(self.point.as_ref()?, self.catalog.as_ref()?);
+        encrypted.next().map(|_| warning)
+    }
+
     /// The warning for a newest point that should have secrets, and has none.
     fn unsaved_secrets(&self) -> Option<String> {
         let point = self.point.as_ref()?;

@@ -20,6 +20,7 @@ fn first_request(shards: &[ShardUid]) -> TailRequest {
         is_internal: false,
         is_loss_accepted: false,
         resend_from: None,
+        may_need_keys: true,
     };
     TailRequest {
         generation: 1,
@@ -119,5 +120,24 @@ async fn a_leader_reports_the_keys_of_all_new_entries_or_that_it_does_not_know_t
         let end = end_after(&server, &span).await;
         assert_eq!(end.new_keys, expected, "{is_restarted} {is_trimmed}");
         assert_eq!(end_after(&server, &end).await.new_keys, NewKeys::default());
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_leader_reads_chunked_entries_only_if_the_stream_may_need_keys() {
+    let server = Server::new();
+    // The key in the report shows whether the leader has read this entry.
+    let key = append_encrypted(&server, 1).await;
+    server.settle().await;
+    let restarted = server.restarted().await;
+    restarted.shard().load().await.expect("it loads");
+
+    for may_need_keys in [false, true] {
+        let mut request = first_request(&[SHARD]);
+        request.shards[0].may_need_keys = may_need_keys;
+        let mut report = upload_tail(&restarted.registry, "pod", &request).await;
+        let new_keys = report.remove(0).1.expect("it uploads").new_keys;
+        assert_eq!(new_keys.fingerprints.contains(&key), may_need_keys);
+        assert!(!new_keys.is_incomplete);
     }
 }

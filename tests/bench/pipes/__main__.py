@@ -162,7 +162,10 @@ class Bench:
         load = mirror.Load(self.chosen.shard_rate, self.chosen.seconds)
         pipe, application = mirror.by_mirror(load, self.scratch), mirror.by_kcl(load, Kcl(self.scratch, "fan-out"))
         ratio = pipe.cost.records_per_core_second / application.cost.records_per_core_second
-        is_loaded = pipe.records_per_second >= LOAD_SHARE_MIN * mirror.SHARDS * load.shard_rate
+        rate_min = LOAD_SHARE_MIN * mirror.SHARDS * load.shard_rate
+        is_current = pipe.records_per_second >= rate_min and max(pipe.lags) < MIRROR_LAG_AIM
+        is_comparable = application.records_per_second >= rate_min
+        ratio_verdict = verdict(ratio >= MIRROR_RATIO_AIM) if is_comparable else "unknown, because the KCL has not kept up"
         lines = [
             "| Copy by fan-out | Records/s | Lag: p50 | Lag: maximum | Records/s per core | Memory |",
             "|---|--:|--:|--:|--:|--:|",
@@ -172,9 +175,9 @@ class Bench:
             f"{mirror.SHARDS} shards are written at a limit of {load.shard_rate} records/s each, with records of 1 KiB. "
             f"The measurement takes {load.seconds:g} s, after as long a warm-up. "
             f"Aim for the mirror's lag: below {MIRROR_LAG_AIM} s with at least {LOAD_SHARE_MIN:.0%} of that load, "
-            f"{verdict(is_loaded and max(pipe.lags) < MIRROR_LAG_AIM)}. "
+            f"{verdict(is_current)}. "
             f"It copies {ratio:.1f} times as many records per core. "
-            f"Aim: {MIRROR_RATIO_AIM}, {verdict(ratio >= MIRROR_RATIO_AIM)}.",
+            f"Aim: {MIRROR_RATIO_AIM}, {ratio_verdict}.",
         ]
         return "\n".join(lines)
 
@@ -187,7 +190,7 @@ def main() -> int:
     arguments.add_argument("--only", default="postgres,parquet,function", help="some of these targets")
     arguments.add_argument("--retrieval", choices=["polling", "fan-out"], default="polling", help="how the KCL reads")
     arguments.add_argument(
-        "--shard-rate", type=int, default=30, help="the limit of each shard of the mirror's source, in records/s"
+        "--shard-rate", type=int, default=10, help="the limit of each shard of the mirror's source, in records/s"
     )
     arguments.add_argument("--seconds", type=float, default=60, help="how long the case `mirror` warms up, and measures")
     chosen = arguments.parse_args()

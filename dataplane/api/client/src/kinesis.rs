@@ -7,18 +7,18 @@ use anabranch_domain::Backoff;
 use anabranch_wire::service::OWN_TARGET_PREFIX;
 use anabranch_wire::shapes::{PutRecordsInput, PutRecordsOutput};
 use anabranch_wire::sigv4::{AmzDate, Scope, Signer};
-use anabranch_wire::{Action, Codec, ErrorResponse, TARGET_PREFIX, Timestamp, pipe_state};
+use anabranch_wire::{Action, Codec, ErrorResponse, TARGET_PREFIX, pipe_state};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri, header};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::body::Incoming;
-use jiff::fmt::rfc2822::DateTimeParser;
 use parking_lot::RwLock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{CallError, Credentials, Endpoint, Scheme, StreamAddress, Subscription, trust};
+use super::{CallError, Credentials, Endpoint, Scheme, Subscription, trust};
 use crate::connection::{Buffers, Connections, Protocol, SendError, Sender};
+use crate::server_clock::{ServerClock, ServerTime};
 
 /// The longest accepted response: 10 MiB of records as base64, with room for the JSON around them.
 const RESPONSE_BYTES_MAX: usize = 32 << 20;
@@ -123,6 +123,7 @@ pub struct Kinesis {
     rotation_backoff: &'static [Duration],
     codec: Codec,
     timeout: Duration,
+    clock: ServerClock,
 }
 
 impl Kinesis {
@@ -133,6 +134,7 @@ impl Kinesis {
             rotation_backoff: &[],
             codec,
             timeout,
+            clock: ServerClock::new(),
         }
     }
 
@@ -247,19 +249,9 @@ impl Kinesis {
         Ok((output, order))
     }
 
-    /// The time of the server in whole seconds, from its response to a description of `stream`.
-    pub async fn server_time(&self, stream: &str) -> Result<Timestamp, CallError> {
-        let operation = Action::DescribeStreamSummary.into();
-        let input = StreamAddress::of(stream).summary_input();
-        let response = self.send(operation, self.encode(operation, &input)).await?;
-        let date = response.headers().get(header::DATE);
-        let time =
-            date.and_then(|date| DateTimeParser::new().parse_timestamp(date.as_bytes()).ok());
-        time.map(|time| Timestamp(time.as_millisecond()))
-            .ok_or_else(|| CallError::Unreadable {
-                action: operation.name,
-                reason: "it has no header Date".to_owned(),
-            })
+    /// The present time of the server. `None` until a response has had the header `Date`.
+    pub fn server_time(&self) -> Option<ServerTime> {
+        self.clock.now()
     }
 
     /// Calls `SubscribeToShard` and returns the open event stream.
@@ -321,7 +313,9 @@ impl Kinesis {
         body: Bytes,
     ) -> Result<Response<Bytes>, CallError> {
         let exchange = async {
+            let sent = self.clock.elapsed_millis();
             let (response, sender) = self.open(operation, body, Buffers::Large).await?;
+            self.clock.observe(sent, response.headers());
             let response = self.read(operation, response, sender).await?;
             if response.status().is_success() {
                 Ok(response)

@@ -84,6 +84,7 @@ mod kinesis;
 mod lineage;
 mod page;
 mod position;
+mod server_clock;
 mod stream_reader;
 mod streams;
 mod subscription;
@@ -98,6 +99,7 @@ pub use kinesis::{KeyOrder, Kinesis, Operation};
 pub use lineage::{ReadOrder, is_open, lineage_tree};
 pub use page::read_page;
 pub use position::{POSITION_FORMATS, Position, rfc3339, timestamp};
+pub use server_clock::ServerTime;
 pub use stream_reader::{
     ReadOptions, ShardEvent, ShardReader, ShardSubscriber, StreamEvent, StreamReader, StreamStart,
     select_shards,

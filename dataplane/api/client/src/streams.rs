@@ -54,17 +54,17 @@ pub async fn list_shards(kinesis: &Kinesis, stream: &str) -> Result<Vec<Shard>, 
     let address = StreamAddress::of(stream);
     let mut input = ListShardsInput {
         stream_name: address.name,
-        stream_arn: address.arn.clone(),
+        stream_arn: address.arn,
         ..ListShardsInput::default()
     };
     loop {
         let page: ListShardsOutput = kinesis.call(Action::ListShards, &input).await?;
         shards.extend(page.shards.unwrap_or_default());
         match page.next_token {
+            // AWS can reject a token that comes with the name or the ARN.
             Some(token) => {
                 input = ListShardsInput {
                     next_token: Some(token),
-                    stream_arn: address.arn.clone(),
                     ..ListShardsInput::default()
                 }
             }

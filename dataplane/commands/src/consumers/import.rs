@@ -11,6 +11,7 @@ use anabranch_client::command::{
 };
 use anabranch_client::{Kinesis, list_shards, rfc3339, stream_summary};
 use anabranch_crds::Manifests;
+use anabranch_crds::pipe::PipeSource;
 use anabranch_pipes::{Connections, SourceClient, source_problem};
 use anabranch_status::shapes::{Consumer, ConsumerKind, Pipe};
 use anabranch_wire::Timestamp;
@@ -19,8 +20,8 @@ use anyhow::{Context as _, anyhow, ensure};
 use clap::Args;
 use serde_json::{Value, json};
 
-use super::leases::Leases;
-use super::unprocessed::oldest_arrival;
+use super::leases::{Checkpoint, Leases};
+use super::unprocessed::unprocessed;
 use super::{WatchArgs, list, reset_stopped};
 use crate::pipe::wait::{rejected_records, wait_for_mirror};
 use crate::table::counted;
@@ -30,6 +31,8 @@ const SKEW_MAX_MILLIS: i64 = 30_000;
 /// How much earlier the application starts. It covers the clocks, and that arrival times are approximate.
 const MARGIN_MILLIS: i64 = 2 * SKEW_MAX_MILLIS;
 const HOUR_MILLIS: i64 = 3_600_000;
+/// The shortest retention of a stream. Any older record may have expired, because a longer retention can be new.
+const RETENTION_MIN_MILLIS: i64 = 24 * HOUR_MILLIS;
 
 #[derive(Debug, Args)]
 pub(super) struct ImportArgs {
@@ -97,22 +100,25 @@ pub(super) async fn run(args: ImportArgs) -> Result<Outcome, Failure> {
     let connections = Connections::from_process();
     let client =
         SourceClient::new(source, &manifests.secrets, &connections).map_err(anyhow::Error::msg)?;
-    let of_source = |error| anyhow!(source_problem(arn, &error));
-    let remote = client.kinesis().await.map_err(of_source)?;
-    // A record that the reads below miss arrives after these times.
-    let (there, here) = tokio::join!(remote.server_time(arn), kinesis.server_time(stream));
-    let now = agreed_time(there.map_err(of_source)?, here?)?;
-    let checkpoints = leases.in_shards(&list_shards(&remote, arn).await.map_err(of_source)?)?;
-    let reading = tokio::time::timeout(args.wait, oldest_arrival(&remote, arn, &checkpoints));
-    let arrival = reading
+    let target = stream_summary(&kinesis, stream).await?;
+    let reading = read_source(&client, source, &leases, &kinesis, &pipe);
+    let Backlog {
+        now,
+        oldest,
+        expired,
+    } = tokio::time::timeout(args.wait, reading)
         .await
         .context("the source is not read in time: raise --wait")??;
 
-    let oldest = arrival.map_or(now, |arrival| arrival.min(now));
     let start = Timestamp((oldest.0 - MARGIN_MILLIS).max(0) / 1000 * 1000);
     let time = rfc3339(start).replace(".000", "");
-    let target = stream_summary(&kinesis, stream).await?;
-    check_copies(&pipe, &target, oldest, now).map_err(|reason| {
+    let checked = match expired {
+        Some(shard) => Err(anyhow!(
+            "unprocessed records of {shard} may have expired at the source"
+        )),
+        None => check_copies(&pipe, &target, oldest, now),
+    };
+    checked.map_err(|reason| {
         let reset =
             format!("anabranch consumers reset {consumer} --stream {stream} --to {time} --create");
         anyhow!("{consumer} could skip records, because {reason}. To accept that, run `{reset}`")
@@ -141,6 +147,53 @@ pub(super) async fn run(args: ImportArgs) -> Result<Outcome, Failure> {
         ))?;
     }
     Ok(Outcome::Done)
+}
+
+/// What an application still has to process at the source.
+struct Backlog {
+    now: Timestamp,
+    /// No unprocessed record that the source has arrived before this time.
+    oldest: Timestamp,
+    /// A shard whose unprocessed records may have expired.
+    expired: Option<String>,
+}
+
+async fn read_source(
+    client: &SourceClient,
+    source: &PipeSource,
+    leases: &Leases,
+    local: &Kinesis,
+    pipe: &Pipe,
+) -> anyhow::Result<Backlog> {
+    let arn = &source.arn;
+    let of_source = |error| anyhow!(source_problem(arn, &error));
+    let remote = client.kinesis().await.map_err(of_source)?;
+    let summary = stream_summary(&remote, arn).await.map_err(of_source)?;
+    let time_of = |server: &Kinesis| {
+        let time = server.server_time().map(|time| Timestamp(time.earliest));
+        time.context("a server does not tell its time in the header Date")
+    };
+    // A record that the reads below miss arrives after this time.
+    let now = agreed_time(time_of(&remote)?, time_of(local)?)?;
+    let shards = list_shards(&remote, arn).await.map_err(of_source)?;
+    let checkpoints = leases.in_shards(&shards)?;
+    let found = unprocessed(&remote, arn, &checkpoints).await?;
+
+    let is_old = summary.stream_creation_timestamp.0 <= now.0 - RETENTION_MIN_MILLIS;
+    let has_loss = pipe.mirror.as_ref().is_some_and(|it| it.lost_at.is_some());
+    let behind = leases.unfinished_outside(&shards).cloned();
+    let unread = checkpoints
+        .into_iter()
+        .find(|(_, checkpoint)| has_loss && *checkpoint == Checkpoint::TrimHorizon);
+    let expired = found
+        .without_checkpoint
+        .or(behind)
+        .or(unread.map(|(shard, _)| shard));
+    Ok(Backlog {
+        now,
+        oldest: found.arrival.map_or(now, |arrival| arrival.min(now)),
+        expired: expired.filter(|_| is_old),
+    })
 }
 
 fn read_leases(file: &Path, arn: &str) -> anyhow::Result<Leases> {
@@ -194,14 +247,13 @@ fn check_copies(
         .context(unknown)?
         .max(oldest.0 - MARGIN_MILLIS);
     ensure!(
-        first_copy >= target.stream_creation_timestamp.0,
+        first_copy / 1000 >= target.stream_creation_timestamp.0 / 1000,
         "{} was created after the mirror began: copy the records again with {copy_again}",
         target.stream_name
     );
     ensure!(
-        first_copy > now.0 - i64::from(target.retention_period_hours) * HOUR_MILLIS,
-        "copies may have expired: raise the retention of {}, and copy them again with {copy_again}",
-        target.stream_name
+        first_copy > now.0 - RETENTION_MIN_MILLIS,
+        "copies that are older than a day may have expired: copy them again with {copy_again}"
     );
     rejected_records(pipe).map_or(Ok(()), |rejected| Err(anyhow!(rejected)))
 }
@@ -221,7 +273,7 @@ mod tests {
 
     #[test]
     fn a_copy_with_a_gap_is_refused() {
-        // All times are in hours. The stream was created at 10 and keeps records for 24, and it is now 100.
+        // All times are in hours. The stream was created at 10 and has lately got a retention of 48, and it is now 100.
         let check = |since: i64, discarded: u64, started: i64, oldest: i64| {
             let pipe = json!({
                 "PipeName": "m", "StreamName": "s", "Target": "stream", "Level": "Ok", "State": "running", "IsPaused": false,
@@ -229,7 +281,7 @@ mod tests {
                 "Counts": { "Discarded": discarded },
             });
             let target = StreamDescriptionSummary {
-                retention_period_hours: 24,
+                retention_period_hours: 48,
                 stream_creation_timestamp: Timestamp(10 * HOUR_MILLIS),
                 ..StreamDescriptionSummary::default()
             };

@@ -76,6 +76,15 @@ impl Leases {
         Ok(leases)
     }
 
+    /// A shard that has expired before the application had finished it.
+    pub(super) fn unfinished_outside(&self, shards: &[Shard]) -> Option<&String> {
+        let mut leases = self.checkpoints.iter();
+        let found = leases.find(|(id, checkpoint)| {
+            **checkpoint != Checkpoint::ShardEnd && shards.iter().all(|it| it.shard_id != **id)
+        });
+        found.map(|(id, _)| id)
+    }
+
     /// The checkpoint in each of the source's `shards`.
     pub(super) fn in_shards(
         &self,

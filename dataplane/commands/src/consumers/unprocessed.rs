@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anabranch_client::{Kinesis, Position};
-
-use anabranch_wire::shapes::{GetRecordsInput, GetRecordsOutput, GetShardIteratorOutput, Record};
+use anabranch_wire::shapes::{GetRecordsInput, GetRecordsOutput, GetShardIteratorOutput};
 use anabranch_wire::{Action, Aggregate, Timestamp};
 use anyhow::{Context as _, bail};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
@@ -17,42 +16,49 @@ const CONCURRENCY: usize = 16;
 /// The pause after an empty response. A shard allows five calls a second, which the mirror and other consumers share.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// `None` if the application has processed everything. The caller sets the deadline.
-pub(super) async fn oldest_arrival(
+/// What an application has not processed.
+#[derive(Default)]
+pub(super) struct Unprocessed {
+    /// When the oldest such record arrived. `None` if the source has none.
+    pub arrival: Option<Timestamp>,
+    /// A shard that does not have the record of its checkpoint. The records after that one may have expired too.
+    pub without_checkpoint: Option<String>,
+}
+
+/// The caller sets the deadline.
+pub(super) async fn unprocessed(
     source: &Kinesis,
     arn: &str,
     checkpoints: &BTreeMap<String, Checkpoint>,
-) -> anyhow::Result<Option<Timestamp>> {
+) -> anyhow::Result<Unprocessed> {
     let reads = checkpoints.iter().map(|(shard, checkpoint)| async move {
-        let first = first_unprocessed(source, arn, shard, checkpoint).await;
-        match (first.with_context(|| format!("cannot continue in {shard} of the source"))?, checkpoint) {
-            (None, _) => Ok(None),
-            (Some(_), Checkpoint::Initial(word)) => bail!(
-                "{shard} has records, but its lease has only {word}: let the application store a checkpoint there, and scan again"
-            ),
-            (Some(record), _) => {
-                let arrival = record.approximate_arrival_timestamp;
-                arrival.context("the source returns no arrival times").map(Some)
-            }
-        }
+        let found = in_shard(source, arn, shard, checkpoint).await;
+        found.with_context(|| format!("cannot continue in {shard} of the source"))
     });
-    let arrivals: Vec<Option<Timestamp>> = stream::iter(reads)
+    let shards: Vec<Unprocessed> = stream::iter(reads)
         .buffer_unordered(CONCURRENCY)
         .try_collect()
         .await?;
-    Ok(arrivals.into_iter().flatten().min())
+    Ok(Unprocessed {
+        arrival: shards.iter().filter_map(|it| it.arrival).min(),
+        without_checkpoint: shards.into_iter().find_map(|it| it.without_checkpoint),
+    })
 }
 
-async fn first_unprocessed(
+async fn in_shard(
     source: &Kinesis,
     arn: &str,
     shard: &str,
     checkpoint: &Checkpoint,
-) -> anyhow::Result<Option<Record>> {
+) -> anyhow::Result<Unprocessed> {
+    let mut found = Unprocessed::default();
     let position = match checkpoint {
-        Checkpoint::ShardEnd => return Ok(None),
+        Checkpoint::ShardEnd => return Ok(found),
         Checkpoint::TrimHorizon | Checkpoint::Initial(_) => Position::TrimHorizon,
-        Checkpoint::Record { number, .. } => Position::At(number.clone()),
+        Checkpoint::Record { number, .. } => {
+            found.without_checkpoint = Some(shard.to_owned());
+            Position::At(number.clone())
+        }
     };
     let start = position.shard_iterator_input(arn, shard);
     let started: GetShardIteratorOutput = source.call(Action::GetShardIterator, &start).await?;
@@ -72,23 +78,28 @@ async fn first_unprocessed(
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
-        let first = output
-            .records
-            .into_iter()
-            .find(|record| !is_processed(record, checkpoint));
-        if first.is_some() {
-            return Ok(first);
+        for record in &output.records {
+            match checkpoint {
+                Checkpoint::Initial(word) => bail!(
+                    "it has records, but its lease has only {word}: let the application store a checkpoint there, and scan again"
+                ),
+                Checkpoint::Record { number, member }
+                    if record.sequence_number.as_str() == number =>
+                {
+                    found.without_checkpoint = None;
+                    // An aggregated record counts as processed only with its last member.
+                    let members = Aggregate::parse(&record.data).map_or(1, |it| it.records().len());
+                    if members <= member.saturating_add(1) {
+                        continue;
+                    }
+                }
+                _ => {}
+            }
+            let arrival = record.approximate_arrival_timestamp;
+            found.arrival = Some(arrival.context("the source returns no arrival times")?);
+            return Ok(found);
         }
         next = output.next_shard_iterator;
     }
-    Ok(None)
-}
-
-/// An aggregated record counts as processed only with its last member.
-fn is_processed(record: &Record, checkpoint: &Checkpoint) -> bool {
-    let Checkpoint::Record { number, member } = checkpoint else {
-        return false;
-    };
-    let members = Aggregate::parse(&record.data).map_or(1, |aggregate| aggregate.records().len());
-    record.sequence_number.as_str() == number && members <= member.saturating_add(1)
+    Ok(found)
 }

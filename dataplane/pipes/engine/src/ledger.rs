@@ -205,6 +205,13 @@ impl Ledger {
         }
     }
 
+    /// Notes that a shard had no children at `time`.
+    pub(crate) fn was_open_at(&mut self, shard: &Text, time: i64) {
+        if let Some(shard) = self.shards.get_mut(shard) {
+            shard.progress.was_open_at(time);
+        }
+    }
+
     /// Notes that each shard of the stream is open here, is finished, or waits for one that is open.
     pub(crate) fn opened_all(&mut self) {
         self.has_all_shards = true;

@@ -17,7 +17,7 @@
 //! | The path of a record | `shard_task`, `intake`, `route`, `feeder`, `queue`, `batcher`, `lane`, `retry` |
 //! | Stored progress | `progress`, `ledger`, `journal`, `stored`, `state` |
 //! | Failed records | `dead_letters`, `replay` (the command), `replays` (the worker), `listing` |
-//! | Mirrors, which read a stream elsewhere | `mirror`, `source_reader`, `own_stream` |
+//! | Mirrors, which read a stream elsewhere | `mirror`, `source_reader`, `resent`, `own_stream` |
 //! | Pipes in a process without Kubernetes | [`local`] |
 //! | Memory | `budget`, [`memory_limit`] |
 //! | What users see | `report`, `health`, `preview` |
@@ -53,6 +53,7 @@ mod queue;
 mod replay;
 mod replays;
 mod report;
+mod resent;
 mod retry;
 mod route;
 mod run;

@@ -6,15 +6,20 @@ use std::time::Duration;
 use anabranch_client::{CallError, Position};
 use anabranch_crds::DesiredPipe;
 use anabranch_pipes_targets::source_problem;
+use anabranch_wire::Text;
 use anabranch_wire::shapes::StreamDescriptionSummary;
 use tokio::time::sleep;
 
 use crate::report::{Cause, SourceFacts, WAITING_FOR_SOURCE};
 use crate::run::Run;
+use crate::spread::open_shards;
 use crate::tasks::Stop;
 
-/// How often the source is described. AWS allows 20 such calls a second for each account.
-const WATCH_INTERVAL: Duration = Duration::from_secs(2);
+/// How often a mirror with enhanced fan-out reports its time. No multiple is near a whole second, so that the `Date` headers of the
+/// checks narrow the time of the source.
+const TICK: Duration = Duration::from_millis(530);
+/// The ticks between two checks of the source. AWS allows 20 descriptions a second for each account.
+const TICKS_PER_CHECK: u32 = 4;
 
 /// Why a pipe stops after a call to the server of the stream that it reads.
 pub(crate) fn read_failure(pipe: &DesiredPipe, error: CallError) -> Stop {
@@ -34,6 +39,7 @@ pub(crate) struct SourceWatch {
     run: Arc<Run>,
     /// The creation time of the stream that the run reads.
     created: i64,
+    retention_hours: i64,
     /// The time from which the pipe reads all shards.
     start: i64,
 }
@@ -48,6 +54,7 @@ impl SourceWatch {
         let watch = Self {
             run: Arc::clone(run),
             created: created(summary),
+            retention_hours: summary.retention_period_hours.into(),
             start: match start.in_shard("") {
                 // A sequence number has its time in whole seconds.
                 Position::Time(time) if start.shard().is_some() => time.as_millis() + 1_000,
@@ -55,29 +62,43 @@ impl SourceWatch {
                 _ => 0,
             },
         };
-        watch.report(summary, None);
+        watch.report(None);
         watch
     }
 
-    pub(crate) async fn run(self) -> Result<(), Stop> {
-        let run = &self.run;
+    pub(crate) async fn run(mut self) -> Result<(), Stop> {
+        let run = Arc::clone(&self.run);
         let arn = &run.pipe().stream;
+        let source = run.pipe().source.as_ref();
+        let is_fan_out = source.is_some_and(|source| source.consumer_arn.is_some());
+        let finished_until = || run.journal.ledger().finished_until();
         let place = run.report.new_place();
         let mut has_failed = false;
         loop {
-            run.tasks.unless_stopped(sleep(WATCH_INTERVAL)).await?;
+            for _ in 0..TICKS_PER_CHECK {
+                run.tasks.unless_stopped(sleep(TICK)).await?;
+                if is_fan_out {
+                    // A consumer is deleted with its stream.
+                    self.report(finished_until());
+                }
+            }
+            let listed = run.tasks.unless_stopped(self.note_open_shards()).await?;
             // Some servers apply an iterator to a later stream of the same name. So the time counts only if the stream is still the
             // same afterwards.
-            let copied_until = run.journal.ledger().finished_until();
-            match run.tasks.unless_stopped(run.services.summary(arn)).await? {
-                Ok(summary) if created(&summary) != self.created => {
+            let copied_until = finished_until();
+            let described = run.tasks.unless_stopped(run.services.summary(arn)).await?;
+            if let Ok(summary) = &described {
+                if created(summary) != self.created {
                     let problem = "the source was deleted and created again";
                     return Err(Stop::Problem(problem.to_owned()));
                 }
-                Ok(summary) => {
+                self.retention_hours = summary.retention_period_hours.into();
+                self.report(copied_until);
+            }
+            match described.and(listed) {
+                Ok(()) => {
                     has_failed = false;
                     run.report.clear(place);
-                    self.report(&summary, copied_until);
                 }
                 Err(error) if has_failed => {
                     let problem = source_problem(arn, &error);
@@ -88,11 +109,22 @@ impl SourceWatch {
         }
     }
 
-    fn report(&self, summary: &StreamDescriptionSummary, copied_until: Option<i64>) {
+    /// Lets the empty responses of the open shards count up to now.
+    async fn note_open_shards(&self) -> Result<(), CallError> {
+        let run = &self.run;
+        let asked = run.services.server_now();
+        let listed = run.services.shards(&run.pipe().stream).await?;
+        for shard in open_shards(&listed) {
+            run.journal.ledger().was_open_at(&Text::from(shard), asked);
+        }
+        Ok(())
+    }
+
+    fn report(&self, copied_until: Option<i64>) {
         let facts = SourceFacts {
-            now: self.run.services.now(),
+            now: self.run.services.server_now(),
             created: self.created,
-            retention_hours: summary.retention_period_hours.into(),
+            retention_hours: self.retention_hours,
             start: self.start,
             copied_until,
         };

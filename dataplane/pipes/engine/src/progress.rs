@@ -13,6 +13,8 @@ pub(crate) struct Progress {
     last: Option<Text>,
     /// All records that arrived before this time are added. Only a mirror knows it.
     read_until: Option<i64>,
+    /// The shard was open at this time. A closed shard can return empty responses while its children have later records.
+    open_at: Option<i64>,
 }
 
 #[derive(Debug)]
@@ -31,6 +33,7 @@ impl Progress {
             unfinished: BTreeMap::new(),
             last: position,
             read_until: None,
+            open_at: None,
         }
     }
 
@@ -79,10 +82,15 @@ impl Progress {
         self.read_until = self.read_until.max(Some(time));
     }
 
-    /// The time before which all records are finished, if it is known.
+    pub(crate) fn was_open_at(&mut self, time: i64) {
+        self.open_at = self.open_at.max(Some(time));
+    }
+
+    /// The time before which all records of the shard's hash keys are finished, if it is known.
     pub(crate) fn finished_until(&self) -> Option<i64> {
         let first = self.unfinished.first_key_value();
-        first.map_or(self.read_until, |(_, first)| first.read_until)
+        let finished = first.map_or(self.read_until, |(_, first)| first.read_until);
+        finished.min(self.open_at)
     }
 
     /// The number of unfinished user records of a record.

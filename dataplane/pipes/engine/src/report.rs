@@ -29,7 +29,7 @@ use self::last_error::LastError;
 pub(crate) use self::mirror::SourceFacts;
 use self::rejected::RecentRejections;
 use self::shares::add_share;
-use self::skipped::SkippedRecords;
+pub(crate) use self::skipped::SkippedRecords;
 use self::starts::Starts;
 use self::totals::Totals;
 use crate::configured::ConfiguredPipe;
@@ -96,6 +96,8 @@ struct Facts {
     /// The sequence number of a record that is skipped if the target rejects it again.
     skipped: Option<String>,
     mirror: Option<MirrorProgress>,
+    /// The retention of a mirror's source when it last responded.
+    source_retention_hours: Option<i64>,
 }
 
 /// The last sample of `Facts::batch_time`.
@@ -396,8 +398,12 @@ impl PipeReport {
     }
 
     /// Notes what a mirror has learnt about its source, and reports a loss.
-    pub(crate) fn saw_source(&self, pipe: &str, source: SourceFacts) {
+    pub(crate) fn saw_source(&self, pipe: &str, mut source: SourceFacts) {
         let mut facts = self.facts.lock();
+        // Records can have expired before the retention was raised.
+        if let Some(before) = facts.source_retention_hours.replace(source.retention_hours) {
+            source.retention_hours = source.retention_hours.min(before);
+        }
         let progress = facts.mirror.as_mut();
         let Some(loss) = progress.and_then(|progress| mirror::observe(progress, source)) else {
             return;

@@ -43,6 +43,11 @@ pub(crate) trait Services: Debug + Send + Sync {
     /// Milliseconds since 1970.
     fn now(&self) -> i64;
 
+    /// The same by the clock of the pipe's server, and never too late. The times of a mirror use it.
+    fn server_now(&self) -> i64 {
+        self.now()
+    }
+
     /// The same services, but with the streams of the server that has the `source` of a mirror.
     async fn of_source(
         &self,
@@ -145,6 +150,10 @@ impl Services for RealServices {
         timestamp(SystemTime::now()).as_millis()
     }
 
+    fn server_now(&self) -> i64 {
+        source_reader::now(&self.environment.kinesis)
+    }
+
     async fn of_source(
         &self,
         configured: &ConfiguredPipe,
@@ -185,7 +194,11 @@ impl Services for RealServices {
 
     fn read(&self, source: &Source, _: &str, shard: &str, from: Position) -> ShardEvents {
         if let Some(remote) = &self.remote {
-            return source_reader::read(Arc::clone(&self.kinesis), &remote.source, shard, from);
+            let servers = source_reader::Servers {
+                source: Arc::clone(&self.kinesis),
+                own: Arc::clone(&self.environment.kinesis),
+            };
+            return source_reader::read(servers, &remote.source, shard, from);
         }
         // The creation time 0 stands for a pipe, which needs no registration.
         let consumer = format!("{}/consumer/{}:0", source.stream_arn, source.pipe);

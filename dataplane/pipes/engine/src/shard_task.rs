@@ -19,6 +19,7 @@ use crate::lane::ShardHandle;
 use crate::ledger::ReadRecord;
 use crate::mirror::read_failure;
 use crate::report::{Cause, Place};
+use crate::resent::ResentMembers;
 use crate::retry::RETRY_BACKOFF;
 use crate::route::{Route, share};
 use crate::run::Run;
@@ -39,6 +40,8 @@ pub(crate) struct ShardTask {
     pub(crate) position: Position,
     pub(crate) place: Place,
     pub(crate) expiry: Option<Expiry>,
+    /// Only for a mirror. The own server marks such aggregates.
+    pub(crate) resent: Option<ResentMembers>,
 }
 
 /// How much of a response the lanes have got.
@@ -78,6 +81,7 @@ impl ShardTask {
         let _subscription = budget.hold(Use::Subscription, 1);
         let mut admitted = None;
         let mut backoff = RETRY_BACKOFF;
+        let mut had_records = false;
 
         loop {
             let event = tokio::select! {
@@ -108,6 +112,7 @@ impl ShardTask {
                     admitted = Some(self.admit(&budget, bytes).await);
                 }
                 Some(ShardEvent::Records(records)) => {
+                    had_records = !records.is_empty();
                     let response = admitted
                         .take()
                         .unwrap_or_else(|| budget.hold(Use::Response, 0));
@@ -117,6 +122,9 @@ impl ShardTask {
                 }
                 Some(ShardEvent::ReadUntil(time)) => {
                     run.journal.ledger().read_until(&shard.id, time);
+                    if had_records {
+                        run.journal.ledger().was_open_at(&shard.id, time);
+                    }
                     run.report.clear(self.place);
                     backoff = RETRY_BACKOFF;
                 }
@@ -178,8 +186,11 @@ impl ShardTask {
     }
 
     /// Adds the user records of `record` to `found`, and counts those that it skips.
-    fn take_in(&self, record: Record, found: &mut Vec<Decoded>) {
+    fn take_in(&self, mut record: Record, found: &mut Vec<Decoded>) {
         let skipped = &self.run.report.skipped;
+        if let Some(resent) = &self.resent {
+            resent.remove(&mut record, skipped);
+        }
         if record.is_misrouted != Some(true) {
             let intake = &self.run.intake;
             let before = found.len();

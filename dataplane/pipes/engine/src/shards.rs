@@ -16,6 +16,7 @@ use crate::expiry::{self, Expiry};
 use crate::lane::ShardHandle;
 use crate::ledger::{InTarget, Resume};
 use crate::mirror::read_failure;
+use crate::resent::{ResentMembers, closed_ranges};
 use crate::route::{FileLane, Route};
 use crate::run::{Run, within};
 use crate::shard_order::{KnownShards, ShardOrder, has_expired};
@@ -72,6 +73,7 @@ struct Ready {
     resume: Resume,
     position: Position,
     expiry: Option<Expiry>,
+    resent: Option<ResentMembers>,
 }
 
 /// Moves the expired records that the ledger has found into the report.
@@ -313,6 +315,8 @@ impl Shards {
         let origin = self.origin().await?;
         let stream = self.builder.stream.clone();
         let first = |shard: &str| origin.as_ref()?.first(&stream, shard);
+        let is_mirror = self.run.pipe().source.is_some();
+        let closed = is_mirror.then(|| closed_ranges(listed));
 
         // Parents come first in the order of IDs.
         for (id, listing) in &known.selected {
@@ -353,9 +357,9 @@ impl Shards {
                         self.run.report.expired(&self.builder.pipe, parent, None);
                     }
                 }
-                let is_local = self.run.pipe().source.is_none();
-                let expiry = Expiry::new(&self.state, listing, first(id)).filter(|_| is_local);
-                ready.push(self.open(shard, resume, stored, expiry).await?);
+                let expiry = Expiry::new(&self.state, listing, first(id)).filter(|_| !is_mirror);
+                let resent = closed.clone().and_then(|it| ResentMembers::of(listing, it));
+                ready.push(self.open(shard, resume, stored, expiry, resent).await?);
             }
         }
         self.polls = (is_waiting && self.layout.is_some()) || self.is_newer_than(listed);
@@ -389,6 +393,7 @@ impl Shards {
         resume: Resume,
         stored: Option<&StoredPosition>,
         expiry: Option<Expiry>,
+        resent: Option<ResentMembers>,
     ) -> Result<Ready, Stop> {
         let position = match resume.floor() {
             Some(floor) if floor.within.is_some() => {
@@ -418,6 +423,7 @@ impl Shards {
             resume,
             position,
             expiry,
+            resent,
         })
     }
 
@@ -433,6 +439,7 @@ impl Shards {
                 shard: ready.shard,
                 position: ready.position,
                 expiry: ready.expiry,
+                resent: ready.resent,
                 place: run.report.new_place(),
             };
             let ended = self.ended_sender.clone();

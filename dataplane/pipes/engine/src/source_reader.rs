@@ -2,6 +2,8 @@
 //!
 //! The source is any server of the Kinesis API. So its sequence numbers can have gaps and any length, an empty response can come
 //! before more records, and the end of a shard need not name its children.
+//!
+//! All times are by the clock of the pipe's own server, which computes the lag from them.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -27,24 +29,43 @@ const THROTTLED_MAX: u32 = 10;
 /// The same for other transient errors, such as a connection that the server has closed.
 const FAILURES_MAX: u32 = 2;
 /// An event for which the reader has waited this long was not in a buffer before the wait.
-const FRESH_AFTER_MILLIS: i64 = 1_000;
+const FRESH_AFTER: Duration = Duration::from_secs(1);
 /// The length of AWS's sequence numbers. Shorter ones get leading zeros, because the engine compares them as text.
 const NUMBER_DIGITS: usize = 56;
 
 type Event = Result<ShardEvent, CallError>;
 
+#[derive(Clone)]
+pub(crate) struct Servers {
+    pub(crate) source: Arc<Kinesis>,
+    pub(crate) own: Arc<Kinesis>,
+}
+
+impl Servers {
+    /// The most by which the clock of the source is ahead.
+    fn skew(&self) -> i64 {
+        let own = now(&self.own);
+        let source = self.source.server_time();
+        source.map_or(0, |source| source.latest - own)
+    }
+}
+
 /// The events of a shard from `position` on. A [`ShardEvent::ReadUntil`] follows each response but the last one of a closed shard.
 pub(crate) fn read(
-    kinesis: Arc<Kinesis>,
+    servers: Servers,
     source: &PipeSource,
     shard: &str,
     position: Position,
 ) -> BoxStream<'static, Event> {
     if let Some(consumer) = &source.consumer_arn {
-        return subscribe(ShardSubscriber::new(kinesis, consumer, shard, position));
+        let kinesis = Arc::clone(&servers.source);
+        return subscribe(
+            ShardSubscriber::new(kinesis, consumer, shard, position),
+            servers,
+        );
     }
     let poller = Poller {
-        kinesis,
+        servers,
         arn: source.arn.clone(),
         shard: shard.to_owned(),
         position: without_zeros(position),
@@ -65,45 +86,54 @@ pub(crate) fn read(
 /// The time before which all records of a shard are read, after a response that the source has sent at `sent` or later.
 ///
 /// Only an empty response shows that the reader has caught up: some servers report no lag although they have more records.
-pub(crate) fn read_until(sent: i64, records: &[Record], millis_behind: i64) -> i64 {
+pub(crate) fn read_until(sent: i64, records: &[Record], millis_behind: i64, skew: i64) -> i64 {
     let by_lag = sent.saturating_sub(millis_behind.max(0));
     records.last().map_or(by_lag, |last| {
         let arrival = last.approximate_arrival_timestamp;
-        arrival.map_or(0, |arrival| arrival.as_millis().min(by_lag))
+        arrival.map_or(0, |arrival| (arrival.as_millis() - skew).min(by_lag))
     })
 }
 
-fn now() -> i64 {
-    timestamp(SystemTime::now()).as_millis()
+/// A time that the clock of `server` has reached. If the server does not tell, that of this machine.
+pub(crate) fn now(server: &Kinesis) -> i64 {
+    let time = server.server_time().map(|time| time.earliest);
+    time.unwrap_or_else(|| timestamp(SystemTime::now()).as_millis())
 }
 
-fn subscribe(subscriber: ShardSubscriber) -> BoxStream<'static, Event> {
-    let started = now();
-    let steps = unfold(subscriber, move |mut subscriber| async move {
-        let asked = now();
-        let event = subscriber.next().await;
-        let mut progress = None;
-        if let (Ok(ShardEvent::Records(records)), Some(behind)) =
-            (&event, subscriber.millis_behind())
-        {
-            let received = now();
-            // While the target is slow, events wait in the buffers of the connection. Only records show their own age.
-            let sent = if !records.is_empty() {
-                received
-            } else if received - asked >= FRESH_AFTER_MILLIS {
-                asked
-            } else {
-                started
-            };
-            progress = Some(Ok(ShardEvent::ReadUntil(read_until(sent, records, behind))));
-        }
-        Some((iter([event].into_iter().chain(progress)), subscriber))
-    });
+fn subscribe(subscriber: ShardSubscriber, servers: Servers) -> BoxStream<'static, Event> {
+    let started = now(&servers.own);
+    let steps = unfold(
+        (subscriber, servers),
+        move |(mut subscriber, servers)| async move {
+            let asked = now(&servers.own);
+            let waiting = Instant::now();
+            let event = subscriber.next().await;
+            let mut progress = None;
+            if let (Ok(ShardEvent::Records(records)), Some(behind)) =
+                (&event, subscriber.millis_behind())
+            {
+                // While the target is slow, events wait in the buffers of the connection. Only records show their own age.
+                let sent = if !records.is_empty() {
+                    now(&servers.own)
+                } else if waiting.elapsed() >= FRESH_AFTER {
+                    asked
+                } else {
+                    started
+                };
+                let time = read_until(sent, records, behind, servers.skew());
+                progress = Some(Ok(ShardEvent::ReadUntil(time)));
+            }
+            Some((
+                iter([event].into_iter().chain(progress)),
+                (subscriber, servers),
+            ))
+        },
+    );
     steps.flatten().boxed()
 }
 
 struct Poller {
-    kinesis: Arc<Kinesis>,
+    servers: Servers,
     arn: String,
     shard: String,
     /// Where the next record is, in the source's own numbers.
@@ -126,7 +156,7 @@ impl Poller {
             }
             sleep_until(self.next_call).await;
             // The reader may have fallen behind while its caller waited for memory.
-            let is_recent = now() - self.read_until <= RECENT_MILLIS;
+            let is_recent = now(&self.servers.own) - self.read_until <= RECENT_MILLIS;
             let bytes = if is_recent {
                 RECENT_BYTES
             } else {
@@ -140,7 +170,7 @@ impl Poller {
             }
 
             self.next_call = Instant::now() + POLL_INTERVAL;
-            let asked = now();
+            let asked = now(&self.servers.own);
             match self.get_records().await {
                 Ok(output) => self.take(output, asked),
                 Err(error) => self.tolerate(error)?,
@@ -156,9 +186,10 @@ impl Poller {
     }
 
     async fn get_records(&mut self) -> Result<GetRecordsOutput, CallError> {
+        let source = &self.servers.source;
         if self.iterator.is_none() {
             let input = self.position.shard_iterator_input(&self.arn, &self.shard);
-            let call = self.kinesis.call_once(Action::GetShardIterator, &input);
+            let call = source.call_once(Action::GetShardIterator, &input);
             let output: GetShardIteratorOutput = call.await?;
             self.iterator = output.shard_iterator;
         }
@@ -167,7 +198,7 @@ impl Poller {
             stream_arn: Some(self.arn.clone()),
             ..GetRecordsInput::default()
         };
-        self.kinesis.call_once(Action::GetRecords, &input).await
+        source.call_once(Action::GetRecords, &input).await
     }
 
     fn take(&mut self, output: GetRecordsOutput, asked: i64) {
@@ -181,7 +212,8 @@ impl Poller {
                 record.sequence_number = Text::from(format!("{number:0>NUMBER_DIGITS$}"));
             }
         }
-        self.read_until = read_until(asked, &records, output.millis_behind_latest.unwrap_or(0));
+        let behind = output.millis_behind_latest.unwrap_or(0);
+        self.read_until = read_until(asked, &records, behind, self.servers.skew());
         self.iterator = output.next_shard_iterator;
         self.announced = 0;
         self.failures = 0;
@@ -236,10 +268,14 @@ mod tests {
             approximate_arrival_timestamp: Some(Timestamp(millis)),
             ..Record::default()
         };
-        assert_eq!(read_until(900, &[], 0), 900);
-        assert_eq!(read_until(900, &[], 500), 400);
-        assert_eq!(read_until(900, &[arrived_at(100), arrived_at(200)], 0), 200);
+        assert_eq!(read_until(900, &[], 0, 0), 900);
+        assert_eq!(read_until(900, &[], 500, 0), 400);
+        assert_eq!(
+            read_until(900, &[arrived_at(100), arrived_at(200)], 0, 0),
+            200
+        );
         // The clock of the source is ahead.
-        assert_eq!(read_until(900, &[arrived_at(2_000)], 500), 400);
+        assert_eq!(read_until(900, &[arrived_at(2_000)], 500, 0), 400);
+        assert_eq!(read_until(900, &[arrived_at(2_000)], 0, 1_700), 300);
     }
 }

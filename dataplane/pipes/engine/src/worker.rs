@@ -38,6 +38,8 @@ use crate::stored::ReplayOrder;
 const CHANGES_MAX: usize = 100;
 /// How often a worker reads the state while a pipe starts or moves to another worker.
 const HANDOVER_INTERVAL: Duration = Duration::from_millis(500);
+/// How often a worker with a mirror stores its heartbeat, and so the time from which the lag counts.
+const MIRROR_INTERVAL: Duration = Duration::from_secs(1);
 /// How long the other workers of a pipe get to notice that they have to stop, and to do so.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(9);
 
@@ -182,13 +184,20 @@ impl Worker {
                 Err(error) => warn!(%error, "cannot read the state of the pipes, retrying"),
             }
 
-            let polls_fast = Instant::now() < self.fast_poll_until;
+            let is_mirror = |running: &Running| running.pipe.pipe.source.is_some();
+            let pause = if Instant::now() < self.fast_poll_until {
+                HANDOVER_INTERVAL
+            } else if self.running.values().any(is_mirror) {
+                MIRROR_INTERVAL
+            } else {
+                HEARTBEAT_INTERVAL
+            };
             tokio::select! {
                 biased;
                 () = stop.cancelled() => {}
                 Ok(()) = self.pipes.changed() => {}
                 Some(_) = self.tasks.join_next() => {}
-                () = sleep(if polls_fast { HANDOVER_INTERVAL } else { HEARTBEAT_INTERVAL }) => {}
+                () = sleep(pause) => {}
             }
         }
 

@@ -42,7 +42,7 @@ impl PipeMetrics {
         );
         let expired = Opts::new(
             "anabranch_pipe_records_expired_total",
-            "Records that the retention deleted before the pipe read them",
+            "Records that the retention deleted before the pipe read them. A loss of unknown size adds 1",
         );
         let unreadable = Opts::new(
             "anabranch_pipe_records_unreadable_total",

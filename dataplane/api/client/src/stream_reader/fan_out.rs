@@ -124,7 +124,11 @@ impl ShardSubscriber {
                         self.position = Position::After(number.to_string());
                     }
                     self.millis_behind = Some(event.millis_behind_latest);
-                    self.children = event.child_shards;
+                    // An event of an open shard can have an empty list.
+                    let continues = event.continuation_sequence_number.is_some();
+                    self.children = event
+                        .child_shards
+                        .filter(|children| !(continues && children.is_empty()));
                     return Ok(ShardEvent::Records(event.records));
                 }
                 Err(SubscriptionEnd::Closed) => self.open = None,

@@ -16,6 +16,8 @@ use crate::stored::TotalsByShare;
 const LOSSES: &str = "losses";
 /// The member with the counts of each share that the entry includes. Only workers read it.
 const INCLUDED: &str = "includedTotals";
+/// The member with the retention of a mirror's source, in hours. Only workers read it.
+const SOURCE_RETENTION: &str = "sourceRetentionHours";
 
 /// The records that the status has to show after a restart too, and with another owner.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +44,9 @@ impl PipeReport {
         let included = json!(self.totals.lock().shares());
         let mut entry = json!(self.stored_health(configured));
         entry[INCLUDED] = included;
+        if let Some(hours) = self.facts.lock().source_retention_hours {
+            entry[SOURCE_RETENTION] = json!(hours);
+        }
         let losses = self.losses();
         if losses != Losses::default() {
             entry[LOSSES] = json!(losses);
@@ -86,7 +91,14 @@ impl PipeReport {
 
     /// Continues the progress of a mirror from the stored entry, unless the lease has another `generation`.
     pub(crate) fn resume_mirror(&self, pipe: &DesiredPipe, generation: u64, entry: Option<&Value>) {
-        self.facts.lock().mirror = mirror::resumed(pipe, generation, health_in(entry));
+        let progress = mirror::resumed(pipe, generation, health_in(entry));
+        let continues = progress
+            .as_ref()
+            .is_some_and(|it| it.source_created.is_some());
+        let retention = entry.and_then(|entry| entry[SOURCE_RETENTION].as_i64());
+        let mut facts = self.facts.lock();
+        facts.source_retention_hours = retention.filter(|_| continues);
+        facts.mirror = progress;
     }
 
     pub(crate) fn forget_totals(&self) {

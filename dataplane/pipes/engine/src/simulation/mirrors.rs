@@ -98,6 +98,10 @@ fn a_mirror_that_was_away_for_longer_than_the_retention_reports_a_loss() {
         for (hours, losses) in [(0, 0), (23, 0), (25, 1), (1, 1)] {
             let before = simulation.copied_until();
             sleep(Duration::from_hours(hours)).await;
+            if losses > 0 {
+                // That brings no record back.
+                simulation.world.facts().added_retention_hours = 24;
+            }
             simulation.start_worker();
             assert_eq!(simulation.settle(Simulation::check_caught_up).await, Ok(()));
             assert!(simulation.copied_until() > before);

@@ -52,6 +52,7 @@ pub(super) struct World {
 #[derive(Debug, Default)]
 pub(super) struct Facts {
     pub(super) has_faults: bool,
+    pub(super) added_retention_hours: i32,
     pub(super) shards: Vec<StreamShard>,
     pub(super) state: PipeEntries,
     pub(super) received: Received,
@@ -306,19 +307,20 @@ impl Link {
                 let behind = (asked - arrival.as_millis()).max(1);
                 return vec![
                     ShardEvent::Records(Vec::new()),
-                    ShardEvent::ReadUntil(read_until(asked, &[], behind)),
+                    ShardEvent::ReadUntil(read_until(asked, &[], behind, 0)),
                 ];
             }
             let records = match facts.event(shard, &mut next) {
                 Some(ShardEvent::Records(records)) => records,
-                Some(_) => {
+                // A closed shard can return empty responses before its end.
+                Some(_) if chance(200) => {
                     return vec![ShardEvent::Ended {
                         children: Vec::new(),
                     }];
                 }
-                None => Vec::new(),
+                _ => Vec::new(),
             };
-            let time = read_until(asked, &records, 0);
+            let time = read_until(asked, &records, 0, 0);
             vec![ShardEvent::Records(records), ShardEvent::ReadUntil(time)]
         });
         answer.await
@@ -420,7 +422,7 @@ impl Services for Link {
     async fn summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError> {
         let mut summary = StreamDescriptionSummary {
             stream_arn: format!("arn:aws:kinesis:us-east-1:000000000000:stream/{stream}"),
-            retention_period_hours: 24,
+            retention_period_hours: 24 + self.world.facts().added_retention_hours,
             ..StreamDescriptionSummary::default()
         };
         if stream.starts_with("arn:") {

@@ -4,15 +4,16 @@ use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::mem;
 use std::panic::AssertUnwindSafe;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_util::stream::BoxStream;
 use futures_util::{FutureExt as _, Stream, StreamExt as _};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::yield_now;
 use tokio::time::{sleep, timeout};
 use tonic::Status;
 
@@ -35,6 +36,9 @@ pub trait Transport: Send + Sync + 'static {
 
     /// Pause after a failed attempt to open a stream. Calls made meanwhile wait for the next attempt.
     const RECONNECT_BACKOFF: Duration;
+
+    /// How often a batch may yield to other tasks, so that their requests join it. For callers that each make one request.
+    const YIELDS_MAX: usize = 0;
 
     /// Opens a stream that sends `batches`. Returns the batches of responses.
     async fn open(
@@ -101,6 +105,7 @@ async fn run<L: Transport>(transport: L, queued_calls: CallQueue<L::Request, L::
             in_flight: Arc::clone(&in_flight),
             queued_calls: Arc::clone(&queued_calls),
             next: in_flight.lock().register(first),
+            gathering: Gathering::new(L::YIELDS_MAX),
         };
         let streaming = async {
             let opened = timeout(OPEN_TIMEOUT, transport.open(batches)).await;
@@ -186,6 +191,43 @@ impl<A: NumberedResponse> InFlight<A> {
     }
 }
 
+/// Delays a batch while requests keep joining it. A yield takes long only in a busy process, which then sends fewer and larger
+/// batches.
+#[derive(Debug)]
+struct Gathering {
+    yields_max: usize,
+    yields: usize,
+    /// The number of queued requests at the last yield.
+    queued: usize,
+}
+
+impl Gathering {
+    fn new(yields_max: usize) -> Self {
+        Self {
+            yields_max,
+            yields: 0,
+            queued: 0,
+        }
+    }
+
+    /// Ready when the `queued` requests are to be sent.
+    fn poll(&mut self, queued: usize, context: &mut Context<'_>) -> Poll<()> {
+        if queued > self.queued && self.yields < self.yields_max {
+            self.yields += 1;
+            self.queued = queued;
+            // Tokio wakes this task after it has polled the sockets and the other ready tasks.
+            ready!(pin!(yield_now()).poll(context));
+        }
+        self.reset();
+        Poll::Ready(())
+    }
+
+    fn reset(&mut self) {
+        self.yields = 0;
+        self.queued = 0;
+    }
+}
+
 /// The batches of one stream. Each holds the requests that are queued when the connection can send.
 #[derive(Debug)]
 pub struct RequestBatches<Q, A> {
@@ -193,19 +235,27 @@ pub struct RequestBatches<Q, A> {
     queued_calls: CallQueue<Q, A>,
     /// The request that the stream was opened for.
     next: Option<Q>,
+    gathering: Gathering,
 }
 
 impl<Q: NumberedRequest, A: NumberedResponse> Stream for RequestBatches<Q, A> {
     type Item = Vec<Q>;
 
-    fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Vec<Q>>> {
-        let mut batch: Vec<_> = self.next.take().into_iter().collect();
-        let mut in_flight = self.in_flight.lock();
+    fn poll_next(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Vec<Q>>> {
+        let batches = self.get_mut();
+        let mut batch: Vec<_> = batches.next.take().into_iter().collect();
+        let mut in_flight = batches.in_flight.lock();
         // A broken stream must leave queued requests to its successor.
         if in_flight.is_closed {
             return Poll::Ready(None);
         }
-        let mut queued_calls = self.queued_calls.lock();
+        let mut queued_calls = batches.queued_calls.lock();
+        // A request on an idle stream does not wait.
+        if batch.is_empty() && !in_flight.responders.is_empty() {
+            ready!(batches.gathering.poll(queued_calls.len(), context));
+        } else {
+            batches.gathering.reset();
+        }
         let mut bytes = batch.first().map_or(0, Q::encoded_len);
         while bytes < BATCH_BYTES_ENOUGH && batch.len() < BATCH_REQUESTS_MAX {
             let call = match queued_calls.poll_recv(context) {

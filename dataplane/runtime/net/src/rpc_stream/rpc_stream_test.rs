@@ -78,6 +78,7 @@ impl Transport for Echo {
     type Response = Message;
 
     const RECONNECT_BACKOFF: Duration = Duration::from_millis(100);
+    const YIELDS_MAX: usize = 8;
 
     async fn open(
         &self,
@@ -121,6 +122,42 @@ async fn queued_calls_share_a_batch_and_each_gets_its_own_response() {
         assert_eq!(response.expect("answered").text, text);
     }
     assert_eq!(transport.sent(), [texts]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_batch_of_a_busy_stream_waits_for_a_limited_number_of_further_calls() {
+    let transport = Echo::default();
+    let client = RpcClient::new(transport.clone());
+    let start_call = |text| {
+        let client = client.clone();
+        tokio::spawn(async move { client.call(message(text)).await })
+    };
+    let mut calls = vec![start_call("slow")];
+    sleep(Duration::from_millis(1)).await;
+    // The stream finds a new call after each of its yields.
+    let producer = tokio::spawn({
+        let client = client.clone();
+        async move {
+            let mut calls = Vec::new();
+            for _ in 0..40 {
+                for _ in 0..2 {
+                    let client = client.clone();
+                    calls.push(tokio::spawn(async move { client.call(message("a")).await }));
+                }
+                tokio::task::yield_now().await;
+            }
+            calls
+        }
+    });
+    calls.extend(producer.await.expect("no panic"));
+    for response in join_all(calls).await {
+        response.expect("no panic").expect("answered");
+    }
+    let largest = transport.sent().iter().map(Vec::len).max();
+    assert!(
+        largest.is_some_and(|it| (3..=24).contains(&it)),
+        "{largest:?}"
+    );
 }
 
 #[tokio::test]

@@ -199,6 +199,9 @@ macro_rules! transport {
             /// No pause: the caller retries on another replica.
             const RECONNECT_BACKOFF: Duration = Duration::ZERO;
 
+            /// The puts of one batch share log entries, messages between replicas and syncs.
+            const YIELDS_MAX: usize = 8;
+
             async fn open(
                 &self,
                 batches: RequestBatches<pb::$request, pb::$response>,

@@ -1,5 +1,8 @@
 //! Builds the Tokio runtime of a process.
 
+use std::num::NonZero;
+use std::thread;
+
 use tokio::runtime::{Builder, Runtime};
 
 /// A runtime with one thread per CPU, or with `worker_threads`.
@@ -19,6 +22,13 @@ pub fn build(worker_threads: Option<usize>) -> std::io::Result<Runtime> {
 pub(crate) fn for_server(worker_threads: Option<usize>) -> std::io::Result<Runtime> {
     keep_freed_memory();
     build(worker_threads)
+}
+
+/// Like [`for_server`], for a gateway or a shard pod. The default is one thread per two CPUs, because each message needs little
+/// work, and more threads would cost more in wake-ups than they gain (`docs/internals/adr/0013-threads-and-memory.md`).
+pub(crate) fn for_pod(worker_threads: Option<usize>) -> std::io::Result<Runtime> {
+    let processors = thread::available_parallelism().map_or(1, NonZero::get);
+    for_server(worker_threads.or(Some((processors / 2).max(1))))
 }
 
 /// Lets the allocator use the memory of large requests and responses again. The system clears new memory page by page, which

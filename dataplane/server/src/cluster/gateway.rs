@@ -43,7 +43,7 @@ type Certificate = Arc<WatchedFile<TlsFiles>>;
 /// Runs a gateway until SIGTERM or ^C.
 pub fn run_gateway(options: &GatewayOptions) -> Result<Outcome, Failure> {
     options.validate()?;
-    runtime::for_server(options.process.worker_threads)?.block_on(run_until_stop(options))?;
+    runtime::for_pod(options.process.worker_threads)?.block_on(run_until_stop(options))?;
     Ok(Outcome::Done)
 }
 

@@ -3,10 +3,8 @@
 //! The pod reads the list of its shards from its own disk, so it starts without the Kubernetes API. It needs the
 //! catalog only for retention periods, shard settings and its readiness.
 
-use std::num::NonZero;
 use std::pin::pin;
 use std::sync::Arc;
-use std::thread;
 use std::time::Duration;
 
 use anabranch_catalog::Catalog as _;
@@ -51,19 +49,8 @@ const SETTINGS_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// Runs a shard pod until SIGTERM or ^C.
 pub fn run_shard_pod(options: &ShardOptions) -> Result<Outcome, Failure> {
     options.storage.validate()?;
-    let threads = options
-        .process
-        .worker_threads
-        .unwrap_or_else(default_threads);
-    runtime::for_server(Some(threads))?.block_on(run_until_stop(options))?;
+    runtime::for_pod(options.process.worker_threads)?.block_on(run_until_stop(options))?;
     Ok(Outcome::Done)
-}
-
-/// One worker thread per two CPUs. The commit thread and RocksDB flushes use the other CPUs. More workers would cost
-/// more in wake-ups than they gain, because each message needs little work (`docs/internals/benchmarks.md`, "Worker threads").
-fn default_threads() -> usize {
-    let processors = thread::available_parallelism().map_or(1, NonZero::get);
-    (processors / 2).max(1)
 }
 
 /// How this pod reaches the other shard pods.

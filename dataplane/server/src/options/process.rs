@@ -32,7 +32,7 @@ pub struct ProcessOptions {
     #[arg(long, value_name = "TIME", env = "ANABRANCH_SHUTDOWN_GRACE", default_value = "5s", value_parser = parse_duration)]
     pub shutdown_grace: Duration,
 
-    /// Number of worker threads [default: one per CPU; for `anabranch shard`: one per two CPUs]
+    /// Number of worker threads [default: one per CPU; for `anabranch shard` and `anabranch gateway`: one per two CPUs]
     #[arg(long, value_name = "COUNT", env = "ANABRANCH_WORKER_THREADS")]
     pub worker_threads: Option<usize>,
 }

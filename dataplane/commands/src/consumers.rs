@@ -48,7 +48,8 @@ Examples:
     anabranch consumers reset billing --to latest
 
   Continue in the copy of a mirror, near the checkpoints at its source:
-    aws dynamodb scan --table-name billing --consistent-read --output json > leases.json
+    aws dynamodb scan --table-name billing --consistent-read --output json \\
+      > leases.json
     anabranch consumers import billing --leases leases.json -f mirror.yaml";
 
 #[derive(Debug, Subcommand)]

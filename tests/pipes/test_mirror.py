@@ -8,11 +8,13 @@ import time
 from dataclasses import replace
 from pipes import kpl
 from pipes.mirrors import MIRROR, Mirror, OtherSite, create, manifest, merge, split
+from pipes.programs import PipeProcess
 from pipes.sources import Kinesalite
 from pipes.stand_ins import Moto, manifests, put
 from pipes.test_catalog import apply
 from pipes.test_control import anabranch
 from pipes.test_formats import SHARD, listed
+from pipes.test_import import imported, scan
 from pipes.workers import crash
 
 import pytest
@@ -188,17 +190,53 @@ def test_records_that_expire_at_the_source_are_reported(tmp_path):
         apply(server, mirror.manifest())
         eventually(mirror.copied_until, what="a known lag", details=mirror.listed)
         mirror.wait_for_copies()
+        processed = k.read_all(mirror.there, mirror.name, SHARD)[-1]["SequenceNumber"]
         server.stop()
         put(mirror.there, mirror.name, "lost")
         site.stop()
         clock.set("+25h")
         site.start()
         eventually(lambda: not k.read_all(mirror.there, mirror.name, SHARD), what="the end of the retention", pause=0.5)
+        mirror.there.increase_stream_retention_period(StreamName=mirror.name, RetentionPeriodHours=48)
         mirror.write()
         server.start()
         mirror.wait_for_copies()
         mirror.wait_for("may have expired before the mirror read them", "LastError")
         assert re.search(rf'anabranch_pipe_records_expired_total\{{pipe="{mirror.name}"\}} [1-9]', server.metrics())
+        for checkpoint in (processed, "TRIM_HORIZON"):
+            refused = imported(mirror, tmp_path, scan({SHARD: checkpoint}))
+            assert f"unprocessed records of {SHARD} may have expired at the source" in refused.stderr, refused
+
+
+@needs_faketime
+@pytest.mark.nightly
+def test_the_lag_does_not_depend_on_the_clock_of_the_worker(site, server, tmp_path):
+    clock = Clock(tmp_path / "clock")
+    clock.set("+120")
+    mirror = Mirror(site, server)
+    (tmp_path / "mirror.yaml").write_text(mirror.manifest())
+    worker = PipeProcess(server, tmp_path / "log", ("--file", str(tmp_path / "mirror.yaml")), clock.environment())
+    try:
+        assert eventually(mirror.copied_until, what="a known lag", details=worker.log) <= time.time()
+        mirror.write()
+        anabranch(server, "pipe", "wait", mirror.name, "--wait", "50s")
+        assert set(mirror.copies()) == mirror.written.keys()
+    finally:
+        worker.kill()
+
+
+def test_only_members_that_the_kpl_resends_after_a_split_are_left_out(site, server, start_pipe):
+    mirror = Mirror(site, server, shards=1)
+    split(mirror.there, mirror.name)
+    of_kpl, of_others = kpl.members(20), [(key, b"other") for key, _ in kpl.members(20)]
+    kpl.put_aggregate(mirror.there, mirror.name, of_kpl)
+    kpl.put_aggregate(mirror.there, mirror.name, of_others, key=of_others[0][0])
+    child = next(it for it in k.open_shards(mirror.there, mirror.name) if kpl.owns(it, kpl.hash_key(of_kpl[0][0])))
+    kpl.put_by_shard(mirror.there, mirror.name, [it for it in of_kpl if not kpl.owns(child, kpl.hash_key(it[0]))])
+    start_pipe(mirror.manifest())
+    eventually(lambda: "Mirror" in mirror.listed(), what="the start of the worker")
+    anabranch(server, "pipe", "wait", mirror.name, "--wait", "50s")
+    assert sorted(mirror.copies()) == sorted(of_kpl + of_others)
 
 
 @pytest.mark.nightly

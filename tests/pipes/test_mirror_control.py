@@ -67,6 +67,7 @@ def test_skip_pause_move_and_delete(site):
         assert mirror.copied_until() > 0
 
         anabranch(server, "pipe", "move", mirror.name, "--to", "trim-horizon")
+        assert mirror.copied_until() == 0
         anabranch(server, "pipe", "resume", mirror.name)
         mirror.wait_for_copies()
         assert len(mirror.copies()) == 3

@@ -118,7 +118,7 @@ fn a_mirror_that_was_away_for_longer_than_the_retention_reports_a_loss() {
             .collect();
         assert_eq!(
             positions[0],
-            "position/p/123456789012:s@eu-central-1:0:shardId-000000000000"
+            "position/p/123456789012:s@eu-central-1:1767304800000:shardId-000000000000"
         );
     });
 }

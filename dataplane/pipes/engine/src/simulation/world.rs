@@ -427,6 +427,8 @@ impl Services for Link {
         };
         if stream.starts_with("arn:") {
             stream.clone_into(&mut summary.stream_arn);
+            // In a source that is older than its retention, records may expire during the first outage.
+            summary.stream_creation_timestamp = Timestamp(CREATED_MILLIS);
         }
         self.call(|_| summary).await
     }

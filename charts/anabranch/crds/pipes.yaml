@@ -308,8 +308,68 @@ spec:
                     - message: 'retry.maxAge must be between 60s and 8760h: for example 12h. Remove it to retry without a limit'
                       rule: self != '' && self.matches('^([0-9]{1,9} ?d ?)?([0-9]{1,9} ?h ?)?([0-9]{1,9} ?m(in)? ?)?([0-9]{1,9} ?s ?)?([0-9]{1,9} ?ms ?)?$') && [int('0' + self.find('[0-9]+ ?d').find('[0-9]+')) * 86400000 + int('0' + self.find('[0-9]+ ?h').find('[0-9]+')) * 3600000 + int('0' + self.find('[0-9]+ ?m($|[^s])').find('[0-9]+')) * 60000 + int('0' + self.find('[0-9]+ ?s').find('[0-9]+')) * 1000 + int('0' + self.find('[0-9]+ ?ms').find('[0-9]+')) * 1].all(millis, millis >= 60000 && millis <= 8760 * 3600000)
                 type: object
+              source:
+                description: A stream at AWS or at another server. It makes the pipe a mirror, which copies that stream into the stream of `to.stream`.
+                properties:
+                  arn:
+                    description: ARN of the stream, such as `arn:aws:kinesis:eu-central-1:123456789012:stream/orders`.
+                    maxLength: 256
+                    type: string
+                    x-kubernetes-validations:
+                    - message: arn must look like arn:aws:kinesis:eu-central-1:123456789012:stream/orders
+                      rule: self.matches('^arn:[a-z-]+:kinesis:[a-z0-9-]+:[0-9]+:stream/[a-zA-Z0-9_.-]{1,128}$')
+                  consumerArn:
+                    description: |-
+                      ARN of a registered consumer of the stream, for enhanced fan-out. Without it, the pipe polls each shard once a second, and
+                      shares the read limits of the shards with the other consumers that poll.
+                    maxLength: 512
+                    type: string
+                  credentials:
+                    description: |-
+                      Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and optionally `AWS_SESSION_TOKEN`. Defaults to the AWS
+                      identity of the workers.
+                    type: string
+                  endpoint:
+                    description: URL of the Kinesis API with the stream. Defaults to that of AWS in the region of `arn`.
+                    maxLength: 2048
+                    type: string
+                    x-kubernetes-validations:
+                    - message: a URL must start with http:// or https://
+                      rule: self.matches('^https?://.+')
+                  tls:
+                    description: A private CA and a client certificate.
+                    properties:
+                      ca:
+                        description: The CA certificates in PEM that the target's certificate must chain to. Defaults to the CAs of the system.
+                        properties:
+                          key:
+                            description: Key of the entry.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          name:
+                            description: Name of the Secret.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - key
+                        - name
+                        type: object
+                      clientCertificate:
+                        description: Name of a Secret with a client certificate in `tls.crt` and its key in `tls.key`, as cert-manager writes it.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    type: object
+                required:
+                - arn
+                type: object
+                x-kubernetes-validations:
+                - message: consumerArn must be the ARN of a consumer of the stream in arn, as RegisterStreamConsumer returns it
+                  rule: '!has(self.consumerArn) || self.consumerArn.startsWith(self.arn + ''/consumer/'')'
               stream:
-                description: Name of the stream in the Kinesis API.
+                description: Name of the stream in the Kinesis API. A pipe has either `stream` or `source`.
                 maxLength: 128
                 type: string
                 x-kubernetes-validations:
@@ -2105,7 +2165,6 @@ spec:
                 - message: 'function.image is missing: in a cluster, the operator runs the function from its image'
                   rule: has(self.image)
             required:
-            - stream
             - to
             type: object
             x-kubernetes-validations:
@@ -2122,7 +2181,11 @@ spec:
             - message: 'mapping requires postgresql, opensearch, iceberg, redshift, or s3 with JsonLines or Parquet: remove it'
               rule: '!has(self.mapping) || has(self.to.s3) && !(self.to.s3.format in [''Raw'', ''Text'']) || has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift)'
             - message: 'onFailure.stream must not be the stream that the pipe reads: name another stream'
-              rule: '!has(self.onFailure) || !has(self.onFailure.stream) || self.onFailure.stream != self.stream'
+              rule: '!has(self.onFailure) || !has(self.onFailure.stream) || !has(self.stream) || self.onFailure.stream != self.stream'
+            - message: a pipe needs exactly one of stream, for a stream of this server, and source, for a stream elsewhere
+              rule: has(self.stream) != has(self.source)
+            - message: 'a pipe with source requires to.stream without an endpoint: for another target, add a second pipe that reads the copy'
+              rule: '!has(self.source) || has(self.to.stream) && !has(self.to.stream.endpoint)'
           status:
             description: Observed state of the pipe.
             properties:

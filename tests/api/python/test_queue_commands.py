@@ -71,7 +71,7 @@ def add_dead_letters(queue: Queue, count: int) -> list[bytes]:
 
 @contextlib.contextmanager
 def delaying(server: Server, operation: str, wait: Callable[[], object], is_old: bool = False) -> Iterator[SimpleNamespace]:
-    """A proxy that passes on the response to `operation` when `wait` has returned. If `is_old`, it hides what release 0.3 lacks."""
+    """A proxy that passes on the response to `operation` when `wait` has returned. An old one hides new times."""
 
     class Handler(BaseHTTPRequestHandler):
         def do_POST(self):
@@ -84,7 +84,8 @@ def delaying(server: Server, operation: str, wait: Callable[[], object], is_old:
                 self.send_header(name, value)
             self.end_headers()
             # A client ignores an unknown member, and this one has the same length.
-            self.wfile.write(re.sub(rb'"Anabranch(?=DeadSince|RequestedAt)', b'"Unknown__', response.body) if is_old else response.body)
+            undated = re.sub(rb'"Anabranch(?=DeadSince|RequestedAt)', b'"Unknown__', response.body)
+            self.wfile.write(undated if is_old else response.body)
 
         def log_message(self, *_):
             pass

@@ -204,6 +204,19 @@ def test_a_letter_that_is_not_found_stays_and_a_new_pipe_has_no_letters_of_a_del
 
 
 @pytest.mark.nightly
+def test_letters_that_were_handled_in_another_destination_do_not_lower_the_count(server, endpoint):
+    start(server, "recounted", endpoint, "bad-1")
+    output(server, "pipe", "discard", "recounted", *dead(server, "recounted", 1).values())
+    output(server, "streams", "create", "second", "--shards", "1")
+    apply(server, manifests({"recounted": {"to": {"webhook": {"url": endpoint.url}}, **dead_letters_to("second")}}))
+    eventually(lambda: (status(server, "recounted")["DeadLetters"] or {}).get("Stream") == "second", what="the destination")
+    output(server, "put", "recounted", "--key", "k", text="bad-2")
+    eventually(lambda: status(server, "recounted")["DeadLetters"]["Count"] == 1, what="the count")
+    output(server, "pipe", "discard", "recounted", dead(server, "recounted")["bad-2"])
+    assert status(server, "recounted")["DeadLetters"]["Count"] == 0
+
+
+@pytest.mark.nightly
 def test_a_running_replay_is_joined_and_refuses_a_discard(endpoint):
     with Server() as server:
         start(server, "waiting", endpoint, "bad")

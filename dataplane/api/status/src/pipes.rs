@@ -54,7 +54,7 @@ fn dead_letters(
         if let Some(retention) = stored.stream.as_deref().and_then(retention) {
             handled.add_before(now.minus(retention).as_millis().cast_signed());
         }
-        stored.written.without(&handled)
+        stored.written.without(&handled, stored.counted_since)
     });
     DeadLetterSummary {
         count,

@@ -203,6 +203,8 @@ pub struct StoredDeadLetters {
     /// Whether a replay can replace newer rows or documents.
     pub needs_overwrite: bool,
     pub written: LetterCounts,
+    /// `written` lacks the dead letters before this time: those of release 0.3, and those in an earlier destination.
+    pub counted_since: i64,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {

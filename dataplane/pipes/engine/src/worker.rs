@@ -629,6 +629,7 @@ impl Worker {
         if before.is_none() {
             report.forget_totals();
         }
+        report.totals.lock().started_at = now;
         report.add_stored(&state.totals(name));
         report.resume_mirror(pipe, lease.generation, state.health.get(name));
         if pipe.may_replace(uid) {

@@ -125,10 +125,11 @@ impl LetterCounts {
         self.0 = self.0.split_off(&time);
     }
 
-    /// The number of dead letters that are not `handled`.
-    pub fn without(&self, handled: &Handled) -> u64 {
+    /// The number of dead letters that are not `handled`. Those before `counted_since` were never added, so they are not subtracted.
+    pub fn without(&self, handled: &Handled, counted_since: i64) -> u64 {
         let written: u64 = self.0.range(handled.before..).map(|(_, count)| count).sum();
-        written.saturating_sub(handled.ids.len() as u64)
+        let counted = handled.ids.iter().filter(|id| time_of(id) >= counted_since);
+        written.saturating_sub(counted.count() as u64)
     }
 }
 
@@ -169,9 +170,18 @@ pub(super) mod tests {
         }
         assert_eq!(counts.0.len(), TIMES_MAX);
         let mut handled = Handled::default();
-        assert_eq!(counts.without(&handled), 1_500);
+        assert_eq!(counts.without(&handled, 0), 1_500);
         handled.add_before(2_000);
         handled.add(&[id_at(4_000)].into());
-        assert_eq!(counts.without(&handled), 499);
+        assert_eq!(counts.without(&handled, 0), 499);
+    }
+
+    #[test]
+    fn a_handled_dead_letter_that_was_never_counted_is_not_subtracted() {
+        let mut counts = LetterCounts::default();
+        counts.add(20, 3);
+        let mut handled = Handled::default();
+        handled.add(&[id_at(1), id_at(9), id_at(10)].into());
+        assert_eq!(counts.without(&handled, 10), 2);
     }
 }

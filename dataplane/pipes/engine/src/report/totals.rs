@@ -15,6 +15,8 @@ pub(crate) struct Totals {
     shares: TotalsByShare,
     /// The share that this worker runs.
     pub(crate) own_share: usize,
+    /// When this worker last started the pipe as its owner, in milliseconds since 1970.
+    pub(crate) started_at: i64,
     written: LetterCounts,
     /// Where the dead letters in `written` are, as it was last stored.
     destination: Option<StoredDeadLetters>,
@@ -27,6 +29,7 @@ impl Totals {
         Self {
             shares,
             own_share: 0,
+            started_at: 0,
             written: written.unwrap_or_default(),
             destination: health.dead_letters,
         }
@@ -93,14 +96,24 @@ impl Totals {
             .map(|location| format!("s3://{}/{}{}/", location.bucket, location.prefix, pipe.name));
         let stream = pipe.failure_stream.clone();
         let last = self.destination.as_ref();
-        if last.is_some_and(|last| last.stream != stream || last.bucket != bucket) {
-            self.written = LetterCounts::default();
-        }
+        let counted_since = match last {
+            None => self.started_at,
+            Some(last) if last.stream == stream && last.bucket == bucket => last.counted_since,
+            Some(_) => {
+                self.written = LetterCounts::default();
+                let ends = self
+                    .shares
+                    .values()
+                    .map(|it| it.last_letter.saturating_add(1));
+                ends.fold(self.started_at, i64::max)
+            }
+        };
         self.destination = (stream.is_some() || bucket.is_some()).then(|| StoredDeadLetters {
             stream,
             bucket,
             needs_overwrite: pipe.target.upserts(),
             written: self.written.clone(),
+            counted_since,
         });
         self.destination.clone()
     }
@@ -126,6 +139,6 @@ mod tests {
         let news = [&first, &first, other.shares(), &first].map(|it| owner.add_stored(it));
         assert_eq!(news, [3, 0, 1, 0]);
         assert_eq!(owner.sum().dead_lettered, 6);
-        assert_eq!(owner.written.without(&Handled::default()), 3);
+        assert_eq!(owner.written.without(&Handled::default(), 0), 3);
     }
 }

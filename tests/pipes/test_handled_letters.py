@@ -140,6 +140,16 @@ def test_letters_leave_the_list_and_the_count_unless_they_fail_again(server, end
     assert (dead(server, "orders"), pipe["DeadLetters"]["Count"], "dead-lettered" in pipe["State"]) == ({}, 0, False)
 
 
+def test_a_damaged_letter_makes_a_replay_incomplete(server, endpoint):
+    start(server, "damaged", endpoint, "bad")
+    dead(server, "damaged", 1)
+    of_another_pipe = json.dumps({"requestContext": {"functionArn": "arn:other"}})
+    output(server, "put", "damaged-failed", "--key", "shardId-000000000000", text=f'{{"KinesisBatchInfo":\n{of_another_pipe}')
+    endpoint.rejected = set()
+    done = run(server, "pipe", "replay", "damaged", "--all")
+    assert (done.returncode, endpoint.taken) == (3, ["bad"]) and ", 1 skipped" in done.stdout
+
+
 def test_reading_needs_both_streams_and_a_wrong_id_changes_nothing(server, endpoint):
     start(server, "guarded", endpoint, "bad")
     [letter] = dead(server, "guarded", 1).values()

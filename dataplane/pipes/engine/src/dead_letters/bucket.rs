@@ -14,9 +14,10 @@ use futures_util::{StreamExt as _, TryStreamExt as _};
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use tokio::time::Instant;
+use tracing::warn;
 
-use super::format::{Failure, Reader, encode};
-use super::{DeadLetters, Letters};
+use super::format::{DeadLetter, Failure, Reader, encode};
+use super::{DeadLetters, Letters, SHARD_PREFIX};
 
 /// How long one page is read. It then ends with the next object.
 const PAGE_TIME_MAX: Duration = Duration::from_secs(2);
@@ -100,6 +101,13 @@ impl FailureBucket {
     }
 }
 
+/// Whether the name has the form `HHMMSS.mmm-SHARD-RECORD.json`.
+fn has_name_of_letter(path: &Path) -> bool {
+    let parts = path.filename().and_then(|name| name.split_once('-'));
+    path.extension() == Some("json")
+        && parts.is_some_and(|(_, rest)| rest.starts_with(SHARD_PREFIX))
+}
+
 #[async_trait]
 impl DeadLetters for FailureBucket {
     async fn put(&self, batch: &Batch<'_>, failure: Failure<'_>) -> Result<(), DeliveryError> {
@@ -116,17 +124,49 @@ impl DeadLetters for FailureBucket {
             .list_with_offset(Some(&folder), &from)
             .try_filter(move |object| ready(object.location < until))
             .map_err(|error| format!("onFailure.s3: {error}"));
+        let pipe = pipe.to_owned();
+        let start = time.start;
         let letters = objects.try_filter_map(move |object| {
             let store = Arc::clone(&store);
+            let pipe = pipe.clone();
             async move {
                 let path = object.location;
                 let document = async { store.get(&path).await?.bytes().await }
                     .await
                     .map_err(|error| format!("onFailure.s3: {error}"))?;
+                let letter = Reader::default().read(&document).ok().flatten();
                 // The folder can have other objects too.
-                Ok(Reader::default().read(&document).ok().flatten())
+                if letter.is_none() && has_name_of_letter(&path) {
+                    warn!(pipe, %path, "skipping a damaged dead letter");
+                    return Ok(Some(DeadLetter::damaged(&pipe, start)));
+                }
+                Ok(letter)
             }
         });
         letters.boxed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use object_store::memory::InMemory;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_damaged_dead_letter_is_read_without_records_and_another_object_is_skipped() {
+        let bucket = FailureBucket {
+            store: Arc::new(InMemory::new()),
+            prefix: String::new(),
+            has_exact_prefix: false,
+        };
+        for rest in ["-shardId-000000000000-1.json", "-notes.json"] {
+            let path = bucket.path("p", 5, rest);
+            let put = bucket.store.put(&path, "{".into()).await;
+            put.expect("written");
+        }
+        let letters: Vec<_> = bucket.read("p", 0..9).try_collect().await.expect("read");
+        assert_eq!(letters.len(), 1);
+        assert!(letters[0].records.is_empty());
     }
 }

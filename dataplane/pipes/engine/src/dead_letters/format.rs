@@ -54,6 +54,20 @@ pub(crate) struct DeadLetter {
     pub records: Vec<UserRecord>,
 }
 
+impl DeadLetter {
+    /// Stands for a dead letter that cannot be read. It has no ID and no records, so a replay counts it as incomplete.
+    pub(super) fn damaged(pipe: &str, time: i64) -> Self {
+        Self {
+            id: String::new(),
+            pipe: pipe.to_owned(),
+            stream_arn: String::new(),
+            time,
+            stage: Stage::default(),
+            records: Vec::new(),
+        }
+    }
+}
+
 /// The member `anabranch` of a failure record. Release 0.2 does not write it.
 #[derive(Default, Serialize, Deserialize)]
 struct Extension {

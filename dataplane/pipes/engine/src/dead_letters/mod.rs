@@ -23,6 +23,9 @@ pub(crate) use clock::LetterClock;
 pub(crate) use format::{DeadLetter, Failure, Stage};
 pub(crate) use stream::{Arrived, OtherRecords, read_stream};
 
+/// What the ID of a shard begins with. The name or the partition key of a dead letter has that ID.
+const SHARD_PREFIX: &str = "shardId-";
+
 /// Dead letters as they are read. The error says what to do.
 pub(crate) type Letters = BoxStream<'static, Result<DeadLetter, String>>;
 

@@ -13,10 +13,12 @@ use anabranch_wire::{Action, Blob, Text, Timestamp};
 use async_trait::async_trait;
 use futures_util::stream::{BoxStream, once, try_unfold};
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use serde_json::Value;
+use tracing::warn;
 
 use super::encryption::encrypt_like;
 use super::format::{DeadLetter, Failure, Reader, encode};
-use super::{DeadLetters, Letters};
+use super::{DeadLetters, Letters, SHARD_PREFIX};
 
 /// The largest record that every stream takes, less its partition key.
 const RECORD_BYTES_MAX: usize = (1 << 20) - 256;
@@ -96,7 +98,7 @@ impl DeadLetters for FailureStream {
             Arc::clone(&self.kinesis),
             self.name.clone(),
             from,
-            OtherRecords::Skip,
+            OtherRecords::Skip { pipe: pipe.clone() },
         );
         let is_wanted =
             move |letter: &DeadLetter| ready(letter.pipe == pipe && time.contains(&letter.time));
@@ -118,10 +120,11 @@ pub(crate) struct Arrived {
 }
 
 /// What a read does with a record that is not a failure record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(crate) enum OtherRecords {
-    /// The manifest names the stream, and others may write to it too.
-    Skip,
+    /// The manifest of `pipe` names the stream, and others may write to it too. A record that may be a damaged dead letter of the
+    /// pipe is not skipped.
+    Skip { pipe: String },
     /// A user has named the stream, and may have mistaken it.
     Fail,
 }
@@ -167,6 +170,17 @@ pub(crate) fn read_stream(
     once(opening).try_flatten().boxed()
 }
 
+/// Whether an unreadable record has the partition key of a dead letter, and names no other pipe.
+fn may_be_letter_of(pipe: &str, record: &Record) -> bool {
+    let key = record.partition_key.as_ref();
+    if !key.is_some_and(|key| key.as_str().starts_with(SHARD_PREFIX)) {
+        return false;
+    }
+    let document: Value = serde_json::from_slice(record.data.as_ref()).unwrap_or_default();
+    let function = document["requestContext"]["functionArn"].as_str();
+    function.is_none_or(|arn| arn.rsplit(':').next() == Some(pipe))
+}
+
 /// The state of [`read_stream`].
 struct Reading {
     stream: String,
@@ -189,25 +203,28 @@ impl Reading {
                     .approximate_arrival_timestamp
                     .map_or(0, Timestamp::as_millis);
                 self.newest = self.newest.max(time);
-                let number = record.sequence_number;
-                match self.reader.read(record.data.as_ref()) {
-                    Ok(Some(letter)) => {
-                        return Ok(Some(Arrived {
-                            letter,
-                            time,
-                            number,
-                        }));
-                    }
-                    Err(error)
-                        if time >= self.start && self.other_records == OtherRecords::Fail =>
-                    {
-                        let stream = &self.stream;
+                let number = record.sequence_number.clone();
+                let stream = &self.stream;
+                let letter = match (self.reader.read(record.data.as_ref()), &self.other_records) {
+                    (Ok(Some(letter)), _) => letter,
+                    (Err(error), OtherRecords::Fail) if time >= self.start => {
                         return Err(format!(
                             "record {number} of {stream} is not a failure record: {error}"
                         ));
                     }
-                    Ok(None) | Err(_) => {}
-                }
+                    (Err(_), OtherRecords::Skip { pipe })
+                        if time >= self.start && may_be_letter_of(pipe, &record) =>
+                    {
+                        warn!(pipe, stream, %number, "skipping a damaged dead letter");
+                        DeadLetter::damaged(pipe, time)
+                    }
+                    (Ok(None) | Err(_), _) => continue,
+                };
+                return Ok(Some(Arrived {
+                    letter,
+                    time,
+                    number,
+                }));
             }
 
             let event = self.events.next().await;

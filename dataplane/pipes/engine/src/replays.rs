@@ -163,6 +163,12 @@ impl Replays {
             return Ok(());
         };
         let history = run.tasks.unless_stopped(self.history()).await??;
+        if let Some(error) = history.unreadable(self.lease.generation) {
+            let problem = format!(
+                "cannot check whether the target has lost rows of an earlier replay: its {error}"
+            );
+            run.report.warning(&self.builder.pipe, &problem);
+        }
         let mut losses = Vec::new();
         for (index, earlier) in history.replays.iter().enumerate() {
             let is_lost = earlier.generation == Some(self.lease.generation)

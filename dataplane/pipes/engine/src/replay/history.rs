@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use anabranch_wire::pipe_state::{PIPE_POSITIONS, PipeEntries, REPLAYED};
-use anabranch_wire::versioned_json::decode;
+use anabranch_wire::versioned_json::{Unreadable, decode};
 use serde_json::Value;
 
 use crate::stored::{Confirmed, ReplayOrder, StoredPosition};
@@ -25,6 +25,15 @@ pub(crate) struct History {
     /// The oldest replay comes first.
     pub replays: Vec<Replay>,
     pub has_forgotten: bool,
+    unreadable: Vec<UnreadableReplay>,
+}
+
+/// A replay with an entry that cannot be read, so that nobody can tell whether the target still has its rows.
+#[derive(Debug)]
+struct UnreadableReplay {
+    id: u64,
+    generation: Option<u64>,
+    error: Unreadable,
 }
 
 #[derive(Debug)]
@@ -59,17 +68,38 @@ impl History {
                 by_replay.entry(id).or_default().insert(name, value);
             }
         }
-        let mut replays: Vec<_> = by_replay.values().filter_map(Replay::of).collect();
+        let mut replays = Vec::new();
+        let mut unreadable = Vec::new();
+        for (id, own) in &by_replay {
+            let Ok(id) = id.parse() else { continue };
+            let generation = own.get(GENERATION).and_then(|value| value.as_u64());
+            match Replay::of(own, generation) {
+                Ok(replay) => replays.extend(replay),
+                Err(error) => unreadable.push(UnreadableReplay {
+                    id,
+                    generation,
+                    error,
+                }),
+            }
+        }
         replays.sort_by_key(|replay| replay.order.until);
         Self {
             has_forgotten: entries.contains_key(&format!("{prefix}{FORGOTTEN}")),
             keys: entries.keys().cloned().collect(),
             prefix,
             replays,
+            unreadable,
         }
     }
 
-    /// The write that removes all replays but `last` and the newest ones with rows of `generation`.
+    /// Why a replay of `generation` is missing from `replays`, if one is.
+    pub(crate) fn unreadable(&self, generation: u64) -> Option<&Unreadable> {
+        let mut all = self.unreadable.iter();
+        let found = all.find(|replay| replay.generation == Some(generation));
+        found.map(|replay| &replay.error)
+    }
+
+    /// The write that removes all replays but `last` and those of `generation` that are unreadable or the newest ones with rows.
     pub(crate) fn pruning(&self, last: u64, generation: Option<u64>) -> PipeEntries {
         let has_rows = |replay: &&Replay| {
             replay.order.id != last
@@ -78,6 +108,11 @@ impl History {
                 && (!replay.confirmed.is_empty() || replay.order.result.is_none())
         };
         let mut kept = vec![last];
+        for replay in &self.unreadable {
+            kept.extend(
+                (generation.is_some() && replay.generation == generation).then_some(replay.id),
+            );
+        }
         let mut entries = 0;
         for replay in self.replays.iter().rev().filter(has_rows) {
             entries += replay.entries;
@@ -100,22 +135,31 @@ impl History {
 }
 
 impl Replay {
-    fn of(entries: &BTreeMap<&str, &Value>) -> Option<Self> {
-        let order: ReplayOrder = decode(ORDER, entries.get(ORDER)?).ok()?;
+    /// `None` if the replay has not ended yet.
+    fn of(
+        entries: &BTreeMap<&str, &Value>,
+        generation: Option<u64>,
+    ) -> Result<Option<Self>, Unreadable> {
+        let Some(stored) = entries.get(ORDER) else {
+            return Ok(None);
+        };
+        let order: ReplayOrder = decode(ORDER, stored)?;
         let positions = entries
             .iter()
             .filter(|(name, _)| name.starts_with(PIPE_POSITIONS));
-        let confirmed = positions.filter_map(|(name, value)| {
-            let stored = StoredPosition::decode(name, value).ok()?;
+        let decoded: Vec<_> = positions
+            .map(|(name, value)| StoredPosition::decode(name, value))
+            .collect::<Result<_, _>>()?;
+        let confirmed = decoded.into_iter().filter_map(|stored| {
             let (_, shard) = stored.position.key.rsplit_once(':')?;
             Some((key_in_target(shard, order.id), stored.confirmed?))
         });
-        Some(Self {
+        Ok(Some(Self {
             confirmed: confirmed.collect(),
-            generation: entries.get(GENERATION).and_then(|value| value.as_u64()),
+            generation,
             entries: entries.len(),
             order,
-        })
+        }))
     }
 }
 
@@ -124,6 +168,23 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn an_unreadable_replay_is_reported_and_stays_until_the_pipe_moves() {
+        for name in ["order", "position/p/key"] {
+            let order =
+                json!({ "attempt": 0, "from": 0, "id": 1, "overwrites": false, "until": 1 });
+            let mut entries = PipeEntries::from([
+                ("replayed/p/1/order".to_owned(), order),
+                ("replayed/p/1/generation".to_owned(), json!(7)),
+            ]);
+            entries.insert(format!("replayed/p/1/{name}"), json!({ "version": 2 }));
+            let history = History::of("p", &entries);
+            assert!(history.unreadable(7).is_some() && history.unreadable(8).is_none());
+            assert!(history.pruning(2, Some(7)).is_empty());
+            assert_eq!(history.pruning(2, Some(8)).len(), entries.len());
+        }
+    }
 
     #[test]
     fn the_newest_replays_with_rows_stay() {

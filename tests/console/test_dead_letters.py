@@ -118,7 +118,8 @@ def test_dead_letters_of_a_pipe_are_read_discarded_and_replayed_with_the_keyboar
     dialog = page.get_by_role("dialog")
     press(page, card.get_by_role("button", name="Show 3 dead letters"))
     expect(rows).to_contain_text(["amount must be a number"] * 3)
-    press(page, button(card, "Discard"))
+    press(page, button(card, "Discard all"))
+    expect(dialog).to_contain_text("Discard all dead letters of billing?")
     press(page, button(dialog, "Cancel"))
     press(page, button(card, "Discard"))
     expect(dialog).to_contain_text("Discard 1 dead letter of billing?")
@@ -134,6 +135,9 @@ def test_dead_letters_of_a_pipe_are_read_discarded_and_replayed_with_the_keyboar
     expect(card).to_contain_text("Delivered 2 records.")
     expect(card).to_contain_text("No dead letter is visible.")
     assert sorted(target.received) == [b"9.90", b"second NaN", b"third NaN"]
+    # A count of 0 does not rule out dead letters of release 0.3.
+    press(page, button(card, "Close dead letters"))
+    expect(button(card, "Show dead letters")).to_be_visible()
 
 
 def test_dead_letters_of_a_queue_are_decoded_replayed_and_discarded(new_page, shop, owner):

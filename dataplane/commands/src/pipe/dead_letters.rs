@@ -19,7 +19,6 @@ use clap::Args;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use crate::admin::status_of_pipes;
 use crate::record::{data_member, one_field, warn_of_damage};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -185,17 +184,8 @@ pub(super) async fn discard(args: DiscardArgs) -> Result<Outcome, Failure> {
     let discard =
         || kinesis.call::<_, DiscardDeadLettersOutput>(Operation::DISCARD_DEAD_LETTERS, &input);
     let result = if input.all {
-        // The user may lack the permission to list pipes.
-        let pipes = status_of_pipes(&kinesis).await.unwrap_or_default();
-        let own = pipes.into_iter().find(|it| it.pipe_name == input.pipe_name);
-        let letters = own.and_then(|pipe| pipe.dead_letters?.count);
-        let count = letters.map(|it| format!("; the status counted {}", group_digits(it)));
         discard().await?;
-        let pipe = &input.pipe_name;
-        format!(
-            "all dead letters of {pipe} discarded{}",
-            count.unwrap_or_default()
-        )
+        format!("all dead letters of {} discarded", input.pipe_name)
     } else if input.ids.is_empty() {
         "0 discarded".to_owned()
     } else {

@@ -12,14 +12,17 @@ const SHOWN_MAX = 500;
 
 type Props = { source: Source; onChange: () => void };
 
+/** The number of all dead letters. Null if it is unknown. */
+const totalOf = (source: Source): number | null => (source.mayHaveUncounted ? null : source.count);
+
 export function DeadLetters({ source, onChange }: Props) {
   const [isOpen, setOpen] = useState(false);
-  if (!isOpen && source.count === 0) return null;
+  if (!isOpen && totalOf(source) === 0) return null;
   return (
     <div class="dead-letters">
       <div class="row">
         <button type="button" class="button" aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
-          {isOpen ? 'Close dead letters' : `Show ${source.count === null ? 'dead letters' : plural(source.count, 'dead letter')}`}
+          {isOpen ? 'Close dead letters' : `Show ${source.count ? plural(source.count, 'dead letter') : 'dead letters'}`}
         </button>
         <span class="muted">{source.note}</span>
       </div>
@@ -86,7 +89,7 @@ function List({ source, onChange }: Props) {
       )}
       <div class="row">
         <span class="muted">
-          {activity === 'Read' ? 'Reading…' : !failure && extentOf(letters.length, hasMore, source.count)}
+          {activity === 'Read' ? 'Reading…' : !failure && extentOf(letters.length, hasMore, totalOf(source))}
         </span>
         {hasMore && letters.length < SHOWN_MAX ? (
           <Button label="Show more" isQuiet isOff={isBusy} onClick={read(() => list.showMore())} />
@@ -126,7 +129,9 @@ function extentOf(shown: number, hasMore: boolean, total: number | null): string
   return shown < SHOWN_MAX ? extent : `${extent} Replay or discard some to see further ones.`;
 }
 
-function titleOf({ verb, choice }: Question, { name, count: total }: Source): string {
+function titleOf({ verb, choice }: Question, source: Source): string {
+  const { name } = source;
+  const total = totalOf(source);
   if (choice !== 'all') return `${verb} ${plural(choice.length, 'dead letter')} of ${name}?`;
   return `${verb} all ${total !== null && total > 1 ? `${count(total)} ` : ''}dead letters of ${name}?`;
 }

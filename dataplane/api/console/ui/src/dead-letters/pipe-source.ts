@@ -12,6 +12,8 @@ export function pipeSource(name: string, letters: PipeDeadLetters, mayUpdate: bo
   return {
     name,
     count: letters.Count,
+    // A pipe does not count the dead letters of release 0.3, or those from before a change of `onFailure`.
+    mayHaveUncounted: true,
     verbs: mayUpdate ? ['Replay', 'Discard'] : [],
     timeTitle: 'Failed',
     note: `The pipe writes them to the ${place}.`,

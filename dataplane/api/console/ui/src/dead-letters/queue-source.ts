@@ -21,6 +21,7 @@ export function queueSource(queue: Queue): Source {
   return {
     name: queue.QueueName,
     count: queue.Backlog?.DeadLetters ?? null,
+    mayHaveUncounted: false,
     verbs: (['Replay', 'Discard'] as const).filter((verb) => queue.Allowed.includes(OPERATIONS[verb])),
     timeTitle: 'Arrived',
     note: 'Looking counts as a receive. Other callers do not get these dead letters until you close them, for at most two minutes.',

@@ -46,6 +46,8 @@ export type Source = {
   name: string;
   /** As the status has it. Null if it is unknown. */
   count: number | null;
+  /** Whether there can be more dead letters than `count`. */
+  mayHaveUncounted: boolean;
   /** The verbs that the user may use. */
   verbs: Verb[];
   /** What `Letter.at` is the time of. */

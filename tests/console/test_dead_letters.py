@@ -168,9 +168,23 @@ def test_dead_letters_of_a_queue_are_decoded_replayed_and_discarded(new_page, sh
     assert gzip.decompress(*data(queue.take(1, VisibilityTimeoutSeconds=600))) == b"<b>first</b>"
     expect(rows.filter(has_text="first")).to_have_count(0)
 
+    # The first four batches of ten wait until the user has stopped.
+    held = []
+    page.route("**/AcknowledgeDeadLetterQueueRecords", lambda route: held.append(route))
+    card.get_by_role("checkbox", name="Select all").check()
+    button(card, "Discard selected").click()
+    button(dialog, "Discard").click()
+    button(card, "Stop").click()
+    k.eventually(lambda: page.title() is not None and len(held) == 4, what="four batches")
+    for route in held:
+        route.continue_()
+    expect(card).to_contain_text("Discarded 40 dead letters, and stopped.")
+    page.unroute("**/AcknowledgeDeadLetterQueueRecords")
+    expect(card.get_by_text("23 dead letters.", exact=True)).to_be_visible()
+
     button(card, "Discard all").click()
     button(dialog, "Discard").click()
-    expect(card).to_contain_text("Discarded 63 dead letters.")
+    expect(card).to_contain_text("Discarded 23 dead letters.")
     expect(card).to_contain_text(re.compile(r"Dead letters\s*0"))
 
 

@@ -66,12 +66,12 @@ async function inLanes(step: () => Promise<boolean>): Promise<void> {
   if (failures.length > 0) throw failures[0];
 }
 
-/** Calls `work` with each batch of `items`. */
-function inBatches<Item>(items: Item[], work: (batch: Item[]) => Promise<unknown>): Promise<void> {
+/** Calls `work` with each batch of `items`. No batch begins after `cancel`. */
+function inBatches<Item>(items: Item[], work: (batch: Item[]) => Promise<unknown>, cancel?: AbortSignal): Promise<void> {
   const waiting = [...items];
   return inLanes(async () => {
     if (waiting.length > 0) await work(waiting.splice(0, BATCH_MAX));
-    return waiting.length > 0;
+    return waiting.length > 0 && !cancel?.aborted;
   });
 }
 
@@ -102,12 +102,12 @@ class QueueReading implements Reading {
       if (failed[0]) throw new Error(failed[0].ErrorMessage ?? failed[0].ErrorCode);
     };
     try {
-      await (choice === 'all' ? this.settleAll(settle, undatedMax, cancel) : inBatches(choice, settle));
+      await (choice === 'all' ? this.settleAll(settle, undatedMax, cancel) : inBatches(choice, settle, cancel));
     } catch (failure) {
       throw new Error(`${text()}, and then failed: ${failure instanceof Error ? failure.message : failure}`, { cause: failure });
     }
     const note = choice === 'all' && this.handles.size > 0 ? ' Those that failed meanwhile stay.' : '';
-    return { text: `${text()}${cancel.aborted ? ', and stopped' : ''}.${note}`, isComplete: choice !== 'all' };
+    return { text: `${text()}${cancel.aborted ? ', and stopped' : ''}.${note}`, isComplete: choice !== 'all' && !cancel.aborted };
   }
 
   async close(): Promise<void> {

@@ -232,6 +232,10 @@ pub async fn replay_to_pipe(
         .replay_history(pipe)
         .await
         .map_err(|error| error.to_string())?;
+    let lease = shared.leases.get(pipe);
+    if let Some(error) = lease.and_then(|lease| history.unreadable(lease.generation)) {
+        return Err(format!("this may repeat an earlier replay, whose {error}"));
+    }
     let unfinished = history
         .replays
         .into_iter()

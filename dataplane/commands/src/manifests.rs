@@ -15,7 +15,8 @@ use anabranch_catalog::manifests::api::{
 use anabranch_catalog::pipes::{Applied, ApplyOutcome};
 use anabranch_client::command::{Failure, Outcome, print_line, print_message};
 use anabranch_client::{Kinesis, Operation};
-use anabranch_crds::Manifests;
+use anabranch_crds::manifest::ObjectParser;
+use anabranch_crds::{Manifests, StreamConsumer};
 use anyhow::anyhow;
 use clap::Args;
 use serde_json::Value;
@@ -108,16 +109,18 @@ impl Documents {
             return Err(anyhow!("the files have no manifest").into());
         }
         documents.iter().try_for_each(check_namespace)?;
+        documents.iter().try_for_each(check_name)?;
         let kubectl = Kubectl::of_plugin();
-        let (for_server, others): (Vec<_>, Vec<_>) = documents.into_iter().partition(|document| {
-            match object_of(document).map(|object| object.kind) {
-                Ok(Kind::Pipe | Kind::Secret) => kubectl.is_none(),
-                kind => kind.is_ok(),
-            }
-        });
+        let (for_server, others): (Vec<_>, Vec<_>) =
+            documents
+                .into_iter()
+                .partition(|document| match kind_of(document) {
+                    Ok(Kind::Pipe | Kind::Secret) => kubectl.is_none(),
+                    kind => kind.is_ok(),
+                });
         if kubectl.is_none() {
             for document in &others {
-                if let Err(reason) = object_of(document) {
+                if let Err(reason) = kind_of(document) {
                     print_message(&format!("warning: {} skipped: {reason}", title(document)));
                 }
             }
@@ -175,14 +178,30 @@ impl Documents {
     }
 }
 
-/// The object of a document, or why a server does not take the document. Other projects have a kind `Queue` too.
-fn object_of(document: &Value) -> Result<ObjectName, String> {
-    let object = ObjectName::of(document)?;
+/// The kind of a document, or why a server does not take the document. Other projects have a kind `Queue` too.
+fn kind_of(document: &Value) -> Result<Kind, String> {
+    let kind: Kind = document["kind"].as_str().unwrap_or_default().parse()?;
     let version = document["apiVersion"].as_str().unwrap_or_default();
-    if object.kind != Kind::Secret && !version.starts_with("anabranch.dev/") {
+    if kind != Kind::Secret && !version.starts_with("anabranch.dev/") {
         return Err("its apiVersion is not of the group anabranch.dev".to_owned());
     }
-    Ok(object)
+    Ok(kind)
+}
+
+/// Rejects a document of a known kind if it is unclear which object it names.
+fn check_name(document: &Value) -> anyhow::Result<()> {
+    let Ok(kind) = kind_of(document) else {
+        return Ok(());
+    };
+    let invalid = |reason: String| anyhow!("{}: {reason}", title(document));
+    ObjectName::of(document).map_err(invalid)?;
+    // The reader of the files has checked the other kinds. A misspelt `consumerName` would name another consumer.
+    if kind == Kind::StreamConsumer {
+        ObjectParser::default()
+            .parse::<StreamConsumer>(document)
+            .map_err(invalid)?;
+    }
+    Ok(())
 }
 
 /// A gateway acts in its own namespace, where another object may have the same name.

@@ -187,6 +187,22 @@ def test_flags_create_change_and_delete_a_queue(server, mode):
     run(server, "streams", "delete", stream)
 
 
+def test_an_unclear_name_does_not_stand_for_another_object(server):
+    stream = k.unique_name()
+    kept = manifest("DataStream", stream) + manifest("StreamConsumer", "reader", stream=stream)
+    run(server, "apply", "-f", "-", text=kept)
+    for text, reason in [
+        (manifest("DataStream", stream, streamName=2024), "spec.streamName: a name must be text"),
+        (manifest("DataStream", stream, streamName=True), "spec.streamName: a name must be text"),
+        (manifest("StreamConsumer", "reader", stream=stream, consumerName=7), "spec.consumerName: a name must be text"),
+        (manifest("StreamConsumer", "reader", stream=2024), "spec.stream: a name must be text"),
+        (manifest("StreamConsumer", "reader", stream=stream, consumername="other"), "consumername"),
+    ]:
+        for verb in ("delete", "apply"):
+            assert reason in run(server, verb, "-f", "-", text=text, code=1).stderr
+    assert run(server, "diff", "-f", "-", text=kept).stdout == ""
+
+
 def test_an_owned_object_names_its_owner_and_is_not_changed(server):
     assert "# Managed by the manifest directory" in run(server, "streams", "get", "owned").stdout
     for command in ("streams update owned --retention 7d", "queue update owned --no-dead-letters", "queue delete owned"):

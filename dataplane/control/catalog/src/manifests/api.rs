@@ -62,22 +62,33 @@ impl ObjectName {
     /// The object that `manifest` describes.
     pub fn of(manifest: &Value) -> Result<Self, String> {
         let kind: Kind = manifest["kind"].as_str().unwrap_or_default().parse()?;
-        let spec = &manifest["spec"];
         let api_name = match kind {
-            Kind::DataStream => spec["streamName"].as_str(),
-            Kind::StreamConsumer => spec["consumerName"].as_str(),
-            Kind::Queue => spec["queueName"].as_str(),
+            Kind::DataStream => name_in(manifest, "spec", "streamName")?,
+            Kind::StreamConsumer => name_in(manifest, "spec", "consumerName")?,
+            Kind::Queue => name_in(manifest, "spec", "queueName")?,
             Kind::Secret | Kind::Pipe => None,
         };
         let name = api_name
-            .or(manifest["metadata"]["name"].as_str())
+            .or(name_in(manifest, "metadata", "name")?)
             .ok_or_else(|| format!("metadata.name: a {kind} needs a name"))?;
-        Ok(match spec["stream"].as_str() {
-            Some(stream) if kind == Kind::StreamConsumer => {
-                Self::new(kind, format!("{stream}/{name}"))
-            }
-            _ => Self::new(kind, name),
-        })
+        if kind == Kind::StreamConsumer
+            && let Some(stream) = name_in(manifest, "spec", "stream")?
+        {
+            return Ok(Self::new(kind, format!("{stream}/{name}")));
+        }
+        Ok(Self::new(kind, name))
+    }
+}
+
+/// A name that is no text must not count as missing, because its default names another object. It is not converted either: the
+/// number 16 may have been written as `0x10`.
+fn name_in<'a>(manifest: &'a Value, part: &str, member: &str) -> Result<Option<&'a str>, String> {
+    match &manifest[part][member] {
+        Value::Null => Ok(None),
+        Value::String(name) => Ok(Some(name)),
+        _ => Err(format!(
+            "{part}.{member}: a name must be text: put it in quotes"
+        )),
     }
 }
 

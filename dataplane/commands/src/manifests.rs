@@ -98,39 +98,42 @@ pub struct DeleteArgs {
 /// The documents of a command, divided by who takes them.
 struct Documents {
     for_server: Vec<Value>,
-    others: Vec<Value>,
-    /// Takes the other documents. Without it, they are skipped.
+    for_kubectl: Vec<Value>,
+    has_skipped: bool,
+    /// Without it, the documents that the server does not take are skipped.
     kubectl: Option<Kubectl>,
 }
 
 impl Documents {
-    fn divide(documents: Vec<Value>) -> Result<Self, Failure> {
+    /// `may_pass` says whether kubectl may get a document that the server does not take.
+    fn divide(documents: Vec<Value>, may_pass: fn(&Value) -> bool) -> Result<Self, Failure> {
         if documents.is_empty() {
             return Err(anyhow!("the files have no manifest").into());
         }
         documents.iter().try_for_each(check_namespace)?;
         documents.iter().try_for_each(check_name)?;
         let kubectl = Kubectl::of_plugin();
-        let (for_server, others): (Vec<_>, Vec<_>) =
-            documents
-                .into_iter()
-                .partition(|document| match kind_of(document) {
-                    Ok(Kind::Pipe | Kind::Secret) => kubectl.is_none(),
-                    kind => kind.is_ok(),
-                });
-        if kubectl.is_none() {
-            for document in &others {
-                if let Err(reason) = kind_of(document) {
-                    print_message(&format!("warning: {} skipped: {reason}", title(document)));
+        let mut for_server = Vec::new();
+        let mut for_kubectl = Vec::new();
+        let mut has_skipped = false;
+        for document in documents {
+            match kind_of(&document) {
+                Ok(Kind::Pipe | Kind::Secret) if kubectl.is_some() => for_kubectl.push(document),
+                Ok(_) => for_server.push(document),
+                Err(_) if kubectl.is_some() && may_pass(&document) => for_kubectl.push(document),
+                Err(reason) => {
+                    print_message(&format!("warning: {} skipped: {reason}", title(&document)));
+                    has_skipped = true;
                 }
             }
-            if for_server.is_empty() {
-                return Err(anyhow!("the files have no manifest that the server takes").into());
-            }
+        }
+        if for_server.is_empty() && for_kubectl.is_empty() {
+            return Err(anyhow!("the files have no manifest that the server takes").into());
         }
         Ok(Self {
             for_server,
-            others,
+            for_kubectl,
+            has_skipped,
             kubectl,
         })
     }
@@ -138,7 +141,7 @@ impl Documents {
     /// Fails if kubectl would delete an object that has an owner.
     fn check_unowned(&self) -> Result<(), Failure> {
         if let Some(kubectl) = &self.kubectl
-            && let Some(first) = owners::owned(kubectl, &self.others)?.first()
+            && let Some(first) = owners::owned(kubectl, &self.for_kubectl)?.first()
         {
             return Err(objects::owned(&title(&first.document), &first.owner));
         }
@@ -151,27 +154,33 @@ impl Documents {
             return Ok(Vec::new());
         };
         let mut unchanged = Vec::new();
-        for Owned { document, owner } in owners::owned(kubectl, &self.others)? {
+        for Owned { document, owner } in owners::owned(kubectl, &self.for_kubectl)? {
             if owners::would_change(kubectl, &document)? {
                 return Err(objects::owned(&title(&document), &owner));
             }
             unchanged.push(document);
         }
-        self.others.retain(|other| !unchanged.contains(other));
+        self.for_kubectl.retain(|other| !unchanged.contains(other));
         Ok(unchanged)
     }
 
-    /// Passes the other documents to `kubectl ARGUMENTS`. Returns `Partly` if they are skipped, and `Failed` if kubectl exits with 1.
+    /// Passes its documents to `kubectl ARGUMENTS`. Returns `Failed` if kubectl exits with 1, or else `Partly` if a document is skipped.
     fn pass_others_on(&self, arguments: &[&str]) -> Result<Outcome, Failure> {
-        if self.others.is_empty() {
-            return Ok(Outcome::Done);
-        }
-        let Some(kubectl) = &self.kubectl else {
-            return Ok(Outcome::Partly);
+        let success = if self.has_skipped {
+            Outcome::Partly
+        } else {
+            Outcome::Done
         };
-        let status = kubectl.send(arguments, &self.others)?;
+        let Some(kubectl) = self
+            .kubectl
+            .as_ref()
+            .filter(|_| !self.for_kubectl.is_empty())
+        else {
+            return Ok(success);
+        };
+        let status = kubectl.send(arguments, &self.for_kubectl)?;
         match status.code() {
-            Some(0) => Ok(Outcome::Done),
+            Some(0) => Ok(success),
             Some(1) => Ok(Outcome::Failed),
             _ => Err(anyhow!("kubectl failed with {status}").into()),
         }
@@ -181,11 +190,16 @@ impl Documents {
 /// The kind of a document, or why a server does not take the document. Other projects have a kind `Queue` too.
 fn kind_of(document: &Value) -> Result<Kind, String> {
     let kind: Kind = document["kind"].as_str().unwrap_or_default().parse()?;
-    let version = document["apiVersion"].as_str().unwrap_or_default();
-    if kind != Kind::Secret && !version.starts_with("anabranch.dev/") {
+    if !is_of_anabranch(document) {
         return Err("its apiVersion is not of the group anabranch.dev".to_owned());
     }
     Ok(kind)
+}
+
+/// Whether a document has a kind of the group `anabranch.dev`, or is a Secret.
+fn is_of_anabranch(document: &Value) -> bool {
+    let version = document["apiVersion"].as_str().unwrap_or_default();
+    document["kind"] == "Secret" || version.starts_with("anabranch.dev/")
 }
 
 /// Rejects a document of a known kind if it is unclear which object it names.
@@ -225,7 +239,7 @@ fn path(kind: Kind, name: &str) -> String {
 
 pub async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
     let manifests = args.files.read_checked()?;
-    let mut documents = Documents::divide(manifests.documents.clone())?;
+    let mut documents = Documents::divide(manifests.documents.clone(), |_| true)?;
     let unchanged = documents.take_owned()?;
     let input = ApplyManifestsInput {
         manifests: documents.for_server.clone(),
@@ -301,7 +315,7 @@ pub async fn diff(args: DiffArgs) -> Result<Outcome, Failure> {
 }
 
 async fn print_differences(args: &DiffArgs) -> Result<Outcome, Failure> {
-    let documents = Documents::divide(args.files.read_checked()?.documents)?;
+    let documents = Documents::divide(args.files.read_checked()?.documents, |_| true)?;
     let input = ApplyManifestsInput {
         manifests: documents.for_server.clone(),
         dry_run: true,
@@ -342,7 +356,8 @@ fn yaml(manifest: Option<&Value>) -> anyhow::Result<String> {
 }
 
 pub async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {
-    let documents = Documents::divide(args.files.read()?.documents)?;
+    // The files may also have a Namespace or a volume claim, whose deletion loses more than this command announces.
+    let documents = Documents::divide(args.files.read()?.documents, is_of_anabranch)?;
     documents.check_unowned()?;
     let mut outcome = Outcome::Done;
     if !documents.for_server.is_empty() {

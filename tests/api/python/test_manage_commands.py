@@ -253,3 +253,9 @@ def test_the_plugin_passes_to_kubectl_what_a_gateway_does_not_take(server, tmp_p
     assert plugin("apply", pipe.replace("helm", "helm-same"), 0) == "pipe/helm-same unchanged\n"
     deleted = "datastream/plugin deleted\nkubectl -n shop delete --timeout=60s --filename - Pipe ShardPool\n"
     assert plugin("delete", text, 0) == deleted
+
+    namespace = "---\n{apiVersion: v1, kind: Namespace, metadata: {name: shop}}\n"
+    assert plugin("apply", namespace, 0) == "kubectl -n shop apply --filename - Namespace\n"
+    assert "kubectl -n" not in plugin("delete", namespace, 1)
+    partly = plugin("delete", namespace + secret.replace("helm", "own"), 3)
+    assert partly.startswith("kubectl -n shop delete --timeout=60s --filename - Secret\nwarning: Namespace shop skipped")

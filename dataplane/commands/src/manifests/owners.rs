@@ -6,6 +6,7 @@ use anabranch_catalog::manifests::owning_tool;
 use anyhow::{anyhow, ensure};
 use serde_json::Value;
 
+use super::is_of_anabranch;
 use crate::kubectl::{self, Kubectl, Printed};
 
 /// A document whose object in the cluster belongs to a tool such as Helm.
@@ -16,9 +17,10 @@ pub(super) struct Owned {
 
 /// The documents of Anabranch's kinds and of Secrets whose objects have an owner.
 pub(super) fn owned(kubectl: &Kubectl, documents: &[Value]) -> anyhow::Result<Vec<Owned>> {
+    // Another kind may not exist until kubectl has applied the files.
     let checked: Vec<Value> = documents
         .iter()
-        .filter(|it| is_checked(it))
+        .filter(|it| is_of_anabranch(it))
         .cloned()
         .collect();
     if checked.is_empty() {
@@ -58,12 +60,6 @@ pub(super) fn would_change(kubectl: &Kubectl, document: &Value) -> anyhow::Resul
         Some(1) => Ok(true),
         _ => Err(anyhow!("`kubectl diff` failed with {status}")),
     }
-}
-
-/// Another kind may not exist until kubectl has applied the files.
-fn is_checked(document: &Value) -> bool {
-    let version = document["apiVersion"].as_str().unwrap_or_default();
-    document["kind"] == "Secret" || version.starts_with("anabranch.dev/")
 }
 
 fn run(kubectl: &Kubectl, arguments: &[&str], documents: &[Value]) -> anyhow::Result<Printed> {

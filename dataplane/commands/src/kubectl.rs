@@ -35,6 +35,7 @@ const LOOPBACK_PORT: u16 = 4567;
 const CREDENTIALS: &str = "anabranch.dev/credentials=true";
 /// How long the plugin waits for kubectl, which may let the user sign in with a browser.
 pub(crate) const TIMEOUT: Duration = Duration::from_mins(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Whether this program was started as a plugin.
 pub fn is_plugin(program: &OsStr) -> bool {
@@ -157,18 +158,17 @@ impl Kubectl {
         arguments: &[&str],
         documents: &[Value],
     ) -> anyhow::Result<ExitStatus> {
-        let mut child = self
+        let child = self
             .command()
             .args(arguments)
             .args(["--filename", "-"])
             .stdin(Stdio::piped())
             .spawn()
             .context("run kubectl")?;
-        if let Some(mut input) = child.stdin.take() {
-            // The write fails only if kubectl has ended, and then its status tells why.
-            let _ = input.write_all(list_of(documents).as_bytes());
-        }
-        child.wait().context("wait for kubectl")
+        let mut process = Process(child);
+        process.feed(list_of(documents))?;
+        let status = process.wait(Instant::now() + TIMEOUT)?;
+        status.with_context(|| timed_out(arguments))
     }
 
     pub(crate) fn gateway(&self, deadline: Instant) -> Result<Gateway, Failure> {
@@ -230,19 +230,17 @@ impl Kubectl {
             .stdin(Stdio::piped())
             .stdout(Stdio::piped());
         let mut process = Process(command.spawn().context("run kubectl")?);
-        let mut stdin = process.0.stdin.take().context("kubectl has no input")?;
+        process.feed(input)?;
         let mut stdout = process.0.stdout.take().context("kubectl has no output")?;
         let read = blocking::until(deadline, move || {
-            // The write fails only if kubectl has ended, and then its status tells why.
-            let _ = stdin.write_all(input.as_bytes());
-            drop(stdin);
             let mut bytes = Vec::new();
             stdout.read_to_end(&mut bytes).map(|_| bytes)
         });
-        let timed_out = || format!("`kubectl {}` has not ended in time", arguments.join(" "));
         Ok(Printed {
-            output: read.with_context(timed_out)??,
-            status: process.0.wait()?,
+            output: read.with_context(|| timed_out(arguments))??,
+            status: process
+                .wait(deadline)?
+                .with_context(|| timed_out(arguments))?,
         })
     }
 
@@ -269,6 +267,25 @@ impl Kubectl {
 }
 
 impl Process {
+    /// Writes the whole input in a thread, because a write blocks while kubectl does not read.
+    fn feed(&mut self, input: String) -> anyhow::Result<()> {
+        let mut stdin = self.0.stdin.take().context("kubectl has no input")?;
+        // The write fails only if kubectl has ended, and then its status tells why.
+        std::thread::spawn(move || stdin.write_all(input.as_bytes()));
+        Ok(())
+    }
+
+    /// Waits until kubectl has ended. Returns `None` at the deadline.
+    fn wait(&mut self, deadline: Instant) -> anyhow::Result<Option<ExitStatus>> {
+        loop {
+            let status = self.0.try_wait().context("wait for kubectl")?;
+            if status.is_some() || Instant::now() >= deadline {
+                return Ok(status);
+            }
+            std::thread::sleep(POLL_INTERVAL);
+        }
+    }
+
     /// Waits until the port is open. kubectl prints `Forwarding from 127.0.0.1:40213 -> 4567`.
     fn endpoint(&mut self, deadline: Instant) -> anyhow::Result<String> {
         let stdout = self.0.stdout.take().context("kubectl has no output")?;
@@ -294,6 +311,10 @@ impl Drop for Process {
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
+}
+
+fn timed_out(arguments: &[&str]) -> String {
+    format!("`kubectl {}` has not ended in time", arguments.join(" "))
 }
 
 /// The input for `--filename -`.
@@ -328,6 +349,16 @@ mod tests {
         let SplitArguments { options, command } = split(&arguments.map(OsString::from));
         assert_eq!(options, ["-n", "prod", "--context=east"]);
         assert_eq!(command, ["pipe", "pause", "orders", "-o", "json"]);
+    }
+
+    #[test]
+    fn a_kubectl_that_neither_reads_nor_ends_is_given_up() {
+        let mut stuck = Command::new("sleep");
+        stuck.arg("600").stdin(Stdio::piped());
+        let mut process = Process(stuck.spawn().expect("sleep exists"));
+        // The input is larger than the buffer of a pipe.
+        process.feed("x".repeat(1 << 21)).expect("an input");
+        assert_eq!(process.wait(Instant::now()).expect("a child"), None);
     }
 
     #[test]

@@ -99,6 +99,21 @@ def test_a_filler_in_the_key_deletes_no_other_row(kinesis, make_stream, start_pi
     eventually(lambda: rows() == [(3,)], what="the deletions with real keys", details=rows)
 
 
+def test_an_update_that_matches_delete_when_deletes_its_former_key(kinesis, make_stream, start_pipe, postgres):
+    postgres.query("CREATE TABLE soft_deleted (id int, email text PRIMARY KEY, state text)")
+    stream = make_stream()
+    spec = copy_to(postgres, "soft_deleted")
+    spec["to"]["postgresql"]["upsert"] = {"key": ["email"], "deleteWhen": [{"data": {"after": {"state": ["gone"]}}}]}
+    first, second, last = ({"id": key, "email": f"user-{key}", "state": "active"} for key in (1, 2, 3))
+    renamed = event("u", first | {"email": "erased", "state": "gone"}, before=first)
+    same_key = event("u", second | {"state": "gone"}, before=second)
+    put(kinesis, stream, event("c", first), event("c", second), renamed, same_key, event("c", last))
+    start_pipe(manifests({stream: spec}))
+
+    rows = lambda: postgres.query("SELECT id FROM soft_deleted")  # noqa: E731
+    eventually(lambda: rows() == [(3,)], what="only the last row", details=rows)
+
+
 def test_documents_follow_their_events(kinesis, make_stream, start_pipe):
     price = {"field": "price", "type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "2"}}
     fields = [{"field": "id", "type": "int32"}, price]
@@ -107,6 +122,7 @@ def test_documents_follow_their_events(kinesis, make_stream, start_pipe):
         event("c", {"id": 1, "price": "BNI="}),
         event("u", {"id": 1, "price": UNCHANGED}),
         event("u", {"id": 3, "price": None}, before={"id": 1, "price": None}),
+        event("u", {"id": 9, "price": None}, before={"id": 1, "price": None}),
         event("d", before={"id": 0, "price": "BNI="}),
         event("d", before={"id": 2, "price": UNCHANGED}),
     ]
@@ -120,7 +136,8 @@ def test_documents_follow_their_events(kinesis, make_stream, start_pipe):
     search = StandIn(answer)
     stream, failed = make_stream(), make_stream()
     put(kinesis, stream, event("c", {"id": 4}), *({"schema": schema, "payload": it} for it in events))
-    target = {"opensearch": {"url": search.url, "index": "index", "upsert": {"key": ["id"]}}}
+    upsert = {"key": ["id"], "deleteWhen": [{"data": {"payload": {"after": {"id": [9]}}}}]}
+    target = {"opensearch": {"url": search.url, "index": "index", "upsert": upsert}}
     try:
         start_pipe(manifests({stream: {"decode": "Debezium", "to": target, **dead_letters_to(failed)}}))
         lines = lambda: [json.loads(line) for it in search.requests for line in it.body.splitlines()]  # noqa: E731
@@ -129,8 +146,8 @@ def test_documents_follow_their_events(kinesis, make_stream, start_pipe):
         assert (stored["index"]["_id"], document, deleted["delete"]["_id"]) == ("1", {"id": 1, "price": 12.34}, "2")
     finally:
         search.close()
-    causes = ["without the event's schema", "cannot keep the old value", "changes the key", "the key field id"]
-    assert [cause in reason for cause, reason in zip(causes, reasons(kinesis, failed), strict=True)] == [True] * 4
+    causes = ["without the event's schema", "cannot keep the old value", "changes the key", "changes the key", "the key field id"]
+    assert [cause in reason for cause, reason in zip(causes, reasons(kinesis, failed), strict=True)] == [True] * 5
 
 
 #: The type of each column, and its values in the rows of the source table.

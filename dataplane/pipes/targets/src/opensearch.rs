@@ -154,11 +154,12 @@ impl OpenSearchTarget {
         if event.kind == ChangeKind::Delete {
             event.check_old_key(&key.event_fields)?;
         }
-        if event.kind == ChangeKind::Delete || key.upsert.is_deletion(record) {
-            return self.deletion(&event.row(&key.event_fields)?.record);
-        }
+        let operation = if event.kind == ChangeKind::Delete || key.upsert.is_deletion(record) {
+            self.deletion(&event.row(&key.event_fields)?.record)?
+        } else {
+            self.storing(&event.row(&FieldUses::whole_row())?.record)?
+        };
 
-        let operation = self.storing(&event.row(&FieldUses::whole_row())?.record)?;
         // The former row has the key only if the database has logged these columns.
         let former = event
             .former_row(&key.event_fields)?

@@ -130,20 +130,14 @@ impl Table {
             event.check_old_key(&fields.key)?;
         }
         if change == Change::Delete || event.kind == ChangeKind::Delete {
-            return self.row_of_document(&event.row(&fields.key)?.record, Change::Delete);
+            let mut row = self.row_of_document(&event.row(&fields.key)?.record, Change::Delete)?;
+            row.former = self.former_deletion(event, fields, &row.json)?;
+            return Ok(row);
         }
 
         let changed = event.row(&fields.row)?;
         let mut row = self.row_of_document(&changed.record, change)?;
-        // The former row has the key only if the database has logged these columns.
-        row.former = event
-            .former_row(&fields.key)?
-            .and_then(|former| self.row_of_document(&former.record, Change::Delete).ok())
-            .filter(|deletion| deletion.json != row.key)
-            .map(Box::new);
-        if row.former.is_some() {
-            event.check_old_key(&fields.key)?;
-        }
+        row.former = self.former_deletion(event, fields, &row.key)?;
         if let Some(field) = changed.unchanged {
             if event.kind == ChangeKind::Create || row.former.is_some() {
                 return Err(ChangeError::UnchangedInNewRow(field).into());
@@ -151,6 +145,24 @@ impl Table {
             row.change = Change::Update;
         }
         Ok(row)
+    }
+
+    /// The deletion of the row's former key, if the event changes the key to `new_key`.
+    fn former_deletion(
+        &self,
+        event: &ChangeEvent<'_>,
+        fields: &EventFields,
+        new_key: &[u8],
+    ) -> Result<Option<Box<Row>>, RecordError> {
+        // The former row has the key only if the database has logged these columns.
+        let deletion = event
+            .former_row(&fields.key)?
+            .and_then(|former| self.row_of_document(&former.record, Change::Delete).ok())
+            .filter(|deletion| deletion.json != new_key);
+        if deletion.is_some() {
+            event.check_old_key(&fields.key)?;
+        }
+        Ok(deletion.map(Box::new))
     }
 
     fn row_of_document(&self, record: &UserRecord, change: Change) -> Result<Row, RecordError> {

@@ -52,6 +52,7 @@ def test_rows_keep_their_unchanged_values(kinesis, make_stream, start_pipe, post
         "the field n may be a decimal in Base64": event("u", row(1, "1234")),
         "was truncated": event("t"),
         "not a change event": row(7, 1, "flat", None),
+        "send the whole envelope": {"id": 8, "payload": None},
     }
     put(kinesis, stream, *applied, *rejected.values(), event("u", row(2, 9)))
     start_pipe(manifests({stream: copy_to(postgres, "changed", **dead_letters_to(failed))}))

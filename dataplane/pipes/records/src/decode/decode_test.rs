@@ -206,7 +206,17 @@ fn messages_of_debezium_about_no_row_are_skipped() {
     ] {
         assert!(skips(Decoding::Debezium, notice) && !skips(Decoding::Json, notice));
     }
-    for other in [r#"{"op":"t","source":{}}"#, r#"{"id":1,"ts_ms":1}"#, "text"] {
+    for other in [
+        r#"{"op":"t","source":{}}"#,
+        r#"{"id":1,"ts_ms":1}"#,
+        r#"{"id":1,"payload":null}"#,
+        r#"{"id":1,"schema":"a","payload":null}"#,
+        r#"{"id":1,"payload":{"ts_ms":1}}"#,
+        r#"{"id":1,"status":"open","event_count":2}"#,
+        r#"{"id":1,"source":"web","ddl":null}"#,
+        r#"{"id":1,"source":"web","op":"m"}"#,
+        "text",
+    ] {
         assert!(!skips(Decoding::Debezium, other));
     }
 }

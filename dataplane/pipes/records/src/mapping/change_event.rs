@@ -177,16 +177,23 @@ impl<'a> ChangeEvent<'a> {
 
 /// Whether a document is a message of Debezium about no row: a tombstone with a schema, a heartbeat, the boundary of a
 /// transaction, a change of the schema, or a logical decoding message.
+///
+/// A flattened row must be rejected and not skipped, also if its columns have the names of these members.
 pub(crate) fn is_notice(root: Node<'_>) -> bool {
-    let message = payload(root);
+    let has_schema = root.get("schema").is_some() && root.fields().count() == 2;
+    let message = if has_schema { payload(root) } else { root };
     let has = |name| message.get(name).is_some();
+    let has_source = message
+        .get("source")
+        .is_some_and(|source| source.kind() == Kind::Object);
     if let Some(operation) = message.get("op") {
-        return operation.raw() == r#""m""# && has("source");
+        return operation.raw() == r#""m""# && has_source;
     }
-    let is_tombstone = message.kind() == Kind::Null && root.kind() == Kind::Object;
+    let status = message.get("status").and_then(Node::text);
+    let is_tombstone = has_schema && message.kind() == Kind::Null;
     let is_heartbeat = has("ts_ms") && message.fields().count() == 1;
-    let is_boundary = has("status") && has("event_count");
-    let is_schema_change = has("ddl") && has("source");
+    let is_boundary = matches!(status.as_deref(), Some("BEGIN" | "END")) && has("event_count");
+    let is_schema_change = has("ddl") && has_source;
     is_tombstone || is_heartbeat || is_boundary || is_schema_change
 }
 

@@ -8,6 +8,7 @@ import os
 import subprocess
 import sys
 from pathlib import Path
+from pipes.mirrors import manifest as mirror_manifest
 from pipes.stand_ins import StandIn
 
 import pytest
@@ -185,6 +186,26 @@ def test_flags_create_change_and_delete_a_queue(server, mode):
     assert spec_of(server, "queue", queue) == spec | {"deadLetters": {"enabled": False}}
     run(server, "queue", "delete", queue)
     run(server, "streams", "delete", stream)
+
+
+def test_a_dry_run_says_what_each_pipe_loses(server):
+    names = ["read", "written", "failed", "mirrored"]
+    streams = "".join(manifest("DataStream", name) for name in names)
+    pipes = manifest("Pipe", "plain", stream="read", to={"stream": {"name": "written"}}, onFailure={"stream": "failed"})
+    source = {"arn": "arn:aws:kinesis:us-east-1:000000000000:stream/absent", "endpoint": server.endpoint}
+    pipes += "---\n" + mirror_manifest("mirror", source, "mirrored")
+    run(server, "apply", "-f", "-", text=streams + pipes, admin=True)
+
+    def losses() -> list[str]:
+        lines = run(server, "delete", "--dry-run", "-f", "-", text=streams).stdout.splitlines()
+        return [line.split()[0] if "(dry run)" in line else line.strip() for line in lines if "All records" not in line]
+
+    expected = ["datastream/failed", "The pipe plain loses its dead letters."]
+    expected += ["datastream/mirrored", "The pipe mirror loses its target."]
+    expected += ["datastream/read", "The pipe plain loses its source."]
+    expected += ["datastream/written", "The pipe plain loses its target."]
+    k.eventually(lambda: losses() == expected, what="the reports of the pipes", details=losses)
+    run(server, "delete", "-f", "-", text=streams + pipes, admin=True)
 
 
 def test_an_unclear_name_does_not_stand_for_another_object(server):

@@ -238,12 +238,30 @@ fn stream_losses(access: &Access<'_>, stream: &Stream, pipes: Option<&[Pipe]>) -
         losses.push("Its registered consumers are deleted.".to_owned());
     }
     let Some(pipes) = pipes else {
-        losses.push("Pipes that read it lose their source. They cannot be listed now.".to_owned());
+        losses.push("Pipes that use it lose their source, their target or their dead letters. They cannot be listed now.".to_owned());
         return losses;
     };
-    let readers = pipes.iter().filter(|it| it.stream_name == name);
-    losses.extend(readers.map(|pipe| format!("The pipe {} loses its source.", pipe.pipe_name)));
+    for pipe in pipes {
+        let parts = parts_in_stream(pipe, name);
+        losses.extend(parts.map(|part| format!("The pipe {} loses its {part}.", pipe.pipe_name)));
+    }
     losses
+}
+
+/// What `stream` is to a pipe. The stream of a mirror is its target.
+fn parts_in_stream(pipe: &Pipe, stream: &str) -> impl Iterator<Item = &'static str> {
+    let is_own = pipe.stream_name == stream;
+    let is_mirror = pipe.mirror.is_some();
+    // The detail of a stream at another endpoint also has that endpoint.
+    let is_written = pipe.target == "stream" && pipe.target_detail.as_deref() == Some(stream);
+    let letters = pipe.dead_letters.as_ref();
+    let has_letters = letters.is_some_and(|letters| letters.stream.as_deref() == Some(stream));
+    let parts = [
+        (is_own && !is_mirror).then_some("source"),
+        (is_written || (is_own && is_mirror)).then_some("target"),
+        has_letters.then_some("dead letters"),
+    ];
+    parts.into_iter().flatten()
 }
 
 async fn queue_losses(

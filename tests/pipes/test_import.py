@@ -43,12 +43,12 @@ def scan(leases: dict[str, str], member: int = 0) -> dict:
     return {"Items": [{"leaseKey": {"S": key}, "checkpoint": {"S": at}, **common} for key, at in leases.items()]}
 
 
-def imported(mirror: Mirror, folder: Path, leases: object) -> subprocess.CompletedProcess[str]:
+def imported(mirror: Mirror, folder: Path, leases: object, *options: str) -> subprocess.CompletedProcess[str]:
     name = k.unique_name("app")
     files = folder / f"{name}.json", folder / f"{name}.yaml"
     files[0].write_text(json.dumps(leases))
     files[1].write_text(mirror.manifest())
-    done = run(mirror.server, "consumers", "import", name, "--leases", files[0], "-f", files[1], "-o", "json")
+    done = run(mirror.server, "consumers", "import", name, "--leases", files[0], "-f", files[1], "-o", "json", *options)
     assert (name in run(mirror.server, "consumers").stdout) == (done.returncode == 0), done.stderr
     return done
 
@@ -70,8 +70,20 @@ def test_wrong_input_is_refused_with_the_reason(site, server, tmp_path):
         (scan({f"{mirror.spec['arn'].split(':')[4]}:{mirror.name}:1:{FIRST}": "TRIM_HORIZON"}), "must create its own leases"),
         (good, f"no pipe {mirror.name}"),
     ]:
-        done = imported(mirror, tmp_path, leases)
+        done = imported(mirror, tmp_path, leases, "--wait", "1s")
         assert done.returncode == 1 and reason in done.stderr, done.stderr
+
+
+@pytest.mark.nightly
+def test_the_wait_can_begin_before_a_worker_has_reported_the_mirror(site, server, start_pipe):
+    mirror = Mirror(site, server)
+    mirror.write()
+    command = [binary(), "pipe", "wait", mirror.name, "--wait", "50s", "--endpoint-url", server.endpoint]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as waiting:
+        assert f"no pipe {mirror.name} is listed yet" in waiting.stderr.readline()
+        start_pipe(mirror.manifest())
+        assert waiting.wait(timeout=60) == 0, waiting.stderr.read()
+    assert set(mirror.copies()) == mirror.written.keys()
 
 
 @pytest.mark.nightly

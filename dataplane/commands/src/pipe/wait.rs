@@ -7,7 +7,7 @@ use anabranch_client::command::{
     ClientArgs, Failure, Outcome, parse_duration, print_line, print_message,
 };
 use anabranch_status::shapes::{Level, Pipe};
-use anyhow::{Context as _, anyhow};
+use anyhow::anyhow;
 use clap::Args;
 use tokio::time::{Instant, sleep};
 
@@ -49,28 +49,43 @@ pub(crate) async fn wait_for_mirror(
         // The lag is compared with a duration, so the clock of this machine does not matter.
         let waited = started.elapsed();
         let mut pipes = status_of_pipes(kinesis).await?.into_iter();
-        let pipe = pipes.find(|pipe| pipe.pipe_name == name).with_context(|| {
-            format!("no pipe {name}, or the key lacks kinesis:ListStreamConsumers for its stream")
-        })?;
-        let mirror = pipe.mirror.as_ref().with_context(|| {
-            format!("{name} is no mirror: `anabranch consumers` shows how far it is behind")
-        })?;
-        if mirror
-            .lag_seconds
-            .is_some_and(|lag| lag <= waited.as_secs())
-        {
-            return Ok(pipe);
-        }
-        let state = state_with_lag(&pipe, &pipe.state);
+        // A gateway may know a new pipe, and that it is a mirror, only from the report of a worker.
+        let pipe = pipes.find(|pipe| pipe.pipe_name == name);
+        let is_problem = pipe.as_ref().is_none_or(|pipe| {
+            pipe.mirror.is_none()
+                || pipe.level == Level::Error
+                || pipe.has_lost_worker
+                || pipe.is_paused
+        });
+        let state = match pipe {
+            Some(pipe) if has_caught_up(&pipe, waited) => return Ok(pipe),
+            // Only a pipe that reads a stream of this server has a lag in records.
+            Some(pipe) if pipe.mirror.is_none() && pipe.lag.is_some() => {
+                let advice = "`anabranch consumers` shows how far it is behind";
+                return Err(anyhow!("{name} is no mirror: {advice}").into());
+            }
+            Some(pipe) if pipe.mirror.is_none() => {
+                format!("no worker has reported it as a mirror: {}", pipe.state)
+            }
+            Some(pipe) => state_with_lag(&pipe, &pipe.state),
+            None => format!(
+                "no pipe {name} is listed yet, or the key lacks kinesis:ListStreamConsumers for its stream"
+            ),
+        };
         if waited >= wait {
             return Err(anyhow!("{name} has not caught up: {state}").into());
         }
-        if !has_warned && (pipe.level == Level::Error || pipe.has_lost_worker || pipe.is_paused) {
+        if is_problem && !has_warned {
             print_message(&format!("{name}: {state}"));
             has_warned = true;
         }
         sleep(POLL_INTERVAL).await;
     }
+}
+
+fn has_caught_up(pipe: &Pipe, waited: Duration) -> bool {
+    let lag = pipe.mirror.as_ref().and_then(|mirror| mirror.lag_seconds);
+    lag.is_some_and(|lag| lag <= waited.as_secs())
 }
 
 /// A sentence about the records that the mirror has passed without a copy, except those that a user has dealt with.

@@ -133,6 +133,18 @@ def test_the_lag_grows_and_nothing_is_lost_while_the_link_or_the_worker_is_away(
 
 
 @pytest.mark.nightly
+@pytest.mark.parametrize("mirror", ["fan-out"], indirect=True)
+def test_late_heartbeats_do_not_lower_the_lag(mirror, start_pipe):
+    with Link(mirror.source.port) as link:
+        start_pipe(mirror.manifest(endpoint=link.endpoint))
+        first = eventually(mirror.copied_until, what="a known lag", details=mirror.listed)
+        link.event_delay = 14
+        eventually(lambda: mirror.copied_until() > first + 3, what="the first late heartbeat", details=mirror.listed)
+        mirror.write()
+        mirror.wait_for_copies()
+
+
+@pytest.mark.nightly
 @pytest.mark.parametrize("mirror", ["kinesalite"], indirect=True)
 def test_a_backlog_counts_as_lag_although_the_source_reports_none(mirror, server, start_pipe):
     """kinesalite sets MillisBehindLatest to 0 in each response of an open shard. A response has at most 10,000 records."""

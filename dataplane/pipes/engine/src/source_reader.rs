@@ -28,8 +28,8 @@ const RECENT_BYTES: usize = 3 << 20;
 const THROTTLED_MAX: u32 = 10;
 /// The same for other transient errors, such as a connection that the server has closed.
 const FAILURES_MAX: u32 = 2;
-/// An event for which the reader has waited this long was not in a buffer before the wait.
-const FRESH_AFTER: Duration = Duration::from_secs(1);
+/// A source sends an empty event after a shard has been idle for this long.
+const HEARTBEAT_MILLIS: i64 = 5_000;
 /// The length of AWS's sequence numbers. Shorter ones get leading zeros, because the engine compares them as text.
 const NUMBER_DIGITS: usize = 56;
 
@@ -101,35 +101,54 @@ pub(crate) fn now(server: &Kinesis) -> i64 {
 }
 
 fn subscribe(subscriber: ShardSubscriber, servers: Servers) -> BoxStream<'static, Event> {
-    let started = now(&servers.own);
-    let steps = unfold(
-        (subscriber, servers),
-        move |(mut subscriber, servers)| async move {
-            let asked = now(&servers.own);
-            let waiting = Instant::now();
-            let event = subscriber.next().await;
-            let mut progress = None;
-            if let (Ok(ShardEvent::Records(records)), Some(behind)) =
-                (&event, subscriber.millis_behind())
-            {
-                // While the target is slow, events wait in the buffers of the connection. Only records show their own age.
-                let sent = if !records.is_empty() {
-                    now(&servers.own)
-                } else if waiting.elapsed() >= FRESH_AFTER {
-                    asked
-                } else {
-                    started
-                };
-                let time = read_until(sent, records, behind, servers.skew());
-                progress = Some(Ok(ShardEvent::ReadUntil(time)));
-            }
-            Some((
-                iter([event].into_iter().chain(progress)),
-                (subscriber, servers),
-            ))
-        },
-    );
+    let reader = FanOutReader {
+        subscriber,
+        servers,
+        subscribed_at: None,
+        sent: 0,
+    };
+    let steps = unfold(reader, |mut reader| async move {
+        let event = reader.subscriber.next().await;
+        let progress = match &event {
+            Ok(ShardEvent::Records(records)) => reader.progress(records),
+            _ => None,
+        };
+        Some((iter([event].into_iter().chain(progress.map(Ok))), reader))
+    });
     steps.flatten().boxed()
+}
+
+struct FanOutReader {
+    subscriber: ShardSubscriber,
+    servers: Servers,
+    /// Identifies the subscription of the last event.
+    subscribed_at: Option<Instant>,
+    /// The source has sent the last event at this time or later. An event can wait in a network or a buffer for any time, so the
+    /// time of its receipt proves nothing.
+    sent: i64,
+}
+
+impl FanOutReader {
+    /// What the last event shows, which had `records`.
+    fn progress(&mut self, records: &[Record]) -> Option<ShardEvent> {
+        let behind = self.subscriber.millis_behind()?;
+        let subscribed_at = self.subscriber.subscribed_at()?;
+        let received = now(&self.servers.own);
+        let skew = self.servers.skew();
+        if self.subscribed_at.replace(subscribed_at) != Some(subscribed_at) {
+            let age = i64::try_from(subscribed_at.elapsed().as_millis()).unwrap_or(received);
+            self.sent = received - age;
+        } else if records.is_empty() && behind == 0 {
+            self.sent = received.min(self.sent + HEARTBEAT_MILLIS);
+        }
+        if records.is_empty() {
+            let time = read_until(self.sent, records, behind, skew);
+            return Some(ShardEvent::ReadUntil(time));
+        }
+        let time = read_until(received, records, behind, skew);
+        self.sent = self.sent.max(time);
+        Some(ShardEvent::ReadUntil(time))
+    }
 }
 
 struct Poller {

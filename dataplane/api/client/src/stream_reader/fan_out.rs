@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anabranch_wire::Action;
 use anabranch_wire::shapes::{ChildShard, SubscribeToShardInput};
+use tokio::time::Instant;
 
 use super::retry::retrying;
 use super::{Event, ReaderContext, ShardEvent};
@@ -40,6 +41,7 @@ pub struct ShardSubscriber {
 
 #[derive(Debug)]
 struct OpenSubscription {
+    requested_at: Instant,
     subscription: Subscription,
     has_events: bool,
 }
@@ -97,6 +99,11 @@ impl ShardSubscriber {
         self.millis_behind.filter(|_| self.children.is_none())
     }
 
+    /// When the present subscription was requested. The server has sent the last event after that.
+    pub fn subscribed_at(&self) -> Option<Instant> {
+        self.open.as_ref().map(|open| open.requested_at)
+    }
+
     /// Waits for the next event. If the connection is lost after an announcement, another one can follow.
     pub async fn next(&mut self) -> Result<ShardEvent, CallError> {
         let action = Action::SubscribeToShard.name();
@@ -107,9 +114,11 @@ impl ShardSubscriber {
             let Some(OpenSubscription {
                 subscription,
                 has_events,
+                ..
             }) = &mut self.open
             else {
                 self.open = Some(OpenSubscription {
+                    requested_at: Instant::now(),
                     subscription: self.subscribe().await?,
                     has_events: false,
                 });

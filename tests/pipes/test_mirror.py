@@ -135,11 +135,16 @@ def test_the_lag_grows_and_nothing_is_lost_while_the_link_or_the_worker_is_away(
 @pytest.mark.nightly
 @pytest.mark.parametrize("mirror", ["fan-out"], indirect=True)
 def test_late_heartbeats_do_not_lower_the_lag(mirror, start_pipe):
+    def wait_for_heartbeat() -> None:
+        before = mirror.copied_until()
+        eventually(lambda: mirror.copied_until() > before + 3, what="a heartbeat", details=mirror.listed)
+
     with Link(mirror.source.port) as link:
         start_pipe(mirror.manifest(endpoint=link.endpoint))
-        first = eventually(mirror.copied_until, what="a known lag", details=mirror.listed)
-        link.event_delay = 14
-        eventually(lambda: mirror.copied_until() > first + 3, what="the first late heartbeat", details=mirror.listed)
+        # In steps, because a longer silence ends the subscription.
+        for delay in (0, 6, 12, 12):
+            link.event_delay = delay
+            wait_for_heartbeat()
         mirror.write()
         mirror.wait_for_copies()
 

@@ -235,6 +235,10 @@ def test_a_pipe_needs_the_admin_key_and_is_edited_in_the_form_and_as_yaml(page, 
     press(page, "Edit the pipe large")
     expect(manifest).to_contain_text("size: - large")
     expect(manifest).to_contain_text("large-postgresql-password")
+    dialog.get_by_label("Start", exact=True).select_option("Latest")
+    press(dialog, "Save")
+    expect(dialog.get_by_role("alert")).to_contain_text("Records that were not processed yet are skipped.")
+    expect(dialog.get_by_role("button", name="Save anyway")).to_be_visible()
     page.keyboard.press("Escape")
 
     delete(page, "pipe", "large", loss="position")

@@ -106,16 +106,37 @@ impl<'a> Pipes<'a> {
     fn applied(&self, applied: &Applied, after: &Preview) -> AppliedObject {
         let kind = kind_of(applied);
         let name = ObjectName::new(kind, &applied.name);
+        let reset = reset_warning(&name, &self.before, after);
         AppliedObject {
             kind,
             outcome: applied.outcome,
             current: self.find(&name).and_then(|it| it.manifest),
             manifest: find(after, &name).and_then(|it| it.manifest),
-            warnings: Vec::new(),
+            warnings: reset.into_iter().collect(),
             runtime_api_port: applied.runtime_api_port,
             name: name.name,
         }
     }
+}
+
+/// Says which records a pipe skips or repeats, if its `spec.from` changes.
+fn reset_warning(object: &ObjectName, before: &Preview, after: &Preview) -> Option<String> {
+    let start = |pipes: &Preview| {
+        let pipe = pipes.pipes.iter().find(|it| it.name == object.name)?;
+        Some(pipe.manifest.as_ref()?.spec.from.clone())
+    };
+    let from = start(after)?;
+    if object.kind != Kind::Pipe || start(before)? == from {
+        return None;
+    }
+    let consequence = match from.as_str() {
+        "Latest" => "Records that were not processed yet are skipped.",
+        "TrimHorizon" => "All records of the stream are processed again.",
+        _ => "Earlier records are skipped, and later ones are processed, also if they were before.",
+    };
+    Some(format!(
+        "The new start (spec.from) resets the pipe to {from}. {consequence}"
+    ))
 }
 
 pub(super) fn kind_of(applied: &Applied) -> Kind {

@@ -1,11 +1,14 @@
 /** Reads dead letters page by page, and replays or discards them. One thing runs at a time. */
 
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { Unreachable } from '../api/client';
 import type { Choice, Letter, Reading, Source, Verb } from './source';
 
 const PAGE = 50;
 /** Each report draws the list again, which takes longer than a batch of a queue. */
 const PROGRESS_INTERVAL_MS = 500;
+/** The pause before the list is read again, while the server does not answer. */
+const RETRY_MS = 1000;
 
 type State = {
   letters: Letter[];
@@ -26,6 +29,7 @@ class Letters {
   private reading: Reading;
   private readonly closed = new AbortController();
   private task = new AbortController();
+  private retry: number | undefined;
 
   constructor(
     private readonly open: () => Reading,
@@ -34,14 +38,16 @@ class Letters {
     this.reading = open();
   }
 
-  async showMore(): Promise<void> {
+  async showMore(onRead?: () => void): Promise<void> {
     this.set({ activity: 'Read' });
     try {
       await this.readUpTo(this.state.letters.length + PAGE);
+      onRead?.();
+      this.set({ activity: null });
     } catch (failure) {
-      this.set({ failure: messageOf(failure) });
+      this.set({ activity: null, failure: messageOf(failure) });
+      if (failure instanceof Unreachable) this.retry = window.setTimeout(() => this.showMore(() => this.forgetFailure()), RETRY_MS);
     }
-    this.set({ activity: null });
   }
 
   async refresh(): Promise<void> {
@@ -66,7 +72,7 @@ class Letters {
       this.set({ report: text });
       if (isComplete && choice !== 'all') left = this.state.letters.filter((letter) => !choice.includes(letter.id));
     } catch (failure) {
-      this.set({ report: '', failure: messageOf(failure) });
+      this.set({ report: `The ${verb.toLowerCase()} was not confirmed.`, failure: messageOf(failure) });
     }
     if (left.length > 0 && !this.closed.signal.aborted) this.set({ activity: null, letters: left });
     else void this.refresh();
@@ -97,6 +103,7 @@ class Letters {
   }
 
   private set(change: Partial<State>): void {
+    if (change.activity) window.clearTimeout(this.retry);
     this.state = { ...this.state, ...change };
     if (!this.closed.signal.aborted) this.onState(this.state);
   }

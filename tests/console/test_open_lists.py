@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 from playwright.sync_api import expect
 
 from console.test_dead_letters import button, queue_with_dead_letters
@@ -31,3 +33,9 @@ def test_an_open_list_follows_the_server(page):
         button(card, "Discard all").click()
         button(dialog, "Discard").click()
         expect(card).to_contain_text("No dead letter is visible.")
+        expect(card).to_contain_text(re.compile(r"Dead letters\s*0"))
+
+        queue.put(b"second", key="customer-88")
+        queue.set_visibility(queue.take(1), 0)
+        assert queue.receive() == []
+        expect(card.get_by_role("region", name="Data")).to_have_text("second")

@@ -118,5 +118,12 @@ export function useLetters(source: Source) {
     void list.showMore();
     return () => list.close();
   }, [list]);
+  // An empty list is read again once for each new count. Counted letters may be invisible, so the count alone is no reason.
+  const seenCount = useRef(source.count);
+  useEffect(() => {
+    if (state.activity !== null || seenCount.current === source.count) return;
+    seenCount.current = source.count;
+    if (source.count && state.letters.length === 0) void list.refresh();
+  }, [list, state, source.count]);
   return { ...state, list };
 }

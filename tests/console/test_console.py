@@ -69,7 +69,7 @@ def test_a_stuck_pipe_is_found_and_freed(page, console, kinesis, refuser):
     expect(page.get_by_role("region", name="Data")).to_have_text("NaN")
     page.get_by_role("button", name="Skip this record").click()
     page.get_by_role("dialog").get_by_role("button", name="Skip").click()
-    expect(page.get_by_text(re.compile("running, but 1 record was recently")).first).to_be_visible()
+    expect(page.get_by_text(re.compile("running, but records were recently")).first).to_be_visible()
     k.eventually(lambda: b"9.90" in refuser.received, what="the record behind it")
 
     page.get_by_role("button", name="Reset").click()

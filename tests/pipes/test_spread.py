@@ -117,7 +117,7 @@ def test_a_record_that_blocks_another_worker_is_shown_and_skipped(server, pipes,
     anabranch(server, "pipe", "skip", pipes.rows)
     eventually(lambda: postgres.query(f"SELECT 1 FROM {pipes.table} WHERE id = -1"), what="the record behind it")
     eventually(lambda: listed(server, pipes.rows)["Unmapped"] == "1 value had no column: more", what="its field")
-    state = "running, but 1 record was recently discarded"
+    state = "running, but records were recently discarded"
     eventually(lambda: listed(server, pipes.rows)["State"] == state, what="the skipped record of the other worker")
 
 

@@ -24,7 +24,7 @@ def test_rejected_records_are_a_warning(more, fate):
         put(create(server, "orders", "failures"), "orders", "one", "two")
         spec = {"from": "TrimHorizon", "retry": {"attempts": 0}, "to": {"webhook": {"url": target.url}}, **more}
         apply(server, manifests({"orders": spec}))
-        state = f"running, but 2 records were recently {fate}"
+        state = f"running, but records were recently {fate}"
         eventually(lambda: listed(server, "orders")["State"] == state, what="the warning")
         assert listed(server, "orders")["Level"] == "Warning"
         assert f"Pipe orders: {state}." in anabranch(server, "status")
@@ -39,15 +39,15 @@ def test_losses_are_shown_after_a_restart(end):
         put(kinesis, "orders", "text", {"id": 1}, {"id": 2})
         spec = {"from": "TrimHorizon", "filter": FILTER, "retry": {"attempts": 0}, "to": {"webhook": {"url": target.url}}}
         apply(server, manifests({"orders": spec}))
-        state = "running, but 2 records were recently discarded"
+        state = "running, but records were recently discarded"
         eventually(lambda: listed(server, "orders")["State"] == state, what="the warning")
         last = read_all(kinesis, "orders", "shardId-000000000000", at_least=3)[-1]["SequenceNumber"]
         eventually(lambda: last in str(call(server, "ListPipeState", Prefixes=["position/"])), what="the stored position")
         getattr(server, end)()
         server.start()
         put(kinesis, "orders", {"id": 3})
-        state = "running, but 3 records were recently discarded"
-        eventually(lambda: listed(server, "orders")["State"] == state, seconds=60, what="the count of both runs")
+        eventually(lambda: listed(server, "orders")["Counts"]["Discarded"] == 3, seconds=60, what="the count of both runs")
+        eventually(lambda: listed(server, "orders")["State"] == state, what="the warning after the restart")
         assert "the filter skipped 1 record" in anabranch(server, "status", "orders")
 
 
@@ -73,7 +73,7 @@ def test_a_stored_position_covers_only_records_that_are_counted():
         assert stored["totals/orders/0"]["records"] == counts
         server.kill()
         server.start()
-        state = "running, but 1 record was recently discarded"
+        state = "running, but records were recently discarded"
         eventually(lambda: listed(server, "orders")["State"] == state, seconds=60, what="the warning")
         assert entries()["health/orders"]["counts"] == counts
 
@@ -84,7 +84,7 @@ def test_a_replay_counts_what_the_filter_cannot_read():
         put(create(server, "orders", "failures"), "orders", "text")
         spec = {"from": "TrimHorizon", "filter": FILTER, "to": {"webhook": {"url": target.url}}, **dead_letters_to("failures")}
         apply(server, manifests({"orders": {**spec, "decode": "CloudWatchLogs"}}))
-        eventually(lambda: "1 record was recently dead-lettered" in listed(server, "orders")["State"], what="the dead letter")
+        eventually(lambda: "records were recently dead-lettered" in listed(server, "orders")["State"], what="the dead letter")
         apply(server, manifests({"orders": {**spec, "decode": "Json", "batch": {"window": "2s"}}}))
         eventually(lambda: 'anabranch_pipe_batch_window_seconds{pipe="orders"} 2\n' in server.metrics(), what="the new spec")
         assert anabranch(server, "pipe", "replay", "--pipe", "orders").startswith("0 records delivered")

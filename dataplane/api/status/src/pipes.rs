@@ -28,19 +28,18 @@ struct Verdict {
     state: String,
 }
 
-/// What has happened to the rejected records, if there are any.
+/// What has happened to the rejected records, if there are any. Their number would include those that are settled, and their fate
+/// is taken from the totals, because `onFailure` may have changed since.
 fn rejections(health: &StoredPipeHealth) -> Option<String> {
-    let records = match health.rejected_records {
-        0 => return None,
-        1 => "1 record was".to_owned(),
-        count => format!("{count} records were"),
+    let counts = health.counts.as_ref();
+    let has_dead_lettered = counts.is_some_and(|counts| counts.dead_lettered > 0);
+    let has_discarded = counts.is_some_and(|counts| counts.discarded > 0);
+    let fate = match (has_dead_lettered, has_discarded) {
+        (true, false) => "dead-lettered",
+        (false, true) => "discarded",
+        _ => "dead-lettered or discarded",
     };
-    let fate = if health.has_dead_letters {
-        "dead-lettered"
-    } else {
-        "discarded"
-    };
-    Some(format!("{records} recently {fate}"))
+    (health.rejected_records > 0).then(|| format!("records were recently {fate}"))
 }
 
 /// Counts the dead letters that are not `handled`, and that have not expired by `now`. `handled` is `None` if it is unreadable.
@@ -229,6 +228,7 @@ fn unreadable(error: &Unreadable) -> StoredPipeHealth {
 
 #[cfg(test)]
 mod tests {
+    use anabranch_wire::pipe_state::PipeCounts;
     use serde_json::json;
 
     use super::*;
@@ -237,6 +237,29 @@ mod tests {
     fn a_rate_is_also_a_number() {
         let numbers = ["1200/s", "<1/s", "fast"].map(records_per_second);
         assert_eq!(numbers, [Some(1200), Some(0), None]);
+    }
+
+    #[test]
+    fn the_fate_of_rejected_records_follows_the_totals() {
+        let fate = |dead_lettered: u64, discarded: u64| {
+            let counts = PipeCounts {
+                dead_lettered,
+                discarded,
+                ..PipeCounts::default()
+            };
+            let health = StoredPipeHealth {
+                rejected_records: 12,
+                counts: Some(counts),
+                ..StoredPipeHealth::default()
+            };
+            rejections(&health).unwrap_or_default()
+        };
+        assert_eq!(fate(12, 0), "records were recently dead-lettered");
+        assert_eq!(fate(0, 12), "records were recently discarded");
+        assert_eq!(
+            fate(11, 1),
+            "records were recently dead-lettered or discarded"
+        );
     }
 
     #[test]

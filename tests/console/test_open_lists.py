@@ -19,6 +19,7 @@ def test_an_open_list_follows_the_server(page):
         dialog = page.get_by_role("dialog")
         button(card, "Show 1 dead letter").click()
         expect(card.get_by_text("1 dead letter.", exact=True)).to_be_visible()
+        expect(card.locator(".record")).to_contain_text("Not acknowledged within the limit of receives")
 
         # The server does not answer until the failure is shown.
         page.route("**/ReceiveDeadLetterQueueRecords", lambda route: route.abort())

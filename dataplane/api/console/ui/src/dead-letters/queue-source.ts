@@ -38,8 +38,8 @@ export function queueSource(queue: Queue): Source {
 const letterOf = (record: QueueRecord): Letter => ({
   id: record.RecordId,
   at: record.ApproximateArrivalTimestamp * 1000,
-  // A queue does not learn why a worker has failed.
-  error: `Not acknowledged after ${plural(record.ReceiveCount, 'receive')}`,
+  // A queue does not learn why a worker has failed. `ReceiveCount` includes each look at the dead letter.
+  error: 'Not acknowledged within the limit of receives',
   recordCount: 1,
   records: [
     {

@@ -31,6 +31,26 @@ def test_rejected_records_are_a_warning(more, fate):
         assert "no such customer" in anabranch(server, "status", "orders")
 
 
+def test_a_missing_dead_letter_stream_is_named_before_a_record_fails():
+    target = StandIn(lambda _: (400, {}, "no such customer"))
+    with closing(target), Server() as server:
+        kinesis = create(server, "orders")
+        apply(server, manifests({"orders": {"to": {"webhook": {"url": target.url}}, **dead_letters_to("failures")}}))
+
+        def until(text: str) -> None:
+            eventually(lambda: text in listed(server, "orders")["State"], what=text)
+
+        until("running, but its dead-letter stream failures does not exist")
+        assert listed(server, "orders")["Level"] == "Warning"
+        create(server, "failures")
+        eventually(lambda: listed(server, "orders")["State"] == "running", what="the end of the warning")
+        kinesis.delete_stream(StreamName="failures")
+        until("its dead-letter stream failures does not exist")
+        put(kinesis, "orders", "one")
+        until("no such customer")
+        assert "onFailure.stream failures" in listed(server, "orders")["State"]
+
+
 @pytest.mark.parametrize("end", ["stop", "kill"])
 def test_losses_are_shown_after_a_restart(end):
     target = StandIn(lambda _: (400, {}, "no such customer"))
@@ -46,7 +66,7 @@ def test_losses_are_shown_after_a_restart(end):
         getattr(server, end)()
         server.start()
         put(kinesis, "orders", {"id": 3})
-        eventually(lambda: listed(server, "orders")["Counts"]["Discarded"] == 3, seconds=60, what="the count of both runs")
+        eventually(lambda: (listed(server, "orders")["Counts"] or {}).get("Discarded") == 3, seconds=60, what="both runs")
         eventually(lambda: listed(server, "orders")["State"] == state, what="the warning after the restart")
         assert "the filter skipped 1 record" in anabranch(server, "status", "orders")
 

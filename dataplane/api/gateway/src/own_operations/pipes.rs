@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anabranch_consumers::ConsumerLag;
 use anabranch_domain::names::TABLES_STREAM;
-use anabranch_status::shapes::{Pipe, PipeList};
+use anabranch_status::shapes::{Level, Pipe, PipeList};
 use anabranch_wire::pipe_state::{
     HANDLED, HEALTH, LEASES, ListPipeStateInput, ListPipeStateOutput, PAUSED, PipeEntries,
     UPDATE_PIPE, UpdatePipeInput, WINDOWS, WORKERS,
@@ -117,10 +117,33 @@ pub(super) async fn all(
         let stream = snapshot.streams.get(name)?;
         Some(Duration::from_hours(stream.retention_hours.into()))
     };
-    let reported = anabranch_status::pipes(&entries, lags, retention, services.now());
+    let mut reported = anabranch_status::pipes(&entries, lags, retention, services.now());
+    for pipe in &mut reported {
+        warn_of_missing_stream(pipe, |name| snapshot.streams.contains_key(name));
+    }
     let Some(catalog) = &services.pipes else {
         return Ok(reported);
     };
     let objects = catalog.list().await.map_err(api_error)?;
     Ok(anabranch_status::with_pipe_objects(reported, &objects))
+}
+
+/// A worker notices that its dead-letter stream is missing only when a record fails. A pipe with another problem shows that first.
+fn warn_of_missing_stream(pipe: &mut Pipe, exists: impl Fn(&str) -> bool) {
+    let letters = pipe.dead_letters.as_ref();
+    let stream = letters.and_then(|letters| letters.stream.as_deref());
+    let Some(missing) = stream.filter(|name| !exists(name)) else {
+        return;
+    };
+    let conjunction = match pipe.level {
+        Level::Ok => "but",
+        _ if pipe.has_only_rejections => "and",
+        _ => return,
+    };
+    pipe.state = format!(
+        "{}, {conjunction} its dead-letter stream {missing} does not exist, so a rejected record would block it",
+        pipe.state
+    );
+    pipe.level = Level::Warning;
+    pipe.has_only_rejections = false;
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_client::{Kinesis, Position, ReadOptions, StreamEvent, StreamReader, list_shards};
-use anabranch_pipes_records::{Batch, DeliveryError};
+use anabranch_pipes_records::{Batch, DeliveryError, shorten};
 use anabranch_wire::shapes::{PutRecordInput, PutRecordOutput, Record};
 use anabranch_wire::{Action, Blob, Text, Timestamp};
 use async_trait::async_trait;
@@ -60,6 +60,7 @@ impl DeadLetters for FailureStream {
     async fn put(&self, batch: &Batch<'_>, failure: Failure<'_>) -> Result<(), DeliveryError> {
         let has_encrypted = batch.records.iter().any(|record| record.is_encrypted);
         let is_encrypted = has_encrypted && self.encrypt().await?;
+        let reason = &failure.verdict.reason;
         for document in encode(batch, failure, RECORD_BYTES_MAX) {
             let input = PutRecordInput {
                 stream_name: Some(self.name.clone()),
@@ -76,6 +77,12 @@ impl DeadLetters for FailureStream {
                     .map_err(|error| {
                         let message = format!("onFailure.stream {}: {error}", self.name);
                         match error.kind() {
+                            Some("ResourceNotFoundException") if !reason.is_empty() => {
+                                let reason = shorten(reason.as_bytes());
+                                DeliveryError::Configuration(format!(
+                                    "{message} (the records failed with: {reason})"
+                                ))
+                            }
                             Some("ResourceNotFoundException") => {
                                 DeliveryError::Configuration(message)
                             }

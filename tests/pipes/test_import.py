@@ -9,7 +9,8 @@ from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from pipes import kpl
-from pipes.mirrors import Mirror, OtherSite, split
+from pipes.mirrors import Mirror, OtherSite, create, split
+from pipes.test_catalog import apply
 
 import pytest
 
@@ -94,6 +95,32 @@ def test_a_mirror_that_began_later_is_refused(site, server, start_pipe, tmp_path
     done = imported(mirror, tmp_path, scan({FIRST: "TRIM_HORIZON", SECOND: "TRIM_HORIZON"}))
     assert done.returncode == 1 and "could skip records, because the copy is complete only from" in done.stderr, done.stderr
     assert f"mirror of {mirror.spec['arn']}, complete from" in run(server, "status", mirror.target).stdout
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("change", ["another", "recreated"])
+def test_a_target_without_the_earlier_copies_is_refused(site, server, tmp_path, change):
+    mirror = Mirror(site, server)
+    create(mirror.here, "older", 1)
+    mirror.write()
+    apply(server, mirror.manifest())
+    assert run(server, "pipe", "wait", mirror.name).returncode == 0
+    if change == "another":
+        mirror.target = "older"
+        apply(server, mirror.manifest())
+    else:
+        mirror.here.delete_stream(StreamName=mirror.target)
+        k.wait_gone(mirror.here, mirror.target)
+        create(mirror.here, mirror.target, 1)
+    mirror.wait_for("the target was changed or deleted", "LastError")
+    unprocessed = scan({FIRST: "TRIM_HORIZON", SECOND: "TRIM_HORIZON"})
+    done = imported(mirror, tmp_path, unprocessed)
+    assert done.returncode == 1 and "the copy is complete only from" in done.stderr, done.stderr
+
+    run(server, "pipe", "move", mirror.name, "--to", "trim-horizon")
+    done = imported(mirror, tmp_path, unprocessed)
+    assert done.returncode == 0, done.stderr
+    assert set(mirror.copies()) == mirror.written.keys()
 
 
 @pytest.mark.nightly

@@ -1,4 +1,5 @@
-//! What only a mirror does beside its shards: it makes sure that its source is still the same stream, and reports how far it has copied.
+//! What only a mirror does beside its shards: it makes sure that its source and its target are still the same streams, and
+//! reports how far it has copied.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use anabranch_wire::Text;
 use anabranch_wire::shapes::StreamDescriptionSummary;
 use tokio::time::sleep;
 
-use crate::report::{Cause, SourceFacts, WAITING_FOR_SOURCE};
+use crate::report::{Cause, MirrorTarget, SourceFacts, TargetFacts, WAITING_FOR_SOURCE};
 use crate::run::Run;
 use crate::spread::open_shards;
 use crate::tasks::Stop;
@@ -32,6 +33,27 @@ pub(crate) fn read_failure(pipe: &DesiredPipe, error: CallError) -> Stop {
 
 fn created(summary: &StreamDescriptionSummary) -> i64 {
     summary.stream_creation_timestamp.as_millis()
+}
+
+/// Reports it if the target is not the stream that has the earlier copies. That has to come before the copied time moves on.
+pub(crate) async fn check_target(run: &Run) -> Result<(), CallError> {
+    let name = run.pipe().local_stream();
+    let stream = match run.services.created_here(name).await {
+        Err(error) if error.kind() == Some("ResourceNotFoundException") => None,
+        found => Some(MirrorTarget {
+            name: name.to_owned(),
+            created: found?,
+        }),
+    };
+    let now = run.services.server_now();
+    let at_source = run.services.source_time();
+    let facts = TargetFacts {
+        stream,
+        now,
+        latest_arrival: at_source.map_or(now, |time| *time.end()),
+    };
+    run.report.saw_target(&run.source.pipe, &facts);
+    Ok(())
 }
 
 /// Watches the source of one run.
@@ -87,13 +109,14 @@ impl SourceWatch {
             // same afterwards.
             let copied_until = finished_until();
             let described = run.tasks.unless_stopped(run.services.summary(arn)).await?;
+            let checked = run.tasks.unless_stopped(check_target(&run)).await?;
             if let Ok(summary) = &described {
                 if created(summary) != self.created {
                     let problem = "the source was deleted and created again";
                     return Err(Stop::Problem(problem.to_owned()));
                 }
                 self.retention_hours = summary.retention_period_hours.into();
-                self.report(copied_until);
+                self.report(copied_until.filter(|_| checked.is_ok()));
             }
             match described.and(listed) {
                 Ok(()) => {

@@ -21,7 +21,7 @@ use crate::configured::ConfiguredPipe;
 use crate::intake::Intake;
 use crate::journal::{Counter, Journal, Owner};
 use crate::ledger::Ledger;
-use crate::mirror::{SourceWatch, read_failure};
+use crate::mirror::{SourceWatch, check_target, read_failure};
 use crate::replays::Replays;
 use crate::report::{Cause, PipeReport};
 use crate::retry::RETRY_BACKOFF;
@@ -199,6 +199,7 @@ impl PipeTask {
 
         let start = parse_start(&self.lease.start).map_err(Stop::Problem)?;
         if pipe.source.is_some() {
+            check_target(&run).await?;
             tasks.spawn(SourceWatch::new(&run, &input.summary, &start).run());
         }
         let mut shards = Shards::new(

@@ -26,7 +26,7 @@ use tracing::{error, warn};
 
 use self::fill::Fill;
 use self::last_error::LastError;
-pub(crate) use self::mirror::SourceFacts;
+pub(crate) use self::mirror::{MirrorTarget, SourceFacts, TargetFacts};
 use self::rejected::RecentRejections;
 use self::shares::add_share;
 pub(crate) use self::skipped::SkippedRecords;
@@ -96,6 +96,8 @@ struct Facts {
     /// The sequence number of a record that is skipped if the target rejects it again.
     skipped: Option<String>,
     mirror: Option<MirrorProgress>,
+    /// The stream that `mirror` is about. `None` until the mirror has found one.
+    mirror_target: Option<MirrorTarget>,
     /// The retention of a mirror's source when it last responded.
     source_retention_hours: Option<i64>,
 }
@@ -395,6 +397,20 @@ impl PipeReport {
     /// How far the pipe has copied its source. `None` unless it is a mirror.
     pub fn mirror(&self) -> Option<MirrorProgress> {
         self.facts.lock().mirror.clone()
+    }
+
+    /// Notes what a mirror has learnt about its target, and reports it if the earlier copies are not there.
+    pub(crate) fn saw_target(&self, pipe: &str, target: &TargetFacts) {
+        let mut facts = self.facts.lock();
+        let known = std::mem::replace(&mut facts.mirror_target, target.stream.clone());
+        let present = target.stream.as_ref();
+        let is_same = known.is_none_or(|known| present.is_some_and(|it| it.may_be(&known)));
+        let Some(progress) = facts.mirror.as_mut().filter(|_| !is_same) else {
+            return;
+        };
+        let loss = mirror::lose_copies(progress, target);
+        drop(facts);
+        self.lost(pipe, &loss);
     }
 
     /// Notes what a mirror has learnt about its source, and reports a loss.

@@ -1,6 +1,7 @@
 //! What the engine needs from outside, apart from its state: streams, targets and the time.
 
 use std::fmt::Debug;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -46,6 +47,16 @@ pub(crate) trait Services: Debug + Send + Sync {
     /// The same by the clock of the pipe's server, and never too late. The times of a mirror use it.
     fn server_now(&self) -> i64 {
         self.now()
+    }
+
+    /// The bounds of the present time at the server with the streams, if it tells its time.
+    fn source_time(&self) -> Option<RangeInclusive<i64>> {
+        None
+    }
+
+    /// The creation time of a stream of the pipe's own server, if it is known.
+    async fn created_here(&self, _stream: &str) -> Result<Option<i64>, CallError> {
+        Ok(None)
     }
 
     /// The same services, but with the streams of the server that has the `source` of a mirror.
@@ -152,6 +163,18 @@ impl Services for RealServices {
 
     fn server_now(&self) -> i64 {
         source_reader::now(&self.environment.kinesis)
+    }
+
+    fn source_time(&self) -> Option<RangeInclusive<i64>> {
+        let time = self.kinesis.server_time()?;
+        Some(time.earliest..=time.latest)
+    }
+
+    async fn created_here(&self, stream: &str) -> Result<Option<i64>, CallError> {
+        match stream_summary(&self.environment.kinesis, stream).await {
+            Err(error) if error.kind() == Some("AccessDeniedException") => Ok(None),
+            summary => Ok(Some(summary?.stream_creation_timestamp.as_millis())),
+        }
     }
 
     async fn of_source(

@@ -1,13 +1,13 @@
 //! Builds and reads the entry `health/PIPE`, which the owner of a pipe stores for the status.
 
 use anabranch_crds::DesiredPipe;
-use anabranch_wire::pipe_state::StoredPipeHealth;
+use anabranch_wire::pipe_state::{MirrorProgress, StoredPipeHealth};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::rejected::{RecentRejections, Tally};
 use super::totals::Totals;
-use super::{PipeReport, mirror, target};
+use super::{MirrorTarget, PipeReport, mirror, target};
 use crate::configured::ConfiguredPipe;
 use crate::health::PipePhase;
 use crate::stored::TotalsByShare;
@@ -18,6 +18,8 @@ const LOSSES: &str = "losses";
 const INCLUDED: &str = "includedTotals";
 /// The member with the retention of a mirror's source, in hours. Only workers read it.
 const SOURCE_RETENTION: &str = "sourceRetentionHours";
+/// The member with the [`MirrorTarget`]. Only workers read it.
+const MIRROR_TARGET: &str = "mirrorTarget";
 
 /// The records that the status has to show after a restart too, and with another owner.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +44,12 @@ impl PipeReport {
     pub(crate) fn stored(&self, configured: &ConfiguredPipe) -> Value {
         // Read first, so that the next owner does not miss a record that is rejected meanwhile.
         let included = json!(self.totals.lock().shares());
+        // The same holds for a change of the target.
+        let mirror_target = self.facts.lock().mirror_target.clone();
         let mut entry = json!(self.stored_health(configured));
+        if let Some(stream) = mirror_target {
+            entry[MIRROR_TARGET] = json!(stream);
+        }
         entry[INCLUDED] = included;
         if let Some(hours) = self.facts.lock().source_retention_hours {
             entry[SOURCE_RETENTION] = json!(hours);
@@ -96,9 +103,25 @@ impl PipeReport {
             .as_ref()
             .is_some_and(|it| it.source_created.is_some());
         let retention = entry.and_then(|entry| entry[SOURCE_RETENTION].as_i64());
+        let stream = entry.and_then(|entry| MirrorTarget::deserialize(&entry[MIRROR_TARGET]).ok());
         let mut facts = self.facts.lock();
         facts.source_retention_hours = retention.filter(|_| continues);
+        facts.mirror_target = stream.filter(|_| continues);
         facts.mirror = progress;
+    }
+
+    /// The progress for an entry that names `stream`. Until the next run begins, the copies may be in another one.
+    fn mirror_into(&self, stream: &str) -> Option<MirrorProgress> {
+        let facts = self.facts.lock();
+        let mut progress = facts.mirror.clone()?;
+        if facts
+            .mirror_target
+            .as_ref()
+            .is_some_and(|it| it.name != stream)
+        {
+            progress.copied_until = None;
+        }
+        Some(progress)
     }
 
     pub(crate) fn forget_totals(&self) {
@@ -144,7 +167,7 @@ impl PipeReport {
             target_detail: target::detail(&pipe.target),
             counts: Some(counts),
             dead_letters,
-            mirror: self.mirror(),
+            mirror: self.mirror_into(pipe.local_stream()),
         }
     }
 }

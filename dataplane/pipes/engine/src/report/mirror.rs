@@ -6,6 +6,7 @@ use anabranch_client::rfc3339;
 use anabranch_crds::DesiredPipe;
 use anabranch_wire::Timestamp;
 use anabranch_wire::pipe_state::{MirrorProgress, StoredPipeHealth};
+use serde::{Deserialize, Serialize};
 
 const HOUR_MILLIS: i64 = 3_600_000;
 /// The oldest records of a source expire while the mirror starts. So it promises only those that have this much time left.
@@ -22,6 +23,42 @@ pub(crate) struct SourceFacts {
     pub(crate) copied_until: Option<i64>,
 }
 
+/// The stream that has the copies of a mirror.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct MirrorTarget {
+    pub(crate) name: String,
+    /// The creation time. `None` if the worker may not describe the stream.
+    pub(crate) created: Option<i64>,
+}
+
+impl MirrorTarget {
+    pub(super) fn may_be(&self, other: &Self) -> bool {
+        let times = self.created.zip(other.created);
+        self.name == other.name && times.is_none_or(|(own, other)| own == other)
+    }
+}
+
+/// What a mirror has just learnt about its target. Times are milliseconds since 1970.
+#[derive(Clone, Debug)]
+pub(crate) struct TargetFacts {
+    /// `None` if the stream does not exist.
+    pub(crate) stream: Option<MirrorTarget>,
+    pub(crate) now: i64,
+    /// No record that is copied by now has a later arrival time at the source.
+    pub(crate) latest_arrival: i64,
+}
+
+/// Notes that the copies so far are not in the present target. Returns a sentence about that.
+pub(super) fn lose_copies(progress: &mut MirrorProgress, facts: &TargetFacts) -> String {
+    progress.started_at = Some(facts.now);
+    progress.copied_since = progress.copied_since.max(Some(facts.latest_arrival));
+    progress.lost_at = Some(facts.now);
+    format!(
+        "the target was changed or deleted: it may lack the records that arrived at the source before {}",
+        rfc3339(Timestamp(facts.latest_arrival))
+    )
+}
+
 /// The progress with which a lease of this `generation` begins, after the last owner has stored `health`. `None` for other pipes.
 pub(super) fn resumed(
     pipe: &DesiredPipe,
@@ -32,15 +69,11 @@ pub(super) fn resumed(
     let stored = health
         .mirror
         .filter(|stored| stored.source == *source && stored.generation == generation);
-    let mut progress = stored.unwrap_or_else(|| MirrorProgress {
+    let progress = stored.unwrap_or_else(|| MirrorProgress {
         source: source.clone(),
         generation,
         ..MirrorProgress::default()
     });
-    if health.stream != pipe.local_stream() {
-        // The earlier copies are in another target.
-        progress.started_at = None;
-    }
     Some(progress)
 }
 
@@ -58,10 +91,7 @@ pub(super) fn observe(progress: &mut MirrorProgress, facts: SourceFacts) -> Opti
             after.unwrap_or_default()
         ));
     }
-    if progress.started_at.is_none() {
-        progress.started_at = Some(facts.now);
-        progress.copied_since = progress.copied_since.map(|since| since.max(facts.now));
-    }
+    progress.started_at.get_or_insert(facts.now);
 
     let horizon = facts.now - facts.retention_hours * HOUR_MILLIS;
     let kept_since = horizon + EXPIRY_MARGIN_MILLIS;

@@ -282,3 +282,22 @@ def test_the_last_release_runs_its_other_pipes_and_leaves_the_mirror_alone(site,
         server.start()
         mirror.wait_for_copies()
         assert len(mirror.copies()) == len(mirror.written)
+
+
+@needs_faketime
+@pytest.mark.nightly
+def test_latest_skips_no_later_record_of_a_source_with_a_slow_clock(tmp_path):
+    clock = Clock(tmp_path / "clock")
+    clock.set("-20")
+    with OtherSite(env=clock.environment()) as site, Server() as server:
+        mirror = Mirror(site, server)
+        apply(server, mirror.manifest().replace('"to":', '"from": "Latest", "to":'))
+        eventually(lambda: "Mirror" in mirror.listed(), what="the start of the worker")
+        mirror.write()
+        mirror.wait_for_copies()
+        anabranch(server, "pipe", "pause", mirror.name)
+        mirror.wait_for("paused")
+        anabranch(server, "pipe", "move", mirror.name, "--to", "latest")
+        mirror.write()
+        anabranch(server, "pipe", "resume", mirror.name)
+        mirror.wait_for_copies()

@@ -13,12 +13,12 @@ use anabranch_crds::pipe::PipeSource;
 use anabranch_domain::SequenceNumber;
 use anabranch_pipes_records::{DeliveryError, Source, Target, Transform};
 use anabranch_pipes_targets::{Environment, ShardStates, SourceClient};
-use anabranch_wire::Action;
 use anabranch_wire::dead_letters::{LetterPage, PageQuery};
 use anabranch_wire::shapes::{
     DescribeStreamSummaryOutput, GetRecordsInput, GetRecordsOutput, GetShardIteratorOutput, Shard,
     StreamDescriptionSummary, SubscribeToShardInput,
 };
+use anabranch_wire::{Action, Timestamp};
 use async_trait::async_trait;
 use futures_util::StreamExt as _;
 use futures_util::stream::{BoxStream, unfold};
@@ -212,6 +212,15 @@ impl Services for RealServices {
     }
 
     async fn start_in(&self, start: &StreamStart, shard: &str) -> Result<Position, CallError> {
+        if self.remote.is_some()
+            && let Position::Time(time) = start.position()
+            && let Some(at_source) = self.source_time()
+        {
+            // The time may stand for `Latest`, by a clock here. A source with a slower clock gives later records an earlier time.
+            let behind = (self.now().max(self.server_now()) - at_source.start()).max(0);
+            let millis = (time.as_millis() - behind).max(0);
+            return Ok(Position::Time(Timestamp(millis)));
+        }
         start.in_shard(&self.kinesis, shard).await
     }
 

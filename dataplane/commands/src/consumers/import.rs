@@ -121,7 +121,7 @@ pub(super) async fn run(args: ImportArgs) -> Result<Outcome, Failure> {
     checked.map_err(|reason| {
         let reset =
             format!("anabranch consumers reset {consumer} --stream {stream} --to {time} --create");
-        anyhow!("{consumer} could skip records, because {reason}. To accept that, run `{reset}`")
+        anyhow!("{consumer} could skip records, because {reason}. To accept the gap, run `{reset}`")
     })?;
 
     let input = json!({
@@ -233,7 +233,10 @@ fn check_copies(
     now: Timestamp,
 ) -> anyhow::Result<()> {
     let name = &pipe.pipe_name;
-    let copy_again = format!("`anabranch pipe move {name} --to {}`", rfc3339(oldest));
+    let copy_again = format!(
+        "`anabranch pipe move {name} --to {}`, which puts them after newer records of their keys, unless you first give the mirror an empty target",
+        rfc3339(oldest)
+    );
     let unknown = "the mirror has not stored where it began";
     let mirror = pipe.mirror.as_ref().context(unknown)?;
     let since = Timestamp(mirror.copied_since.context(unknown)?);
@@ -300,6 +303,7 @@ mod tests {
         assert_eq!(check(90, 0, 0, 90), "");
         assert_eq!(check(0, 0, 99, 50), "");
         assert!(check(91, 0, 0, 90).contains("complete only from"));
+        assert!(check(91, 0, 0, 90).contains("after newer records of their keys"));
         assert!(check(0, 0, 0, 76).contains("may have expired"));
         assert!(check(0, 0, 5, 9).contains("created after the mirror began"));
         assert!(check(0, 2, 0, 90).contains("discarded 2 records"));

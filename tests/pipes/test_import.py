@@ -113,6 +113,8 @@ def test_a_target_without_the_earlier_copies_is_refused(site, server, tmp_path, 
         k.wait_gone(mirror.here, mirror.target)
         create(mirror.here, mirror.target, 1)
     mirror.wait_for("the target was changed or deleted", "LastError")
+    waited = run(server, "pipe", "wait", mirror.name)
+    assert waited.returncode == 3 and "its copy is complete only from" in waited.stderr, waited
     unprocessed = scan({FIRST: "TRIM_HORIZON", SECOND: "TRIM_HORIZON"})
     done = imported(mirror, tmp_path, unprocessed)
     assert done.returncode == 1 and "the copy is complete only from" in done.stderr, done.stderr

@@ -14,7 +14,7 @@ from pipes.stand_ins import Moto, manifests, put
 from pipes.test_catalog import apply
 from pipes.test_control import anabranch
 from pipes.test_formats import SHARD, listed
-from pipes.test_import import imported, scan
+from pipes.test_import import imported, run, scan
 from pipes.workers import crash
 
 import pytest
@@ -163,7 +163,7 @@ def test_a_backlog_counts_as_lag_although_the_source_reports_none(mirror, server
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("mirror", ["kinesalite", "moto", "site"], indirect=True)
-def test_a_source_that_is_created_again_is_read_from_its_start(mirror, start_pipe):
+def test_a_source_that_is_created_again_is_read_from_its_start(mirror, server, start_pipe):
     """kinesalite and moto accept the iterators of the earlier stream, and moto its sequence numbers too."""
     mirror.write()
     start_pipe(mirror.manifest())
@@ -175,6 +175,9 @@ def test_a_source_that_is_created_again_is_read_from_its_start(mirror, start_pip
     mirror.write(100)
     mirror.wait_for_copies()
     mirror.wait_for("deleted and created again", "LastError")
+    waited = run(server, "pipe", "wait", mirror.name)
+    assert waited.returncode == 3 and "records may be lost" in waited.stderr, waited
+    assert f"Mirror {mirror.name} may have lost records" in run(server, "status", mirror.target).stdout
 
 
 @pytest.mark.nightly

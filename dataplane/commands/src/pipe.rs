@@ -123,7 +123,7 @@ enum PipeCommand {
     Move(MoveArgs),
     /// Wait until a mirror has copied all records that its source has now
     ///
-    /// The exit code is 3 if the mirror has discarded records, or has dead letters.
+    /// The exit code is 3 if the mirror has discarded records, has dead letters, or may have lost records.
     Wait(wait::WaitArgs),
     Dead(dead_letters::DeadArgs),
     /// Replay dead letters, so that the pipe delivers them again

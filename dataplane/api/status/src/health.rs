@@ -43,6 +43,7 @@ pub(crate) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
     let mut problems = Vec::from_iter(facts.recovery.map(recovery_needed));
     problems.extend(rejected.or_else(|| lifecycle(facts.status)));
     problems.extend(facts.pipes.iter().filter_map(pipe));
+    problems.extend(facts.pipes.iter().filter_map(mirror_loss));
     problems.extend(facts.pipes.iter().filter_map(mirror_behind));
     problems.extend(write_load(facts));
     let retention = Duration::from_secs(u64::from(facts.retention_hours) * 3_600);
@@ -75,6 +76,17 @@ fn lag_problem(consumer: &Consumer, pipes: &[Pipe], retention: Duration) -> Opti
         LAG_MAX.saturating_add(pipe.batch_window),
         retention,
     )
+}
+
+fn mirror_loss(pipe: &Pipe) -> Option<Problem> {
+    pipe.mirror.as_ref()?.has_recent_loss.then(|| Problem {
+        level: Level::Warning,
+        text: format!("Mirror {} may have lost records.", pipe.pipe_name),
+        advice: "The last error of the pipe has the reason. The warning ends after 15 minutes."
+            .to_owned(),
+        screen: Screen::Pipes,
+        name: Some(pipe.pipe_name.clone()),
+    })
 }
 
 /// The problem of a mirror that is too far behind, as in the alert `AnabranchMirrorLag`.

@@ -19,6 +19,8 @@ use crate::shapes::{Consumer, ConsumerKind, DeadLetterSummary, Level, Mirror, Pi
 const LOST_AFTER: Duration = Duration::from_secs(20);
 /// After this time, a worker has missed a report.
 const LATE_AFTER: Duration = Duration::from_secs(5);
+/// How long a possible loss of a mirror is a problem of its target.
+const LOSS_SHOWN_FOR: Duration = Duration::from_mins(15);
 /// The state of a pipe whose lease no running worker has.
 const NO_WORKER: &str = "no worker runs this pipe, so its records wait";
 
@@ -137,7 +139,7 @@ pub fn pipes(
         }
         let rate = health.rate.clone().filter(|_| silence.is_some());
         Pipe {
-            mirror: MirrorLag::of(name, &health, entries, now).map(mirror_shape),
+            mirror: MirrorLag::of(name, &health, entries, now).map(|lag| mirror_shape(lag, now)),
             pipe_name: name.to_owned(),
             stream_name: health.stream,
             target: health.target,
@@ -161,8 +163,10 @@ pub fn pipes(
     pipes.collect()
 }
 
-fn mirror_shape(lag: MirrorLag) -> Mirror {
+fn mirror_shape(lag: MirrorLag, now: Timestamp) -> Mirror {
+    let recent = now.minus(LOSS_SHOWN_FOR).as_millis().cast_signed();
     Mirror {
+        has_recent_loss: lag.progress.lost_at.is_some_and(|at| at > recent),
         source: lag.progress.source,
         started_at: lag.progress.started_at,
         copied_since: lag.progress.copied_since,

@@ -345,6 +345,9 @@ pub struct Mirror {
     pub copied_until: Option<i64>,
     /// When the mirror last found that records of the source may be lost.
     pub lost_at: Option<i64>,
+    /// Whether that is so recent that the target does not count as healthy.
+    #[serde(skip)]
+    pub has_recent_loss: bool,
     /// The age of `copied_until`, rounded up. `None` if it is unknown.
     pub lag_seconds: Option<u64>,
 }

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use anabranch_client::Kinesis;
 use anabranch_client::command::{
     ClientArgs, Failure, Outcome, parse_duration, print_line, print_message,
 };
+use anabranch_client::{Kinesis, rfc3339};
 use anabranch_status::shapes::{Level, Pipe};
+use anabranch_wire::Timestamp;
 use anyhow::anyhow;
 use clap::Args;
 use tokio::time::{Instant, sleep};
@@ -30,11 +31,28 @@ pub(super) struct WaitArgs {
 pub(super) async fn run(args: WaitArgs) -> Result<Outcome, Failure> {
     let pipe = wait_for_mirror(&args.client.connect()?, &args.pipe, args.wait).await?;
     print_line(&format!("{} has caught up", args.pipe))?;
-    let Some(rejected) = rejected_records(&pipe) else {
-        return Ok(Outcome::Done);
-    };
-    print_message(&format!("warning: {rejected}"));
-    Ok(Outcome::Partly)
+    let gaps = [possible_loss(&pipe), rejected_records(&pipe)];
+    let mut outcome = Outcome::Done;
+    for gap in gaps.into_iter().flatten() {
+        print_message(&format!("warning: {gap}"));
+        outcome = Outcome::Partly;
+    }
+    Ok(outcome)
+}
+
+/// A sentence about the last loss at the source or in the target, since the mirror began or was moved.
+fn possible_loss(pipe: &Pipe) -> Option<String> {
+    let mirror = pipe.mirror.as_ref()?;
+    let time = |millis| rfc3339(Timestamp(millis));
+    let since = mirror.copied_since.filter(|since| *since > 0);
+    let extent = since.map(|since| format!(", and its copy is complete only from {}", time(since)));
+    Some(format!(
+        "{} found at {} that records may be lost{}: see `anabranch status {}`",
+        pipe.pipe_name,
+        time(mirror.lost_at?),
+        extent.unwrap_or_default(),
+        pipe.stream_name
+    ))
 }
 
 /// Waits until the mirror has passed all records that its source has now, and returns its status.

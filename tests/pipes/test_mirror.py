@@ -304,3 +304,17 @@ def test_latest_skips_no_later_record_of_a_source_with_a_slow_clock(tmp_path):
         mirror.write()
         anabranch(server, "pipe", "resume", mirror.name)
         mirror.wait_for_copies()
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("mirror", ["kinesalite"], indirect=True)
+def test_latest_catches_up_with_an_idle_source(mirror, server, start_pipe):
+    """kinesalite does not respond to GetShardIterator with a time after its last record."""
+    put(mirror.there, mirror.name, "earlier")
+    before = time.time()
+    eventually(lambda: time.time() - before > 3, what="a time after the margin of the start")
+    start_pipe(mirror.manifest().replace('"to":', '"from": "Latest", "to":'))
+    anabranch(server, "pipe", "wait", mirror.name, "--wait", "50s")
+    assert mirror.copies() == []
+    mirror.write()
+    mirror.wait_for_copies()

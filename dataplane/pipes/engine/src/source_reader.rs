@@ -15,7 +15,7 @@ use anabranch_wire::shapes::{GetRecordsInput, GetRecordsOutput, GetShardIterator
 use anabranch_wire::{Action, Text};
 use futures_util::StreamExt as _;
 use futures_util::stream::{BoxStream, iter, unfold};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 /// AWS allows five calls a second for each shard, which all consumers share.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -28,6 +28,8 @@ const RECENT_BYTES: usize = 3 << 20;
 const THROTTLED_MAX: u32 = 10;
 /// The same for other transient errors, such as a connection that the server has closed.
 const FAILURES_MAX: u32 = 2;
+/// How long a source may search for the first record after a time.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// A source sends an empty event after a shard has been idle for this long.
 const HEARTBEAT_MILLIS: i64 = 5_000;
 /// The length of AWS's sequence numbers. Shorter ones get leading zeros, because the engine compares them as text.
@@ -204,14 +206,36 @@ impl Poller {
         }
     }
 
-    async fn get_records(&mut self) -> Result<GetRecordsOutput, CallError> {
-        let source = &self.servers.source;
-        if self.iterator.is_none() {
-            let input = self.position.shard_iterator_input(&self.arn, &self.shard);
-            let call = source.call_once(Action::GetShardIterator, &input);
-            let output: GetShardIteratorOutput = call.await?;
-            self.iterator = output.shard_iterator;
+    async fn iterator_at(&self, position: &Position) -> Result<Option<String>, CallError> {
+        let input = position.shard_iterator_input(&self.arn, &self.shard);
+        let call = self
+            .servers
+            .source
+            .call_once(Action::GetShardIterator, &input);
+        let output: GetShardIteratorOutput = call.await?;
+        Ok(output.shard_iterator)
+    }
+
+    /// An iterator at the position. For a time, it can be earlier.
+    async fn new_iterator(&self) -> Result<Option<String>, CallError> {
+        if !matches!(self.position, Position::Time(_)) {
+            return self.iterator_at(&self.position).await;
         }
+        let search = || timeout(SEARCH_TIMEOUT, self.iterator_at(&self.position));
+        if let Ok(found) = search().await {
+            return found;
+        }
+        // kinesalite never responds if the shard has no later record. The second search tells that from an outage, after which
+        // reading the whole shard would be a waste.
+        let oldest = self.iterator_at(&Position::TrimHorizon).await?;
+        search().await.unwrap_or(Ok(oldest))
+    }
+
+    async fn get_records(&mut self) -> Result<GetRecordsOutput, CallError> {
+        if self.iterator.is_none() {
+            self.iterator = self.new_iterator().await?;
+        }
+        let source = &self.servers.source;
         let input = GetRecordsInput {
             shard_iterator: self.iterator.clone().unwrap_or_default(),
             stream_arn: Some(self.arn.clone()),
@@ -222,6 +246,16 @@ impl Poller {
 
     fn take(&mut self, output: GetRecordsOutput, asked: i64) {
         let mut records = output.records;
+        let behind = output.millis_behind_latest.unwrap_or(0);
+        self.read_until = read_until(asked, &records, behind, self.servers.skew());
+        if let Position::Time(start) = self.position {
+            let is_earlier = |record: &&Record| {
+                let arrival = record.approximate_arrival_timestamp;
+                arrival.is_some_and(|arrival| arrival < start)
+            };
+            let earlier = records.iter().take_while(is_earlier).count();
+            records.drain(..earlier);
+        }
         if let Some(last) = records.last() {
             self.position = Position::After(last.sequence_number.to_string());
         }
@@ -231,8 +265,6 @@ impl Poller {
                 record.sequence_number = Text::from(format!("{number:0>NUMBER_DIGITS$}"));
             }
         }
-        let behind = output.millis_behind_latest.unwrap_or(0);
-        self.read_until = read_until(asked, &records, behind, self.servers.skew());
         self.iterator = output.next_shard_iterator;
         self.announced = 0;
         self.failures = 0;

@@ -73,6 +73,7 @@ def test_wrong_input_is_refused_with_the_reason(site, server, tmp_path):
     ]:
         done = imported(mirror, tmp_path, leases, "--wait", "1s")
         assert done.returncode == 1 and reason in done.stderr, done.stderr
+    assert "at least 3 characters" in run(server, "consumers", "import", "ab", "--leases", "none", "-f", "none").stderr
 
 
 @pytest.mark.nightly

@@ -79,7 +79,7 @@ def test_the_state_names_what_is_wrong_with_the_source(site, server, start_pipe)
     missing = mirror.spec["arn"].replace(mirror.name, "missing")
     itself = {"arn": k.stream_arn(mirror.target), "endpoint": server.endpoint}
     cases = {
-        "secret": (mirror.spec, replace(MIRROR, secret_key="wrong"), "check source.credentials"),
+        "secret": (mirror.spec, replace(MIRROR, secret_key="wrong"), "check source.credentials, and the region"),
         "key": (mirror.spec, replace(MIRROR, access_key="AKIAUNKNOWN000000000"), "check source.credentials"),
         "missing": (mirror.spec | {"arn": missing}, MIRROR, f"{missing} does not exist"),
         "itself": (itself, MIRROR, f"the source is the stream {mirror.target} of this server"),

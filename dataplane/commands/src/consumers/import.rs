@@ -33,6 +33,8 @@ const MARGIN_MILLIS: i64 = 2 * SKEW_MAX_MILLIS;
 const HOUR_MILLIS: i64 = 3_600_000;
 /// The shortest retention of a stream. Any older record may have expired, because a longer retention can be new.
 const RETENTION_MIN_MILLIS: i64 = 24 * HOUR_MILLIS;
+/// The shortest name of a table in `DynamoDB`.
+const TABLE_NAME_MIN: usize = 3;
 
 #[derive(Debug, Args)]
 pub(super) struct ImportArgs {
@@ -56,6 +58,11 @@ pub(super) struct ImportArgs {
 }
 
 pub(super) async fn run(args: ImportArgs) -> Result<Outcome, Failure> {
+    if args.consumer.len() < TABLE_NAME_MIN {
+        return Err(Failure::usage(
+            "the name of the application is that of its lease table, so it needs at least 3 characters",
+        ));
+    }
     let manifests =
         Manifests::read_files(std::slice::from_ref(&args.file)).map_err(anyhow::Error::new)?;
     let mut mirrors = manifests

@@ -77,11 +77,16 @@ pub fn source_problem(arn: &str, error: &CallError) -> String {
         ("SubscribeToShard", "ResourceNotFoundException" | "UnknownOperationException") => {
             format!("{message}: check source.consumerArn")
         }
+        (_, "InvalidSignatureException") => {
+            format!("{message}: check source.credentials, and the region in source.arn")
+        }
+        ("DescribeStreamSummary", "AccessDeniedException") => format!(
+            "{message}: check source.credentials and their permissions, and that source.endpoint is the port of the Kinesis API"
+        ),
         (
             _,
             "AccessDeniedException"
             | "UnrecognizedClientException"
-            | "InvalidSignatureException"
             | "ExpiredTokenException"
             | "KMSAccessDeniedException",
         ) => format!("{message}: check source.credentials and their permissions"),

@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use futures_util::StreamExt as _;
 use futures_util::future::join_all;
 use futures_util::stream::{self, BoxStream};
+use futures_util::{FutureExt as _, StreamExt as _};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
@@ -128,34 +128,27 @@ async fn queued_calls_share_a_batch_and_each_gets_its_own_response() {
 async fn a_batch_of_a_busy_stream_waits_for_a_limited_number_of_further_calls() {
     let transport = Echo::default();
     let client = RpcClient::new(transport.clone());
-    let start_call = |text| {
+    let slow = tokio::spawn({
         let client = client.clone();
-        tokio::spawn(async move { client.call(message(text)).await })
-    };
-    let mut calls = vec![start_call("slow")];
-    sleep(Duration::from_millis(1)).await;
-    // The stream finds a new call after each of its yields.
-    let producer = tokio::spawn({
-        let client = client.clone();
-        async move {
-            let mut calls = Vec::new();
-            for _ in 0..40 {
-                for _ in 0..2 {
-                    let client = client.clone();
-                    calls.push(tokio::spawn(async move { client.call(message("a")).await }));
-                }
-                tokio::task::yield_now().await;
-            }
-            calls
-        }
+        async move { client.call(message("slow")).await }
     });
-    calls.extend(producer.await.expect("no panic"));
-    for response in join_all(calls).await {
-        response.expect("no panic").expect("answered");
-    }
+    sleep(Duration::from_millis(1)).await;
+    // The stream finds further calls after each of its yields.
+    let producer = tokio::spawn(async move {
+        let mut calls = Vec::new();
+        for _ in 0..40 {
+            let mut call = Box::pin(client.call(message("a")));
+            assert!(call.as_mut().now_or_never().is_none());
+            calls.push(call);
+            tokio::task::yield_now().await;
+        }
+        join_all(calls).await.iter().all(Result::is_ok)
+    });
+    assert!(producer.await.expect("no panic"));
+    slow.await.expect("no panic").expect("answered");
     let largest = transport.sent().iter().map(Vec::len).max();
     assert!(
-        largest.is_some_and(|it| (3..=24).contains(&it)),
+        largest.is_some_and(|it| (2..=10).contains(&it)),
         "{largest:?}"
     );
 }

@@ -55,13 +55,14 @@ impl ReadIndex<'_> {
         confirmed.await.map_err(not_leader)?;
         // This replica counted as granted. Its own vote is checked last, so that the check covers the whole call.
         let is_newest = |state: &LogState| state.vote.is_none_or(|newest| newest <= vote);
-        if self.0.journal.with(is_newest) == Some(false) {
-            return Err(not_leader(Leadership(self.0).other_leader()));
-        }
         // A log that has failed meanwhile is read again, and then applied only up to its stored commit index.
-        match self.0.journal.with(LogState::visible_end) {
-            Some(applied) if applied >= applied_before.unwrap_or(0) => Ok(()),
-            _ => Err(LogError::Reloading),
+        let check = |state: &LogState| {
+            (state.visible_end() >= applied_before.unwrap_or(0)).then(|| is_newest(state))
+        };
+        match self.0.journal.with(check).flatten() {
+            Some(true) => Ok(()),
+            Some(false) => Err(not_leader(Leadership(self.0).other_leader())),
+            None => Err(LogError::Reloading),
         }
     }
 

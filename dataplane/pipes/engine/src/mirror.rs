@@ -100,8 +100,10 @@ impl SourceWatch {
             for _ in 0..TICKS_PER_CHECK {
                 run.tasks.unless_stopped(sleep(TICK)).await?;
                 if is_fan_out {
-                    // A consumer is deleted with its stream.
-                    self.report(finished_until());
+                    // A consumer is deleted with its stream, so only the target needs a check.
+                    let copied_until = finished_until();
+                    let checked = run.tasks.unless_stopped(check_target(&run)).await?;
+                    self.report(copied_until.filter(|_| checked.is_ok()));
                 }
             }
             let listed = run.tasks.unless_stopped(self.note_open_shards()).await?;

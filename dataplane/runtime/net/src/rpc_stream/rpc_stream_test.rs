@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt as _, StreamExt as _};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, mpsc};
 use tokio::time::{sleep, timeout};
 use tonic::{Code, Status};
 
@@ -124,33 +124,51 @@ async fn queued_calls_share_a_batch_and_each_gets_its_own_response() {
     assert_eq!(transport.sent(), [texts]);
 }
 
-#[tokio::test(start_paused = true)]
+/// Leaves the batches of its stream to the test, and never responds.
+struct Silent(mpsc::UnboundedSender<RequestBatches<Message, Message>>);
+
+#[tonic::async_trait]
+impl Transport for Silent {
+    type Request = Message;
+    type Response = Message;
+
+    const RECONNECT_BACKOFF: Duration = Duration::ZERO;
+    const YIELDS_MAX: usize = 3;
+
+    async fn open(
+        &self,
+        batches: RequestBatches<Message, Message>,
+    ) -> Result<BoxStream<'static, Result<Vec<Message>, Status>>, Status> {
+        self.0.send(batches).expect("the test waits");
+        Ok(stream::pending().boxed())
+    }
+}
+
+#[tokio::test]
 async fn a_batch_of_a_busy_stream_waits_for_a_limited_number_of_further_calls() {
-    let transport = Echo::default();
-    let client = RpcClient::new(transport.clone());
-    let slow = tokio::spawn({
-        let client = client.clone();
-        async move { client.call(message("slow")).await }
-    });
-    sleep(Duration::from_millis(1)).await;
-    // The stream finds further calls after each of its yields.
-    let producer = tokio::spawn(async move {
-        let mut calls = Vec::new();
-        for _ in 0..40 {
-            let mut call = Box::pin(client.call(message("a")));
-            assert!(call.as_mut().now_or_never().is_none());
-            calls.push(call);
-            tokio::task::yield_now().await;
-        }
-        join_all(calls).await.iter().all(Result::is_ok)
-    });
-    assert!(producer.await.expect("no panic"));
-    slow.await.expect("no panic").expect("answered");
-    let largest = transport.sent().iter().map(Vec::len).max();
-    assert!(
-        largest.is_some_and(|it| (2..=10).contains(&it)),
-        "{largest:?}"
-    );
+    let (opened, mut streams) = mpsc::unbounded_channel();
+    let client = RpcClient::new(Silent(opened));
+    let mut calls = Vec::new();
+    let mut start_call = || {
+        let mut call = Box::pin(client.call(message("a")));
+        assert!(call.as_mut().now_or_never().is_none());
+        calls.push(call);
+    };
+    start_call();
+    let mut batches = streams.recv().await.expect("opened");
+    let mut poll_batch = || batches.next().now_or_never().flatten().map(|it| it.len());
+    assert_eq!(poll_batch(), Some(1), "the stream was idle");
+
+    start_call();
+    assert_eq!(poll_batch(), None);
+    assert_eq!(poll_batch(), Some(1), "no call has joined");
+
+    for _ in 0..Silent::YIELDS_MAX {
+        start_call();
+        assert_eq!(poll_batch(), None);
+    }
+    start_call();
+    assert_eq!(poll_batch(), Some(Silent::YIELDS_MAX + 1));
 }
 
 #[tokio::test]

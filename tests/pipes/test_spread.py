@@ -22,6 +22,8 @@ from harness.waiting import wait_until_stable
 from releases.archive import built
 
 KEYS, FILE_RECORDS = 40, 20
+#: In each put. Three workers need 30 documents a second, also when a put takes long on a busy machine.
+DOCUMENTS = 9
 
 
 class Pipes:
@@ -40,19 +42,19 @@ class Pipes:
         self.manifest = manifests(specs, keys={"AWS_ACCESS_KEY_ID": "access", "AWS_SECRET_ACCESS_KEY": "secret"})
 
     def put(self) -> None:
-        """An aggregate of three documents."""
-        key, aggregate = self.count // 3 % KEYS, AggRecord()
-        for number in range(self.count, self.count + 3):
+        """An aggregate of documents with one key."""
+        key, aggregate = self.count // DOCUMENTS % KEYS, AggRecord()
+        for number in range(self.count, self.count + DOCUMENTS):
             aggregate.add_user_record(str(key), json.dumps({"id": number, "key": key}))
         self.kinesis.put_record(StreamName=self.stream, PartitionKey=str(key), Data=aggregate.get_contents()[2])
-        self.count += 3
+        self.count += DOCUMENTS
 
     @contextlib.contextmanager
     def producing(self):
         is_done = threading.Event()
 
         def produce() -> None:
-            while not is_done.wait(0.04):
+            while not is_done.wait(0.1):
                 self.put()
 
         producer = threading.Thread(target=produce)
@@ -81,7 +83,7 @@ class Pipes:
         eventually(lambda: min(len(rows()), self.in_files()) >= self.count, seconds=90, pause=0.5, what="all records")
         assert wait_until_stable(self.in_files, seconds=1) == self.count
         assert self.bucket.query("SELECT count(DISTINCT id) FROM read_parquet(FILES)") == [(self.count,)]
-        assert rows() == sorted((number // 3 % KEYS, number) for number in range(self.count))
+        assert rows() == sorted((number // DOCUMENTS % KEYS, number) for number in range(self.count))
 
 
 @pytest.fixture

@@ -245,9 +245,12 @@ def test_a_release_that_stays_returns_to_an_earlier_time_although_its_operator_i
     values = site.values(**RESTORE, restoreTo=wanted, backupInterval="2s")
     upgraded = back.run_helm("upgrade", str(CHART), "--reuse-values", values)
     assert upgraded.returncode == 0, upgraded.stderr
+    # Without volumes, the restore cannot end before the operator is killed.
+    back.kubectl("create", "quota", "no-volumes", "--hard=persistentvolumeclaims=0")
     back.kubectl("scale", "deployment", "anabranch-operator", "--replicas=1")
     back.until("the restore runs", lambda: state(back).get("restore"), 120)
     back.kubectl("delete", "pod", "--force", "--grace-period=0", "--selector=app.kubernetes.io/component=operator")
+    back.kubectl("delete", "quota", "no-volumes")
     run(back, RESTORED, site.folder)
 
     kinesis.put_record(StreamName="orders", PartitionKey="a", Data=b"after")

@@ -33,6 +33,13 @@ def unsaved(site: Site) -> str | None:
     return found
 
 
+def is_good(site: Site) -> bool:
+    """Whether `anabranch backup status` accepts a new point."""
+    site.back_up()
+    command = [binary(), "backup", "status", site.url]
+    return subprocess.run(command, capture_output=True, timeout=60, check=False).returncode == 0
+
+
 def restart(site: Site, *flags: str) -> None:
     assert site.server.stop() == 0
     site.new_server(*flags, data_dir=site.server.data_dir).start()
@@ -243,6 +250,51 @@ def test_a_key_that_no_round_has_seen_in_the_key_file_is_reported_until_it_is_ba
     assert read(site.recover(*recovery)) == [b"secret", *records]
 
 
+@pytest.mark.nightly
+def test_a_key_among_more_records_than_a_new_leader_reads_is_reported_until_it_is_back(site: Site) -> None:
+    usual, brief = (base64.b64encode(os.urandom(32)).decode() for _ in range(2))
+    keys = site.scratch / "keys.yaml"
+    keys.write_text(f"default: {usual}")
+    recovery = recovery_key(site)
+    flags = ("--encryption-keys", str(keys), *recovery)
+    put_encrypted(site.start(*flags))
+    assert site.server.stop() == 0
+
+    def start_with(key: str, *more: str) -> Any:
+        keys.write_text(f"default: {key}")
+        site.servers.append(Server("--encryption-keys", str(keys), "--no-limits", *more, data_dir=site.server.data_dir))
+        return k.client(site.server.start())
+
+    # Without the bucket, no round sees the brief key. Its record is in the second block, which no sample reads.
+    record = os.urandom(1_000_000)
+    for key in [usual, brief]:
+        put(start_with(key), record)
+        assert site.server.stop() == 0
+
+    kinesis = start_with(usual)
+    for _ in range(50):
+        put(kinesis, *[record] * 4)
+    assert site.server.stop() == 0
+
+    # The only round of this server is partial, because no tail takes that much. So no point has the chunks that follow.
+    start_with(usual, "--object-store", site.url, "--backup-interval", "1h", *recovery)
+
+    def chunked_bytes() -> int:
+        return sum(chunk.stat().st_size for chunk in site.objects("shards"))
+
+    k.eventually(lambda: chunked_bytes() > 180_000_000, what="the chunks", tolerated=(FileNotFoundError,))
+    site.server.kill()
+
+    site.new_server(*flags, data_dir=site.server.data_dir).start()
+    k.eventually(lambda: MISSING in overview(site), what="the key within the gap")
+    assert site.server.stop() == 0
+    assert MISSING in site.run("backup", "status", site.url, code=3).stdout
+
+    keys.write_text(f"default: {usual}\nretired: [{brief}]")
+    site.new_server(*flags, data_dir=site.server.data_dir).start()
+    k.eventually(lambda: is_good(site), what="the end of the search")
+
+
 def test_a_damaged_chunk_does_not_end_the_search_for_a_removed_key(site: Site) -> None:
     old, new = (base64.b64encode(os.urandom(32)).decode() for _ in range(2))
     keys = site.scratch / "keys.yaml"
@@ -281,13 +333,7 @@ def test_the_backup_is_good_again_after_the_removal_of_an_unused_key(site: Site)
     close_first_shard(site, kinesis)
     keys.write_text(f"default: {used}")
     restart(site, *flags)
-
-    def is_good() -> bool:
-        site.back_up()
-        command = [binary(), "backup", "status", site.url]
-        return subprocess.run(command, capture_output=True, timeout=60, check=False).returncode == 0
-
-    k.eventually(is_good, what="the end of the search")
+    k.eventually(lambda: is_good(site), what="the end of the search")
 
 
 def test_a_bad_edit_of_the_access_keys_does_not_reach_the_backup(site: Site) -> None:

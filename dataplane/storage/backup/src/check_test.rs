@@ -5,14 +5,14 @@ use std::ops::Range;
 use anabranch_bucket::{Backend, BucketError, Listed, Operation};
 use anabranch_domain::Record;
 use anabranch_domain::backup::{FullCheck, Point};
-use anabranch_domain::tiering::{ChunkName, NewKeys};
+use anabranch_domain::tiering::{ChunkName, NewKeys, Rewind};
 use anabranch_store::entry::{BatchBuilder, RecordKey};
 use bytes::Bytes;
 
 use super::*;
 use crate::findings::Findings;
 use crate::key_check::{KeyCheck, KeyCheckResult};
-use crate::key_removal::{KeyGap, KeyRemoval, describe_unknown};
+use crate::key_removal::{KeyRemoval, describe_unknown};
 use crate::key_use::take_new_keys;
 use crate::objects::{TAILS, encode, last_tail_round, point_name, round_name};
 
@@ -774,45 +774,95 @@ fn a_removed_key_is_checked_with_a_later_complete_point_unless_it_is_back() {
 
 #[test]
 fn new_entries_with_a_lacking_or_unknown_key_need_a_full_key_check_of_a_later_point() {
-    let (site, _) = encrypted_site();
+    let (mut site, _) = encrypted_site();
+    let previous = site.point.clone();
+    let shard = add_encrypted_chunk(&mut site, 1).shard;
     let known = [fingerprint_of(1)];
     for (secret, is_incomplete, lacking) in [(1, false, 0), (2, false, 1), (1, true, 1)] {
         let mut point = site.point.clone();
-        point.shards.get_mut(&chunk(2, 0).shard).unwrap().new_keys = NewKeys {
+        point.shards.get_mut(&shard).unwrap().new_keys = NewKeys {
             fingerprints: [fingerprint_of(secret)].into(),
             is_incomplete,
         };
-        let new_keys = take_new_keys(&mut point, Some(&site.point), &site.catalog);
+        let new_keys = take_new_keys(&mut point, Some(&previous), &site.catalog);
         assert_eq!(point, site.point);
         let mut removal = KeyRemoval::default();
-        let mut gap = KeyGap {
-            have_keys_changed: true,
-            ..KeyGap::default()
-        };
-        removal.note_new_keys(new_keys, &mut gap, &known, 5);
-        assert_eq!(describe_unknown(&removal.keys).is_some(), is_incomplete);
-        assert_eq!(removal.keys.len(), lacking);
+        removal.note_new_keys(new_keys, &known, 5);
+        let stored = removal.lacking_keys();
+        assert_eq!(describe_unknown(&stored).is_some(), is_incomplete);
+        assert_eq!(stored.len(), lacking);
         point.name.round = 5;
         assert!(!removal.can_be_checked_with(&point));
+        point.name.round = 6;
+        assert_eq!(removal.can_be_checked_with(&point), lacking > 0);
     }
 }
 
-#[test]
-fn unreported_entries_start_no_search_unless_the_keys_change_too() {
-    let known = [fingerprint_of(1)];
-    let unreported = NewKeys {
-        is_incomplete: true,
-        ..NewKeys::default()
-    };
-    let mut gap = KeyGap::default();
-    let mut removal = KeyRemoval::default();
-    removal.note_new_keys(unreported, &mut gap, &known, 5);
-    assert_eq!(removal, KeyRemoval::default());
+/// Adds a chunk for each of `secrets`, in a round whose leader cannot tell their keys.
+fn add_gap(site: &mut Chunked, removal: &mut KeyRemoval, secrets: &[u8]) {
+    let previous = site.point.clone();
+    for &secret in secrets {
+        let shard = add_encrypted_chunk(site, secret).shard;
+        let span = site.point.shards.get_mut(&shard).unwrap();
+        span.new_keys.is_incomplete = true;
+    }
+    let added = take_new_keys(&mut site.point, Some(&previous), &site.catalog);
+    removal.note_new_keys(added, &[fingerprint_of(1)], 5);
+}
 
-    // An operator that has just started may learn the keys only in a later round.
-    gap.have_keys_changed = true;
-    removal.note_new_keys(NewKeys::default(), &mut gap, &known, 6);
-    assert!(describe_unknown(&removal.keys).is_some());
+#[tokio::test]
+async fn the_search_finds_a_key_that_was_in_use_only_within_a_gap() {
+    let (mut site, _) = encrypted_site();
+    add_encrypted_chunk(&mut site, 1);
+    let mut removal = KeyRemoval::default();
+    add_gap(&mut site, &mut removal, &[2, 1]);
+    add_gap(&mut site, &mut removal, &[1]);
+
+    let mut check = KeyCheck::of_removal(&removal, &site.point);
+    let found = verdict(&site, &mut check, &[1]).await;
+    assert!(matches!(found, KeyCheckResult::Missing(it) if it.text.contains(&fingerprint_of(2))));
+    let with_key = verdict(&site, &mut check, &[1, 2]).await;
+    assert!(matches!(with_key, KeyCheckResult::Passed));
+    removal.clear();
+    assert!(removal.lacking_keys().is_empty());
+}
+
+#[tokio::test]
+async fn the_search_reads_only_the_gaps_unless_a_key_was_removed_too() {
+    let (mut site, _) = encrypted_site();
+    // The result shows whether the search has read this chunk.
+    add_encrypted_chunk(&mut site, 2);
+    let mut removal = KeyRemoval::default();
+    add_gap(&mut site, &mut removal, &[1, 1]);
+
+    let mut of_gap = KeyCheck::of_removal(&removal, &site.point);
+    site.deny(Some(ChunkName::folder(chunk(3, 0).shard).leak()));
+    let in_gap = verdict(&site, &mut of_gap, &[1]).await;
+    assert!(matches!(in_gap, KeyCheckResult::Passed));
+
+    site.deny(None);
+    removal.note_unknown_keys();
+    let mut of_all = KeyCheck::of_removal(&removal, &site.point);
+    let anywhere = verdict(&site, &mut of_all, &[1]).await;
+    assert!(matches!(anywhere, KeyCheckResult::Missing(_)));
+}
+
+#[test]
+fn entries_that_the_previous_point_has_are_no_gap_unless_their_log_was_rewound() {
+    let (mut site, _) = encrypted_site();
+    let shard = add_encrypted_chunk(&mut site, 1).shard;
+    for (rewound_in, first) in [(None, None), (Some(4), None), (Some(5), Some(0))] {
+        let mut point = site.point.clone();
+        point.name.round = 5;
+        let span = point.shards.get_mut(&shard).unwrap();
+        span.new_keys.is_incomplete = true;
+        span.rewind = rewound_in.map(|round| Rewind {
+            round,
+            start_index: 0,
+        });
+        let added = take_new_keys(&mut point, Some(&site.point), &site.catalog);
+        assert_eq!(added.gaps.get(&shard).copied(), first);
+    }
 }
 
 #[tokio::test]

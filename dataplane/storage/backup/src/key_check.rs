@@ -4,9 +4,9 @@
 //!
 //! * A *sample* reads one block at each end of a shard's chunks. A key that was removed too early mostly shows in the oldest records,
 //!   and a replaced key file in the newest.
-//! * A *full check* reads all blocks.
+//! * A *full check* reads all blocks, or all from the start of each gap in the keys that the leaders have reported.
 //!
-//! **Invariant:** a full check passes only if it has read each unexpired entry of the point from some object.
+//! **Invariant:** a full check passes only if it has read each of those entries that is unexpired from some object.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -23,7 +23,7 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use crate::inventory::Gap;
-use crate::key_removal::describe_unchecked;
+use crate::key_removal::{KeyRemoval, describe_unchecked};
 use crate::key_use::{KeyUse, encrypted_streams};
 use crate::loaded_point::LoadedPoint;
 use crate::tail_reads::needed_entries;
@@ -99,6 +99,24 @@ impl KeyCheck {
             extent: Extent::All,
             ..Self::default()
         }
+    }
+
+    /// A full check that skips those entries of `point` that can need no key of `removal`.
+    pub(crate) fn of_removal(removal: &KeyRemoval, point: &Point) -> Self {
+        let mut check = Self::full();
+        let Some(gaps) = removal.only_gaps() else {
+            return check;
+        };
+        let skipped = &mut check.already_read;
+        for &shard in point.shards.keys() {
+            if !gaps.contains_key(&shard) {
+                skipped.shards.insert(shard);
+            }
+        }
+        for (&shard, &first) in gaps {
+            skipped.entries.entry(shard).or_default().add(0..first);
+        }
+        check
     }
 
     pub(crate) fn is_due(&self, known: &[String]) -> bool {

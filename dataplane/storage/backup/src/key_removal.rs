@@ -1,31 +1,26 @@
 //! Tracks the encryption keys that were removed from the key file, also between two rounds.
 //!
-//! Any record may need such a key. So points carry a warning until a full key check has read all records.
+//! **Invariant:** a point carries a warning unless the key of each of its records was reported by a leader or read by a key check, and
+//! has been in the key file since.
 
 use std::collections::BTreeSet;
 
 use anabranch_domain::backup::Point;
-use anabranch_domain::tiering::NewKeys;
 
-/// Stands for the keys of an unreadable point, or of a [`KeyGap`]. No key file has it, so only a full check removes it.
+use crate::key_use::{AddedKeys, KeyGaps};
+
+/// Stands for the keys of an unreadable point, or of a gap. No key file has it, so only a check that passes removes it.
 const UNKNOWN_KEY: &str = "unknown";
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KeyRemoval {
-    /// The fingerprints of the removed keys. A key stays here until a full check has passed, or until the key is back.
+    /// The fingerprints of the removed keys. Any record may need one, so it stays until a full check has passed, or until it is back.
     pub keys: BTreeSet<String>,
-    /// The last round of this process that has seen a change of the keys, or new entries with a removed key, or zero.
+    /// Only the entries in these gaps may need a key that no round has seen. A point stores them as [`UNKNOWN_KEY`], so the next
+    /// process reads all records.
+    gaps: KeyGaps,
+    /// The last round of this process that has seen a change of the keys, a gap, or new entries with a removed key, or zero.
     round: u64,
-}
-
-/// What has happened since the last complete point.
-///
-/// A leader often cannot tell the keys of some new entries, as after an election under load. That alone is no sign of a missing key.
-/// But if the key file has changed too, it may have had further keys in between.
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct KeyGap {
-    pub have_keys_changed: bool,
-    pub has_unreported_entries: bool,
 }
 
 impl KeyRemoval {
@@ -36,23 +31,35 @@ impl KeyRemoval {
     }
 
     /// Notes the keys of the entries that `round` adds to the backup, unless they are among `known`.
-    pub(crate) fn note_new_keys(
-        &mut self,
-        new: NewKeys,
-        gap: &mut KeyGap,
-        known: &[String],
-        round: u64,
-    ) {
-        gap.has_unreported_entries |= new.is_incomplete;
-        let may_hide_key = gap.has_unreported_entries && gap.have_keys_changed;
-        let unknown = may_hide_key.then(|| UNKNOWN_KEY.to_owned());
-        for key in new.fingerprints.into_iter().chain(unknown) {
-            if !known.contains(&key) {
-                self.keys.insert(key);
-                // A full check of an earlier point would not read these entries.
-                self.round = round;
-            }
+    pub(crate) fn note_new_keys(&mut self, mut added: AddedKeys, known: &[String], round: u64) {
+        added.fingerprints.retain(|key| !known.contains(key));
+        if added.fingerprints.is_empty() && added.gaps.is_empty() {
+            return;
         }
+        self.keys.extend(added.fingerprints);
+        for (shard, first) in added.gaps {
+            let earliest = self.gaps.entry(shard).or_insert(first);
+            *earliest = first.min(*earliest);
+        }
+        // A check of an earlier point would not read these entries.
+        self.round = round;
+    }
+
+    /// The keys that records may need, and that the key file lacks. Each point stores them.
+    pub(crate) fn lacking_keys(&self) -> BTreeSet<String> {
+        let unknown = (!self.gaps.is_empty()).then(|| UNKNOWN_KEY.to_owned());
+        self.keys.iter().cloned().chain(unknown).collect()
+    }
+
+    /// The only entries that may need a lacking key. Returns `None` if any entry may.
+    pub(crate) fn only_gaps(&self) -> Option<&KeyGaps> {
+        self.keys.is_empty().then_some(&self.gaps)
+    }
+
+    /// Notes that a check has found no record that needs a lacking key.
+    pub(crate) fn clear(&mut self) {
+        self.keys.clear();
+        self.gaps.clear();
     }
 
     /// The earlier keys are unknown, so any key may have been removed.
@@ -60,26 +67,28 @@ impl KeyRemoval {
         self.keys.insert(UNKNOWN_KEY.to_owned());
     }
 
-    /// Describes that the full check cannot end for `reason`. Returns `None` if no key was removed.
+    /// Describes that the full check cannot end for `reason`. Returns `None` if no key is lacking.
     pub(crate) fn describe_blocked(&self, reason: &str) -> Option<String> {
-        let need = describe_need(self.keys.first()?);
+        let need = describe_need(self.lacking_keys().first()?);
         Some(format!(
             "{need} (the search for such records cannot end, because {reason})"
         ))
     }
 
-    /// Whether there are removed keys, and `point` has all records that may need them.
+    /// Whether there are lacking keys, and `point` has all records that may need them.
     ///
     /// The point must be from a later round than the change, because a round looks at the keys only after its uploads.
     pub(crate) fn can_be_checked_with(&self, point: &Point) -> bool {
-        !self.keys.is_empty() && point.name.round > self.round && point.behind.is_empty()
+        !self.lacking_keys().is_empty() && point.name.round > self.round && point.behind.is_empty()
     }
 }
 
 /// Describes a removed key for which no full check has ended yet.
 pub(crate) fn describe_unchecked(key: &str) -> String {
     let need = describe_need(key);
-    format!("{need} (the search for such records has not ended)")
+    format!(
+        "{need} (the search for such records has not ended: it ends by itself while the server or the operator runs)"
+    )
 }
 
 /// Describes the search for unknown keys, if it is among those for the `removed` keys of a point.

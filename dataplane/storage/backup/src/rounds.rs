@@ -19,7 +19,6 @@ use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 
 use crate::findings::Findings;
-use crate::key_removal::KeyGap;
 use crate::{BackupError, Claim, Installation, RecoveryKey, Resources};
 
 mod maintenance;
@@ -80,13 +79,14 @@ struct RoundState {
     arrived: Option<PointName>,
     /// The newest point that is known to be in the bucket. An earlier process may have written it.
     point: Option<Arc<Point>>,
+    /// The newest point of the earlier owner, until there is a `point`. Its warnings about keys are inherited.
+    predecessor: Option<Point>,
     /// The catalog of `point`.
     catalog: Option<Arc<Snapshot>>,
     /// The newest catalog object of this process. Later points share it while its content is current.
     uploaded: Option<UploadedCatalog>,
     /// The finding about a missing key that `uploaded` has.
     missing_key: Option<String>,
-    key_gap: KeyGap,
     /// The removed keys that `uploaded` has.
     removed_keys: BTreeSet<String>,
     /// The fingerprints of the keys in the last round that knew them, or else in `point`.

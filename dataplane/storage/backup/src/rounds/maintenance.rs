@@ -57,7 +57,7 @@ impl Backup {
         }
     }
 
-    /// Samples the records for missing keys. After the removal of a key, it reads all records instead.
+    /// Samples the records for missing keys. While a key may be lacking, it reads all records that may need the key instead.
     pub(super) async fn check_keys_after_rounds(&self) {
         let mut status = self.status();
         let mut sample = KeyCheck::default();
@@ -71,11 +71,11 @@ impl Backup {
                 continue;
             };
 
-            // Each change of the keys starts the full check again.
+            // Each change of the keys, and each new gap, starts the full check again.
             let current = self.findings.lock().key_removal.clone();
             if current != removal {
                 removal = current;
-                full = KeyCheck::full();
+                full = KeyCheck::of_removal(&removal, &point);
             }
 
             if removal.can_be_checked_with(&point) {
@@ -114,7 +114,7 @@ impl Backup {
         };
         let mut findings = self.findings.lock();
         if has_passed && findings.key_removal == *removal {
-            findings.key_removal.keys.clear();
+            findings.key_removal.clear();
         }
     }
 
@@ -124,7 +124,6 @@ impl Backup {
             return;
         }
         let before = std::mem::replace(&mut state.key_fingerprints, known.to_vec());
-        state.key_gap.have_keys_changed = true;
         self.findings
             .lock()
             .key_removal

@@ -12,7 +12,6 @@ use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::retention::{CLOCK_SKEW_MAX, trim_horizon};
 
 use super::{Backup, RoundState, UploadedCatalog, WrittenPoint};
-use crate::key_removal::KeyGap;
 use crate::key_use::take_new_keys;
 use crate::objects::{self, CATALOGS, CatalogObject, DELETIONS, Deletions, round_name};
 use crate::{BackupError, Resources, Secrets, inline_credentials};
@@ -60,7 +59,7 @@ impl Backup {
         let earlier_catalog = self.installation.snapshot();
         self.upload_tails(&earlier_catalog, StreamKind::Internal, round, &mut spans)
             .await;
-        let are_keys_known = self.installation.are_keys_known();
+        let were_keys_reported = self.installation.are_keys_known();
         let mut resources = self
             .installation
             .resources()
@@ -71,6 +70,8 @@ impl Backup {
             .await;
 
         self.installation.add_keys(&mut resources);
+        // A restore gets the keys of the point's key file, so a removal from it counts before any pod has reported its keys.
+        let are_keys_known = were_keys_reported || resources.secrets.key_file.is_some();
         *self.key_fingerprints.lock() = are_keys_known.then(|| resources.key_fingerprints.clone());
         if are_keys_known {
             Box::pin(self.check_changed_keys(state, &resources.key_fingerprints)).await;
@@ -108,12 +109,13 @@ impl Backup {
             behind,
         };
         // The catalog object says which keys are lacking, so it is uploaded only now.
-        let new_keys = take_new_keys(&mut point, state.point.as_deref(), &catalog);
+        let last_point = state.point.as_deref().or(state.predecessor.as_ref());
+        let new_keys = take_new_keys(&mut point, last_point, &catalog);
         let known = &state.key_fingerprints;
         self.findings
             .lock()
             .key_removal
-            .note_new_keys(new_keys, &mut state.key_gap, known, round);
+            .note_new_keys(new_keys, known, round);
         point.catalog = self.upload_catalog(state, &catalog, resources).await?;
         if let Some(before) = &state.catalog
             && !Arc::ptr_eq(before, &catalog)
@@ -124,9 +126,6 @@ impl Backup {
 
         if let Some(reason) = partial_reason {
             return Err(BackupError::Incomplete(reason));
-        }
-        if are_keys_known {
-            state.key_gap = KeyGap::default();
         }
         if is_loss_accepted {
             self.installation.end_acceptance().await;
@@ -217,7 +216,7 @@ impl Backup {
             |time: &mut Timestamp| *time < self.clock.horizon(self.options.window);
         let forgets_secrets = state.secrets_until.take_if(has_left_window).is_some();
         let missing_key = self.findings.lock().missing_key.clone();
-        let removed_keys = self.findings.lock().key_removal.keys.clone();
+        let removed_keys = self.findings.lock().key_removal.lacking_keys();
         let is_lost = std::mem::take(&mut self.findings.lock().lacks_catalog);
 
         let have_keys_changed =
@@ -309,6 +308,7 @@ impl Backup {
             catalog: Arc::clone(&catalog),
         });
         state.point = Some(point);
+        state.predecessor = None;
         state.catalog = Some(catalog);
         Ok(())
     }

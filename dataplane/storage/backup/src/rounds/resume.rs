@@ -190,6 +190,7 @@ impl Backup {
             state.secrets_until = secrets_until(&point, &object);
         }
         self.inherit_keys(state, &object);
+        state.predecessor = Some(point);
         Ok(())
     }
 

@@ -25,7 +25,11 @@ impl Backup {
 
             status.full_check = findings.full_check;
             status.rolled_back.clone_from(&findings.rolled_back);
-            status.check_error = findings.check_problem();
+            // A key that is known to be missing has its own warning.
+            let unknown_keys = state
+                .and_then(RoundState::unknown_keys)
+                .filter(|_| findings.missing_key.is_none());
+            status.check_error = findings.check_problem().or(unknown_keys);
             status
                 .collection_error
                 .clone_from(&findings.collection_error);
@@ -34,11 +38,7 @@ impl Backup {
                 &mut status.unsaved_secrets,
                 state.and_then(RoundState::unsaved_secrets),
             );
-            let unknown_keys = state.and_then(RoundState::unknown_keys);
-            set_key_problem(
-                &mut status.missing_key,
-                findings.missing_key.clone().or(unknown_keys),
-            );
+            set_key_problem(&mut status.missing_key, findings.missing_key.clone());
             set_last_error(status, error);
             if let Some(state) = state {
                 set_newest_point(status, state);

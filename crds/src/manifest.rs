@@ -47,8 +47,9 @@ pub struct Manifests {
     pub pipe_objects: Vec<Pipe>,
     /// The entries of each Secret, by its name.
     pub secrets: Secrets,
-    /// The documents of all kinds as JSON, in their order. The items of a list count as documents.
-    pub documents: Vec<Value>,
+    /// The documents of all kinds as JSON, in their order. The items of a list count as documents. A document that JSON
+    /// would change has only its location, and the reason is among the warnings.
+    pub documents: Vec<Result<Value, DocumentLocation>>,
     /// Documents of other kinds, for the caller to report.
     pub skipped: Vec<SkippedDocument>,
     /// Entries of the directory that are not read and not hidden, for the caller to report.
@@ -393,15 +394,6 @@ impl Reader {
         }
         let kind = text_of(&document, "kind");
         let items = document.value()["items"].as_sequence();
-        if kind == DataStream::kind(&()) || kind == Pipe::kind(&()) {
-            let sizes = ambiguous_sizes(&to_json(document.value()).unwrap_or_default());
-            let warnings = sizes.iter().map(|size| format!("{location}: {size}"));
-            self.manifests.warnings.extend(warnings);
-        }
-        let invalid = |reason| ManifestError::Spec {
-            location: location.clone(),
-            reason,
-        };
         if let Some(items) = items.filter(|_| kind.ends_with("List")) {
             for (number, item) in (1..).zip(items) {
                 let location = DocumentLocation {
@@ -410,9 +402,39 @@ impl Reader {
                 };
                 self.read_item(item.clone(), location)?;
             }
-        } else if kind == DataStream::kind(&()) {
-            // In a cluster, a default that is written out asks for more than one that is left out.
-            let written = to_json(document.value());
+            return Ok(());
+        }
+
+        // This is no error of the reader: a field for text keeps `.inf` as it is written, and earlier releases accept that.
+        let written = document.to_json().map_err(|reason| {
+            self.manifests
+                .warnings
+                .push(format!("{location}: {reason}"));
+            location.clone()
+        });
+        if kind == DataStream::kind(&()) || kind == Pipe::kind(&()) {
+            let sizes = written.iter().flat_map(ambiguous_sizes);
+            let warnings = sizes.map(|size| format!("{location}: {size}"));
+            self.manifests.warnings.extend(warnings);
+        }
+        let parsed = self.read_object(document, kind, location)?;
+        let json = written.map(|written| parsed.unwrap_or(written));
+        self.manifests.documents.push(json);
+        Ok(())
+    }
+
+    /// Returns the parsed object as JSON, if that takes the place of the written one in [`Manifests::documents`].
+    fn read_object(
+        &mut self,
+        document: Document<'_>,
+        kind: String,
+        location: DocumentLocation,
+    ) -> Result<Option<Value>, ManifestError> {
+        let invalid = |reason| ManifestError::Spec {
+            location: location.clone(),
+            reason,
+        };
+        if kind == DataStream::kind(&()) {
             let object: DataStream = parse(document, location.clone(), &mut self.schemas)?;
             let stream = DesiredStream::of(&object).map_err(invalid)?;
             if let Err(reason) = stream.check_schedule() {
@@ -420,26 +442,28 @@ impl Reader {
                 return Err(ManifestError::Schedule { location, reason });
             }
             self.define("stream", "spec.streamName", &stream.stream_name, location)?;
-            self.manifests.documents.extend(written);
             if let Some(object_name) = object.metadata.name {
                 self.stream_names
                     .insert(object_name, stream.stream_name.clone());
             }
             self.manifests.streams.push(stream);
+            // In a cluster, a default that is written out asks for more than one that is left out.
+            Ok(None)
         } else if kind == Queue::kind(&()) && !is_foreign(&document) {
             let object: Queue = parse(document, location.clone(), &mut self.schemas)?;
             object.check_policy().map_err(invalid)?;
             let queue = DesiredQueue::of(&object).map_err(invalid)?;
             self.define("queue", "spec.queueName", &queue.queue_name, location)?;
             self.manifests.queues.push(queue);
-            self.manifests.documents.extend(to_json(&object));
+            Ok(to_json(&object))
         } else if kind == Pipe::kind(&()) {
             let object: Pipe = parse(document, location.clone(), &mut self.schemas)?;
             let pipe = DesiredPipe::of(&object).map_err(invalid)?;
             self.define("pipe", "metadata.name", &pipe.name, location)?;
             self.manifests.pipes.push(pipe);
-            self.manifests.documents.extend(to_json(&object));
+            let parsed = to_json(&object);
             self.manifests.pipe_objects.push(object);
+            Ok(parsed)
         } else if kind == "Secret" {
             let secret = document
                 .parse::<Secret>()
@@ -448,16 +472,15 @@ impl Reader {
                     location: location.clone(),
                     reason,
                 })?;
-            let written = to_json(&secret);
+            let parsed = to_json(&secret);
             self.add_secret(secret, location)?;
-            self.manifests.documents.extend(written);
+            Ok(parsed)
         } else {
-            self.manifests.documents.extend(to_json(document.value()));
             self.manifests
                 .skipped
                 .push(SkippedDocument { location, kind });
+            Ok(None)
         }
-        Ok(())
     }
 
     /// Notes that the document at `location` defines `name`. Fails if an earlier document has defined it.

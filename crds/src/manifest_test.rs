@@ -80,6 +80,21 @@ fn errors_name_the_file_the_document_the_field_and_the_correction() {
 }
 
 #[test]
+fn a_document_that_json_would_change_defines_its_stream_but_is_not_passed_on() {
+    for (spec, name, field) in [
+        ("  streamName: .inf", ".inf", "spec.streamName"),
+        ("  tags: {1.10: a}", "orders", "spec.tags"),
+        ("  tags: {~: a}", "orders", "spec.tags"),
+    ] {
+        let manifests = read(&stream(spec)).expect(spec);
+        assert_eq!(manifests.streams[0].stream_name, name);
+        assert!(matches!(manifests.documents[..], [Err(_)]), "{spec}");
+        let beginning = format!("streams.yaml, document 1: {field}: ");
+        assert!(manifests.warnings[0].starts_with(&beginning), "{spec}");
+    }
+}
+
+#[test]
 fn invalid_yaml_is_refused_with_its_line() {
     let error = read("kind: [").expect_err("not YAML");
     assert!(error.starts_with("streams.yaml, document 1: "), "{error}");

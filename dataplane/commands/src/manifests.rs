@@ -106,7 +106,15 @@ struct Documents {
 
 impl Documents {
     /// `may_pass` says whether kubectl may get a document that the server does not take.
-    fn divide(documents: Vec<Value>, may_pass: fn(&Value) -> bool) -> Result<Self, Failure> {
+    fn divide(manifests: &Manifests, may_pass: fn(&Value) -> bool) -> Result<Self, Failure> {
+        let documents = manifests
+            .documents
+            .iter()
+            .cloned()
+            .collect::<Result<Vec<_>, _>>()
+            .map_err(|location| {
+                anyhow!("{location} cannot be sent as it is written: see the warning above")
+            })?;
         if documents.is_empty() {
             return Err(anyhow!("the files have no manifest").into());
         }
@@ -220,15 +228,19 @@ fn check_name(document: &Value) -> anyhow::Result<()> {
 
 /// A gateway acts in its own namespace, where another object may have the same name.
 fn check_namespace(document: &Value) -> anyhow::Result<()> {
-    match (
-        document["metadata"]["namespace"].as_str(),
-        gateway_namespace(),
-    ) {
-        (Some(named), Some(current)) if named != current => Err(anyhow!(
+    let Some(current) = gateway_namespace() else {
+        return Ok(());
+    };
+    match &document["metadata"]["namespace"] {
+        Value::String(named) if *named != current => Err(anyhow!(
             "{} belongs to the namespace {named}, not to {current}: add --namespace {named}",
             title(document)
         )),
-        _ => Ok(()),
+        Value::String(_) | Value::Null => Ok(()),
+        _ => Err(anyhow!(
+            "{}: metadata.namespace: a name must be text: put it in quotes",
+            title(document)
+        )),
     }
 }
 
@@ -239,7 +251,7 @@ fn path(kind: Kind, name: &str) -> String {
 
 pub async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
     let manifests = args.files.read_checked()?;
-    let mut documents = Documents::divide(manifests.documents.clone(), |_| true)?;
+    let mut documents = Documents::divide(&manifests, |_| true)?;
     let unchanged = documents.take_owned()?;
     let input = ApplyManifestsInput {
         manifests: documents.for_server.clone(),
@@ -315,7 +327,7 @@ pub async fn diff(args: DiffArgs) -> Result<Outcome, Failure> {
 }
 
 async fn print_differences(args: &DiffArgs) -> Result<Outcome, Failure> {
-    let documents = Documents::divide(args.files.read_checked()?.documents, |_| true)?;
+    let documents = Documents::divide(&args.files.read_checked()?, |_| true)?;
     let input = ApplyManifestsInput {
         manifests: documents.for_server.clone(),
         dry_run: true,
@@ -357,7 +369,7 @@ fn yaml(manifest: Option<&Value>) -> anyhow::Result<String> {
 
 pub async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {
     // The files may also have a Namespace or a volume claim, whose deletion loses more than this command announces.
-    let documents = Documents::divide(args.files.read()?.documents, is_of_anabranch)?;
+    let documents = Documents::divide(&args.files.read()?, is_of_anabranch)?;
     documents.check_unowned()?;
     let mut outcome = Outcome::Done;
     if !documents.for_server.is_empty() {

@@ -216,6 +216,9 @@ def test_an_unclear_name_does_not_stand_for_another_object(server):
         (manifest("DataStream", stream, streamName=2024), "spec.streamName: a name must be text"),
         (manifest("DataStream", stream, streamName=True), "spec.streamName: a name must be text"),
         (manifest("StreamConsumer", "reader", stream=stream, consumerName=7), "spec.consumerName: a name must be text"),
+        (manifest("DataStream", stream, streamName=float("inf")), "spec.streamName: the value is read as a number"),
+        (manifest("StreamConsumer", "reader", stream=stream, consumerName=float("nan")), "is read as a number"),
+        (kept + manifest("DataStream", "tagged", tags={None: "a"}), "spec.tags: a key is not text"),
         (manifest("StreamConsumer", "reader", stream=2024), "spec.stream: a name must be text"),
         (manifest("StreamConsumer", "reader", stream=stream, consumername="other"), "consumername"),
     ]:
@@ -266,6 +269,7 @@ def test_the_plugin_passes_to_kubectl_what_a_gateway_does_not_take(server, tmp_p
     assert plugin("diff", text, 1) == "kubectl -n shop diff --filename - Pipe ShardPool\n"
     elsewhere = stream.replace("name: plugin", "name: plugin\n  namespace: staging")
     assert "belongs to the namespace staging" in plugin("delete", elsewhere, 1)
+    assert "metadata.namespace: a name must be text" in plugin("delete", elsewhere.replace("staging", "2024"), 1)
 
     pipe = manifest("Pipe", "helm", stream="plugin", to={"stream": {"name": "owned"}})
     secret = "---\n{apiVersion: v1, kind: Secret, metadata: {name: helm}, stringData: {key: value}}\n"

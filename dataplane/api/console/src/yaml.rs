@@ -46,6 +46,6 @@ fn documents(text: &str) -> Result<Vec<Value>, YamlError> {
     let yaml = Yaml::new(text)?;
     yaml.documents()
         .filter(|document| !document.as_ref().is_ok_and(Document::is_empty))
-        .map(|document| document?.parse::<Value>())
+        .map(|document| document?.to_json())
         .collect()
 }

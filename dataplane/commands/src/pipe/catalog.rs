@@ -3,10 +3,11 @@
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use anabranch_catalog::pipes::PipeCatalog as _;
+use anabranch_catalog::manifests::api::{Kind, ObjectName};
 use anabranch_catalog::pipes::api::{
     ApplyPipesInput, ApplyPipesOutput, DeletePipeInput, GetPipesOutput, PipeManifest,
 };
+use anabranch_catalog::pipes::{ApplyOutcome, PipeCatalog as _};
 use anabranch_catalog_kube::Pipes;
 use anabranch_client::command::{
     Failure, Outcome, Output, OutputArgs, print_json, print_line, print_message,
@@ -71,6 +72,19 @@ async fn pipe_objects_in(namespace: &str) -> Result<Pipes, Failure> {
     Ok(Pipes::new(&client, namespace))
 }
 
+/// `apply -f` refuses an object that has an owner. These commands only warn, because scripts for release 0.3 change such objects.
+async fn warn_of_owner(catalog: &Pipes, object: &ObjectName) {
+    match catalog.owner(object).await {
+        Ok(None) => {}
+        Ok(Some(owner)) => print_message(&format!(
+            "warning: {object} is managed by {owner}, which may undo this change: change it there"
+        )),
+        Err(error) => print_message(&format!(
+            "warning: the owner of {object} is unknown: {error}"
+        )),
+    }
+}
+
 pub(super) async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
     let manifests = args.files.read_checked()?;
     if manifests.pipes.is_empty() && manifests.secrets.is_empty() {
@@ -79,7 +93,7 @@ pub(super) async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
         ));
     }
     // Scripts rely on this command to leave streams alone. A manifest could shorten their retention.
-    for document in &manifests.documents {
+    for document in manifests.documents.iter().flatten() {
         if document["kind"] != "Pipe" && document["kind"] != "Secret" {
             print_message(&format!(
                 "warning: {} skipped: not a Pipe or a Secret. `anabranch apply -f` takes every kind",
@@ -91,11 +105,22 @@ pub(super) async fn apply(args: ApplyArgs) -> Result<Outcome, Failure> {
     let pipes = manifests.pipe_objects;
     let secrets = manifests.secrets;
     let applied = if let Some(namespace) = &args.catalog.namespace {
-        pipe_objects_in(namespace)
-            .await?
+        let catalog = pipe_objects_in(namespace).await?;
+        let applied = catalog
             .apply(pipes, secrets)
             .await
-            .map_err(anyhow::Error::msg)?
+            .map_err(anyhow::Error::msg)?;
+        for object in &applied {
+            if object.outcome == ApplyOutcome::Changed {
+                let kind = if object.kind == "pipe" {
+                    Kind::Pipe
+                } else {
+                    Kind::Secret
+                };
+                warn_of_owner(&catalog, &ObjectName::new(kind, &object.name)).await;
+            }
+        }
+        applied
     } else {
         let server = &args.catalog.server;
         let pipes = pipes.iter().map(|pipe| json!(pipe)).collect();
@@ -198,8 +223,9 @@ fn one_line(state: &str, kept_chars: usize) -> String {
 pub(super) async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {
     let pipe = &args.pipe;
     if let Some(namespace) = &args.catalog.namespace {
-        pipe_objects_in(namespace)
-            .await?
+        let catalog = pipe_objects_in(namespace).await?;
+        warn_of_owner(&catalog, &ObjectName::new(Kind::Pipe, pipe)).await;
+        catalog
             .delete(pipe.clone())
             .await
             .map_err(anyhow::Error::msg)?;

@@ -31,6 +31,7 @@ mod merge_patch;
 mod object_name;
 mod objects;
 mod operator;
+mod owner;
 mod pipes;
 mod pod_addresses;
 mod projection;

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use anabranch_catalog::manifests::api::{Kind, ObjectName};
 use anabranch_catalog::pipes::api::portable;
 use anabranch_catalog::pipes::{
     Applied, ApplyOutcome, PipeCatalog, PipeCatalogError, PipeObject, PipeObserver,
@@ -26,6 +27,7 @@ use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::{follow_all, with_causes};
+use crate::owner::owner_of;
 
 /// How long a changed Secret may go unnoticed. Only Secrets that a pipe names are read, so a watch of all is not possible.
 const SECRET_INTERVAL: Duration = Duration::from_secs(10);
@@ -50,6 +52,18 @@ impl Pipes {
             secrets: kube::Api::namespaced(client.clone(), namespace),
             reviews: kube::Api::all(client.clone()),
         }
+    }
+
+    /// The tool that manages a Secret, or else a pipe. A missing object has none.
+    pub async fn owner(&self, object: &ObjectName) -> Result<Option<String>, PipeCatalogError> {
+        let owner = if object.kind == Kind::Secret {
+            let secret = self.secrets.get_metadata_opt(&object.name).await;
+            secret.map(|found| found.as_ref().and_then(owner_of))
+        } else {
+            let pipe = self.objects.get_metadata_opt(&object.name).await;
+            pipe.map(|found| found.as_ref().and_then(owner_of))
+        };
+        owner.map_err(catalog_error)
     }
 
     /// The UID of the client's `ServiceAccount`. A restore of the namespace changes it together with the UIDs of all pipes, so

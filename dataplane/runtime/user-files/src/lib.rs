@@ -4,6 +4,7 @@
 //! Invariants: the editor that saved a file does not change its meaning. Size, depth and the expansion of aliases are checked
 //! before a value is built. A file is read whole or rejected, never cut off.
 
+mod exact_json;
 mod json;
 mod limits;
 mod plain_words;

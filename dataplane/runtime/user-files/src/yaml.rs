@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use serde_yaml::{Deserializer, Value};
 
 use crate::scan::{MERGE_KEY, scan};
-use crate::{YamlError, json};
+use crate::{YamlError, exact_json, json};
 
 /// Before a number, a boolean or null, this prefix makes it text that needs no quotes. A `Value` then keeps its spelling.
 const AS_WRITTEN: &str = "anabranch-as-written-";
@@ -112,6 +112,11 @@ impl Document<'_> {
     /// The content, with merge keys resolved.
     pub fn value(&self) -> &Value {
         &self.value
+    }
+
+    /// The content as JSON. Fails for a key or a value that JSON lacks, such as `.inf`.
+    pub fn to_json(&self) -> Result<serde_json::Value, YamlError> {
+        exact_json::convert(&self.value)
     }
 
     pub fn is_empty(&self) -> bool {

@@ -1,7 +1,7 @@
 //! Reads the manifest details that the catalog snapshot omits: object names, owners and placement. It does no I/O.
 
 use anabranch_catalog::manifests::api::{Kind, ObjectName};
-use anabranch_catalog::manifests::{Origin, PLACEMENT_FIELDS, owning_tool};
+use anabranch_catalog::manifests::{Origin, PLACEMENT_FIELDS};
 use anabranch_crds::DataStreamSpec;
 use anabranch_crds::data_stream::DeletionPolicy;
 use kube::{Resource, ResourceExt as _};
@@ -9,6 +9,7 @@ use serde_json::{Map, Value, json};
 
 use crate::config::NewStreamDefaults;
 use crate::object_name::object_name;
+use crate::owner::owner_of;
 use crate::view::View;
 
 pub(super) fn origin(view: &View, defaults: &NewStreamDefaults, object: &ObjectName) -> Origin {
@@ -61,13 +62,9 @@ fn of_queue(view: &View, name: &str) -> Option<Origin> {
 }
 
 fn of_object(object: &impl Resource) -> Origin {
-    let mark = |key: &str| {
-        let value = object.annotations().get(key).or(object.labels().get(key));
-        value.map(String::as_str)
-    };
     Origin {
         object_name: Some(object.name_any()),
-        owner: owning_tool(mark),
+        owner: owner_of(object),
         ..Origin::default()
     }
 }

@@ -112,13 +112,13 @@ impl ServedShards {
             batch = self.registry.retention().unless_withheld(uid, start, batch);
         }
         if freshness == Freshness::Current && batch.is_at_end() && !batch.is_at_end_of_closed() {
-            let confirmed = handle.confirm_current().await;
+            let confirmed = confirm_batch(handle, batch, limits, reader).await;
             if confirmed.is_err() && reader == Reader::Polling {
                 let mut state = slot.state.lock();
                 let limiters = state.limiters(&self.throttles, uid, self.clock.now());
                 limiters.read.give_back_call();
             }
-            confirmed?;
+            batch = confirmed?;
         }
         if !batch.is_empty() {
             let role = if handle.group().leadership().is_here() {
@@ -267,6 +267,27 @@ impl ServedShards {
         self.metrics.remove_deleted(deleted);
         self.histories.remove_deleted(deleted);
     }
+}
+
+/// Confirms the end of the log, which `batch` has reached.
+///
+/// A search takes an empty batch as proof that the shard lacks a record. So it reads again after the confirmation, because the
+/// replica may have won an election, and caught up, only after the first read.
+pub(crate) async fn confirm_batch(
+    handle: &ShardHandle,
+    batch: ReadBatch,
+    limits: ReadLimits,
+    reader: Reader,
+) -> Result<ReadBatch, ReadError> {
+    handle.confirm_current().await?;
+    if reader == Reader::Search
+        && batch.is_empty()
+        && handle.high_watermark().await?.end_index > batch.high_watermark.end_index
+    {
+        // The allocation keeps this rare case out of the future of every read.
+        return Box::pin(handle.read(ReadFrom::Resume(batch.next), limits)).await;
+    }
+    Ok(batch)
 }
 
 pub(crate) async fn high_watermark(

@@ -3,10 +3,11 @@
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use anabranch_shard_api::ReadError;
+use anabranch_shard_api::{ReadError, ReadFrom, ReadLimits, Reader};
 use anabranch_store::LogError;
 
 use super::*;
+use crate::local_shards::confirm_batch;
 use crate::replicated_test::{Cluster, TIME_LIMIT, pod};
 
 /// `Ok` if the replica at `slot` confirms that it is current. Otherwise the name of the leader, if known.
@@ -71,6 +72,37 @@ fn only_a_leader_with_a_majority_confirms_the_end() {
     cluster.start(0);
     until("a leader is elected", || {
         (0..2).any(|slot| confirm(&cluster, slot) == Ok(()))
+    });
+}
+
+#[test]
+fn a_search_does_not_report_the_end_from_before_an_election() {
+    let cluster = Cluster::new();
+    let first = cluster.append("a");
+    cluster.wait_for_all(std::slice::from_ref(&first));
+    let limits = ReadLimits {
+        records_max: 1,
+        bytes_max: 1,
+    };
+    let before = cluster.run(1, |shard| async move {
+        let read = shard.read(ReadFrom::Ordinal(1), limits).await;
+        read.expect("a follower reads")
+    });
+    assert!(before.is_empty() && before.is_at_end());
+
+    let second = cluster.append("b");
+    cluster.wait_for_all(&[first, second]);
+    cluster.hand_over(0, 1);
+    until("the new leader confirms the batch", || {
+        let batch = before.clone();
+        let confirmed = cluster.run(1, |shard| async move {
+            confirm_batch(&shard, batch, limits, Reader::Search).await
+        });
+        if let Ok(current) = &confirmed {
+            assert_eq!(current.len(), 1);
+            assert_eq!(current.high_watermark.next_ordinal, 2);
+        }
+        confirmed.is_ok()
     });
 }
 

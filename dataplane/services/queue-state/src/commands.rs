@@ -1,5 +1,7 @@
 //! Executes the commands on the records of an open queue, such as take, settle, abandon, trim and rewind.
 
+use anabranch_domain::Timestamp;
+use anabranch_domain::retention::arrival_after;
 use anabranch_queues::IN_FLIGHT_MAX;
 use anabranch_queues::protocol::{
     Action, Entry, Handle, Outcome, Response, Rewind, Settle, ShardCursor, Take, Taken, Trim,
@@ -117,7 +119,10 @@ fn extend_cursor(edit: &mut Edit<'_>, watermark: &Watermark) -> u64 {
     let cursor = edit.cursor(watermark.shard);
     if cursor.expired_at.is_none() && watermark.end > cursor.end && watermark.continues(cursor) {
         cursor.end = watermark.end;
-        cursor.arrival = cursor.arrival.max(watermark.arrival);
+        // The time goes back when that of the shard does. A time from a clock that was ahead would hide all later losses.
+        let known = Timestamp::from_millis(cursor.arrival);
+        let offered = Timestamp::from_millis(watermark.arrival);
+        cursor.arrival = arrival_after(known, offered).as_millis();
     }
     if watermark.is_closed && watermark.end == cursor.end && watermark.continues(cursor) {
         cursor.is_closed = true;

@@ -1,9 +1,10 @@
-//! A queue goes back only to records that its shard has lost, whatever a single replica says.
+//! A queue goes back only to records that its shard has lost, whatever a single replica says and whatever the clock did.
 
 use std::time::Duration;
 
 use anabranch_domain::catalog::QueueAttributes;
 use anabranch_queues::{Path, Settlement};
+use anabranch_store::entry::EntryFault;
 use tokio::time::sleep;
 
 use super::world::World;
@@ -14,6 +15,13 @@ fn put_later(world: &World, texts: &[&str]) {
     for text in texts {
         world.put(0, &[(*text).to_owned()], None);
     }
+}
+
+/// Appends one entry to shard 0 while the clock is an hour ahead, and corrects the clock.
+fn put_with_clock_ahead(world: &World, text: &str) {
+    world.cluster.parts().skipped += Duration::from_hours(1);
+    world.put(0, &[text.to_owned()], None);
+    world.cluster.parts().skipped -= Duration::from_hours(1);
 }
 
 /// Receives and acknowledges records, and returns their joined data.
@@ -71,4 +79,65 @@ async fn records_that_only_another_replica_has_trimmed_are_no_sign_of_a_loss() {
     world.expire_before(0, 0);
     put_later(&world, &["f"]);
     assert_eq!(work(&World::gateway_of(&world.cluster)).await, "f");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_corrected_clock_is_no_sign_of_a_loss_and_does_not_lengthen_one() {
+    let world = World::new(0, QueueAttributes::default()).await;
+    put_with_clock_ahead(&world, "a");
+    put_later(&world, &["b", "c"]);
+    assert_eq!(work(&world).await, "abc");
+
+    // The time of "a" is now in the past, so the record looks like a replacement.
+    world.cluster.parts().skipped += Duration::from_hours(2);
+    world.lose_from(0, 2);
+    put_later(&world, &["x"]);
+    assert_eq!(work(&world).await, "x");
+
+    put_with_clock_ahead(&world, "y");
+    put_later(&world, &["z"]);
+    assert_eq!(work(&world).await, "yz");
+    world.cluster.parts().skipped += Duration::from_hours(2);
+    put_later(&world, &["d"]);
+    assert_eq!(work(&world).await, "d");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_corrected_clock_hides_no_later_loss() {
+    let world = World::new(0, QueueAttributes::default()).await;
+    put_with_clock_ahead(&world, "a");
+    assert_eq!(work(&world).await, "a");
+    put_later(&world, &["b", "c"]);
+    assert_eq!(work(&world).await, "bc");
+
+    world.lose_from(0, 2);
+    put_later(&world, &["x", "y"]);
+    assert_eq!(work(&world).await, "xy");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_damaged_replacement_hides_no_loss() {
+    let world = with_three_acknowledged_records().await;
+    world.lose_from(0, 1);
+    world.cluster.parts().skipped += Duration::from_mins(1);
+    world.put(0, &["x".to_owned()], Some(EntryFault::Record(0)));
+    put_later(&world, &["y", "z"]);
+    assert_eq!(work(&world).await, "yz");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_loss_of_any_length_is_found_exactly() {
+    let old = ["a", "b", "c", "d", "e", "f", "g", "h", "i"];
+    let new = ["1", "2", "3", "4", "5", "6", "7", "8", "9"];
+    for kept in 0..old.len() {
+        for written in 0..=new.len() {
+            let world = World::new(0, QueueAttributes::default()).await;
+            put_later(&world, &old);
+            assert_eq!(work(&world).await, old.concat());
+            world.lose_from(0, kept as u64);
+            put_later(&world, &new[..written]);
+            let expected = new[..written].concat();
+            assert_eq!(work(&world).await, expected, "{kept} records are kept");
+        }
+    }
 }

@@ -74,7 +74,7 @@ struct Log {
     is_closed: bool,
     /// The records before this ordinal have expired.
     first: u64,
-    /// The end of a lagging replica that resolves positions, until a read leads the gateway to the leader.
+    /// The end of a lagging replica that resolves positions.
     lagging_end: Option<u64>,
 }
 
@@ -274,7 +274,7 @@ impl World {
         self.change_log(shard, |log| log.entries.retain(is_kept));
     }
 
-    /// Lets a replica that ends at the ordinal `end` resolve positions, until the next read.
+    /// Lets a replica that ends at the ordinal `end` resolve positions, as it does during an election.
     pub(super) fn lag_at(&self, shard: u32, end: u64) {
         self.change_log(shard, |log| log.lagging_end = Some(end));
     }
@@ -456,7 +456,6 @@ impl ShardClient for Cluster {
         _: Reader,
     ) -> Result<ReadBatch, ReadError> {
         self.with_log(shard, |log| {
-            log.lagging_end = None;
             let keys = Arc::new(KeyRing::new());
             let mut batch = ReadBatch::new(log.locate(from), log.end());
             for entry in log.entries_from(batch.next.ordinal) {

@@ -100,6 +100,26 @@ def test_a_filler_in_the_key_deletes_no_other_row(kinesis, make_stream, start_pi
     eventually(lambda: rows() == [(3,)], what="the deletions with real keys", details=rows)
 
 
+def test_a_wrong_composite_key_changes_no_other_row(kinesis, make_stream, start_pipe, postgres):
+    postgres.query("CREATE TABLE by_tenant (tenant int, id int, email text, PRIMARY KEY (tenant, email))")
+    stream, failed = make_stream(), make_stream()
+    spec = copy_to(postgres, "by_tenant", **dead_letters_to(failed))
+    spec["to"]["postgresql"]["upsert"] = {"key": ["tenant", "email"]}
+    # The key of the source table is the tenant and the ID.
+    other = {"tenant": 1, "id": 0, "email": ""}
+    put(kinesis, stream, event("c", other | {"id": 5}), event("d", before=other))
+    put(kinesis, stream, event("u", other), key='{"tenant":1,"id":0}')
+    put(kinesis, stream, event("c", {"tenant": 2, "id": 6, "email": "last"}))
+    start_pipe(manifests({stream: spec}))
+
+    rows = lambda: postgres.query("SELECT id FROM by_tenant ORDER BY id")  # noqa: E731
+    eventually(lambda: (6,) in rows(), what="the last row", details=rows)
+    assert rows() == [(5,), (6,)]
+    eventually(lambda: len(reasons(kinesis, failed)) == 2, what="the dead letters")
+    deletion, update = reasons(kinesis, failed)
+    assert "the key field email" in deletion and "has the field id, and upsert.key lacks it" in update
+
+
 def test_an_update_that_matches_delete_when_deletes_its_former_key(kinesis, make_stream, start_pipe, postgres):
     postgres.query("CREATE TABLE soft_deleted (id int, email text PRIMARY KEY, state text)")
     stream = make_stream()

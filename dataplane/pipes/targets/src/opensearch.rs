@@ -151,6 +151,7 @@ impl OpenSearchTarget {
         key: &UpsertKey,
     ) -> Result<Operation, RecordError> {
         let event = ChangeEvent::parse(record)?;
+        event.check_key(&key.event_fields)?;
         if event.kind == ChangeKind::Delete {
             event.check_old_key(&key.event_fields)?;
         }

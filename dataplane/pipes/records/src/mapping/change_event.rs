@@ -17,7 +17,7 @@ mod value;
 use std::collections::HashMap;
 
 pub use self::field_use::{FieldUse, FieldUses};
-use crate::json::{Kind, Node, write_string};
+use crate::json::{Kind, Node, Tape, write_string};
 use crate::record::UserRecord;
 use crate::record_error::{ChangeError, RecordError};
 
@@ -96,16 +96,34 @@ impl<'a> ChangeEvent<'a> {
             .transpose()
     }
 
-    /// Rejects an old row that may be logged with another key than `key`, because deleting that key could hit another row. A field of
-    /// the key may then be a filler, and a field outside of it is none. If the whole key may be fillers, it suffices that another
-    /// field could be a real key that looks like a filler, such as 0.
+    /// Rejects the event if its own key has a field that `key` lacks, because two rows of the source could then share a row of the
+    /// target. Only the partition key can have the event's key: Debezium Server writes it there as a JSON object.
+    pub fn check_key(&self, key: &FieldUses) -> Result<(), ChangeError> {
+        let partition_key = self.record.partition_key.as_ref();
+        let Some(text) = partition_key.filter(|_| !key.takes_partition_key()) else {
+            return Ok(());
+        };
+        let data = text.as_str().as_bytes();
+        let Ok(tape) = Tape::parse(data) else {
+            return Ok(());
+        };
+        let root = tape.root(data);
+        let has_schema = root.get("schema").is_some();
+        let event_key = if has_schema { payload(root) } else { root };
+        let mut names = event_key.fields().map(|(name, _)| name);
+        match names.find(|name| key.of(name).is_none() && self.row.get(name).is_some()) {
+            Some(name) => Err(ChangeError::OtherKey(name.into_owned())),
+            None => Ok(()),
+        }
+    }
+
+    /// Rejects an old row that may be logged with another key than `key`, because deleting that key could hit another row or none.
+    /// That is so if a field of `key` may be a filler, while any other field could belong to the logged key. A real 0 looks the same.
     pub fn check_old_key(&self, key: &FieldUses) -> Result<(), ChangeError> {
         let deleted = (self.kind == ChangeKind::Delete).then_some(self.row);
         let schemas = self.schema.map(field_schemas).unwrap_or_default();
-        let mut filler_in_key = None;
-        let mut has_value_in_key = false;
-        let mut has_other_value = false;
-        let mut has_other_candidate = false;
+        let mut fillers_in_key = Vec::new();
+        let mut candidates = Vec::new();
         for (name, node) in deleted
             .or(self.former_row)
             .into_iter()
@@ -115,17 +133,19 @@ impl<'a> ChangeEvent<'a> {
             if filler::shows_whole_row(node, schema) {
                 return Ok(());
             }
-            match (key.of(&name).is_some(), filler::may_be_filler(node, schema)) {
-                (true, true) => filler_in_key = Some(name),
-                (true, false) => has_value_in_key = true,
-                (false, false) => has_other_value = true,
-                (false, true) => has_other_candidate |= filler::may_be_key(node, schema),
+            if key.of(&name).is_some() && filler::may_be_filler(node, schema) {
+                fillers_in_key.push(name.clone());
+            }
+            if filler::may_be_key(node, schema) {
+                candidates.push(name);
             }
         }
-        let may_have_other_key = has_other_value || (has_other_candidate && !has_value_in_key);
-        match filler_in_key {
-            Some(name) if may_have_other_key => Err(ChangeError::FillerInKey(name.into_owned())),
-            _ => Ok(()),
+        let doubtful = fillers_in_key
+            .into_iter()
+            .find(|name| candidates.iter().any(|other| other != name));
+        match doubtful {
+            Some(name) => Err(ChangeError::FillerInKey(name.into_owned())),
+            None => Ok(()),
         }
     }
 

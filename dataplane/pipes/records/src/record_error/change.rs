@@ -37,6 +37,10 @@ pub enum ChangeError {
         "the key field {0} of the old row has what Debezium writes for a column that was not logged, so the pipe could delete another row: make upsert.key the primary key of the source table, or set REPLICA IDENTITY FULL on it. If the value is real, apply the change yourself, and skip this record"
     )]
     FillerInKey(String),
+    #[error(
+        "the event's key, which is its partition key, has the field {0}, and upsert.key lacks it, so the pipe could change another row: make upsert.key the primary key of the source table"
+    )]
+    OtherKey(String),
 }
 
 /// Why one value cannot be read. The text continues "the field NAME".

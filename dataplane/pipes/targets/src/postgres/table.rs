@@ -126,6 +126,7 @@ impl Table {
         change: Change,
         fields: &EventFields,
     ) -> Result<Row, RecordError> {
+        event.check_key(&fields.key)?;
         if event.kind == ChangeKind::Delete {
             event.check_old_key(&fields.key)?;
         }

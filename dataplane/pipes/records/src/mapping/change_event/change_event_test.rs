@@ -1,4 +1,4 @@
-use anabranch_crds::pipe::{ColumnSource, EpochUnit};
+use anabranch_crds::pipe::{ColumnSource, EpochUnit, Metadata};
 use anabranch_fuzz::fuzz;
 use base64_simd::STANDARD;
 use proptest::prelude::*;
@@ -77,6 +77,46 @@ fn a_filler_is_no_key() {
         ));
         let event = ChangeEvent::parse(&record).expect("an event");
         assert_eq!(event.check_old_key(&key).is_ok(), is_accepted, "{before}");
+    }
+}
+
+#[test]
+fn a_filler_is_no_part_of_a_composite_key() {
+    let mut key = column(FieldUse::Other, None);
+    key.add(&Source::new("g", &ColumnSource::default()), FieldUse::Other);
+    for (before, expected) in [
+        (r#"{"f":1,"g":"","h":0}"#, Some("g")),
+        (r#"{"f":1,"g":""}"#, Some("g")),
+        (r#"{"f":0,"g":"a","h":null}"#, Some("f")),
+        (r#"{"f":1,"g":"a","h":0}"#, None),
+    ] {
+        let record = UserRecord::of(format!(r#"{{"op":"d","before":{before}}}"#));
+        let event = ChangeEvent::parse(&record).expect("an event");
+        let error = expected.map(|name| ChangeError::FillerInKey(name.to_owned()));
+        assert_eq!(event.check_old_key(&key).err(), error, "{before}");
+    }
+}
+
+#[test]
+fn the_key_must_have_each_field_of_the_key_of_the_event() {
+    let key = column(FieldUse::Other, None);
+    let mut with_partition_key = FieldUses::default();
+    with_partition_key.add(&Source::Metadata(Metadata::PartitionKey), FieldUse::Text);
+    for (partition_key, is_accepted) in [
+        (r#"{"f":1,"g":2}"#, false),
+        (r#"{"schema":{},"payload":{"g":2}}"#, false),
+        (r#"{"f":1}"#, true),
+        (r#"{"f":1,"table":"t"}"#, true),
+        (r#"{"g":"#, true),
+        ("g", true),
+        ("1", true),
+    ] {
+        let mut record = UserRecord::of(r#"{"op":"u","after":{"f":1,"g":2}}"#);
+        record.partition_key = Some(partition_key.into());
+        let event = ChangeEvent::parse(&record).expect("an event");
+        let error = (!is_accepted).then(|| ChangeError::OtherKey("g".to_owned()));
+        assert_eq!(event.check_key(&key).err(), error, "{partition_key}");
+        assert_eq!(event.check_key(&with_partition_key), Ok(()));
     }
 }
 

@@ -39,14 +39,15 @@ pub struct FieldUses {
     /// The names are in lower case.
     by_name: HashMap<String, Reading>,
     takes_whole_row: bool,
+    takes_partition_key: bool,
 }
 
 impl FieldUses {
     /// For a target that stores the row as one document.
     pub fn whole_row() -> Self {
         Self {
-            by_name: HashMap::new(),
             takes_whole_row: true,
+            ..Self::default()
         }
     }
 
@@ -54,6 +55,7 @@ impl FieldUses {
     pub fn add(&mut self, source: &Source, usage: FieldUse) {
         let Source::Field(path, notation) = source else {
             self.takes_whole_row |= *source == Source::Metadata(Metadata::Data);
+            self.takes_partition_key |= *source == Source::Metadata(Metadata::PartitionKey);
             return;
         };
         let name = path.to_string().to_lowercase();
@@ -93,6 +95,10 @@ impl FieldUses {
 
     pub(super) fn takes_whole_row(&self) -> bool {
         self.takes_whole_row
+    }
+
+    pub(super) fn takes_partition_key(&self) -> bool {
+        self.takes_partition_key
     }
 
     /// `None` if the target does not take the field.

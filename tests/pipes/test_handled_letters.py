@@ -140,14 +140,27 @@ def test_letters_leave_the_list_and_the_count_unless_they_fail_again(server, end
     assert (dead(server, "orders"), pipe["DeadLetters"]["Count"], "dead-lettered" in pipe["State"]) == ({}, 0, False)
 
 
-def test_a_damaged_letter_makes_a_replay_incomplete(server, endpoint):
+def test_a_damaged_letter_stays_listed_until_it_is_discarded(server, endpoint):
     start(server, "damaged", endpoint, "bad")
     dead(server, "damaged", 1)
     of_another_pipe = json.dumps({"requestContext": {"functionArn": "arn:other"}})
-    output(server, "put", "damaged-failed", "--key", "shardId-000000000000", text=f'{{"KinesisBatchInfo":\n{of_another_pipe}')
+    output(server, "put", "damaged-failed", "--key", "shardId-000000000000", text=f'{{"KinesisBatchInfo":\n{{\n{of_another_pipe}')
     endpoint.rejected = set()
     done = run(server, "pipe", "replay", "damaged", "--all")
-    assert (done.returncode, endpoint.taken) == (3, ["bad"]) and ", 1 skipped" in done.stdout
+    assert (done.returncode, endpoint.taken) == (3, ["bad"]) and ", 2 skipped" in done.stdout
+
+    def lines(*arguments: str) -> list[str]:
+        return output(server, "pipe", "dead", "damaged", *arguments).splitlines()
+
+    first, second = lines()
+    assert "a replay has skipped" in first and lines("-n", "1") == [first]
+    assert status(server, "damaged")["DeadLetters"]["Count"] == 2
+    assert run(server, "pipe", "replay", "damaged", first.split()[0]).returncode == 3
+    assert lines() == [first, second]
+    assert output(server, "pipe", "discard", "damaged", text=first) == "1 discarded\n"
+    assert lines() == [second]
+    output(server, "pipe", "discard", "damaged", "--all")
+    assert (lines(), status(server, "damaged")["DeadLetters"]["Count"], endpoint.taken) == ([], 0, ["bad"])
 
 
 def test_reading_needs_both_streams_and_a_wrong_id_changes_nothing(server, endpoint):

@@ -72,10 +72,13 @@ pub(super) async fn show(args: &DeadArgs) -> Result<Outcome, Failure> {
     loop {
         input.limit = usize::try_from(left).ok();
         let page: LetterPage = kinesis.call(Operation::LIST_DEAD_LETTERS, &input).await?;
-        print_letters(&page.dead_letters, args)?;
-        left = left.saturating_sub(page.dead_letters.len() as u64);
+        // The first page can exceed its limit.
+        let wanted = input.limit.unwrap_or(usize::MAX);
+        let count = page.dead_letters.len().min(wanted);
+        print_letters(&page.dead_letters[..count], args)?;
+        left -= count as u64;
         input.next_token = page.next_token;
-        if input.next_token.is_none() {
+        if input.next_token.is_none() && count == page.dead_letters.len() {
             if left == args.limit {
                 args.output.print_status("no dead letters");
             }
@@ -231,7 +234,9 @@ pub(super) async fn replay(
     // A closed output must not turn a partial replay into a success.
     let _ = print_line(&match status.incomplete {
         0 => counts,
-        incomplete => format!("{counts}, {incomplete} skipped because they lack their records"),
+        incomplete => format!(
+            "{counts}, {incomplete} skipped because they lack their records: these stay listed until you discard them"
+        ),
     });
     if input.all && started.is_continued {
         print_message(

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use anabranch_wire::dead_letters::{HANDLED_BEFORE, Handled};
 use anabranch_wire::pipe_state::{HANDLED, LEASES, PipeEntries, PipeLease, REPLAYS};
-use anabranch_wire::versioned_json::{Unreadable, decode};
+use anabranch_wire::versioned_json::decode;
 use serde_json::json;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -136,19 +136,19 @@ impl Replays {
         &self,
         order: &ReplayOrder,
         result: &ReplayResult,
-    ) -> Result<Result<Handled, Unreadable>, Stop> {
+    ) -> Result<Result<Handled, String>, Stop> {
         let key = format!("{HANDLED}{}", self.builder.pipe);
         let marking = self.state.update(&key, |stored| {
             let read = if stored.is_null() {
                 Ok(Handled::default())
             } else {
-                decode(&key, stored)
+                decode::<Handled>(&key, stored).map_err(|error| error.to_string())
             };
             match read {
-                Ok(mut handled) => {
-                    order.mark(result, &mut handled);
-                    (Some(json!(handled)), Ok(handled))
-                }
+                Ok(mut handled) => match order.mark(result, &mut handled) {
+                    Ok(()) => (Some(json!(handled)), Ok(handled)),
+                    Err(error) => (None, Err(error.to_string())),
+                },
                 Err(error) => (None, Err(error)),
             }
         });

@@ -167,6 +167,7 @@ pub(super) async fn discard(
         let already_handled = input.ids.iter().filter(|id| handled.contains(id)).count();
         if input.all {
             handled.add_before(asked_at);
+            handled.skipped.clear();
         } else {
             let ids = unhandled(input, &handled)?;
             handled.add(&ids);

@@ -14,6 +14,8 @@ pub const HANDLED: &str = "handled/";
 pub const HANDLED_BEFORE: &str = "handled-before/";
 /// The most dead letters of a pipe that are marked one by one.
 pub const IDS_MAX: usize = 5_000;
+/// The most dead letters in [`Handled::skipped`]. They all fit into one page of the list.
+pub const SKIPPED_MAX: usize = 1_000;
 /// An ID has hexadecimal digits: first the time, then a hash of the first record, and then a checksum.
 const TIME_DIGITS: usize = 11;
 const CHECKED_DIGITS: usize = TIME_DIGITS + 8;
@@ -22,9 +24,13 @@ const TIMES_MAX: usize = 64;
 
 /// The ID of a dead letter. A record that fails again gets a later time, and so another ID.
 pub fn letter_id(failure: &FailureRecord) -> String {
-    let time = failure.time;
-    let hash = crc32fast::hash(failure.request_id.as_bytes());
-    with_checksum(&failure.pipe, &format!("{time:011x}{hash:08x}"))
+    id_from_parts(&failure.pipe, failure.time, &failure.request_id)
+}
+
+/// The ID of a dead letter. `name` tells it from the others with the same time.
+pub fn id_from_parts(pipe: &str, time: i64, name: &str) -> String {
+    let hash = crc32fast::hash(name.as_bytes());
+    with_checksum(pipe, &format!("{time:011x}{hash:08x}"))
 }
 
 fn with_checksum(pipe: &str, digits: &str) -> String {
@@ -51,6 +57,9 @@ pub struct Handled {
     pub before: i64,
     /// Single ones from that time on.
     pub ids: BTreeSet<String>,
+    /// The exceptions before that time: dead letters that a replay could not read, and that nobody has discarded.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub skipped: BTreeSet<String>,
     /// When the pipe first ran. 0 if release 0.3 ran it.
     #[serde(default)]
     pub created: i64,
@@ -61,8 +70,8 @@ impl Handled {
     pub fn of_new_pipe(now: i64) -> Self {
         Self {
             before: now,
-            ids: BTreeSet::new(),
             created: now,
+            ..Self::default()
         }
     }
 
@@ -87,15 +96,16 @@ impl Handled {
     }
 
     pub fn contains(&self, id: &str) -> bool {
-        time_of(id) < self.before || self.ids.contains(id)
+        (time_of(id) < self.before && !self.skipped.contains(id)) || self.ids.contains(id)
     }
 
     pub fn add(&mut self, ids: &BTreeSet<String>) {
         let later = ids.iter().filter(|id| time_of(id) >= self.before);
         self.ids.extend(later.cloned());
+        self.skipped.retain(|id| !ids.contains(id));
     }
 
-    /// Marks all dead letters before `time`.
+    /// Marks all dead letters before `time`, except the skipped ones.
     pub fn add_before(&mut self, time: i64) {
         self.before = self.before.max(time);
         self.ids.retain(|id| time_of(id) >= time);
@@ -129,7 +139,7 @@ impl LetterCounts {
     pub fn without(&self, handled: &Handled, counted_since: i64) -> u64 {
         let written: u64 = self.0.range(handled.before..).map(|(_, count)| count).sum();
         let counted = handled.ids.iter().filter(|id| time_of(id) >= counted_since);
-        written.saturating_sub(counted.count() as u64)
+        written.saturating_sub(counted.count() as u64) + handled.skipped.len() as u64
     }
 }
 

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
-use super::handled::{Handled, time_of};
+use super::handled::{Handled, SKIPPED_MAX, time_of};
 
 /// A request to deliver the dead letters of a pipe again, and then its result.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,7 +54,16 @@ pub struct ReplayResult {
     /// The chosen dead letters that the destination does not have.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub not_found: BTreeSet<String>,
+    /// The IDs of the `incomplete` ones, of which one more than [`SKIPPED_MAX`] suffice. Each attempt finds them again.
+    #[serde(skip)]
+    pub skipped: BTreeSet<String>,
 }
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "more than {SKIPPED_MAX} of them cannot be read: discard all, or first those without records"
+)]
+pub struct TooManySkipped;
 
 impl ReplayOrder {
     /// The times of the dead letters that have to be read.
@@ -78,14 +87,29 @@ impl ReplayOrder {
         }
     }
 
-    /// Marks the dead letters of a replay that has ended without an error.
-    pub fn mark(&self, result: &ReplayResult, handled: &mut Handled) {
+    /// Marks the dead letters of a replay that has ended without an error, except those that it has skipped.
+    pub fn mark(&self, result: &ReplayResult, handled: &mut Handled) -> Result<(), TooManySkipped> {
+        let has_all_skipped = result.skipped.len() <= SKIPPED_MAX;
         match &self.letters {
-            Some(Selection::Only(ids)) => handled.add(&(ids - &result.not_found)),
-            _ if self.from <= handled.before => handled.add_before(self.until),
+            Some(Selection::Only(ids)) if has_all_skipped => {
+                let found = ids - &result.not_found;
+                handled.add(&(&found - &result.skipped));
+            }
+            Some(Selection::Only(_)) => return Err(TooManySkipped),
+            _ if self.from <= handled.before => {
+                let mut skipped = handled.skipped.clone();
+                let waiting = result.skipped.iter().filter(|id| !handled.contains(id));
+                skipped.extend(waiting.cloned());
+                if !has_all_skipped || skipped.len() > SKIPPED_MAX {
+                    return Err(TooManySkipped);
+                }
+                handled.add_before(self.until);
+                handled.skipped = skipped;
+            }
             // Earlier dead letters are not handled, and one time cannot say so.
             _ => {}
         }
+        Ok(())
     }
 
     /// Whether this replay of all dead letters has failed after it had delivered some, which are not marked. Only its continuation
@@ -140,13 +164,15 @@ mod tests {
     fn a_replay_marks_only_what_it_has_read() {
         let mut handled = Handled::default();
         let done = ReplayResult::default();
-        order(1, 5, None).mark(&done, &mut handled);
+        let late = order(1, 5, None);
+        late.mark(&done, &mut handled).expect("marked");
         assert_eq!(handled, Handled::default());
         let one = order(1, 0, Some(Selection::Only([id_at(7)].into())));
-        one.mark(&done, &mut handled);
+        one.mark(&done, &mut handled).expect("marked");
         assert_eq!((one.times(), handled.before), (7..8, 0));
         assert!(handled.contains(&id_at(7)) && !one.selects(&id_at(8)));
-        order(1, 0, Some(Selection::Except(handled.ids.clone()))).mark(&done, &mut handled);
+        let all = order(1, 0, Some(Selection::Except(handled.ids.clone())));
+        all.mark(&done, &mut handled).expect("marked");
         assert_eq!((handled.before, handled.ids.len()), (20, 0));
     }
 
@@ -157,8 +183,49 @@ mod tests {
             ..ReplayResult::default()
         };
         let mut handled = Handled::default();
-        order(1, 0, Some(Selection::Only([id_at(7), id_at(8)].into()))).mark(&result, &mut handled);
+        let both = order(1, 0, Some(Selection::Only([id_at(7), id_at(8)].into())));
+        both.mark(&result, &mut handled).expect("marked");
         assert_eq!(handled.ids, [id_at(7)].into());
+    }
+
+    fn skipping(times: Range<i64>) -> ReplayResult {
+        ReplayResult {
+            skipped: times.map(id_at).collect(),
+            ..ReplayResult::default()
+        }
+    }
+
+    #[test]
+    fn a_skipped_dead_letter_stays_until_it_is_discarded() {
+        let chosen = Selection::Only([id_at(6), id_at(7)].into());
+        for letters in [None, Some(Selection::Except(BTreeSet::new())), Some(chosen)] {
+            let mut handled = Handled::default();
+            handled.add(&[id_at(8)].into());
+            let replay = order(1, 0, letters);
+            // A worker marks again after a crash.
+            for _ in 0..2 {
+                replay.mark(&skipping(7..9), &mut handled).expect("marked");
+                let marked = [6, 7, 8].map(|time| handled.contains(&id_at(time)));
+                assert_eq!(marked, [true, false, true]);
+            }
+            handled.add(&[id_at(7)].into());
+            assert!(handled.contains(&id_at(7)) && handled.skipped.is_empty());
+        }
+    }
+
+    #[test]
+    fn nothing_is_marked_if_the_skipped_dead_letters_do_not_fit() {
+        let mut handled = Handled::default();
+        let all = order(1, 0, None);
+        all.mark(&skipping(0..1), &mut handled).expect("marked");
+        let before = handled.clone();
+        for times in [20..1_020, 0..1_001] {
+            assert_eq!(
+                all.mark(&skipping(times), &mut handled),
+                Err(TooManySkipped)
+            );
+            assert_eq!(handled, before);
+        }
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use base64_simd::STANDARD;
 use serde::{Deserialize, Serialize};
 
-use super::handled::{Handled, letter_id};
+use super::handled::{Handled, letter_id, time_of};
 use crate::content::{EXCERPT_BYTES_MAX, Excerpt};
 use crate::failure_record::{FailedRecord, FailureRecord};
 
@@ -14,6 +14,7 @@ const PAGE_BYTES_MAX: usize = 512 << 10;
 /// The data that is shown of one dead letter, and the number of its records.
 const DATA_BYTES_MAX: usize = 256 << 10;
 const RECORDS_MAX: usize = 100;
+const SKIPPED_ERROR: &str = "a replay has skipped this dead letter, because it is damaged or lacks its records: look for it in onFailure at this time, and then discard it";
 
 /// The output of `ListDeadLetters`. A page can be empty although more follow.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -23,7 +24,7 @@ pub struct LetterPage {
     pub next_token: Option<String>,
 }
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct DeadLetter {
     pub id: String,
@@ -80,24 +81,37 @@ pub struct PageBuilder<'a> {
 }
 
 impl<'a> PageBuilder<'a> {
+    /// The first page begins with all dead letters that a replay has skipped, also beyond its limit. Only their IDs are known.
     pub fn new(pipe: &'a str, query: &'a PageQuery) -> Self {
-        Self {
+        let mut page = Self {
             pipe,
             query,
             letters: Vec::new(),
             bytes: 0,
+        };
+        if query.next_token.is_none() {
+            for id in &query.handled.skipped {
+                page.push(DeadLetter {
+                    id: id.clone(),
+                    failed_at: time_of(id),
+                    error: SKIPPED_ERROR.to_owned(),
+                    ..DeadLetter::default()
+                });
+            }
         }
+        page
     }
 
     pub fn add(&mut self, failure: FailureRecord) {
         let id = letter_id(&failure);
-        if failure.pipe != self.pipe || self.query.handled.contains(&id) {
+        let handled = &self.query.handled;
+        if failure.pipe != self.pipe || handled.contains(&id) || handled.skipped.contains(&id) {
             return;
         }
         let mut bytes_left = DATA_BYTES_MAX;
         let first = failure.records.iter().take(RECORDS_MAX);
         let stream = failure.stream_arn.rsplit('/').next().unwrap_or_default();
-        let letter = DeadLetter {
+        self.push(DeadLetter {
             id,
             failed_at: failure.time,
             stream_name: stream.to_owned(),
@@ -105,7 +119,10 @@ impl<'a> PageBuilder<'a> {
             records: first.map(|it| shown(it, &mut bytes_left)).collect(),
             error: failure.error,
             shard_id: failure.shard_id,
-        };
+        });
+    }
+
+    fn push(&mut self, letter: DeadLetter) {
         self.bytes += serde_json::to_vec(&letter).map_or(0, |json| json.len());
         self.letters.push(letter);
     }

@@ -11,6 +11,8 @@ use anabranch_wire::dead_letters::{LetterPage, PageBuilder, PageQuery};
 use anabranch_wire::failure_record;
 use async_trait::async_trait;
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
 use tokio::time::Instant;
@@ -101,11 +103,15 @@ impl FailureBucket {
     }
 }
 
-/// Whether the name has the form `HHMMSS.mmm-SHARD-RECORD.json`.
-fn has_name_of_letter(path: &Path) -> bool {
-    let parts = path.filename().and_then(|name| name.split_once('-'));
-    path.extension() == Some("json")
-        && parts.is_some_and(|(_, rest)| rest.starts_with(SHARD_PREFIX))
+/// Stands for the dead letter in an unreadable object, with the ID that it had. `None` if the path is not that of a dead letter.
+fn damaged_letter(pipe: &str, path: &Path) -> Option<DeadLetter> {
+    let text: &str = path.as_ref();
+    let stem = text.strip_suffix(".json")?;
+    let (start, request_id) = stem.split_at(stem.rfind(SHARD_PREFIX)?);
+    let time_start = start.len().checked_sub("YYYY/MM/DD/HHMMSS.mmm-".len())?;
+    let civil = DateTime::strptime("%Y/%m/%d/%H%M%S%.f-", start.get(time_start..)?).ok()?;
+    let time = Offset::UTC.to_timestamp(civil).ok()?;
+    Some(DeadLetter::damaged(pipe, time.as_millisecond(), request_id))
 }
 
 #[async_trait]
@@ -125,7 +131,6 @@ impl DeadLetters for FailureBucket {
             .try_filter(move |object| ready(object.location < until))
             .map_err(|error| format!("onFailure.s3: {error}"));
         let pipe = pipe.to_owned();
-        let start = time.start;
         let letters = objects.try_filter_map(move |object| {
             let store = Arc::clone(&store);
             let pipe = pipe.clone();
@@ -136,9 +141,11 @@ impl DeadLetters for FailureBucket {
                     .map_err(|error| format!("onFailure.s3: {error}"))?;
                 let letter = Reader::default().read(&document).ok().flatten();
                 // The folder can have other objects too.
-                if letter.is_none() && has_name_of_letter(&path) {
-                    warn!(pipe, %path, "skipping a damaged dead letter");
-                    return Ok(Some(DeadLetter::damaged(&pipe, start)));
+                if letter.is_none()
+                    && let Some(damaged) = damaged_letter(&pipe, &path)
+                {
+                    warn!(pipe, %path, id = damaged.id, "skipping a damaged dead letter");
+                    return Ok(Some(damaged));
                 }
                 Ok(letter)
             }
@@ -149,6 +156,7 @@ impl DeadLetters for FailureBucket {
 
 #[cfg(test)]
 mod tests {
+    use anabranch_wire::dead_letters::id_from_parts;
     use object_store::memory::InMemory;
 
     use super::*;
@@ -168,5 +176,7 @@ mod tests {
         let letters: Vec<_> = bucket.read("p", 0..9).try_collect().await.expect("read");
         assert_eq!(letters.len(), 1);
         assert!(letters[0].records.is_empty());
+        let intact_id = id_from_parts("p", 5, "shardId-000000000000-1");
+        assert_eq!(letters[0].id, intact_id);
     }
 }

@@ -3,7 +3,7 @@
 use anabranch_client::rfc3339;
 use anabranch_pipes_records::{Batch, UserRecord};
 use anabranch_pipes_targets::{function_arn, kinesis_event};
-use anabranch_wire::dead_letters::letter_id;
+use anabranch_wire::dead_letters::{id_from_parts, letter_id};
 use anabranch_wire::failure_record::{self, FailureRecord, Fragment};
 use anabranch_wire::{Text, Timestamp};
 use serde::{Deserialize, Serialize};
@@ -55,10 +55,10 @@ pub(crate) struct DeadLetter {
 }
 
 impl DeadLetter {
-    /// Stands for a dead letter that cannot be read. It has no ID and no records, so a replay counts it as incomplete.
-    pub(super) fn damaged(pipe: &str, time: i64) -> Self {
+    /// Stands for a dead letter that cannot be read. It has no records, so a replay counts it as incomplete.
+    pub(super) fn damaged(pipe: &str, time: i64, name: &str) -> Self {
         Self {
-            id: String::new(),
+            id: id_from_parts(pipe, time, name),
             pipe: pipe.to_owned(),
             stream_arn: String::new(),
             time,

@@ -86,7 +86,7 @@ pub(crate) async fn page_of_bucket(
     let source = pipe.source.as_ref();
     let stream = source.map_or(pipe.stream.as_str(), PipeSource::stream_name);
     for letter in &mut page.dead_letters {
-        if letter.stream_name != stream {
+        if letter.stream_name != stream && !query.handled.skipped.contains(&letter.id) {
             letter.records.clear();
             "(not shown, because the pipe now reads another stream)".clone_into(&mut letter.error);
         }

@@ -222,8 +222,9 @@ impl Reading {
                     (Err(_), OtherRecords::Skip { pipe })
                         if time >= self.start && may_be_letter_of(pipe, &record) =>
                     {
-                        warn!(pipe, stream, %number, "skipping a damaged dead letter");
-                        DeadLetter::damaged(pipe, time)
+                        let letter = DeadLetter::damaged(pipe, time, number.as_str());
+                        warn!(pipe, stream, %number, id = letter.id, "skipping a damaged dead letter");
+                        letter
                     }
                     (Ok(None) | Err(_), _) => continue,
                 };

@@ -12,7 +12,7 @@ use std::time::Duration;
 use anabranch_crds::desired_pipe::Target as Spec;
 use anabranch_pipes_records::{Checkpoint, RunKind};
 use anabranch_wire::Text;
-use anabranch_wire::dead_letters::Selection;
+use anabranch_wire::dead_letters::{SKIPPED_MAX, Selection};
 use anabranch_wire::pipe_state::PipeEntries;
 use futures_util::TryStreamExt as _;
 use futures_util::future::try_join_all;
@@ -220,6 +220,9 @@ impl Replayer<'_> {
                     || numbers.any(|number| number.parse::<Checkpoint>().is_err())
                 {
                     result.incomplete += 1;
+                    if result.skipped.len() <= SKIPPED_MAX {
+                        result.skipped.insert(letter.id);
+                    }
                 } else {
                     window.add(decode(&self.run, letter, &mut unreadable));
                 }

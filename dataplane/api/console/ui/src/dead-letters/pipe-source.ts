@@ -93,7 +93,7 @@ function reportOf(replay: Replay | null): Report {
   const sentences = [
     `Delivered ${plural(delivered, 'record')}.`,
     ...(rejected > 0 ? [`${count(rejected)} failed again.`] : []),
-    ...(incomplete > 0 ? [`${plural(incomplete, 'dead letter')} had no data to replay.`] : []),
+    ...(incomplete > 0 ? [`${plural(incomplete, 'dead letter')} had no data to replay, and will stay in the list.`] : []),
   ];
   return { text: sentences.join(' '), isComplete: rejected === 0 && incomplete === 0 };
 }

@@ -60,8 +60,6 @@ struct ShardLedger {
     is_ended: bool,
     /// The ordinal of the next record. Ordinals count the records of a shard without gaps.
     next_ordinal: Option<u64>,
-    /// The ordinals of records that expired unread, until they are reported.
-    expired: Option<Range<u64>>,
     /// The version of the last change, if that is not stored.
     changed: Option<u64>,
 }
@@ -159,7 +157,6 @@ impl Ledger {
         let mut opened = ShardLedger {
             start,
             next_ordinal,
-            expired: None,
             progress: Progress::after(resume.position),
             lanes: resume.lanes,
             confirmed: resume.confirmed,
@@ -175,27 +172,18 @@ impl Ledger {
         self.shards.insert(shard.clone(), opened);
     }
 
-    /// Notes records that were read. A gap in the ordinals before them means that records have expired.
-    pub(crate) fn read(&mut self, shard: &Text, records: Vec<ReadRecord>) {
-        let Some((first, last)) = records.first().zip(records.last()) else {
-            return;
-        };
-        if let Some(shard) = self.shards.get_mut(shard) {
-            let gap = shard.next_ordinal.zip(ordinal(&first.sequence_number));
-            if let Some((start, end)) = gap.filter(|(start, end)| start < end) {
-                let earlier = shard
-                    .expired
-                    .take()
-                    .map_or(0, |range| range.end - range.start);
-                shard.expired = Some(start - earlier..end);
-            }
-            shard.next_ordinal = ordinal(&last.sequence_number).map(|last| last + 1);
-        }
+    /// Notes records that were read. Returns the gap in the ordinals before them, which means that records have expired.
+    pub(crate) fn read(&mut self, shard: &Text, records: Vec<ReadRecord>) -> Option<Range<u64>> {
+        let first = ordinal(&records.first()?.sequence_number);
+        let next = ordinal(&records.last()?.sequence_number).map(|last| last + 1);
+        let expected = std::mem::replace(&mut self.shards.get_mut(shard)?.next_ordinal, next);
         self.move_position(shard, |progress| {
             for record in records {
                 progress.add(record.sequence_number, record.user_records);
             }
         });
+        let gap = expected?..first?;
+        (!gap.is_empty()).then_some(gap)
     }
 
     /// Notes that all records of a shard were read that arrived before `time`.
@@ -233,14 +221,6 @@ impl Ledger {
         if let Some(shard) = self.shards.get_mut(shard) {
             shard.next_ordinal = shard.next_ordinal.max(ordinal);
         }
-    }
-
-    /// Takes the shards with records that expired unread, each with a range of as many ordinals.
-    pub(crate) fn take_expired(&mut self) -> Vec<(Text, Range<u64>)> {
-        self.shards
-            .iter_mut()
-            .filter_map(|(id, shard)| Some((id.clone(), shard.expired.take()?)))
-            .collect()
     }
 
     /// Notes that `count` user records take the place of one. With 0, it is dropped or dead-lettered.

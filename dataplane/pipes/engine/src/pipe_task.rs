@@ -27,7 +27,7 @@ use crate::report::{Cause, PipeReport};
 use crate::retry::RETRY_BACKOFF;
 use crate::run::{Run, within};
 use crate::services::{Outputs, Services};
-use crate::shards::{Membership, OPEN_TIMEOUT, Shards, report_expired};
+use crate::shards::{Membership, OPEN_TIMEOUT, Shards};
 use crate::state::{PipeState, TOTALS};
 use crate::stored::{PositionBuilder, ReplayOrder, source_key, stream_key};
 use crate::tasks::{Stop, Tasks};
@@ -120,10 +120,6 @@ impl PipeTask {
         }
         tasks.shut_down(STOP_TIMEOUT).await;
         let failure = tasks.take_failure().unwrap_or(Stop::Stopped);
-        if let Some(run) = &started {
-            // The last position can be behind a gap, which the next run then does not see.
-            report_expired(run);
-        }
         match started.filter(|_| !matches!(failure, Stop::LeaseLost)) {
             Some(run) => match run.journal.flush().await {
                 Ok(()) | Err(Stop::Stopped) => failure,
@@ -350,7 +346,6 @@ async fn store_positions(run: Arc<Run>) -> Result<(), Stop> {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         run.tasks.unless_stopped(ticks.tick()).await?;
-        report_expired(&run);
         run.journal.flush().await?;
     }
 }

@@ -257,10 +257,7 @@ impl ShardTask {
 
             let is_last = records.peek().is_none();
             if is_past_plan || bytes >= CHUNK_BYTES || is_last {
-                self.run
-                    .journal
-                    .ledger()
-                    .read(&self.shard.id, std::mem::take(&mut read));
+                self.note_read(std::mem::take(&mut read));
                 let _decoded = share.hold(Use::Records, std::mem::take(&mut bytes));
                 response.resize(undecoded);
                 self.route.send(std::mem::take(&mut found)).await?;
@@ -276,6 +273,17 @@ impl ShardTask {
             }
         }
         Ok(HandedOver::All)
+    }
+
+    /// Reports expired records at once, because no later run sees a gap that a position or a target has passed.
+    fn note_read(&self, records: Vec<ReadRecord>) {
+        let run = &self.run;
+        let shard = &self.shard.id;
+        let gap = run.journal.ledger().read(shard, records);
+        // The sequence numbers of a mirror's source can have gaps.
+        if gap.is_some() && run.pipe().source.is_none() {
+            run.report.expired(&run.source.pipe, shard, gap.as_ref());
+        }
     }
 }
 

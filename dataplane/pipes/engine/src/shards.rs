@@ -76,19 +76,6 @@ struct Ready {
     resent: Option<ResentMembers>,
 }
 
-/// Moves the expired records that the ledger has found into the report.
-pub(crate) fn report_expired(run: &Run) {
-    let expired = run.journal.ledger().take_expired();
-    // The sequence numbers of a mirror's source can have gaps.
-    if run.pipe().source.is_some() {
-        return;
-    }
-    for (shard, ordinals) in expired {
-        run.report
-            .expired(&run.source.pipe, &shard, Some(&ordinals));
-    }
-}
-
 impl Shards {
     pub(crate) fn new(
         run: Arc<Run>,
@@ -211,7 +198,6 @@ impl Shards {
     }
 
     async fn end(&mut self, shards: &[Text]) -> Result<(), Stop> {
-        report_expired(&self.run);
         for shard in shards {
             if !self.run.journal.ledger().end(shard) {
                 let problem = format!("{shard} has ended with unfinished records");

@@ -261,6 +261,32 @@ def test_one_volume_of_three_is_enough_when_told_and_no_number_is_used_twice(ins
 
 
 @pytest.mark.nightly
+def test_children_that_the_last_volume_does_not_know_are_replaced_by_a_forced_recovery(installation: Installation) -> None:
+    """The last volume looks as if it had missed the creation of the children and the close of their parent."""
+    installation.stream("missed", 1, **THREE)
+    sent = put(installation, "missed", 20)
+    until_voters(installation, "missed", 3)
+    lost = [f"{kind}missed-shards-{ordinal}" for ordinal in (0, 1) for kind in ("pvc/data-", "pod/")]
+    installation.kubectl("delete", "--wait=false", *lost)
+    installation.until("it is said", lambda: installation.condition("missed", "RecoveryNeeded"), 120)
+    installation.apply("Reshard", "missed-split", {"stream": "missed", "boundaries": {"add": [str(2**127)]}})
+    installation.until("the catalog has the children", lambda: len(objects(installation, "shards", "missed")) == 3)
+    annotation = "anabranch.dev/force-recovery"
+    installation.kubectl("annotate", "datastream", "missed", f"{annotation}=accept-data-loss")
+
+    def is_complete() -> bool:
+        return annotation not in installation.get("datastream", "missed")["metadata"].get("annotations", {})
+
+    installation.until("it is complete", is_complete, 180)
+    installation.kubectl("wait", "--for=condition=Ready", "--timeout=60s", "datastream/missed")
+    listed = shards(installation, "missed")
+    now_open = [it["ShardId"] for it in listed if "EndingSequenceNumber" not in it["SequenceNumberRange"]]
+    assert len(now_open) == 2 and min(now_open) > "shardId-000000000002"
+    put_more(installation, "missed", sent)
+    assert installation.records("missed") == sent
+
+
+@pytest.mark.nightly
 def test_a_released_volume_is_enough_with_a_claim_made_by_hand(installation: Installation) -> None:
     installation.stream("released", 2)
     sent = put(installation, "released", 20)

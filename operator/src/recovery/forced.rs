@@ -3,12 +3,12 @@
 use anabranch_catalog::Catalog as _;
 use anabranch_crds::{DataStream, labels};
 use anabranch_domain::catalog::{SetShardBoundaries, Stream};
-use anabranch_shard_api::{ShardLogs as _, ShardTarget};
+use anabranch_shard_api::{LogsError, ShardLogs as _, ShardTarget};
 use futures_util::future::try_join_all;
 use tracing::error;
 
 use super::controller::RecoveryController;
-use super::majority::{ForcedShard, Step, TRIGGER, describe, next_step};
+use super::majority::{ForcedShard, NewLog, Step, TRIGGER, describe, next_step};
 use super::volumes::Volumes;
 
 impl RecoveryController {
@@ -42,10 +42,10 @@ impl RecoveryController {
                 }
                 outcome?;
             }
-            Step::CreateLogs(children) => {
+            Step::CreateLogs(logs) => {
                 let mut creations = Vec::new();
-                for child in children {
-                    creations.push(self.logs.create(ShardTarget::of(stream, child)));
+                for log in logs {
+                    creations.push(self.create_log(stream, log));
                 }
                 try_join_all(creations).await?;
             }
@@ -69,5 +69,15 @@ impl RecoveryController {
             }
         }
         Ok(())
+    }
+
+    async fn create_log(&self, stream: &Stream, log: NewLog<'_>) -> Result<(), LogsError> {
+        match log {
+            NewLog::Empty(child) => self.logs.create(ShardTarget::of(stream, child)).await,
+            NewLog::Lost { child, holder } => {
+                let target = ShardTarget::of(stream, child);
+                self.logs.create_without_majority(target, &holder).await
+            }
+        }
     }
 }

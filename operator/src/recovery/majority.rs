@@ -15,6 +15,8 @@ use super::volumes::Volumes;
 pub(super) const TRIGGER: &str = "ForcedRecovery";
 /// A message names this many shards, and counts the others.
 const NAMED_MAX: usize = 4;
+/// With fewer replicas, every majority includes the one that is left.
+const REPLICAS_WITH_MINORITY_MIN: usize = 3;
 const TWO: NonZeroU32 = NonZeroU32::new(2).expect("not zero");
 
 /// A shard that can never elect a leader again.
@@ -33,11 +35,21 @@ pub(super) struct ForcedShard<'a> {
     pub(super) closing: Option<Closing>,
 }
 
+/// A child of which no volume has a log, and the log that it gets.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum NewLog<'a> {
+    /// An ordinary log.
+    Empty(&'a Shard),
+    /// The child may have had records, and consumers may have positions in them. It gets a log without a majority, so it is
+    /// closed and replaced like any other lost shard, and no record gets the ordinal of a lost one.
+    Lost { child: &'a Shard, holder: ReplicaId },
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Step<'a> {
     Force(Vec<ForcedShard<'a>>),
-    /// Create the logs of these children. Their reshard does not, because their parent cannot prove that it was never closed.
-    CreateLogs(Vec<&'a Shard>),
+    /// Create the logs of children. Their reshard does not, because their parent cannot prove that it was never closed.
+    CreateLogs(Vec<NewLog<'a>>),
     /// Start a reshard that adds and removes these boundaries.
     Reshard {
         added: Vec<HashKey>,
@@ -113,25 +125,24 @@ pub(super) fn next_step<'a>(stream: &'a Stream, volumes: &'a Volumes) -> Step<'a
     if !forced.is_empty() {
         return Step::Force(forced);
     }
-    children.retain(|child| may_start_empty(stream, child, volumes));
     // The parents of a merge have the same child.
     children.sort_unstable_by_key(|child| child.id);
     children.dedup();
-    if !children.is_empty() {
-        return Step::CreateLogs(children);
+    let logs: Vec<_> = children
+        .into_iter()
+        .filter_map(|child| new_log(stream, child, volumes))
+        .collect();
+    if !logs.is_empty() {
+        return Step::CreateLogs(logs);
     }
     if stream.running_reshard().is_some() {
         return Step::Wait;
     }
-    if let Some((_, last)) = stream.reshards.get_max()
-        && let ReshardKind::Boundaries { added, .. } = &last.kind
-        && last.trigger() == Some(TRIGGER)
-        && !added.is_empty()
-    {
+    if let Some(added) = boundaries_added_by_recovery(stream) {
         // Merge the halves again.
         return Step::Reshard {
             added: Vec::new(),
-            removed: added.clone(),
+            removed: added.to_vec(),
         };
     }
 
@@ -172,19 +183,38 @@ fn children_without_log<'a>(
     missing.map(|child| &**child).collect()
 }
 
-/// Whether all pods of a child without a log answer, and no volume shows that gateways could open it.
-fn may_start_empty(stream: &Stream, child: &Shard, volumes: &Volumes) -> bool {
+/// `None` unless the last reshard, running or complete, is the split of a forced recovery.
+fn boundaries_added_by_recovery(stream: &Stream) -> Option<&[HashKey]> {
+    let (_, last) = stream.reshards.get_max()?;
+    let ReshardKind::Boundaries { added, .. } = &last.kind else {
+        return None;
+    };
+    (last.trigger() == Some(TRIGGER) && !added.is_empty()).then_some(added.as_slice())
+}
+
+/// `None` if the child must wait, as it does while one of its pods does not answer and may have the log.
+fn new_log<'a>(stream: &Stream, child: &'a Shard, volumes: &Volumes) -> Option<NewLog<'a>> {
+    let mut disks = Vec::new();
+    for pod in &child.replicas {
+        disks.push(ReplicaId {
+            node: volumes.by_pod.get(pod)?.node,
+            pod: pod.clone(),
+        });
+    }
+    let holder = disks.pop()?;
+
     let is_closed = |parent: ShardUid| {
         let mut logs = volumes.logs_of(&stream.name);
         logs.any(|log| log.uid == parent && log.summary.phase == ShardPhase::Closed)
     };
     let mut parents = child.parents().filter_map(|id| stream.shards.get(&id));
-    !child.replicas.is_empty()
-        && child
-            .replicas
-            .iter()
-            .all(|pod| volumes.by_pod.contains_key(pod))
-        && !parents.any(|parent| is_closed(parent.uid))
+    let has_closed_parent = parents.any(|parent| is_closed(parent.uid));
+    // The survivor may have missed the close of a parent. But a shard that the recovery splits had no majority to close it.
+    let may_have_had_records = has_closed_parent || boundaries_added_by_recovery(stream).is_none();
+    if may_have_had_records && child.replicas.len() >= REPLICAS_WITH_MINORITY_MIN {
+        return Some(NewLog::Lost { child, holder });
+    }
+    (!has_closed_parent).then_some(NewLog::Empty(child))
 }
 
 fn closing(stream: &Stream, parent: &Shard) -> Closing {
@@ -202,7 +232,11 @@ fn closing(stream: &Stream, parent: &Shard) -> Closing {
 /// Describes what a forced recovery keeps. A closed log lacks no record, so the other logs come first, starting with
 /// the one that ends earliest.
 pub(super) fn describe(lost: &[LostMajority<'_>]) -> String {
-    let is_complete = |lost: &LostMajority<'_>| lost.survivor.summary.phase == ShardPhase::Closed;
+    // Gateways may have put records into the children of a shard that the catalog is still closing.
+    let is_complete = |lost: &LostMajority<'_>| {
+        lost.survivor.summary.phase == ShardPhase::Closed
+            && lost.shard.status != ShardStatus::Sealing
+    };
     let end = |lost: &LostMajority<'_>| match lost.survivor.summary.next_ordinal {
         0 => lost.shard.opened_at.unwrap_or(lost.shard.created),
         _ => lost.survivor.summary.last_arrival,

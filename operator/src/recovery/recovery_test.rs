@@ -25,7 +25,7 @@ use super::archived::{combine, may_lack_archive, missing_parents};
 use super::incarnations::{Incarnation, incarnations};
 use super::lineage::outdated_children;
 use super::lineage::{Gap, Lineage, Sources, rebuild};
-use super::majority::{Step, TRIGGER, describe, lost_majorities, next_step};
+use super::majority::{NewLog, Step, TRIGGER, describe, lost_majorities, next_step};
 use super::orphans::{Orphan, is_shown, listing, orphans};
 use super::used_children::CheckedPlacements;
 use super::volumes::Volumes;
@@ -546,6 +546,10 @@ fn a_running_stream_notices_objects_from_the_middle_of_a_split() {
 
 /// A split in a cluster, whose children keep their creation time.
 fn begun_split() -> History {
+    split_begun_for("Test")
+}
+
+fn split_begun_for(reason: &str) -> History {
     let mut history = History::new(1, 1);
     let mut stream = history.stream().clone();
     stream.shards[&id(0)] = Shard {
@@ -554,7 +558,7 @@ fn begun_split() -> History {
     }
     .into();
     history.snapshot = history.snapshot.with_stream(stream).expect("complete");
-    history.request(vec![HashKey::new(MIDDLE)], Vec::new(), "Test");
+    history.request(vec![HashKey::new(MIDDLE)], Vec::new(), reason);
     history.begin();
     history
 }
@@ -578,14 +582,9 @@ fn a_forced_recovery_neither_closes_before_the_children_exist_nor_continues_an_a
     assert_eq!(step(&logs), [id(0)]);
 }
 
-#[test]
-fn a_forced_recovery_creates_the_children_unless_a_volume_may_show_that_they_had_records() {
-    let history = begun_split();
-    let mut logs = history.logs(true);
-    logs.truncate(3);
+/// The stream of a split whose second child has a pod that does not answer.
+fn with_placed_children(history: &History) -> Stream {
     let mut stream = history.stream().clone();
-    let left = volumes(&logs, &[0, 1, 2], &[1, 2]);
-    assert_eq!(next_step(&stream, &left), Step::Wait, "they have no pods");
     for (child, nodes) in [(id(1), [0, 1, 2]), (id(2), [1, 2, 3])] {
         stream.shards[&child] = Shard {
             replicas: nodes.map(|node| replica(node).pod).to_vec(),
@@ -593,11 +592,40 @@ fn a_forced_recovery_creates_the_children_unless_a_volume_may_show_that_they_had
         }
         .into();
     }
-    let with_answering_pods = Step::CreateLogs(vec![&*stream.shards[&id(1)]]);
-    assert_eq!(next_step(&stream, &left), with_answering_pods);
-    logs[0].summary.phase = ShardPhase::Closed;
-    let closed = volumes(&logs, &[0, 1, 2], &[1, 2]);
-    assert_eq!(next_step(&stream, &closed), Step::Wait);
+    stream
+}
+
+#[test]
+fn a_forced_recovery_gives_ordinary_logs_to_the_children_of_its_own_split() {
+    let history = split_begun_for(TRIGGER);
+    let left = volumes(&history.logs(true)[..3], &[0, 1, 2], &[1, 2]);
+    let without_pods = next_step(history.stream(), &left);
+    assert_eq!(without_pods, Step::Wait);
+    let stream = with_placed_children(&history);
+    let empty = NewLog::Empty(&stream.shards[&id(1)]);
+    assert_eq!(next_step(&stream, &left), Step::CreateLogs(vec![empty]));
+}
+
+#[test]
+fn a_child_that_may_have_had_records_counts_as_lost_and_does_not_start_again() {
+    for (reason, phase) in [
+        ("Test", ShardPhase::Open),
+        ("Test", ShardPhase::Closed),
+        (TRIGGER, ShardPhase::Closed),
+    ] {
+        let history = split_begun_for(reason);
+        let stream = with_placed_children(&history);
+        let mut logs = history.logs(true);
+        logs[0].summary.phase = phase;
+        let left = volumes(&logs[..3], &[0, 1, 2], &[1, 2]);
+        let lost = NewLog::Lost {
+            child: &stream.shards[&id(1)],
+            holder: replica(2),
+        };
+        assert_eq!(next_step(&stream, &left), Step::CreateLogs(vec![lost]));
+        let text = describe(&lost_majorities(&stream, &left));
+        assert!(text.contains("may be lost"), "{text}");
+    }
 }
 
 /// With the objects from before its end, and the logs of children that have records.
@@ -869,6 +897,7 @@ fn volumes(logs: &[StoredLog], answering: &[u64], lost: &[u64]) -> Volumes {
             .iter()
             .filter(|it| it.holder.node == *node && !lost.contains(node));
         let volume = StoredLogs {
+            node: *node,
             logs: own.cloned().collect(),
             ..StoredLogs::default()
         };

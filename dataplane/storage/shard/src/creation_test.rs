@@ -6,12 +6,14 @@ use std::time::Instant;
 
 use anabranch_domain::catalog::{Shard, ShardStatus, Stream};
 use anabranch_domain::quota::Limits;
-use anabranch_domain::{PodName, ReplicaId, ShardId, ShardPhase, ShardUid, Timestamp};
+use anabranch_domain::{
+    InitialState, PodName, ReplicaId, ShardId, ShardPhase, ShardUid, Timestamp,
+};
 use anabranch_shard_api::proto::command::Kind;
 use anabranch_shard_api::proto::creation_request::Step;
 use anabranch_shard_api::{
-    LogsError, PodAddresses, RemoteLogs, ShardLogs as _, ShardPods, ShardTarget, messages,
-    proto as pb,
+    Closing, LogsError, PodAddresses, RemoteLogs, RemoteVolumes, ShardLogs as _, ShardPods,
+    ShardTarget, messages, proto as pb,
 };
 use futures_util::future::join_all;
 use tokio::net::TcpListener;
@@ -376,6 +378,41 @@ async fn a_child_keeps_its_unused_log_if_the_lost_disks_could_acknowledge_record
     let target = ShardTarget::of(&cluster.stream, &unused);
     logs.create_again(target).await.expect("it had no record");
     assert!(holders(&cluster, &unused).await.len() >= 2);
+}
+
+#[tokio::test]
+async fn a_child_without_a_majority_stays_lost_until_a_forced_recovery_closes_it() {
+    let cluster = cluster_of(3).await;
+    let shard = Shard {
+        created: Timestamp::from_millis(1_700_000_000_001),
+        ..child(&cluster, 0, 3)
+    };
+    let target = ShardTarget::of(&cluster.stream, &shard);
+    let logs = &cluster.logs;
+    let holder = disk(2);
+    for _ in 0..2 {
+        until_ok(async || logs.create_without_majority(target, &holder).await).await;
+        assert_eq!(phase(logs, target).await, None);
+        let result = logs.create_again(target).await;
+        assert!(matches!(result, Err(LogsError::MajorityLost)), "{result:?}");
+        assert_eq!(holders(&cluster, &shard).await, [2]);
+    }
+
+    let volumes = RemoteVolumes::new(ShardPods::new(cluster.addresses.clone()));
+    let stored = volumes.stored_logs(&holder.pod).await.expect("listed");
+    let found = stored.logs.iter().find(|log| log.uid == shard.uid);
+    let log = found.expect("the pod has the log");
+    assert!(log.voters.len() == 3 && log.voters.contains(&holder));
+    let closing = Closing {
+        epoch: 2,
+        children: vec![ShardId::FIRST],
+    };
+    let forced = volumes.force_leader(log, Some(&closing)).await;
+    forced.expect("it is a voter");
+    let handle = cluster.pods[2].shard(shard.uid, InitialState::of(&shard));
+    let summary = handle.summary().await.expect("readable");
+    assert_eq!(summary.phase, ShardPhase::Closed);
+    assert_eq!(summary.next_ordinal, 0);
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anabranch_domain::catalog::ShardStatus;
 use anabranch_domain::reshard::ShardFacts;
-use anabranch_domain::{PodName, ShardId, ShardPhase, Timestamp};
+use anabranch_domain::{PodName, ReplicaId, ShardId, ShardPhase, Timestamp};
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 use tonic::Status;
@@ -25,6 +25,8 @@ use crate::{LogsError, ShardLogs, ShardPods, ShardTarget, messages, proto as pb}
 /// Long enough for the replicas to find their leader silent, and to elect another.
 const ELECTION_WAIT_MAX: Duration = Duration::from_secs(4);
 const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The first of the replica numbers that stand for lost disks. They are not placeholders, which have never acknowledged a record.
+const FIRST_LOST_NODE: u64 = u64::MAX / 2;
 
 /// Creates, activates, closes and deletes the logs of shards on shard pods.
 #[derive(Clone, Debug)]
@@ -179,6 +181,29 @@ impl ShardLogs for RemoteLogs {
 impl RemoteLogs {
     pub fn new(pods: Arc<ShardPods>) -> Self {
         Self { pods }
+    }
+
+    /// Creates an empty log of a child on `holder`, whose other members are disks that do not exist. The child has then lost its
+    /// majority: it accepts no record, and only a forced recovery closes it. The shard must have at least three pods.
+    pub async fn create_without_majority(
+        &self,
+        target: ShardTarget<'_>,
+        holder: &ReplicaId,
+    ) -> Result<(), LogsError> {
+        let mut members = Vec::new();
+        for (pod, node) in target.shard.replicas.iter().zip(FIRST_LOST_NODE..) {
+            if *pod != holder.pod {
+                let pod = pod.clone();
+                members.push(ReplicaId { node, pod });
+            }
+        }
+        // The holder comes last, because the first member leads without an election.
+        members.push(holder.clone());
+        let shard = pb::Shard {
+            initial_members: members.iter().map(messages::replica_to).collect(),
+            ..messages::shard_to(target.stream, target.shard)
+        };
+        self.create_on(target, &holder.pod, shard).await
     }
 
     async fn create_log(&self, target: ShardTarget<'_>, history: History) -> Result<(), LogsError> {

@@ -72,7 +72,7 @@ export function PipeCard({ pipe, shards = [], mayRead, mayUpdate, isWithStream =
       }
     >
       <div class="body">
-        {pipe.Counts && <PipeCounts counts={pipe.Counts} target={pipe.Target} />}
+        {pipe.Counts && <PipeCounts counts={pipe.Counts} />}
         {!!mirror?.CopiedSince && (
           <p class="muted">
             The copy is complete from <Time at={mirror.CopiedSince} />.

@@ -4,11 +4,13 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anabranch_shard_api::{ReadError, ReadFrom, ReadLimits, Reader};
-use anabranch_store::LogError;
+use anabranch_store::keys::{RaftItem, RaftKey};
+use anabranch_store::{Family, LogError, WriteSet, commit};
+use futures_util::FutureExt as _;
 
 use super::*;
 use crate::local_shards::confirm_batch;
-use crate::replicated_test::{Cluster, TIME_LIMIT, pod};
+use crate::replicated_test::{Cluster, SHARD, TIME_LIMIT, pod};
 
 /// `Ok` if the replica at `slot` confirms that it is current. Otherwise the name of the leader, if known.
 fn confirm(cluster: &Cluster, slot: usize) -> Result<(), String> {
@@ -104,6 +106,43 @@ fn a_search_does_not_report_the_end_from_before_an_election() {
         }
         confirmed.is_ok()
     });
+}
+
+#[test]
+fn a_leader_confirms_nothing_if_its_log_is_read_again_meanwhile_with_fewer_applied_entries() {
+    let cluster = Cluster::new();
+    let first = cluster.append("a");
+    let key = RaftKey::new(SHARD, RaftItem::Committed).encode();
+    let stored = cluster.stores[0].get(Family::Raft, &key).expect("it reads");
+    let mut earlier_commit_index = WriteSet::new();
+    earlier_commit_index.put_critical(Family::Raft, key, stored.expect("it has peers"));
+    cluster.wait_for_all(&[first, cluster.append("b")]);
+    until("it confirms", || confirm(&cluster, 0) == Ok(()));
+
+    let confirmed = cluster.run(0, |shard| async move {
+        let group = shard.group();
+        let journal = group.journal();
+        let begun = Instant::now();
+        // The followers can answer within the first poll.
+        let confirming = loop {
+            let mut confirming = Box::pin(group.read_index().confirm());
+            if confirming.as_mut().now_or_never().is_none() {
+                break confirming;
+            }
+            assert!(begun.elapsed() < TIME_LIMIT, "it asks no follower");
+        };
+
+        // A failed sync leaves this state: the vote is the same, and the stored commit index is behind.
+        group.end().await;
+        let written = commit(&**journal.store(), earlier_commit_index).await;
+        written.expect("written");
+        journal.unload();
+        journal.load().await.expect("it loads");
+        let end = journal.high_watermark().expect("it is loaded");
+        assert!(end.next_ordinal < 2, "the second record is still applied");
+        confirming.await
+    });
+    assert!(confirmed.is_err(), "a read would miss the second record");
 }
 
 #[test]

@@ -7,9 +7,11 @@ pass without the patch, and to fail with it, after a build that succeeds: what d
 from __future__ import annotations
 
 import argparse
+import contextlib
 import os
 import re
 import shlex
+import signal
 import subprocess
 import sys
 import time
@@ -19,12 +21,18 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 BREAKS, NOTICED_BY = "Breaks: ", "Noticed by: "
-#: A test that hangs has noticed something too, and a build of everything takes long.
-TEST_SECONDS, BUILD_SECONDS = 300, 3600
-#: One package alone would select other features of the dependencies, and compile them again.
-FEATURES = ("--package", "anabranch-features")
+#: A test that hangs has noticed something too. The slowest takes half a minute without a patch.
+TEST_SECONDS = 150
+BUILD_SECONDS = 3600
+CARGO = "tools/setup/cargo.sh"
+#: The folders of `dataplane`, each before those that it uses.
+LAYERS = ("server", "commands", "pipes", "api", "services", "control", "storage", "runtime", "model")
 #: The nightly run names a file in it, which lists the mutations that were noticed before an interruption.
 PASSED_VARIABLE = "ANABRANCH_PASSED_TESTS"
+
+
+class UnprovenError(Exception):
+    """The code does not compile, or no test has run."""
 
 
 @dataclass(frozen=True)
@@ -33,27 +41,48 @@ class Mutation:
     patch: Path
     breaks: str
     noticed_by: str
+    #: The first file that the patch changes.
+    file: Path
 
     @classmethod
     def read(cls, patch: Path) -> Mutation:
-        first, second = patch.read_text().splitlines()[:2]
+        text = patch.read_text()
+        first, second = text.splitlines()[:2]
         if not (first.startswith(BREAKS) and second.startswith(NOTICED_BY)):
             raise SystemExit(f"{patch.name}: the first two lines are to say “{BREAKS}…” and “{NOTICED_BY}…”")
-        return cls(patch.stem, patch, first.removeprefix(BREAKS), second.removeprefix(NOTICED_BY))
+        file = Path(text.partition("\n+++ b/")[2].partition("\n")[0])
+        return cls(patch.stem, patch, first.removeprefix(BREAKS), second.removeprefix(NOTICED_BY), file)
+
+    def turn(self) -> tuple[bool, int, tuple[str, ...], str]:
+        """Sorts those first that need the whole binary, and low crates last: all that uses a patched crate is built again."""
+        layer = self.file.parts[1]
+        depth = LAYERS.index(layer) if layer in LAYERS else -1
+        return not self.noticed_by.startswith("pytest"), depth, self.file.parts[:3], self.noticed_by
 
 
 class Copy:
     """The sources, in a folder of their own, and what is built there."""
 
     def __init__(self, cache: Path):
-        self.sources = cache / "sources"
-        self.target = Path(os.environ.get("ANABRANCH_MUTATIONS_TARGET", cache / "target"))
+        folder = cache / "mutations"
+        self.sources = folder / "sources"
         # The quick form of a test must notice, and it must run again after it has passed without the patch.
         inherited = {name: value for name, value in os.environ.items() if name not in ("ANABRANCH_NIGHTLY", PASSED_VARIABLE)}
-        self.environment = {**inherited, "CARGO_TARGET_DIR": str(self.target)}
-        self.environment |= {"ANABRANCH_BIN": str(self.target / "debug/anabranch"), "PROPTEST_CASES": "64"}
-        # Were the cache inside a repository, patches would be for that one.
-        self.environment |= {"GIT_CEILING_DIRECTORIES": str(cache)}
+        self.environment = inherited | {
+            # The dependencies are those that the clone has compiled.
+            "CARGO_BUILD_BUILD_DIR": os.environ.get("CARGO_TARGET_DIR", str(cache / "target")),
+            # With any such wrapper, the crates of the workspace get other file names. So they never replace those of the clone.
+            "RUSTC_WORKSPACE_WRAPPER": "/usr/bin/env",
+            # Nor does a broken binary.
+            "CARGO_TARGET_DIR": str(folder / "target"),
+            "ANABRANCH_BIN": str(folder / "target/debug/anabranch"),
+            "ANABRANCH_CONSOLE_PAGES": "none",
+            "ANABRANCH_SEED": "1",
+            "PROPTEST_RNG_SEED": "1",
+            "PROPTEST_CASES": "64",
+            # Were the cache inside a repository, patches would be for that one.
+            "GIT_CEILING_DIRECTORIES": str(folder),
+        }
 
     def refresh(self) -> None:
         """Makes the copy what the clone is. Only what differs is written, now: Cargo builds what is newer than it knows."""
@@ -76,20 +105,26 @@ class Copy:
         subprocess.run(["git", "apply", str(mutation.patch)], cwd=self.sources, env=self.environment, check=True)
 
     def run(self, command: list[str], seconds: int, folder: str = ".") -> subprocess.CompletedProcess:
+        """Ends the children of the command too: a test that hangs would keep a core busy."""
         how = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
-        return subprocess.run(command, cwd=self.sources / folder, env=self.environment, timeout=seconds, **how)
+        with subprocess.Popen(command, cwd=self.sources / folder, env=self.environment, start_new_session=True, **how) as process:
+            try:
+                output, _ = process.communicate(timeout=seconds)
+            finally:
+                with contextlib.suppress(ProcessLookupError):
+                    os.killpg(process.pid, signal.SIGKILL)
+        return subprocess.CompletedProcess(command, process.returncode, output)
 
     def build(self, test: str) -> None:
         """What `test` needs, or the compiler's words."""
         words = shlex.split(test)
         if words[:2] == ["cargo", "test"]:
-            arguments = words[2 : words.index("--")] if "--" in words else words[2:]
-            command = ["cargo", "test", "--locked", "--no-run", *FEATURES, *arguments]
+            command = [CARGO, "test", "--locked", "--no-run", *words[2:]]
         else:
-            command = ["cargo", "build", "--locked", *FEATURES, "--package", "anabranch"]
+            command = [CARGO, "build", "--locked", "--package", "anabranch"]
         done = self.run(command, BUILD_SECONDS)
         if done.returncode != 0:
-            raise SystemExit(f"mutations: this does not compile, so it proves nothing\n{done.stdout[-4000:]}")
+            raise UnprovenError(f"this does not compile, so it proves nothing\n{done.stdout[-4000:]}")
 
     def fails(self, test: str) -> tuple[bool, str]:
         """Whether `test` fails, by a test's failure, and its last words."""
@@ -101,13 +136,13 @@ class Copy:
                 # 1: tests ran and some failed. Anything else is pytest's own trouble.
                 ran, failed = done.returncode in (0, 1), done.returncode == 1
             else:
-                done = self.run(["cargo", "test", "--locked", *FEATURES, *words[2:]], TEST_SECONDS)
+                done = self.run([CARGO, "test", "--locked", *words[2:]], TEST_SECONDS)
                 ran = "test result: " in done.stdout and re.search(r"^running [1-9]", done.stdout, re.MULTILINE) is not None
                 failed = done.returncode != 0
         except subprocess.TimeoutExpired:
             return True, f"did not end within {TEST_SECONDS} s"
         if not ran:
-            raise SystemExit(f"mutations: no test ran: {test}\n{done.stdout[-4000:]}")
+            raise UnprovenError(f"no test ran: {test}\n{done.stdout[-4000:]}")
         return failed, done.stdout
 
 
@@ -129,38 +164,56 @@ def check(mutations: list[Mutation]) -> int:
     return min(rotten, 1)
 
 
-def prove(mutations: list[Mutation], copy: Copy) -> int:
-    noticed = Path(os.environ.get(PASSED_VARIABLE, os.devnull))
-    noticed_before = noticed.read_text().splitlines() if noticed.exists() else []
-    mutations = [mutation for mutation in mutations if mutation.name not in noticed_before]
-    copy.refresh()
-    for test in dict.fromkeys(mutation.noticed_by for mutation in mutations):
+def confirm_tests_pass(mutations: list[Mutation], copy: Copy) -> None:
+    tests = list(dict.fromkeys(mutation.noticed_by for mutation in mutations))
+    # In one command, they are compiled on all cores.
+    if packages := sorted({f"--package={name}" for test in tests for name in re.findall(r"-p (\S+) --lib", test)}):
+        copy.build(f"cargo test --lib {' '.join(packages)}")
+    for test in tests:
         copy.build(test)
         failed, output = copy.fails(test)
         if failed:
-            raise SystemExit(f"mutations: this fails without any mutation: {test}\n{output[-4000:]}")
-        print(f"mutations: passes as it is: {test}", file=sys.stderr, flush=True)
-    rows, unnoticed = [], 0
+            raise UnprovenError(f"this fails without any mutation: {test}\n{output[-4000:]}")
+        say(f"passes as it is: {test}")
+
+
+def who_notices(mutation: Mutation, copy: Copy) -> str | None:
+    copy.refresh()
+    copy.apply(mutation)
     try:
-        for mutation in mutations:
-            began = time.monotonic()
-            copy.refresh()
-            copy.apply(mutation)
-            copy.build(mutation.noticed_by)
-            failed, output = copy.fails(mutation.noticed_by)
-            unnoticed += not failed
-            if failed:
-                with noticed.open("a") as file:
-                    print(mutation.name, file=file)
-            who = failures(output) if failed else "**nobody**"
-            rows.append(f"| `{mutation.name}` | {mutation.breaks} | {who} |")
-            print(f"mutations: {mutation.name}: {who} ({time.monotonic() - began:.0f} s)", file=sys.stderr, flush=True)
-    finally:
-        copy.refresh()
+        copy.build(mutation.noticed_by)
+        failed, output = copy.fails(mutation.noticed_by)
+    except UnprovenError as error:
+        say(f"{mutation.name}: {error}")
+        return None
+    return failures(output) if failed else None
+
+
+def prove(mutations: list[Mutation], copy: Copy) -> int:
+    noticed = Path(os.environ.get(PASSED_VARIABLE, os.devnull))
+    noticed_before = noticed.read_text().splitlines() if noticed.exists() else []
+    remaining = sorted((mutation for mutation in mutations if mutation.name not in noticed_before), key=Mutation.turn)
+    copy.refresh()
+    confirm_tests_pass(remaining, copy)
+    rows, unnoticed = [], 0
+    for mutation in remaining:
+        began = time.monotonic()
+        who = who_notices(mutation, copy)
+        if who:
+            with noticed.open("a") as file:
+                print(mutation.name, file=file)
+        else:
+            unnoticed += 1
+        rows.append(f"| `{mutation.name}` | {mutation.breaks} | {who or '**nobody**'} |")
+        say(f"{mutation.name}: {who or 'nobody'} ({time.monotonic() - began:.0f} s)")
     print("| mutation | what it breaks | what noticed |\n|---|---|---|")
     print("\n".join(rows))
     print(f"\n{len(rows) - unnoticed} of {len(rows)} noticed")
     return min(unnoticed, 1)
+
+
+def say(text: str) -> None:
+    print(f"mutations: {text}", file=sys.stderr, flush=True)
 
 
 def main() -> int:
@@ -178,7 +231,11 @@ def main() -> int:
         return 0
     if chosen.check:
         return check(mutations)
-    return prove(mutations, Copy(Path(os.environ["ANABRANCH_CACHE"]) / "mutations"))
+    try:
+        return prove(mutations, Copy(Path(os.environ["ANABRANCH_CACHE"])))
+    except UnprovenError as error:
+        say(str(error))
+        return 1
 
 
 if __name__ == "__main__":

@@ -131,14 +131,14 @@ def test_a_stream_is_created_split_and_merged_while_one_of_three_pods_is_silent(
 @pytest.mark.nightly
 def test_a_stream_follows_a_spec_that_returns_to_its_previous_number_of_shards(installation: Installation) -> None:
     """The second change comes as soon as the first reshard exists, often before the status has the first number."""
-    installation.stream("returned", 2, pool="shared")
+    installation.stream("reverted", 2, pool="shared")
     for turn in range(1, 6):
-        installation.kubectl("scale", "datastream/returned", "--replicas=4")
-        installation.kubectl("wait", "--for=create", f"reshard/returned-{2 * turn - 2}")
-        installation.kubectl("scale", "datastream/returned", "--replicas=2")
+        installation.kubectl("scale", "datastream/reverted", "--replicas=4")
+        installation.kubectl("wait", "--for=create", f"reshard/reverted-{2 * turn - 2}")
+        installation.kubectl("scale", "datastream/reverted", "--replicas=2")
 
         def is_back(closed: int = 6 * turn) -> bool:
-            return installation.get("datastream", "returned")["status"]["shards"] == {"open": 2, "closed": closed}
+            return installation.get("datastream", "reverted")["status"]["shards"] == {"open": 2, "closed": closed}
 
         installation.until("2 shards again", is_back)
 

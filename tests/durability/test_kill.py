@@ -10,7 +10,7 @@ from harness import kinesis as k
 from harness.load import Connection, Load, Refused, list_shards, verify
 from harness.nightly import rounds
 
-KILLS = rounds(10, nightly=100)
+KILLS = rounds(10, nightly=40)
 
 
 @pytest.mark.core

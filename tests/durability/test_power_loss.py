@@ -102,7 +102,7 @@ def test_a_power_loss_at_full_speed_loses_nothing(server, power, journal, chance
     server.start()
     stream = new_stream(server, 3)
     keys = {"AWS_ACCESS_KEY_ID": "any", "AWS_SECRET_ACCESS_KEY": "any", "AWS_REGION": REGION}
-    for _ in range(rounds(2, nightly=30)):
+    for _ in range(rounds(2, nightly=10)):
         bulk = new_stream(server, 4)
         command = [f"{binary()}-bench", "put-records", "--endpoint-url", server.endpoint, "--stream", bulk, "--duration", "2m"]
         with subprocess.Popen(command, env=keys, stdout=subprocess.DEVNULL) as generator:

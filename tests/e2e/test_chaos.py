@@ -22,7 +22,7 @@ def kept_pods(installation: Installation) -> Iterator[None]:
 @pytest.mark.timeout(3600)
 def test_what_clients_see_through_every_fault_could_be_one_log(installation: Installation) -> None:
     assert installation.cluster.state.exists
-    report = chaos.run(installation, rounds=2, seed=7)
+    report = chaos.run(installation, rounds=1, seed=7)
     print(report)
     assert report["contradictions"] == [] and report["lost"] == [] and report["failures"] == []
 

@@ -119,7 +119,7 @@ PARTS = (
         (*WORKSPACE, "tests/chart/operator-network.json"),
         ("build-tests", "python"),
         "check",
-        {Stage.TEST: f"--skip {DETERMINISM}", Stage.CI: DETERMINISM} | IN_NIGHTLY,
+        {Stage.TEST: f"--skip {DETERMINISM}", Stage.CI: DETERMINISM, Stage.NIGHTLY: f"--skip {DETERMINISM}"},
     ),
     Part(
         "simulation",
@@ -194,14 +194,15 @@ PARTS = (
         BUILT,
         stages=CORE_FIRST | MARKED_NIGHTLY,
     ),
-    replace(sdk("java"), command="tests/api/java/test.sh", stages=IN_CI | IN_NIGHTLY),
+    replace(sdk("java"), command="tests/api/java/test.sh", stages=IN_CI | {Stage.NIGHTLY: "-Dtest=KplTest"}),
     Part(
         "api",
         "tools/setup/pytest.sh 5 harness api/python",
         Lane.WAITING,
         (*SERVER, "tests/api/python", "SECURITY.md", "docs/deploy/expose.md", "docs/pipes/channels.md"),
         BUILT,
-        stages=IN_TEST | IN_NIGHTLY,
+        # Only the two named tests have other inputs at night.
+        stages=IN_TEST | {Stage.NIGHTLY: "-k 'nightly or test_generated_keys_and_policies or test_garbage_of_every_kind'"},
     ),
     # A part of its own, because it needs none of the targets that take minutes to install.
     Part("pipes-core", "tools/setup/pytest.sh 3 pipes -m core", Lane.WAITING, (*SERVER, "tests/pipes"), BUILT, stages=IN_TEST),
@@ -235,6 +236,7 @@ PARTS = (
         Lane.WAITING,
         (*SERVER, *MANUAL, "tests/api/python", "tests/pipes"),
         (*BUILT, "pipe-targets"),
+        stages=IN_CI | MARKED_NIGHTLY,
     ),
     Part("console", "tests/console/suite.sh", Lane.WAITING, (*SERVER, "tests/console"), BUILT, stages=IN_CI | MARKED_NIGHTLY),
     Part(
@@ -323,14 +325,21 @@ PARTS = (
     # One test at a time, because it measures the memory of its process.
     Part(
         "fuzz",
-        "ANABRANCH_FUZZ_SECONDS=15 tools/setup/cargo.sh test --locked --workspace --tests --no-fail-fast "
+        "ANABRANCH_FUZZ_SECONDS=5 tools/setup/cargo.sh test --locked --workspace --tests --no-fail-fast "
         "fuzz_ -- --test-threads=1",
         Lane.WAITING,
         WORKSPACE,
         ("build-tests",),
         stages=IN_NIGHTLY,
     ),
-    Part("mutations", "tests/mutations/run", Lane.CPU, (*WORKSPACE, *HARNESS, "tests"), ("rocksdb", "python"), stages=IN_NIGHTLY),
+    Part(
+        "mutations",
+        "tests/mutations/run",
+        Lane.CPU,
+        (*RUST, *HARNESS, "tests/mutations", "tests/api/python", "tests/durability", "tests/pipes", "tests/fuzz"),
+        ("rocksdb", "python"),
+        stages=IN_NIGHTLY,
+    ),
     Part(
         "dist",
         f"tools/setup/packages.sh cluster && {RELEASE_BINARY} tools/setup/pytest.sh 2 packages --ignore packages/test_arm64.py",

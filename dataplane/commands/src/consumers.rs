@@ -5,7 +5,7 @@ mod leases;
 mod unprocessed;
 
 use std::collections::BTreeSet;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use anabranch_client::command::{
     ClientArgs, Failure, Outcome, Output, OutputArgs, parse_duration, print_json, print_line,
@@ -15,6 +15,7 @@ use anabranch_status::shapes::{Consumer, ConsumerKind, ConsumerList};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 
+use crate::server_time;
 use crate::table::{LagCells, table};
 
 /// Show the lag of the consumers of the streams
@@ -162,8 +163,8 @@ fn table_of_shards(consumers: &[Consumer]) -> String {
 }
 
 async fn run_reset(args: ResetArgs) -> Result<Outcome, Failure> {
-    let position = position(args.to)?;
     let kinesis = args.client.connect()?;
+    let position = position(&server_time::resolve(&kinesis, args.to).await?)?;
 
     let mut input = json!({ "ConsumerName": args.consumer, "Position": position });
     if let Some(stream) = args.stream {
@@ -217,8 +218,8 @@ async fn renewals(kinesis: &Kinesis, consumer: &str) -> Result<Vec<Option<String
     Ok(shards.map(|shard| shard.renewal).collect())
 }
 
-fn position(to: Position) -> Result<Value, Failure> {
-    match to.resolve(SystemTime::now()) {
+fn position(to: &Position) -> Result<Value, Failure> {
+    match to {
         Position::Latest => Ok(json!("Latest")),
         Position::TrimHorizon => Ok(json!("TrimHorizon")),
         Position::Time(time) => Ok(json!({ "Timestamp": time.as_millis() })),

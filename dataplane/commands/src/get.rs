@@ -1,7 +1,6 @@
 //! `anabranch get`: prints some records of one shard.
 
 use std::io::Write as _;
-use std::time::SystemTime;
 
 use anabranch_client::command::{ClientArgs, Destination, Failure, Outcome, OutputArgs};
 use anabranch_client::{POSITION_FORMATS, Position};
@@ -10,6 +9,7 @@ use anabranch_wire::shapes::{GetRecordsInput, GetRecordsOutput, GetShardIterator
 use clap::Args;
 
 use crate::record::RecordStyle;
+use crate::server_time;
 
 /// Maximum `GetRecords` calls. Several calls may return no records before the position of the next record.
 const CALLS_MAX: u32 = 100;
@@ -60,11 +60,8 @@ Examples:
 pub async fn run(args: GetArgs) -> Result<Outcome, Failure> {
     let kinesis = args.client.connect()?;
     let shard = full_shard_id(&args.shard);
-    let input = args
-        .from
-        .clone()
-        .resolve(SystemTime::now())
-        .shard_iterator_input(&args.stream, &shard);
+    let from = server_time::resolve(&kinesis, args.from.clone()).await?;
+    let input = from.shard_iterator_input(&args.stream, &shard);
     let output: GetShardIteratorOutput = kinesis.call(Action::GetShardIterator, &input).await?;
     let mut iterator = output.shard_iterator;
     let style = RecordStyle {

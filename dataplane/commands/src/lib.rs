@@ -23,6 +23,7 @@ pub mod queue;
 mod record;
 pub mod records;
 pub mod reshard;
+mod server_time;
 pub mod shards;
 pub mod status;
 pub mod streams;

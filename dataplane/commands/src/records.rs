@@ -1,7 +1,6 @@
 //! `anabranch records`: finds records by key and content.
 
 use std::io::Write as _;
-use std::time::SystemTime;
 
 use anabranch_client::command::{
     ClientArgs, Destination, Failure, Outcome, Output, OutputArgs, group_digits, print_line,
@@ -15,6 +14,7 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use crate::record::warn_of_damage;
+use crate::server_time;
 
 /// Find records of a stream by partition key and content
 ///
@@ -66,7 +66,7 @@ Examples:
 
 pub async fn run(args: RecordsArgs) -> Result<Outcome, Failure> {
     let kinesis = args.client.connect()?;
-    let from = args.from.clone().resolve(SystemTime::now());
+    let from = server_time::resolve(&kinesis, args.from.clone()).await?;
     let mut input = SearchInput {
         stream_name: args.stream.clone(),
         shard_id: from.shard(),

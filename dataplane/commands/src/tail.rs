@@ -14,6 +14,7 @@ use anabranch_wire::shapes::{Record, Shard};
 use clap::Args;
 
 use crate::record::RecordStyle;
+use crate::server_time;
 
 /// Print the records of a stream as they arrive, like `tail -f`
 ///
@@ -85,6 +86,7 @@ pub async fn run(args: TailArgs) -> Result<Outcome, Failure> {
     let kinesis = Arc::new(args.client.connect()?);
     let shards = list_shards(&kinesis, &args.stream).await?;
     let selected = select_shards(&args, &shards)?;
+    let from = server_time::resolve(&kinesis, args.from.clone()).await?;
     let consumer = match &args.fan_out {
         Some(name) => {
             let stream_arn = stream_summary(&kinesis, &args.stream).await?.stream_arn;
@@ -95,7 +97,7 @@ pub async fn run(args: TailArgs) -> Result<Outcome, Failure> {
 
     let options = ReadOptions {
         stream: args.stream.clone(),
-        from: args.from.clone(),
+        from,
         follow: !args.no_follow,
         poll_interval: args.interval,
         consumer_arn: consumer.as_ref().map(|consumer| consumer.arn.clone()),

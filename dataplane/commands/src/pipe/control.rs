@@ -1,15 +1,16 @@
 //! `anabranch pipe pause`, `resume`, `skip` and `move`: the commands that control a pipe, wherever it runs.
 
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use anabranch_client::command::{Failure, Outcome, print_line, print_message};
-use anabranch_client::{Operation, Position, rfc3339, timestamp};
+use anabranch_client::{Kinesis, Operation, Position, rfc3339};
 use anabranch_status::shapes::{Pipe, PipeList};
 use anabranch_wire::pipe_state::{PAUSED_STATE, UpdatePipeInput, UpdatePipeOutput};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use super::{ControlArgs, MoveArgs, manifest_position};
+use crate::server_time;
 
 /// How long `pipe move --to latest` waits for the workers to stop the pipe.
 const PAUSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -32,8 +33,7 @@ pub(super) async fn resume(args: &ControlArgs) -> Result<Outcome, Failure> {
 }
 
 /// The status of the pipe, if the server lists it.
-async fn status_of(args: &ControlArgs) -> Result<Option<Pipe>, Failure> {
-    let kinesis = args.client.connect()?;
+async fn status_of(kinesis: &Kinesis, args: &ControlArgs) -> Result<Option<Pipe>, Failure> {
     let list: PipeList = kinesis.call(Operation::LIST_PIPES, &json!({})).await?;
     Ok(list
         .pipes
@@ -42,7 +42,8 @@ async fn status_of(args: &ControlArgs) -> Result<Option<Pipe>, Failure> {
 }
 
 pub(super) async fn skip_record(args: &ControlArgs) -> Result<Outcome, Failure> {
-    let Some(pipe) = status_of(args).await? else {
+    let kinesis = args.client.connect()?;
+    let Some(pipe) = status_of(&kinesis, args).await? else {
         let name = &args.pipe;
         let text =
             format!("no pipe {name}, or the key lacks kinesis:ListStreamConsumers for its stream");
@@ -61,10 +62,11 @@ pub(super) async fn skip_record(args: &ControlArgs) -> Result<Outcome, Failure> 
 }
 
 pub(super) async fn move_pipe(args: MoveArgs) -> Result<Outcome, Failure> {
-    let has_paused = args.to == Position::Latest && pause_for_move(&args.control).await?;
+    let kinesis = args.control.client.connect()?;
+    let has_paused = args.to == Position::Latest && pause_for_move(&kinesis, &args.control).await?;
     let start = match args.to {
-        Position::Latest => rfc3339(timestamp(SystemTime::now())),
-        position => manifest_position(position),
+        Position::Latest => rfc3339(server_time::boundary(&kinesis).await?),
+        position => manifest_position(server_time::resolve(&kinesis, position).await?),
     };
     let effect = format!("resumes at {start}");
     let update = UpdatePipeInput {
@@ -78,8 +80,8 @@ pub(super) async fn move_pipe(args: MoveArgs) -> Result<Outcome, Failure> {
 /// Pauses a running pipe, and waits until it has stopped. Returns whether it has paused the pipe.
 ///
 /// Until a running pipe notices a move, it would deliver records from after the new position, and then deliver them again.
-async fn pause_for_move(args: &ControlArgs) -> Result<bool, Failure> {
-    let pipe = match status_of(args).await {
+async fn pause_for_move(kinesis: &Kinesis, args: &ControlArgs) -> Result<bool, Failure> {
+    let pipe = match status_of(kinesis, args).await {
         // The user may lack the permission to list pipes.
         Err(Failure::Call(error)) if error.kind() == Some("AccessDeniedException") => None,
         listed => listed?,
@@ -91,14 +93,19 @@ async fn pause_for_move(args: &ControlArgs) -> Result<bool, Failure> {
         is_paused: Some(true),
         ..update_of(args)
     };
-    let kinesis = args.client.connect()?;
     let UpdatePipeOutput {} = kinesis.call(Operation::UPDATE_PIPE, &update).await?;
     print_message(&format!("{} is paused until it has moved", args.pipe));
 
     let deadline = Instant::now() + PAUSE_TIMEOUT;
     // `is_paused` says only that a pause was requested. The state says whether the pipe has stopped.
     let runs = |pipe: Pipe| pipe.state != PAUSED_STATE && !pipe.has_lost_worker;
-    while Instant::now() < deadline && status_of(args).await.ok().flatten().is_none_or(runs) {
+    while Instant::now() < deadline
+        && status_of(kinesis, args)
+            .await
+            .ok()
+            .flatten()
+            .is_none_or(runs)
+    {
         sleep(POLL_INTERVAL).await;
     }
     Ok(true)

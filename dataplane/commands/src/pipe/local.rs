@@ -14,6 +14,7 @@ use anabranch_process::{LogFormat, LogOptions, logging};
 use serde_json::json;
 
 use super::{PipeArgs, TryArgs, manifest_position};
+use crate::server_time;
 
 fn read_pipes(file: &Path) -> Result<Manifests, Failure> {
     let manifests = Manifests::read_files(&[file.to_owned()])
@@ -124,7 +125,7 @@ pub(super) async fn run_pipes(args: PipeArgs) -> Result<Outcome, Failure> {
     let manifests = match (&args.file, &args.stream) {
         (Some(file), _) => read_pipes(file)?,
         (None, Some(stream)) => Manifests {
-            pipes: vec![function_on(stream, &args)?],
+            pipes: vec![function_on(stream, &args).await?],
             ..Manifests::default()
         },
         (None, None) => return Err(Failure::usage("name a stream, or a file with pipes")),
@@ -169,14 +170,19 @@ pub(super) async fn run_pipes(args: PipeArgs) -> Result<Outcome, Failure> {
 }
 
 /// The pipe that sends `stream` to a function whose process the user starts.
-fn function_on(stream: &str, args: &PipeArgs) -> Result<DesiredPipe, Failure> {
+async fn function_on(stream: &str, args: &PipeArgs) -> Result<DesiredPipe, Failure> {
+    let kinesis = args.client.connect()?;
+    // A pipe may start before its server. Then only the clock of this machine is known.
+    let from = server_time::resolve(&kinesis, args.from.clone())
+        .await
+        .unwrap_or_else(|_| args.from.clone());
     let manifest = json!({
         "apiVersion": "anabranch.dev/v1alpha1",
         "kind": "Pipe",
         "metadata": { "name": args.name.as_deref().unwrap_or(stream) },
         "spec": {
             "stream": stream,
-            "from": manifest_position(args.from.clone()),
+            "from": manifest_position(from),
             "to": { "function": {
                 "timeout": format!("{}ms", args.function_timeout.as_millis()),
             } },

@@ -1,15 +1,15 @@
 //! `anabranch pipe replay`: sends dead letters again, either to the target of their pipe or into their source streams.
 
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use anabranch_client::command::{Failure, Outcome, group_digits, print_line};
-use anabranch_client::{Position, rfc3339, timestamp};
+use anabranch_client::{Position, rfc3339};
 use anabranch_pipes::{FinishedReplay, PipeState, replay, replay_to_pipe, start_of_replay};
 use anabranch_wire::Timestamp;
 use anabranch_wire::dead_letters::HandleDeadLettersInput;
 
 use super::{ReplayArgs, dead_letters, manifest_position};
+use crate::server_time;
 
 pub(super) async fn run(args: ReplayArgs) -> Result<Outcome, Failure> {
     if args.all || !args.ids.is_empty() {
@@ -30,12 +30,13 @@ pub(super) async fn run(args: ReplayArgs) -> Result<Outcome, Failure> {
 
 /// Asks the running pipe to deliver its own dead letters again.
 async fn replay_in_pipe(pipe: &str, args: &ReplayArgs) -> Result<Outcome, Failure> {
-    let from = match args.from.clone().resolve(SystemTime::now()) {
+    let kinesis = Arc::new(args.client.connect()?);
+    let from = match server_time::resolve(&kinesis, args.from.clone()).await? {
         Position::TrimHorizon => 0,
         Position::Time(time) => time.as_millis(),
         _ => return Err(Failure::usage("with --pipe, --from takes a time")),
     };
-    let state = PipeState::new(Arc::new(args.client.connect()?));
+    let state = PipeState::new(kinesis);
     let failed = |error: String| Failure::Other(anyhow::Error::msg(error));
     let FinishedReplay { result, until } = replay_to_pipe(&state, pipe, from, args.overwrite)
         .await
@@ -79,8 +80,8 @@ fn print_incomplete(count: u64) {
 async fn replay_into_streams(args: ReplayArgs) -> Result<Outcome, Failure> {
     let kinesis = Arc::new(args.client.connect()?);
     let from = match args.from {
-        Position::Latest => Position::Time(timestamp(SystemTime::now())),
-        from => from.resolve(SystemTime::now()),
+        Position::Latest => Position::Time(server_time::boundary(&kinesis).await?),
+        from => server_time::resolve(&kinesis, from).await?,
     };
     let stream = args.stream.unwrap_or_default();
     let replayed = replay(&kinesis, &stream, &from).await.map_err(|error| {

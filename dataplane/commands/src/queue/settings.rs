@@ -1,6 +1,6 @@
 //! `anabranch queue create`, `update` and `delete`.
 
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use anabranch_catalog::manifests::api::{ApplyManifestsInput, Kind};
 use anabranch_client::command::{
@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 
 use super::Target;
 use super::api::list_queues;
-use crate::objects;
+use crate::{objects, server_time};
 
 /// How long a command waits until its change has taken effect.
 const TIMEOUT: Duration = Duration::from_mins(2);
@@ -104,7 +104,7 @@ struct Start {
 }
 
 impl Start {
-    fn of(position: Position) -> Result<Self, Failure> {
+    fn of(position: &Position) -> Result<Self, Failure> {
         let start = |kind: &str, type_in_manifest, timestamp| Self {
             in_api: QueueStartingPosition {
                 kind: kind.to_owned(),
@@ -112,10 +112,10 @@ impl Start {
             },
             type_in_manifest,
         };
-        match position.resolve(SystemTime::now()) {
+        match position {
             Position::Latest => Ok(start("LATEST", "Latest", None)),
             Position::TrimHorizon => Ok(start("TRIM_HORIZON", "TrimHorizon", None)),
-            Position::Time(time) => Ok(start("AT_TIMESTAMP", "AtTimestamp", Some(time))),
+            Position::Time(time) => Ok(start("AT_TIMESTAMP", "AtTimestamp", Some(*time))),
             _ => Err(Failure::usage(
                 "a queue cannot start at a sequence number: give --from a time, latest or trim-horizon",
             )),
@@ -124,8 +124,8 @@ impl Start {
 }
 
 pub(super) async fn create(args: &CreateArgs) -> Result<Outcome, Failure> {
-    let start = Start::of(args.from.clone())?;
     let kinesis = args.client.connect()?;
+    let start = Start::of(&server_time::resolve(&kinesis, args.from.clone()).await?)?;
     let stream = stream_summary(&kinesis, &args.stream).await?;
     let mode = stream.stream_mode_details.as_ref();
     // `CreateQueue` refuses a provisioned stream, as in AWS. A manifest does not.

@@ -606,7 +606,12 @@ impl Worker {
         let asked_at = pipe
             .latest_at
             .or(before.map_or(pipe.created_at, |_| pipe.applied_at));
-        let latest = asked_at.map_or(now, |time| time.min(now));
+        // Records have the time of the server, and the clock of this machine may be wrong.
+        let at_server = match self.services.source_time() {
+            Some(bounds) if !bounds.contains(&now) => *bounds.start(),
+            _ => now,
+        };
+        let latest = asked_at.map_or(at_server, |time| time.min(at_server));
         let lease = next_lease(&self.id, &pipe.from, latest, before, now);
 
         let is_paused = pipe.is_paused || state.paused.contains(name);

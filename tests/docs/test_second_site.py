@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import time
 from pathlib import Path
 
 import pytest
@@ -64,6 +65,7 @@ def test_no_record_is_missing_after_a_failover_and_the_way_back(tmp_path: Path) 
             eventually(lambda: "paused (" in run("second pipe list"), what="the pause")
             write(first)
             first.kill()
+            lost = time.time()
             run("second pipe resume from-first")
 
             assert "has not caught up" in shell.run("second pipe wait from-first --wait 1s").stdout
@@ -73,6 +75,8 @@ def test_no_record_is_missing_after_a_failover_and_the_way_back(tmp_path: Path) 
             write(second)
             lag = re.compile(r'anabranch_mirror_lag_seconds\{pipe="from-first",stream="orders"\} (\d+)')
             eventually(lambda: any(int(it) > 10 for it in lag.findall(second.metrics())), what="a growing lag")
+            away = time.time() - lost
+            assert int(lag.findall(second.metrics())[0]) >= away
 
             first.start()
             shell.run_block(copy_the_rest)

@@ -2,10 +2,13 @@
 
 use std::collections::HashSet;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use anabranch_domain::StreamName;
 use anabranch_domain::catalog::Snapshot;
 use parking_lot::Mutex;
+use prometheus::core::{Collector, Desc};
+use prometheus::proto::MetricFamily;
 use prometheus::{IntGaugeVec, Opts, Registry};
 
 use crate::application::Kind;
@@ -24,7 +27,7 @@ pub struct ConsumerMetrics {
     records: IntGaugeVec,
     expiry: IntGaugeVec,
     unknown_shards: IntGaugeVec,
-    mirror_seconds: IntGaugeVec,
+    mirrors: MirrorGauge,
     shown: Arc<Mutex<Shown>>,
 }
 
@@ -34,8 +37,6 @@ struct Shown {
     lags: HashSet<Labels>,
     /// The stream and the name of each consumer.
     consumers: HashSet<[String; 2]>,
-    /// The stream and the name of each mirror.
-    mirrors: HashSet<[String; 2]>,
 }
 
 #[derive(Debug, PartialEq, Eq, Hash)]
@@ -56,6 +57,42 @@ impl Labels {
 struct Series {
     labels: Labels,
     lag: Lag,
+}
+
+/// The lag of the mirrors at the time of a scrape. A lag grows from its last measurement, so it is not too low between two
+/// measurements, or while one hangs.
+#[derive(Clone, Debug)]
+struct MirrorGauge {
+    seconds: IntGaugeVec,
+    known: Arc<Mutex<Vec<MeasuredMirror>>>,
+}
+
+#[derive(Debug)]
+struct MeasuredMirror {
+    /// The stream and the name of the mirror.
+    labels: [String; 2],
+    lag: Duration,
+    measured: Instant,
+}
+
+impl Collector for MirrorGauge {
+    fn desc(&self) -> Vec<&Desc> {
+        self.seconds.desc()
+    }
+
+    fn collect(&self) -> Vec<MetricFamily> {
+        // The lock also keeps two scrapes apart.
+        let known = self.known.lock();
+        self.seconds.reset();
+        for mirror in &*known {
+            let lag = mirror.lag.saturating_add(mirror.measured.elapsed());
+            let seconds = lag.as_secs() + u64::from(lag.subsec_nanos() > 0);
+            self.seconds
+                .with_label_values(&mirror.labels)
+                .set(gauge(seconds));
+        }
+        self.seconds.collect()
+    }
 }
 
 impl ConsumerMetrics {
@@ -80,10 +117,14 @@ impl ConsumerMetrics {
             ),
             &["stream", "pipe"],
         )?;
-        registry.register(Box::new(mirror_seconds.clone()))?;
+        let mirrors = MirrorGauge {
+            seconds: mirror_seconds,
+            known: Arc::default(),
+        };
+        registry.register(Box::new(mirrors.clone()))?;
         Ok(Self {
             unknown_shards,
-            mirror_seconds,
+            mirrors,
             seconds: gauge(
                 "anabranch_consumer_lag_seconds",
                 "Age of the oldest record that a consumer has not processed, by its last checkpoint",
@@ -149,27 +190,19 @@ impl ConsumerMetrics {
             let _ = self.records.remove_label_values(&values);
             let _ = self.expiry.remove_label_values(&values);
         }
-        before.lags = shown.lags;
-        before.consumers = shown.consumers;
+        *before = shown;
     }
 
     /// Exports the known lags of these mirrors, and removes the series of all others.
-    pub(crate) fn show_mirrors(&self, mirrors: &[MirrorLag]) {
-        let mut shown = HashSet::new();
-        for mirror in mirrors {
-            if let Some(seconds) = mirror.seconds {
-                let labels = [mirror.stream.clone(), mirror.pipe.clone()];
-                self.mirror_seconds
-                    .with_label_values(&labels)
-                    .set(gauge(seconds));
-                shown.insert(labels);
-            }
-        }
-        let mut before = self.shown.lock();
-        for labels in before.mirrors.difference(&shown) {
-            let _ = self.mirror_seconds.remove_label_values(labels);
-        }
-        before.mirrors = shown;
+    pub(crate) fn show_mirrors(&self, mirrors: &[MirrorLag], measured: Instant) {
+        let known = mirrors.iter().filter_map(|mirror| {
+            Some(MeasuredMirror {
+                labels: [mirror.stream.clone(), mirror.pipe.clone()],
+                lag: Duration::from_secs(mirror.seconds?),
+                measured,
+            })
+        });
+        *self.mirrors.known.lock() = known.collect();
     }
 }
 
@@ -219,6 +252,7 @@ mod tests {
     use anabranch_domain::ShardId;
     use anabranch_domain::catalog::Account;
     use anabranch_domain::quota::Limits;
+    use anabranch_wire::pipe_state::MirrorProgress;
 
     use super::*;
     use crate::lag::ShardLag;
@@ -240,6 +274,34 @@ mod tests {
             possible_streams: Vec::new(),
             shards: shards.collect(),
         }
+    }
+
+    #[test]
+    fn the_lag_of_a_mirror_grows_between_measurements() {
+        let registry = Registry::new();
+        let metrics = ConsumerMetrics::register(&registry).expect("new names");
+        let mirror = |seconds| MirrorLag {
+            pipe: "m".to_owned(),
+            stream: "s".to_owned(),
+            progress: MirrorProgress::default(),
+            seconds,
+            has_worker: true,
+        };
+        let scrape = || {
+            let text = prometheus::TextEncoder::new()
+                .encode_to_string(&registry.gather())
+                .expect("text");
+            let series = r#"anabranch_mirror_lag_seconds{pipe="m",stream="s"} "#;
+            text.lines()
+                .find_map(|line| line.strip_prefix(series)?.parse::<u64>().ok())
+        };
+        let earlier = Instant::now()
+            .checked_sub(Duration::from_secs(10))
+            .expect("the machine has run for longer");
+        metrics.show_mirrors(&[mirror(Some(2))], earlier);
+        assert!(scrape() >= Some(12), "{:?}", scrape());
+        metrics.show_mirrors(&[mirror(None)], earlier);
+        assert_eq!(scrape(), None);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Measures all consumers at regular intervals.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anabranch_domain::catalog::Snapshot;
 use anabranch_process::Clock;
@@ -60,7 +60,7 @@ impl ConsumerMonitor {
                 self.metrics.show(&lags, &snapshot);
                 // Without new entries, the lag of a mirror grows from its last known progress.
                 let mirrors = MirrorLag::all(&entries, self.clock.now());
-                self.metrics.show_mirrors(&mirrors);
+                self.metrics.show_mirrors(&mirrors, Instant::now());
                 report(&lags, &mirrors);
             }
         };

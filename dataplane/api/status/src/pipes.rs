@@ -269,7 +269,7 @@ mod tests {
     #[test]
     fn dead_letters_count_until_they_are_handled_or_expire() {
         let health = json!({ "stream": "s", "target": "s3", "isReady": true, "state": "running", "rejectedRecords": 3,
-            "hasDeadLetters": true, "deadLetters": { "stream": "failed", "written": { "100000": 1, "900000": 2 } } });
+            "deadLetters": { "stream": "failed", "written": { "100000": 1, "900000": 2 } } });
         let lease = json!({ "owner": "w", "epoch": 1, "from": "Latest", "start": "x" });
         for (before, retention, count, level) in [
             (0, 1_000, 3, Level::Warning),

@@ -138,9 +138,6 @@ pub struct StoredPipeHealth {
     /// The records that all workers of the pipe have lately dead-lettered or discarded.
     #[serde(default, skip_serializing_if = "is_default")]
     pub rejected_records: u64,
-    /// Whether the pipe has a destination for dead letters.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub has_dead_letters: bool,
     /// How long a record may wait for its batch.
     #[serde(default, skip_serializing_if = "is_default")]
     pub batch_window_seconds: u64,

@@ -162,7 +162,6 @@ impl PipeReport {
             unmapped: health.unmapped_fields,
             starts: self.starts.of(pipe),
             rejected_records,
-            has_dead_letters: pipe.failure_stream.is_some() || pipe.failure_bucket.is_some(),
             batch_window_seconds: pipe.batch.window.as_secs(),
             target_detail: target::detail(&pipe.target),
             counts: Some(counts),

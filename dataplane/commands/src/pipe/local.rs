@@ -19,6 +19,9 @@ use crate::server_time;
 fn read_pipes(file: &Path) -> Result<Manifests, Failure> {
     let manifests = Manifests::read_files(&[file.to_owned()])
         .map_err(|error| Failure::Other(anyhow::Error::new(error)))?;
+    for warning in &manifests.warnings {
+        print_message(&format!("warning: {warning}"));
+    }
     if manifests.pipes.is_empty() {
         return Err(Failure::usage("the file has no document of the kind Pipe"));
     }

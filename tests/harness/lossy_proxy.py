@@ -4,10 +4,8 @@ from __future__ import annotations
 
 import contextlib
 import http.client
-import queue
 import socket
 import threading
-import time
 from collections.abc import Callable
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any
@@ -63,7 +61,7 @@ class LossyProxy:
 
 
 class Link:
-    """A TCP connection to a port on loopback that a test can cut or delay. It carries event streams and HTTP/2 too."""
+    """A TCP connection to a port on loopback that a test can cut. It carries event streams and HTTP/2 too."""
 
     def __init__(self, port: int):
         self._port = port
@@ -71,8 +69,6 @@ class Link:
         self.endpoint = f"http://127.0.0.1:{self._listener.getsockname()[1]}"
         self._sockets: list[socket.socket] = []
         self._is_cut = False
-        #: The seconds by which the events of subscriptions arrive late.
-        self.event_delay = 0.0
         self._lock = threading.Lock()
 
     def cut(self) -> None:
@@ -99,25 +95,13 @@ class Link:
                 return
             server = socket.create_connection(("127.0.0.1", self._port))
             self._sockets += [client, server]
-        for source, sink in ((client, server), (server, client)):
-            pieces: queue.Queue[tuple[float, bytes]] = queue.Queue(64)
-            threading.Thread(target=self._receive, args=(source, pieces), daemon=True).start()
-            threading.Thread(target=self._send, args=(pieces, sink), daemon=True).start()
-
-    def _receive(self, source: socket.socket, pieces: queue.Queue[tuple[float, bytes]]) -> None:
-        has_events = False
-        with contextlib.suppress(OSError):
-            while data := source.recv(65536):
-                has_events = has_events or b"SubscribeToShardEvent" in data
-                pieces.put((time.monotonic() + (self.event_delay if has_events else 0), data))
-        pieces.put((0, b""))
+        for ends in ((client, server), (server, client)):
+            threading.Thread(target=self._copy, args=ends, daemon=True).start()
 
     @staticmethod
-    def _send(pieces: queue.Queue[tuple[float, bytes]], sink: socket.socket) -> None:
+    def _copy(source: socket.socket, sink: socket.socket) -> None:
         with contextlib.suppress(OSError):
-            while (piece := pieces.get())[1]:
-                due, data = piece
-                time.sleep(max(0, due - time.monotonic()))
+            while data := source.recv(65536):
                 sink.sendall(data)
         with contextlib.suppress(OSError):
             sink.shutdown(socket.SHUT_RDWR)

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import re
+import shutil
 import subprocess
 import time
 from dataclasses import replace
 from pipes import kpl
-from pipes.mirrors import MIRROR, Mirror, OtherSite, create, manifest, merge, split
+from pipes.mirrors import MIRROR, Mirror, OtherSite, create, manifest, merge, owner, split
 from pipes.programs import PipeProcess
 from pipes.sources import Kinesalite
 from pipes.stand_ins import Moto, manifests, put
@@ -21,8 +22,9 @@ import pytest
 
 from harness import kinesis as k
 from harness.clock import Clock, needs_faketime
+from harness.credentials import OWNER, Key
 from harness.lossy_proxy import Link
-from harness.server import Server
+from harness.server import Server, binary
 from harness.waiting import eventually
 from releases.archive import LAST, built
 
@@ -133,20 +135,50 @@ def test_the_lag_grows_and_nothing_is_lost_while_the_link_or_the_worker_is_away(
 
 
 @pytest.mark.nightly
-@pytest.mark.parametrize("mirror", ["fan-out"], indirect=True)
-def test_late_heartbeats_do_not_lower_the_lag(mirror, start_pipe):
-    def wait_for_heartbeat() -> None:
-        before = mirror.copied_until()
-        eventually(lambda: mirror.copied_until() > before + 3, what="a heartbeat", details=mirror.listed)
+def test_a_worker_that_may_not_describe_its_target_does_not_start(site, tmp_path):
+    actions = ("anabranch:*", "kinesis:PutRecords")
+    key = Key("AKIAWORKER0000000000", "workerSecret", "worker", rules=((actions, ("*",)),))
+    keys = tmp_path / "credentials.yaml"
+    keys.write_text(f"{OWNER.yaml()}\n{key.yaml()}\n")
+    keys.chmod(0o600)
+    with Server("--credentials", str(keys), anonymous=False) as server:
+        name = k.unique_name("mirror")
+        source = {"arn": create(owner(site), name, 1), "endpoint": site.endpoint}
+        create(owner(server), name, 1)
+        (tmp_path / "mirror.yaml").write_text(manifest(name, source))
+        environment = {"AWS_ACCESS_KEY_ID": key.access_key, "AWS_SECRET_ACCESS_KEY": key.secret_key}
+        worker = PipeProcess(server, tmp_path / "log", ("--file", str(tmp_path / "mirror.yaml")), environment)
+        try:
+            eventually(lambda: "kinesis:DescribeStreamSummary" in worker.log(), what="the permission", details=worker.log)
+        finally:
+            worker.kill()
 
-    with Link(mirror.source.port) as link:
-        start_pipe(mirror.manifest(endpoint=link.endpoint))
-        # In steps, because a longer silence ends the subscription.
-        for delay in (0, 6, 12, 12):
-            link.event_delay = delay
-            wait_for_heartbeat()
-        mirror.write()
-        mirror.wait_for_copies()
+
+@pytest.mark.nightly
+def test_a_worker_that_outlives_a_restore_of_its_target_reports_a_loss(site, tmp_path):
+    """The worker keeps its position, which is after records that the backup lacks."""
+    with Server() as server:
+        mirror = Mirror(site, server)
+        (tmp_path / "mirror.yaml").write_text(mirror.manifest())
+        worker = PipeProcess(server, tmp_path / "log", ("--file", str(tmp_path / "mirror.yaml")))
+        try:
+            mirror.write()
+            assert run(server, "pipe", "wait", mirror.name).returncode == 0
+            server.stop()
+            shutil.copytree(server.data_dir, tmp_path / "backup")
+            server.start()
+            mirror.write()
+            assert run(server, "pipe", "wait", mirror.name).returncode == 0
+            server.stop()
+            server.data_dir = tmp_path / "restored"
+            subprocess.run([binary(), "restore", tmp_path / "backup", "--data-dir", server.data_dir], check=True, timeout=60)
+            server.start()
+            waited = run(server, "pipe", "wait", mirror.name)
+            # On a slow machine, the worker loses its lease meanwhile, and copies the records again.
+            is_whole = set(mirror.copies()) == mirror.written.keys()
+            assert is_whole or (waited.returncode == 3 and "complete only from" in waited.stderr), waited
+        finally:
+            worker.kill()
 
 
 @pytest.mark.nightly

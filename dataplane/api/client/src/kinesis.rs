@@ -88,6 +88,8 @@ impl Operation {
     pub const LIST_STREAM_STATUS: Self = Self::own("ListStreamStatus");
     /// Returns what a stream does, and what is wrong.
     pub const DESCRIBE_STREAM_STATUS: Self = Self::own("DescribeStreamStatus");
+    /// Returns the shards of a stream over time, and its last reshards.
+    pub const DESCRIBE_STREAM_HISTORY: Self = Self::own("DescribeStreamHistory");
     /// Searches the records of a stream.
     pub const SEARCH_RECORDS: Self = Self::own("SearchRecords");
 

@@ -11,16 +11,17 @@ use anabranch_wire::Text;
 use anabranch_wire::shapes::StreamDescriptionSummary;
 use tokio::time::sleep;
 
-use crate::report::{Cause, MirrorTarget, SourceFacts, TargetFacts, WAITING_FOR_SOURCE};
+use crate::report::{Cause, SourceFacts, TargetFacts, WAITING_FOR_SOURCE};
 use crate::run::Run;
 use crate::spread::open_shards;
 use crate::tasks::Stop;
 
-/// How often a mirror with enhanced fan-out reports its time. No multiple is near a whole second, so that the `Date` headers of the
-/// checks narrow the time of the source.
-const TICK: Duration = Duration::from_millis(530);
-/// The ticks between two checks of the source. AWS allows 20 descriptions a second for each account.
-const TICKS_PER_CHECK: u32 = 4;
+/// The pause between two checks. AWS allows 20 descriptions a second for each account. The pause is no whole number of seconds, so
+/// that the `Date` headers of the checks narrow the time of the source.
+const CHECK_INTERVAL: Duration = Duration::from_millis(2_120);
+/// The shards of the source are listed only if the copied time is older than this. It is less than [`CHECK_INTERVAL`], so an idle
+/// source is listed at each check.
+const LIST_AFTER_MILLIS: i64 = 2_000;
 
 /// Why a pipe stops after a call to the server of the stream that it reads.
 pub(crate) fn read_failure(pipe: &DesiredPipe, error: CallError) -> Stop {
@@ -35,15 +36,11 @@ fn created(summary: &StreamDescriptionSummary) -> i64 {
     summary.stream_creation_timestamp.as_millis()
 }
 
-/// Reports it if the target is not the stream that has the earlier copies. That has to come before the copied time moves on.
+/// Reports it if the target may lack earlier copies. That has to come before the copied time moves on.
 pub(crate) async fn check_target(run: &Run) -> Result<(), CallError> {
-    let name = run.pipe().local_stream();
-    let stream = match run.services.created_here(name).await {
+    let stream = match run.services.mirror_target(run.pipe().local_stream()).await {
         Err(error) if error.kind() == Some("ResourceNotFoundException") => None,
-        found => Some(MirrorTarget {
-            name: name.to_owned(),
-            created: found?,
-        }),
+        found => Some(found?),
     };
     let now = run.services.server_now();
     let at_source = run.services.source_time();
@@ -56,7 +53,13 @@ pub(crate) async fn check_target(run: &Run) -> Result<(), CallError> {
     Ok(())
 }
 
-/// Watches the source of one run.
+/// Why the copied time does not move on.
+struct FailedCheck {
+    cause: Cause,
+    problem: String,
+}
+
+/// Watches the source and the target of one run.
 pub(crate) struct SourceWatch {
     run: Arc<Run>,
     /// The creation time of the stream that the run reads.
@@ -90,54 +93,60 @@ impl SourceWatch {
 
     pub(crate) async fn run(mut self) -> Result<(), Stop> {
         let run = Arc::clone(&self.run);
-        let arn = &run.pipe().stream;
-        let source = run.pipe().source.as_ref();
-        let is_fan_out = source.is_some_and(|source| source.consumer_arn.is_some());
-        let finished_until = || run.journal.ledger().finished_until();
         let place = run.report.new_place();
         let mut has_failed = false;
         loop {
-            for _ in 0..TICKS_PER_CHECK {
-                run.tasks.unless_stopped(sleep(TICK)).await?;
-                if is_fan_out {
-                    // A consumer is deleted with its stream, so only the target needs a check.
-                    let copied_until = finished_until();
-                    let checked = run.tasks.unless_stopped(check_target(&run)).await?;
-                    self.report(copied_until.filter(|_| checked.is_ok()));
+            run.tasks.unless_stopped(sleep(CHECK_INTERVAL)).await?;
+            let failure = run.tasks.unless_stopped(self.check()).await??;
+            match &failure {
+                None => run.report.clear(place),
+                Some(FailedCheck { cause, problem }) if has_failed => {
+                    run.report.trouble(place, cause.clone(), problem);
                 }
+                Some(_) => {}
             }
-            let listed = run.tasks.unless_stopped(self.note_open_shards()).await?;
-            // Some servers apply an iterator to a later stream of the same name. So the time counts only if the stream is still the
-            // same afterwards.
-            let copied_until = finished_until();
-            let described = run.tasks.unless_stopped(run.services.summary(arn)).await?;
-            let checked = run.tasks.unless_stopped(check_target(&run)).await?;
-            if let Ok(summary) = &described {
-                if created(summary) != self.created {
-                    let problem = "the source was deleted and created again";
-                    return Err(Stop::Problem(problem.to_owned()));
-                }
-                self.retention_hours = summary.retention_period_hours.into();
-                self.report(copied_until.filter(|_| checked.is_ok()));
-            }
-            match described.and(listed) {
-                Ok(()) => {
-                    has_failed = false;
-                    run.report.clear(place);
-                }
-                Err(error) if has_failed => {
-                    let problem = source_problem(arn, &error);
-                    run.report.trouble(place, Cause::Source, &problem);
-                }
-                Err(_) => has_failed = true,
-            }
+            has_failed = failure.is_some();
         }
     }
 
-    /// Lets the empty responses of the open shards count up to now.
+    /// Moves the copied time on, if the source and the target can be described.
+    async fn check(&mut self) -> Result<Option<FailedCheck>, Stop> {
+        let run = Arc::clone(&self.run);
+        let arn = &run.pipe().stream;
+        let listed = self.note_open_shards().await;
+        // Some servers apply an iterator to a later stream of the same name. So the time counts only if the stream is still the
+        // same afterwards.
+        let copied_until = run.journal.ledger().finished_until();
+        let described = run.services.summary(arn).await;
+        let checked = check_target(&run).await;
+        if let Ok(summary) = &described {
+            if created(summary) != self.created {
+                let problem = "the source was deleted and created again";
+                return Err(Stop::Problem(problem.to_owned()));
+            }
+            self.retention_hours = summary.retention_period_hours.into();
+            self.report(copied_until.filter(|_| checked.is_ok()));
+        }
+        if let Err(error) = described.and(listed) {
+            return Ok(Some(FailedCheck {
+                cause: Cause::Source,
+                problem: source_problem(arn, &error),
+            }));
+        }
+        Ok(checked.err().map(|error| FailedCheck {
+            cause: Cause::Target,
+            problem: format!("cannot check that the target still has its copies: {error}"),
+        }))
+    }
+
+    /// Lets the empty responses of the open shards count up to now. A response with records needs no list.
     async fn note_open_shards(&self) -> Result<(), CallError> {
         let run = &self.run;
         let asked = run.services.server_now();
+        let copied_until = run.journal.ledger().finished_until();
+        if copied_until > Some(asked - LIST_AFTER_MILLIS) {
+            return Ok(());
+        }
         let listed = run.services.shards(&run.pipe().stream).await?;
         for shard in open_shards(&listed) {
             run.journal.ledger().was_open_at(&Text::from(shard), asked);

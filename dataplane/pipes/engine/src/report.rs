@@ -26,7 +26,7 @@ use tracing::{error, warn};
 
 use self::fill::Fill;
 use self::last_error::LastError;
-pub(crate) use self::mirror::{MirrorTarget, SourceFacts, TargetFacts};
+pub(crate) use self::mirror::{MirrorTarget, PastReshard, SourceFacts, TargetFacts};
 use self::rejected::RecentRejections;
 use self::shares::add_share;
 pub(crate) use self::skipped::SkippedRecords;
@@ -399,16 +399,15 @@ impl PipeReport {
         self.facts.lock().mirror.clone()
     }
 
-    /// Notes what a mirror has learnt about its target, and reports it if the earlier copies are not there.
+    /// Notes what a mirror has learnt about its target, and reports it if earlier copies may be missing there.
     pub(crate) fn saw_target(&self, pipe: &str, target: &TargetFacts) {
         let mut facts = self.facts.lock();
         let known = std::mem::replace(&mut facts.mirror_target, target.stream.clone());
-        let present = target.stream.as_ref();
-        let is_same = known.is_none_or(|known| present.is_some_and(|it| it.may_be(&known)));
-        let Some(progress) = facts.mirror.as_mut().filter(|_| !is_same) else {
+        let cause = known.and_then(|known| known.cause_of_loss(target.stream.as_ref()));
+        let Some((progress, cause)) = facts.mirror.as_mut().zip(cause) else {
             return;
         };
-        let loss = mirror::lose_copies(progress, target);
+        let loss = mirror::lose_copies(progress, target, cause);
         drop(facts);
         self.lost(pipe, &loss);
     }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use anabranch_client::{
-    CallError, Kinesis, Position, ShardEvent, ShardReader, ShardSubscriber, StreamAddress,
-    StreamStart, list_shards, stream_summary, timestamp,
+    CallError, Kinesis, Operation, Position, ShardEvent, ShardReader, ShardSubscriber,
+    StreamAddress, StreamStart, list_shards, stream_summary, timestamp,
 };
 use anabranch_crds::pipe::PipeSource;
 use anabranch_domain::SequenceNumber;
@@ -22,10 +22,13 @@ use anabranch_wire::{Action, Timestamp};
 use async_trait::async_trait;
 use futures_util::StreamExt as _;
 use futures_util::stream::{BoxStream, unfold};
+use serde::Deserialize;
+use serde_json::json;
 
 use crate::configured::ConfiguredPipe;
 use crate::dead_letters::{self, DeadLetters};
 use crate::open::{open_target, open_transform};
+use crate::report::{MirrorTarget, PastReshard};
 use crate::{own_stream, source_reader};
 
 /// Where the records of a pipe go.
@@ -54,10 +57,8 @@ pub(crate) trait Services: Debug + Send + Sync {
         None
     }
 
-    /// The creation time of a stream of the pipe's own server, if it is known.
-    async fn created_here(&self, _stream: &str) -> Result<Option<i64>, CallError> {
-        Ok(None)
-    }
+    /// Describes a stream of the pipe's own server.
+    async fn mirror_target(&self, stream: &str) -> Result<MirrorTarget, CallError>;
 
     /// The same services, but with the streams of the server that has the `source` of a mirror.
     async fn of_source(
@@ -138,6 +139,13 @@ struct Remote {
     client: SourceClient,
 }
 
+/// What a mirror needs of the output of `DescribeStreamHistory`.
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct StreamHistory {
+    reshards: Vec<PastReshard>,
+}
+
 impl RealServices {
     pub(crate) fn new(environment: Arc<Environment>) -> Self {
         Self {
@@ -170,11 +178,14 @@ impl Services for RealServices {
         Some(time.earliest..=time.latest)
     }
 
-    async fn created_here(&self, stream: &str) -> Result<Option<i64>, CallError> {
-        match stream_summary(&self.environment.kinesis, stream).await {
-            Err(error) if error.kind() == Some("AccessDeniedException") => Ok(None),
-            summary => Ok(Some(summary?.stream_creation_timestamp.as_millis())),
-        }
+    async fn mirror_target(&self, stream: &str) -> Result<MirrorTarget, CallError> {
+        let own = &self.environment.kinesis;
+        let summary = stream_summary(own, stream).await?;
+        // No shard is in this range of time, so the server asks no shard pod for its load.
+        let input = json!({ "StreamName": stream, "Start": 0, "End": 0 });
+        let history: StreamHistory = own.call(Operation::DESCRIBE_STREAM_HISTORY, &input).await?;
+        let created = summary.stream_creation_timestamp.as_millis();
+        Ok(MirrorTarget::new(stream, created, &history.reshards))
     }
 
     async fn of_source(

@@ -106,8 +106,7 @@ fn subscribe(subscriber: ShardSubscriber, servers: Servers) -> BoxStream<'static
     let reader = FanOutReader {
         subscriber,
         servers,
-        subscribed_at: None,
-        sent: 0,
+        times: EventTimes::default(),
     };
     let steps = unfold(reader, |mut reader| async move {
         let event = reader.subscriber.next().await;
@@ -123,6 +122,36 @@ fn subscribe(subscriber: ShardSubscriber, servers: Servers) -> BoxStream<'static
 struct FanOutReader {
     subscriber: ShardSubscriber,
     servers: Servers,
+    times: EventTimes,
+}
+
+impl FanOutReader {
+    /// What the last event shows, which had `records`.
+    fn progress(&mut self, records: &[Record]) -> Option<ShardEvent> {
+        let event = ReceivedEvent {
+            records,
+            millis_behind: self.subscriber.millis_behind()?,
+            subscribed_at: self.subscriber.subscribed_at()?,
+            received: now(&self.servers.own),
+            skew: self.servers.skew(),
+        };
+        Some(ShardEvent::ReadUntil(self.times.read_until(&event)))
+    }
+}
+
+/// An event of a subscription that has just arrived.
+struct ReceivedEvent<'a> {
+    records: &'a [Record],
+    millis_behind: i64,
+    subscribed_at: Instant,
+    received: i64,
+    /// See [`Servers::skew`].
+    skew: i64,
+}
+
+/// Follows the times at which the source has sent the events of a shard.
+#[derive(Default)]
+struct EventTimes {
     /// Identifies the subscription of the last event.
     subscribed_at: Option<Instant>,
     /// The source has sent the last event at this time or later. An event can wait in a network or a buffer for any time, so the
@@ -130,26 +159,28 @@ struct FanOutReader {
     sent: i64,
 }
 
-impl FanOutReader {
-    /// What the last event shows, which had `records`.
-    fn progress(&mut self, records: &[Record]) -> Option<ShardEvent> {
-        let behind = self.subscriber.millis_behind()?;
-        let subscribed_at = self.subscriber.subscribed_at()?;
-        let received = now(&self.servers.own);
-        let skew = self.servers.skew();
+impl EventTimes {
+    /// The time before which all records of the shard are read after `event`.
+    fn read_until(&mut self, event: &ReceivedEvent<'_>) -> i64 {
+        let ReceivedEvent {
+            records,
+            millis_behind,
+            subscribed_at,
+            received,
+            skew,
+        } = *event;
         if self.subscribed_at.replace(subscribed_at) != Some(subscribed_at) {
             let age = i64::try_from(subscribed_at.elapsed().as_millis()).unwrap_or(received);
             self.sent = received - age;
-        } else if records.is_empty() && behind == 0 {
+        } else if records.is_empty() && millis_behind == 0 {
             self.sent = received.min(self.sent + HEARTBEAT_MILLIS);
         }
         if records.is_empty() {
-            let time = read_until(self.sent, records, behind, skew);
-            return Some(ShardEvent::ReadUntil(time));
+            return read_until(self.sent, records, millis_behind, skew);
         }
-        let time = read_until(received, records, behind, skew);
+        let time = read_until(received, records, millis_behind, skew);
         self.sent = self.sent.max(time);
-        Some(ShardEvent::ReadUntil(time))
+        time
     }
 }
 
@@ -312,6 +343,24 @@ mod tests {
     use anabranch_wire::Timestamp;
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn late_heartbeats_count_from_when_they_were_sent() {
+        let subscribed_at = Instant::now();
+        let mut times = EventTimes::default();
+        for (heartbeat, delay) in (0_u32..).zip([2_000, 0, 6_000, 12_000, 12_000]) {
+            let sent = heartbeat * 5_000;
+            sleep_until(subscribed_at + Duration::from_millis(u64::from(sent + delay))).await;
+            let event = ReceivedEvent {
+                records: &[],
+                millis_behind: 0,
+                subscribed_at,
+                received: i64::from(sent + delay),
+                skew: 0,
+            };
+            assert_eq!(times.read_until(&event), i64::from(sent));
+        }
+    }
 
     #[test]
     fn only_an_empty_response_without_a_lag_reaches_the_present() {

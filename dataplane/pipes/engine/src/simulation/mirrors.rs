@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 use super::targets::Fate;
 use super::world::{KEYS, chance, up_to};
 use super::{FAULT_TIME, Kind, Scenario, Simulation, in_paused_time, is_night};
+use crate::report::PastReshard;
 
 /// Without faults, the stored time is never older than this: a poll, a check of the source, and a heartbeat.
 const LAG_MAX_MILLIS: i64 = 10_000;
@@ -89,6 +90,48 @@ fn a_mirror_copies_every_record_and_never_claims_more() {
         let result = in_paused_time(seed, async { simulation().run_mirror().await });
         assert_eq!(result, Ok(()), "seed {seed}");
     }
+}
+
+#[test]
+fn a_target_that_cannot_be_checked_holds_the_time_and_is_named() {
+    in_paused_time(1, async {
+        let mut simulation = simulation();
+        simulation.start_worker();
+        assert_eq!(simulation.settle(Simulation::check_caught_up).await, Ok(()));
+        simulation.world.facts().is_target_hidden = true;
+        let hidden_at = simulation.world.now();
+        sleep(Duration::from_secs(30)).await;
+        assert!(simulation.copied_until() <= Some(hidden_at));
+        let state = simulation.entry("health/p")["state"].to_string();
+        assert!(state.contains("cannot check that the target"), "{state}");
+        simulation.world.facts().is_target_hidden = false;
+        assert_eq!(simulation.settle(Simulation::check_caught_up).await, Ok(()));
+    });
+}
+
+#[test]
+fn the_next_worker_finds_a_forced_recovery_of_the_target() {
+    in_paused_time(1, async {
+        let mut simulation = simulation();
+        simulation.start_worker();
+        assert_eq!(simulation.settle(Simulation::check_caught_up).await, Ok(()));
+        simulation.workers.remove(0).task.abort();
+        sleep(Duration::from_mins(1)).await;
+        let started_at = simulation.world.now();
+        simulation.world.facts().target_reshards = vec![PastReshard {
+            started_at,
+            trigger: "ForcedRecovery".to_owned(),
+        }];
+        simulation.start_worker();
+        assert_eq!(simulation.settle(Simulation::check_caught_up).await, Ok(()));
+        let health = simulation.entry("health/p");
+        for member in ["copiedSince", "lostAt"] {
+            assert!(
+                health["mirror"][member].as_i64() >= Some(started_at),
+                "{health}"
+            );
+        }
+    });
 }
 
 #[test]

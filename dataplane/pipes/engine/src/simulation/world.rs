@@ -26,6 +26,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::Scenario;
 use super::targets::{self, Received};
 use crate::configured::ConfiguredPipe;
+use crate::report::{MirrorTarget, PastReshard};
 use crate::services::{Outputs, Services, ShardEvents};
 use crate::source_reader::read_until;
 use crate::state::StateStore;
@@ -59,6 +60,9 @@ pub(super) struct Facts {
     /// Until when a worker does not reach the server. It still reaches the target.
     pub(super) cut_off: BTreeMap<String, Instant>,
     pub(super) target_down: Option<Instant>,
+    /// The history of a mirror's target.
+    pub(super) target_reshards: Vec<PastReshard>,
+    pub(super) is_target_hidden: bool,
     /// The workers that have stored a position for a share.
     pub(super) members: BTreeSet<String>,
 }
@@ -409,6 +413,18 @@ impl StateStore for Link {
 impl Services for Link {
     fn now(&self) -> i64 {
         self.world.now()
+    }
+
+    async fn mirror_target(&self, stream: &str) -> Result<MirrorTarget, CallError> {
+        let facts = self.world.facts();
+        if facts.is_target_hidden {
+            return Err(no_answer());
+        }
+        Ok(MirrorTarget::new(
+            stream,
+            CREATED_MILLIS,
+            &facts.target_reshards,
+        ))
     }
 
     async fn of_source(

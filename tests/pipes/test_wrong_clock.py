@@ -83,3 +83,18 @@ def test_a_pipe_from_a_file_starts_at_latest_by_the_server(server, kinesis, make
         assert copies(kinesis, target, 1) == [b"later"]
     finally:
         pipe.kill()
+
+
+@pytest.mark.nightly
+def test_a_fast_clock_does_not_delete_the_position_of_a_running_pipe(server, make_stream, clock, tmp_path):
+    stream, target, file = make_stream(), make_stream(), tmp_path / "pipe.yaml"
+    file.write_text(manifests({stream: {"to": {"stream": {"name": target}}}}))
+    pipe = PipeProcess(server, tmp_path / "log", ("--file", str(file)), {})
+    try:
+        pipe.wait_for(f"{stream}: running")
+        command = [binary(), "pipe", "delete", stream, "--endpoint-url", server.endpoint]
+        done = subprocess.run(command, env=os.environ | clock.environment(), capture_output=True, text=True, timeout=60)
+        assert done.returncode != 0, done.stdout
+        assert listed(server, stream)["State"] == "running"
+    finally:
+        pipe.kill()

@@ -1,7 +1,6 @@
 //! `anabranch pipe apply`, `get`, `list` and `delete`: the pipes of a single server, or of a namespace.
 
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use anabranch_catalog::manifests::api::{Kind, ObjectName};
 use anabranch_catalog::pipes::api::{
@@ -9,10 +8,10 @@ use anabranch_catalog::pipes::api::{
 };
 use anabranch_catalog::pipes::{ApplyOutcome, PipeCatalog as _};
 use anabranch_catalog_kube::Pipes;
+use anabranch_client::Operation;
 use anabranch_client::command::{
     Failure, Outcome, Output, OutputArgs, print_json, print_line, print_message,
 };
-use anabranch_client::{Operation, timestamp};
 use anabranch_pipes::PipeState;
 use anabranch_status::shapes::Pipe;
 use anyhow::anyhow;
@@ -248,11 +247,7 @@ pub(super) async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {
                 .is_some_and(|kind| not_in_catalog.contains(&kind)) =>
         {
             let state = PipeState::new(Arc::new(kinesis));
-            let now = SystemTime::now();
-            state
-                .delete_pipe(pipe, timestamp(now).as_millis())
-                .await
-                .map_err(anyhow::Error::new)?;
+            state.delete_pipe(pipe).await.map_err(anyhow::Error::new)?;
         }
         Err(error) => return Err(error.into()),
     }

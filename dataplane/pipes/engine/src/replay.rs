@@ -9,7 +9,7 @@ use std::future::ready;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use anabranch_client::{Kinesis, Position, is_open, list_shards, rfc3339, timestamp};
+use anabranch_client::{Kinesis, Position, is_open, list_shards, rfc3339};
 use anabranch_pipes_records::{Batch, DeliveryError, Source, Target as _, UserRecord};
 use anabranch_pipes_targets::StreamTarget;
 use anabranch_wire::Timestamp;
@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use crate::dead_letters::{Arrived, DeadLetter, OtherRecords, read_stream};
-use crate::state::PipeState;
+use crate::state::{PipeState, StateStore};
 use crate::stored::{ReplayOrder, ReplayResult};
 
 /// `PutRecords` takes no more records, and little more than these bytes.
@@ -137,7 +137,7 @@ pub async fn replay(
 
 /// Waits until the dead letters that have arrived before `until` are readable. The next replay does not read them.
 async fn wait_for_commits(kinesis: &Kinesis, failures: &str, until: i64) -> Result<(), String> {
-    if timestamp(SystemTime::now()).as_millis() - until < RECENT {
+    if StateStore::now(kinesis) - until < RECENT {
         let shards = list_shards(kinesis, failures)
             .await
             .map_err(|error| error.to_string())?;
@@ -207,8 +207,8 @@ pub async fn replay_to_pipe(
     from: i64,
     overwrites: bool,
 ) -> Result<FinishedReplay, String> {
-    let now = timestamp(SystemTime::now()).as_millis();
     let shared = state.shared().await.map_err(|error| error.to_string())?;
+    let now = state.store.now();
     if shared.recent_owner(pipe, now).is_none() || shared.paused.contains(pipe) {
         return Err(format!("no worker runs {pipe}: start or resume it first"));
     }
@@ -357,7 +357,6 @@ mod tests {
     use async_trait::async_trait;
 
     use super::*;
-    use crate::state::StateStore;
 
     /// Has one entry. Another command stores `rival` just before the first write.
     #[derive(Debug)]

@@ -5,8 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Debug;
 use std::sync::Arc;
+use std::time::SystemTime;
 
-use anabranch_client::{CallError, Kinesis, Operation};
+use anabranch_client::{CallError, Kinesis, Operation, timestamp};
 use anabranch_pipes_targets::{DOCUMENTS, VERSIONS};
 use anabranch_wire::dead_letters::{HANDLED_BEFORE, Handled};
 use anabranch_wire::pipe_state::{
@@ -53,10 +54,21 @@ pub(crate) trait StateStore: Debug + Send + Sync {
     /// Returns false if a condition fails. After an error, the write may still happen.
     async fn write(&self, conditions: PipeEntries, entries: PipeEntries)
     -> Result<bool, CallError>;
+
+    /// The time of the server in milliseconds since 1970, as far as its responses have shown it.
+    fn now(&self) -> i64 {
+        timestamp(SystemTime::now()).as_millis()
+    }
 }
 
 #[async_trait]
 impl StateStore for Kinesis {
+    fn now(&self) -> i64 {
+        let local = timestamp(SystemTime::now()).as_millis();
+        self.server_time()
+            .map_or(local, |server| local.clamp(server.earliest, server.latest))
+    }
+
     async fn list(&self, prefixes: Vec<String>) -> Result<PipeEntries, CallError> {
         let input = ListPipeStateInput { prefixes };
         let listed: ListPipeStateOutput = self.call(Operation::LIST_PIPE_STATE, &input).await?;
@@ -444,8 +456,8 @@ impl PipeState {
         self.store.write(no_lease, left).await.map(drop)
     }
 
-    /// Removes a pipe that no worker runs. `now` is in milliseconds since 1970.
-    pub async fn delete_pipe(&self, pipe: &str, now: i64) -> Result<(), DeleteError> {
+    /// Removes a pipe that no worker runs.
+    pub async fn delete_pipe(&self, pipe: &str) -> Result<(), DeleteError> {
         let state = self.shared().await?;
         let lease = state.leases.get(pipe);
         let is_known = lease.is_some()
@@ -455,7 +467,7 @@ impl PipeState {
             return Err(DeleteError::Unknown(pipe.to_owned()));
         }
 
-        if let Some(worker) = state.recent_owner(pipe, now) {
+        if let Some(worker) = state.recent_owner(pipe, self.store.now()) {
             let pipe = pipe.to_owned();
             let worker = worker.to_owned();
             return Err(DeleteError::Running { pipe, worker });

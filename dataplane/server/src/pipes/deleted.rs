@@ -5,10 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use anabranch_catalog::pipes::PipeCatalog;
-use anabranch_client::{Kinesis, Operation, timestamp};
+use anabranch_client::{Kinesis, Operation};
 use anabranch_crds::desired_pipe::uid_scope;
 use anabranch_pipes::{DeleteError, PipeState, Reports};
 use anabranch_status::shapes::PipeList;
@@ -113,8 +113,7 @@ impl DeletedPipes {
                     .get(pipe)
                     .is_some_and(|deletion| !deletion.is_checked) =>
                 {
-                    let now = timestamp(SystemTime::now()).as_millis();
-                    match state.delete_pipe(pipe, now).await {
+                    match state.delete_pipe(pipe).await {
                         Err(DeleteError::Call(error)) => return Err(error.into()),
                         Err(_) => continue,
                         Ok(()) => {}

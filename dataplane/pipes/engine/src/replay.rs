@@ -37,7 +37,7 @@ const WINDOW_BYTES_MAX: usize = 256 << 20;
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The commit timeout of a stream with one shard, in which only a record of the same millisecond can be missing.
 const COMMIT_TIMEOUT_IN_SHARD: Duration = Duration::from_secs(1);
-/// A dead letter that is older by the clock of this machine needs no wait, in milliseconds.
+/// A dead letter that is older by the clock of the server needs no wait, in milliseconds.
 const RECENT: i64 = 120_000;
 
 /// What was done with the failure records.

@@ -48,7 +48,9 @@ class Testbed:
         self._env = {"AWS_ACCESS_KEY_ID": access_key, "AWS_SECRET_ACCESS_KEY": secret_key, "AWS_REGION": "us-east-1"}
 
     def streams(self) -> list[str]:
-        return self.installation.kubectl("get", "datastreams", "--output", "jsonpath={.items[*].metadata.name}").split()
+        """Without the internal streams, which a gateway creates again when they are deleted."""
+        names = self.installation.kubectl("get", "datastreams", "--output", "jsonpath={.items[*].metadata.name}").split()
+        return [name for name in names if not name.startswith("anabranch-internal-")]
 
     def stream(self, name: str, shards: int, room: int = 0, **limits: str) -> float | None:
         """Three replicas on three pods of its own, with places for twice as many shards, or for `room`.

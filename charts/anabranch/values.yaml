@@ -1,4 +1,4 @@
-# Values of the Anabranch chart. The defaults suit a cluster on a laptop: about 250 MiB of memory and 0.1 CPU when idle.
+# Values of the Anabranch chart. The defaults suit a cluster on a laptop: about 200 MiB of memory and 0.1 CPU when idle.
 # Comments with PRODUCTION name what to change before you store records that matter.
 
 # AWS account of the namespace: 12 digits in quotes. It is part of every ARN. If you change it later, every client has to

@@ -19,7 +19,7 @@ const RESPONSE_TIME: Duration = Duration::from_millis(500);
 /// Serves the function until SIGTERM or ^C.
 pub fn run_function(options: &FunctionOptions) -> Result<Outcome, Failure> {
     let threads = options.process.worker_threads.unwrap_or(1);
-    runtime::build(Some(threads))?.block_on(serve(options))?;
+    runtime::for_server(Some(threads))?.block_on(serve(options))?;
     Ok(Outcome::Done)
 }
 

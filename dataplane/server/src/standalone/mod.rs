@@ -36,7 +36,7 @@ use crate::runtime;
 /// Runs a single server until SIGTERM or ^C.
 pub fn run(options: &StandaloneOptions) -> Result<Outcome, Failure> {
     options.validate()?;
-    runtime::build(options.process.worker_threads)?.block_on(run_until_stop(options))?;
+    runtime::for_server(options.process.worker_threads)?.block_on(run_until_stop(options))?;
     Ok(Outcome::Done)
 }
 

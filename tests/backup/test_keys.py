@@ -262,7 +262,7 @@ def test_a_key_among_more_records_than_a_new_leader_reads_is_reported_until_it_i
 
     def start_with(key: str, *more: str) -> Any:
         keys.write_text(f"default: {key}")
-        site.servers.append(Server("--encryption-keys", str(keys), "--no-limits", *more, data_dir=site.server.data_dir))
+        site.servers.append(Server("--encryption-keys", str(keys), *more, data_dir=site.server.data_dir))
         return k.client(site.server.start())
 
     # Without the bucket, no round sees the brief key. Its record is in the second block, which no sample reads.

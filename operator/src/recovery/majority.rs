@@ -15,8 +15,6 @@ use super::volumes::Volumes;
 pub(super) const TRIGGER: &str = "ForcedRecovery";
 /// A message names this many shards, and counts the others.
 const NAMED_MAX: usize = 4;
-/// With fewer replicas, every majority includes the one that is left.
-const REPLICAS_WITH_MINORITY_MIN: usize = 3;
 const TWO: NonZeroU32 = NonZeroU32::new(2).expect("not zero");
 
 /// A shard that can never elect a leader again.
@@ -211,10 +209,11 @@ fn new_log<'a>(stream: &Stream, child: &'a Shard, volumes: &Volumes) -> Option<N
     let has_closed_parent = parents.any(|parent| is_closed(parent.uid));
     // The survivor may have missed the close of a parent. But a shard that the recovery splits had no majority to close it.
     let may_have_had_records = has_closed_parent || boundaries_added_by_recovery(stream).is_none();
-    if may_have_had_records && child.replicas.len() >= REPLICAS_WITH_MINORITY_MIN {
-        return Some(NewLog::Lost { child, holder });
-    }
-    (!has_closed_parent).then_some(NewLog::Empty(child))
+    Some(if may_have_had_records {
+        NewLog::Lost { child, holder }
+    } else {
+        NewLog::Empty(child)
+    })
 }
 
 fn closing(stream: &Stream, parent: &Shard) -> Closing {

@@ -614,15 +614,21 @@ fn a_child_that_may_have_had_records_counts_as_lost_and_does_not_start_again() {
         (TRIGGER, ShardPhase::Closed),
     ] {
         let history = split_begun_for(reason);
-        let stream = with_placed_children(&history);
+        let mut stream = with_placed_children(&history);
+        stream.shards[&id(2)] = Shard {
+            replicas: vec![replica(1).pod],
+            ..Shard::clone(&stream.shards[&id(2)])
+        }
+        .into();
         let mut logs = history.logs(true);
         logs[0].summary.phase = phase;
         let left = volumes(&logs[..3], &[0, 1, 2], &[1, 2]);
-        let lost = NewLog::Lost {
-            child: &stream.shards[&id(1)],
-            holder: replica(2),
+        let lost = |child, node| NewLog::Lost {
+            child: &stream.shards[&id(child)],
+            holder: replica(node),
         };
-        assert_eq!(next_step(&stream, &left), Step::CreateLogs(vec![lost]));
+        let both = Step::CreateLogs(vec![lost(1, 2), lost(2, 1)]);
+        assert_eq!(next_step(&stream, &left), both);
         let text = describe(&lost_majorities(&stream, &left));
         assert!(text.contains("may be lost"), "{text}");
     }

@@ -383,19 +383,26 @@ async fn a_child_keeps_its_unused_log_if_the_lost_disks_could_acknowledge_record
 #[tokio::test]
 async fn a_child_without_a_majority_stays_lost_until_a_forced_recovery_closes_it() {
     let cluster = cluster_of(3).await;
+    for last_pod in 0..3 {
+        lose_and_close_child(&cluster, last_pod).await;
+    }
+}
+
+/// The child has a replica on each pod through `last_pod`.
+async fn lose_and_close_child(cluster: &Cluster, last_pod: usize) {
     let shard = Shard {
         created: Timestamp::from_millis(1_700_000_000_001),
-        ..child(&cluster, 0, 3)
+        ..child(cluster, last_pod as u128, last_pod + 1)
     };
     let target = ShardTarget::of(&cluster.stream, &shard);
     let logs = &cluster.logs;
-    let holder = disk(2);
+    let holder = disk(last_pod);
     for _ in 0..2 {
         until_ok(async || logs.create_without_majority(target, &holder).await).await;
         assert_eq!(phase(logs, target).await, None);
         let result = logs.create_again(target).await;
         assert!(matches!(result, Err(LogsError::MajorityLost)), "{result:?}");
-        assert_eq!(holders(&cluster, &shard).await, [2]);
+        assert_eq!(holders(cluster, &shard).await, [last_pod]);
     }
 
     let volumes = RemoteVolumes::new(ShardPods::new(cluster.addresses.clone()));
@@ -409,7 +416,7 @@ async fn a_child_without_a_majority_stays_lost_until_a_forced_recovery_closes_it
     };
     let forced = volumes.force_leader(log, Some(&closing)).await;
     forced.expect("it is a voter");
-    let handle = cluster.pods[2].shard(shard.uid, InitialState::of(&shard));
+    let handle = cluster.pods[last_pod].shard(shard.uid, InitialState::of(&shard));
     let summary = handle.summary().await.expect("readable");
     assert_eq!(summary.phase, ShardPhase::Closed);
     assert_eq!(summary.next_ordinal, 0);

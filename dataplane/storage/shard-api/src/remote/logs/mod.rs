@@ -27,6 +27,8 @@ const ELECTION_WAIT_MAX: Duration = Duration::from_secs(4);
 const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The first of the replica numbers that stand for lost disks. They are not placeholders, which have never acknowledged a record.
 const FIRST_LOST_NODE: u64 = u64::MAX / 2;
+/// This many lost disks are a majority beside one that is left.
+const LOST_NODES_MIN: usize = 2;
 
 /// Creates, activates, closes and deletes the logs of shards on shard pods.
 #[derive(Clone, Debug)]
@@ -184,19 +186,18 @@ impl RemoteLogs {
     }
 
     /// Creates an empty log of a child on `holder`, whose other members are disks that do not exist. The child has then lost its
-    /// majority: it accepts no record, and only a forced recovery closes it. The shard must have at least three pods.
+    /// majority: it accepts no record, and only a forced recovery closes it.
     pub async fn create_without_majority(
         &self,
         target: ShardTarget<'_>,
         holder: &ReplicaId,
     ) -> Result<(), LogsError> {
-        let mut members = Vec::new();
-        for (pod, node) in target.shard.replicas.iter().zip(FIRST_LOST_NODE..) {
-            if *pod != holder.pod {
-                let pod = pod.clone();
-                members.push(ReplicaId { node, pod });
-            }
-        }
+        let mut pods = target.shard.replicas.clone();
+        pods.retain(|pod| *pod != holder.pod);
+        // A shard with too few pods gets earlier disks of the holder's pod as members.
+        pods.resize(pods.len().max(LOST_NODES_MIN), holder.pod.clone());
+        let lost = pods.into_iter().zip(FIRST_LOST_NODE..);
+        let mut members: Vec<_> = lost.map(|(pod, node)| ReplicaId { node, pod }).collect();
         // The holder comes last, because the first member leads without an election.
         members.push(holder.clone());
         let shard = pb::Shard {

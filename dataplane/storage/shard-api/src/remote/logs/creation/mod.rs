@@ -137,14 +137,16 @@ impl RemoteLogs {
         Err(pod_error(target, text.to_owned()))
     }
 
-    /// Fails unless a pod has a log of the shard.
+    /// Fails unless a pod has a log of the shard, or if that log is unused and has lost its majority.
     pub(crate) async fn require_log(&self, target: ShardTarget<'_>) -> Result<(), LogsError> {
         let pods = &target.shard.replicas;
         let request = Request::of(Step::Inspect, 0);
         let replies = self
             .send_step(target, pods, request, majority_of(pods))
             .await;
-        if replies.has_log() {
+        if replies.is_complete() && replies.has_lost_majority() {
+            Err(LogsError::MajorityLost)
+        } else if replies.has_log() {
             Ok(())
         } else if replies.is_complete() {
             let text = "its log is lost, and it may have had records: restore its volume";

@@ -201,7 +201,7 @@ impl<'a> Replies<'a> {
             .logs()
             .map(|log| log.facts)
             .max_by_key(|facts| (facts.phase.code(), facts.last_arrival))?;
-        let is_new = facts.phase == ShardPhase::AwaitingActivation && self.pods.len() > 1;
+        let is_new = facts.phase == ShardPhase::AwaitingActivation;
         (!is_new || self.is_created()).then_some(facts)
     }
 

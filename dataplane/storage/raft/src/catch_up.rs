@@ -3,9 +3,10 @@
 use std::sync::Arc;
 
 use anabranch_store::LogError;
-use anabranch_store::entry::Entry;
+use anabranch_store::entry::{Entry, Position};
 use tokio::sync::OwnedSemaphorePermit;
 
+use crate::leader_history::LeaderHistory;
 use crate::log_state::LogState;
 use crate::repair::LogRepair;
 use crate::throttle::budget::{FollowerReads, Permit};
@@ -68,6 +69,13 @@ impl CatchUp {
             reads,
             memory,
         })
+    }
+
+    /// The leaders of the entries through `purged`. `None` if the disk fails.
+    pub(crate) async fn history(&self, purged: Position) -> Option<LeaderHistory> {
+        let journal = self.journal.clone();
+        let read = move || LeaderHistory::read(&**journal.store(), journal.shard(), purged);
+        self.journal.read_blocking(read).await.ok()
     }
 
     /// The snapshot at the start of the log. `None` if the entry after it is unreadable.

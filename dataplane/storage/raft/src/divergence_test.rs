@@ -5,14 +5,16 @@ use std::sync::Arc;
 use anabranch_store::entry::Position;
 use anabranch_store::{DiskMode, FaultyStore};
 
+use crate::leader_history::LeaderHistory;
 use crate::log_state::LogState;
 use crate::membership::Membership;
 use crate::replica_test::{FIRST, OWN, candidate, entries, follower, last, send, started_on};
-use crate::transport::messages::{AppendEntries, Appended, Payload, Transfer};
+use crate::transport::messages::{AppendEntries, Appended, InstallSnapshot, Payload, Transfer};
 use crate::types::{LeaderId, Vote};
 use crate::{Divergence, Group, ShardSnapshot};
 
 const SECOND: LeaderId = LeaderId { term: 2, node: 2 };
+const THIRD: LeaderId = LeaderId { term: 3, node: 1 };
 
 /// A replica that has applied the entries of the first leader through index 9.
 async fn committed_on(disk: &Arc<FaultyStore>) -> Group {
@@ -38,11 +40,16 @@ async fn is_confirmed(group: &Group, request: AppendEntries) -> bool {
     matches!(answer, Ok(Appended::Done))
 }
 
-fn snapshot_at(group: &Group, position: Position) -> ShardSnapshot {
+/// A snapshot through `last`. An earlier release sends no `firsts`.
+fn snapshot_at(group: &Group, firsts: &[Position], last: Position) -> InstallSnapshot {
     let snapshot = group.journal().with(LogState::snapshot).expect("loaded");
-    ShardSnapshot {
-        position: Some(position),
-        ..snapshot
+    InstallSnapshot {
+        leader: LeaderId::of(last).max(SECOND),
+        snapshot: ShardSnapshot {
+            position: Some(last),
+            ..snapshot
+        },
+        history: LeaderHistory::new(firsts.to_vec(), last),
     }
 }
 
@@ -122,9 +129,8 @@ async fn a_divergence_outlasts_a_restart_with_an_older_commit_index() {
 async fn a_later_leader_with_the_same_log_ends_the_divergence() {
     let group = committed_on(&FaultyStore::new()).await;
     send(&group, entries(SECOND, SECOND.at(5), 0, FIRST.at(0))).await;
-    let third = LeaderId { term: 3, node: 1 };
     for (index, divergence) in [(4, Some(Divergence::At(5))), (5, None)] {
-        assert!(is_confirmed(&group, entries(third, FIRST.at(index), 0, FIRST.at(0))).await);
+        assert!(is_confirmed(&group, entries(THIRD, FIRST.at(index), 0, FIRST.at(0))).await);
         assert_eq!(group.journal().divergence(), divergence);
     }
     assert_eq!(last(&group), Some(FIRST.at(9)));
@@ -181,42 +187,91 @@ async fn a_replica_with_members_that_the_leader_lacks_joins_again() {
 #[tokio::test]
 async fn a_snapshot_below_the_commit_index_is_compared() {
     let group = committed_on(&FaultyStore::new()).await;
-    let same = snapshot_at(&group, FIRST.at(5));
-    let other = snapshot_at(&group, SECOND.at(5));
+    let same = snapshot_at(&group, &[], FIRST.at(5));
+    let other = snapshot_at(&group, &[], SECOND.at(5));
     let receiver = group.receiver();
-    assert!(receiver.install_snapshot(SECOND, &same).await.is_ok());
+    assert!(receiver.install_snapshot(&same).await.is_ok());
     assert_eq!(last(&group), Some(FIRST.at(9)));
-    assert!(receiver.install_snapshot(SECOND, &other).await.is_err());
+    assert!(receiver.install_snapshot(&other).await.is_err());
     assert_joins_again(&group).await;
-    assert!(receiver.install_snapshot(SECOND, &other).await.is_ok());
+    assert!(receiver.install_snapshot(&other).await.is_ok());
     assert!(is_confirmed(&group, entries(SECOND, SECOND.at(5), 1, SECOND.at(6))).await);
     assert!(!group.is_joining());
 }
 
 #[tokio::test]
 async fn a_snapshot_beyond_the_log_must_not_have_an_earlier_leader_or_fewer_records() {
-    let third = LeaderId { term: 3, node: 1 };
     for (position, next_ordinal, continues_log) in [
         (SECOND.at(30), 50, true),
-        (third.at(30), 70, true),
+        (THIRD.at(30), 70, true),
         (FIRST.at(30), 70, false),
-        (third.at(30), 49, false),
+        (THIRD.at(30), 49, false),
     ] {
         let group = committed_on(&FaultyStore::new()).await;
-        let snapshot = |position, next_ordinal| ShardSnapshot {
-            next_ordinal,
-            ..snapshot_at(&group, position)
+        let snapshot = |leader, position, next_ordinal| {
+            let mut request = snapshot_at(&group, &[], position);
+            request.leader = leader;
+            request.snapshot.next_ordinal = next_ordinal;
+            request
         };
-        let own = snapshot(SECOND.at(20), 50);
-        let theirs = snapshot(position, next_ordinal);
+        let own = snapshot(SECOND, SECOND.at(20), 50);
+        let theirs = snapshot(THIRD, position, next_ordinal);
         let receiver = group.receiver();
-        assert!(receiver.install_snapshot(SECOND, &own).await.is_ok());
-        let installed = receiver.install_snapshot(third, &theirs).await;
+        assert!(receiver.install_snapshot(&own).await.is_ok());
+        let installed = receiver.install_snapshot(&theirs).await;
         assert_eq!(installed.is_ok(), continues_log, "{theirs:?}");
         group.journal().load().await.expect("it loads");
         assert_eq!(group.is_joining(), !continues_log);
-        assert!(receiver.install_snapshot(third, &theirs).await.is_ok());
+        assert!(receiver.install_snapshot(&theirs).await.is_ok());
         assert_eq!(last(&group), Some(position));
+    }
+}
+
+#[tokio::test]
+async fn a_snapshot_beyond_the_log_is_compared_by_the_leaders_of_its_entries() {
+    // The log has the entries 10 to 14 of the second leader. `left` is its last entry after the request.
+    for (later, left) in [
+        (vec![SECOND.at(10), THIRD.at(15)], Some(THIRD.at(30))),
+        (vec![SECOND.at(10), THIRD.at(30)], Some(THIRD.at(30))),
+        (vec![SECOND.at(10), THIRD.at(14)], Some(SECOND.at(13))),
+        (vec![THIRD.at(10)], Some(FIRST.at(9))),
+        (vec![SECOND.at(12), THIRD.at(20)], None),
+        (vec![THIRD.at(20)], None),
+    ] {
+        let group = committed_on(&FaultyStore::new()).await;
+        send(&group, entries(SECOND, FIRST.at(9), 5, SECOND.at(14))).await;
+        wait_until_applied(&group, SECOND.at(14)).await;
+        let firsts = [vec![FIRST.at(0)], later].concat();
+        let request = snapshot_at(&group, &firsts, THIRD.at(30));
+        let installed = group.receiver().install_snapshot(&request).await;
+        assert_eq!(installed.is_ok(), left == Some(THIRD.at(30)), "{firsts:?}");
+        group.journal().load().await.expect("it loads");
+        assert_eq!(last(&group), left, "{firsts:?}");
+        assert!(group.receiver().install_snapshot(&request).await.is_ok());
+        assert_eq!(stored_history(&group), request.history);
+    }
+}
+
+fn stored_history(group: &Group) -> LeaderHistory {
+    let journal = group.journal();
+    let purged = journal
+        .with(|state| state.purged)
+        .flatten()
+        .expect("trimmed");
+    LeaderHistory::read(&**journal.store(), journal.shard(), purged).expect("it reads")
+}
+
+#[tokio::test]
+async fn running_and_stopped_groups_remember_the_leaders_of_trimmed_entries() {
+    let group = committed_on(&FaultyStore::new()).await;
+    send(&group, entries(SECOND, FIRST.at(9), 5, FIRST.at(9))).await;
+    send(&group, entries(THIRD, SECOND.at(14), 5, THIRD.at(19))).await;
+    wait_until_applied(&group, THIRD.at(19)).await;
+    let firsts = [FIRST.at(0), SECOND.at(10), THIRD.at(15)];
+    for (index, leaders) in [(11, 2), (13, 2), (17, 3), (19, 3)] {
+        group.trim_through(index).await.expect("trimmed");
+        assert_eq!(stored_history(&group).firsts(), &firsts[..leaders]);
+        group.stop().await;
     }
 }
 

@@ -159,6 +159,12 @@ impl Group {
         last.is_some_and(|last| last.elapsed() < duration)
     }
 
+    /// Whether this process has given up committed records that the leader lacks within the last `duration`.
+    pub fn gave_up_records_within(&self, duration: Duration) -> bool {
+        let last = self.0.leader_watch.lock().gave_up_records_at;
+        last.is_some_and(|last| last.elapsed() < duration)
+    }
+
     pub(crate) fn is_joining(&self) -> bool {
         self.0.is_joining()
     }

@@ -48,6 +48,8 @@ pub(crate) struct LeaderWatch {
     pub uncommitted_since: Option<Instant>,
     /// Set once this replica has refused to delete records that a leader lacks.
     pub refusal: Option<Refusal>,
+    /// When this replica last began to delete committed records that a leader lacks.
+    pub gave_up_records_at: Option<Instant>,
 }
 
 impl GroupState {

@@ -22,6 +22,7 @@ pub use self::tail_cache::TailCache;
 use super::{ShardSnapshot, recovery};
 use crate::divergence::Divergence;
 use crate::in_flight::InFlightWrites;
+use crate::leader_history::LeaderHistory;
 use crate::log_state::LogState;
 use crate::message_size::MessageSize;
 use crate::stored_values::encode_position;
@@ -507,6 +508,7 @@ impl Journal {
         set.delete_range(Family::Log, LogKey::all(self.shard));
         set.delete_range(Family::Raft, RaftKey::all(self.shard));
         Divergence::add_deletion(&mut set, self.shard);
+        LeaderHistory::add_deletion(&mut set, self.shard);
         commit(&*self.store, set).await?;
         self.unload();
         Ok(())

@@ -25,6 +25,7 @@ mod group_settings;
 mod group_state;
 mod in_flight;
 mod journal;
+mod leader_history;
 mod leadership;
 mod leadership_transfer;
 mod lifecycle;

@@ -63,7 +63,7 @@ pub(crate) async fn first_entries(group: &GroupState) -> Result<Vec<Position>, L
 }
 
 /// Leader IDs never decrease along a log, so a binary search finds the first entry of each leader. Blocks.
-fn search(
+pub(crate) fn search(
     journal: &Journal,
     first: Option<Position>,
     last: Position,

@@ -5,6 +5,7 @@
 //! vote      = 1 ‖ term u64 ‖ node u64 ‖ committed u8 ‖ crc
 //! initial state = 1 ‖ phase u8 ‖ arrival floor u64 ‖ node u64 ‖ crc
 //! purged, committed = 1 ‖ position ‖ crc                        position = term u64 ‖ leader u64 ‖ index u64
+//! positions = 1 ‖ position … ‖ crc
 //! snapshot  = 1 ‖ maybe ‖ next ordinal u64 ‖ last arrival u64 ‖ phase u8 ‖ epoch u64      maybe = 0 | 1 ‖ position
 //!               ‖ maybe of the membership ‖ membership length u16 ‖ membership ‖ child index u32 … ‖ crc
 //! ```
@@ -142,9 +143,21 @@ pub(crate) fn encode_initial_state(
 
 /// For the last trimmed entry and the commit index.
 pub(crate) fn encode_position(shard: ShardUid, position: Position) -> Vec<u8> {
+    encode_positions(shard, &[position])
+}
+
+pub(crate) fn encode_positions(shard: ShardUid, positions: &[Position]) -> Vec<u8> {
     let mut body = vec![FORMAT];
-    put_position(&mut body, position);
+    for position in positions {
+        put_position(&mut body, *position);
+    }
     with_checksum(shard, body)
+}
+
+/// `None` if the value is damaged or has another format.
+pub(crate) fn decode_positions(shard: ShardUid, bytes: &[u8]) -> Option<Vec<Position>> {
+    let mut body = verified_body("positions", shard, bytes).ok()?;
+    Some(std::iter::from_fn(|| get_position(&mut body)).collect())
 }
 
 pub(crate) fn decode_position(
@@ -337,6 +350,7 @@ mod tests {
         };
         let golden = unchanged("position", &encode_position(SHARD, position));
         assert_eq!(decode_position("purged", SHARD, &golden), Ok(position));
+        assert_eq!(decode_positions(SHARD, &golden), Some(vec![position]));
         let golden = unchanged("snapshot", &snapshot().encode(SHARD));
         assert_eq!(ShardSnapshot::decode(SHARD, &golden), Ok(snapshot()));
         let initial_state = InitialState {

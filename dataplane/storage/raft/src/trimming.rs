@@ -1,11 +1,17 @@
 //! Trims the front of a group's log, and keeps track of the trimmed entries that the bucket still serves.
 
+use std::sync::Arc;
+
 use anabranch_domain::Timestamp;
+use anabranch_store::entry::Position;
 use anabranch_store::{LogError, WriteSet, commit};
 
+use crate::bootstrap::FIRST_TERM;
 use crate::group_state::GroupState;
+use crate::leader_history::LeaderHistory;
 use crate::replica::Replica;
-use crate::types::Trim;
+use crate::types::{LeaderId, Trim};
+use crate::{Journal, log_start};
 
 /// Trims the log of `group` through entry `index`.
 pub(crate) async fn trim_through(
@@ -22,7 +28,16 @@ pub(crate) async fn trim_through(
         return Ok(());
     };
     let purged = envelope.position;
+    let history = changed_history(journal, purged).await?;
     if group.replica().is_some() {
+        // The history goes first, because a follower can get the new snapshot before the trim is on disk.
+        if let Some(history) = &history {
+            let store = |replica: &mut Replica| {
+                replica.store_history(history);
+                Ok(())
+            };
+            write(group, store).await?;
+        }
         return write(group, |replica| replica.trim_through(purged, trim)).await;
     }
     // Without the state, the snapshot would not say that the bucket has the entries.
@@ -31,6 +46,9 @@ pub(crate) async fn trim_through(
         return Ok(());
     }
     let mut set = WriteSet::new();
+    if let Some(history) = &history {
+        history.add_to(&mut set, journal.shard());
+    }
     journal.add_purge(&mut set, purged, trim);
     let purge = || journal.with_mut(|state| state.trim(purged, trim));
     if trim == Trim::Expired {
@@ -42,6 +60,32 @@ pub(crate) async fn trim_through(
         commit(&**journal.store(), set).await?;
     }
     Ok(())
+}
+
+/// The history after a trim through `purged`. `None` if the trim passes no change of leader, or damage hides where that is.
+async fn changed_history(
+    journal: &Arc<Journal>,
+    purged: Position,
+) -> Result<Option<LeaderHistory>, LogError> {
+    let before = journal
+        .with(|state| state.purged)
+        .ok_or(LogError::Reloading)?;
+    if purged.term == FIRST_TERM || before.map(LeaderId::of) >= Some(LeaderId::of(purged)) {
+        return Ok(None);
+    }
+    let log = Arc::clone(journal);
+    let read = journal.read_blocking(move || {
+        let mut firsts = log_start::search(&log, before, purged)?;
+        if let Some(before) = before {
+            let stored = LeaderHistory::read(&**log.store(), log.shard(), before)?;
+            firsts = [stored.firsts(), &firsts[1..]].concat();
+        }
+        Ok::<_, LogError>(LeaderHistory::new(firsts, purged))
+    });
+    match read.await {
+        Err(error) if error.is_damage() => Ok(None),
+        history => history.map(Some),
+    }
 }
 
 /// Moves the trim horizon of the cold range to `before`, and stores it.

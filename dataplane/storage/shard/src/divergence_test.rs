@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use anabranch_domain::Timestamp;
 use anabranch_raft::Divergence;
 use anabranch_shard_api::{ReadError, ReadFrom, ServerProblem};
 use anabranch_store::keys::LogKey;
@@ -49,6 +50,30 @@ fn problems(cluster: &Cluster, slot: usize) -> Vec<ServerProblem> {
     problems_of(&process.registry)
 }
 
+fn assert_loss_is_reported(cluster: &Cluster) {
+    let found = problems(cluster, 0);
+    assert!(
+        matches!(&found[..], [it] if !it.is_error && it.text.contains("given up")),
+        "{found:?}"
+    );
+}
+
+fn next_ordinal(cluster: &Cluster, slot: usize) -> Option<u64> {
+    let end = cluster.run(
+        slot,
+        |shard| async move { shard.journal().entry_position() },
+    );
+    end.map(|it| it.first_ordinal)
+}
+
+/// Asserts that a replica reports a difference, and still has its `records` after the leader has had time to replace them.
+fn assert_keeps(cluster: &Cluster, slot: usize, records: u64) {
+    wait_until("the difference", || divergence(cluster, slot).is_some());
+    append_all(cluster, "later", 20);
+    assert!(matches!(&problems(cluster, slot)[..], [it] if it.is_error));
+    assert_eq!(next_ordinal(cluster, slot), Some(records));
+}
+
 fn divergence(cluster: &Cluster, slot: usize) -> Option<Divergence> {
     cluster.run(slot, |shard| async move { shard.journal().divergence() })
 }
@@ -83,7 +108,7 @@ fn after_a_power_loss_the_longest_log_takes_the_records_of_the_others() {
         let (mut cluster, mut expected) = forked(true, new_records);
         cluster.start(0);
         cluster.wait_for_all(&expected);
-        assert_eq!(problems(&cluster, 0), []);
+        assert_loss_is_reported(&cluster);
         // It is a full replica again.
         cluster.kill(1);
         expected.push(cluster.append("last"));
@@ -122,7 +147,57 @@ fn a_replica_keeps_fsynced_records_that_the_others_have_lost_until_their_loss_is
     let process = cluster.processes[0].as_ref().expect("it runs");
     process.registry.set_async_durability([SHARD].into());
     cluster.wait_for_all(&expected);
-    assert_eq!(problems(&cluster, 0), []);
+    assert_loss_is_reported(&cluster);
+}
+
+#[test]
+fn a_snapshot_replaces_records_that_the_others_have_lost_only_if_their_loss_is_allowed() {
+    let (mut cluster, expected) = forked(false, 30);
+    cluster.wait_for_all(&expected);
+    for slot in [1, 2] {
+        let offloaded = cluster.run(slot, |shard| async move {
+            shard.group().offload_through(30, Timestamp::MAX).await
+        });
+        offloaded.expect("trimmed");
+    }
+    cluster.start(0);
+    assert_keeps(&cluster, 0, 21);
+    let process = cluster.processes[0].as_ref().expect("it runs");
+    process.registry.set_async_durability([SHARD].into());
+    wait_until("the repair", || {
+        next_ordinal(&cluster, 0) == next_ordinal(&cluster, 1)
+    });
+    assert_loss_is_reported(&cluster);
+}
+
+#[test]
+fn asynchronous_durability_keeps_the_records_from_after_a_rollback_of_most_volumes() {
+    let mut cluster = Cluster::new();
+    let mut expected = append_all(&cluster, "shared", 1);
+    cluster.wait_for_all(&expected);
+    let earlier = [1, 2].map(|slot| copy_of(&*cluster.stores[slot]));
+    // The first replica gets a later term than the others reach after their rollback.
+    for _ in 0..4 {
+        cluster.hand_over(0, 1);
+        cluster.hand_over(1, 0);
+    }
+    append_all(&cluster, "before", 2);
+    kill_all(&mut cluster);
+    cluster.stores[1..].clone_from_slice(&earlier);
+    let lagging = copy_of(&*cluster.stores[2]);
+    cluster.has_async_durability = true;
+    cluster.start(1);
+    cluster.start(2);
+    expected.extend(append_all(&cluster, "after", 20));
+    cluster.wait_for_all(&expected);
+    kill_all(&mut cluster);
+    // With this volume, the first replica has a majority whatever the second one does.
+    cluster.stores[2] = lagging;
+    cluster.start(0);
+    cluster.start(2);
+    cluster.append("elected");
+    cluster.start(1);
+    assert_keeps(&cluster, 1, 21);
 }
 
 #[test]

@@ -26,7 +26,7 @@ pub(crate) fn problems_of(registry: &ShardRegistry) -> Vec<ServerProblem> {
 
     let differences = faults.differences();
     for shard in registry.handles() {
-        problems.extend(differences.problem_of(shard.journal()));
+        problems.extend(differences.problem_of(shard.group()));
     }
 
     let known = faults.known();

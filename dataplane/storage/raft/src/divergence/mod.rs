@@ -5,15 +5,13 @@
 //! lacks these entries, and it gives their indexes to new ones.
 //!
 //! **Invariants.** A replica that knows of such a difference confirms nothing from there on, and serves no reads. It deletes
-//! records only if the stream allows their loss: otherwise it may have the only copy.
+//! records only if the stream allows their loss in a power loss, and one explains the difference. It may have the only copy.
 
 mod content;
 mod majority;
 mod refusal;
 mod rewind;
 mod stored;
-
-use anabranch_store::entry::Position;
 
 pub(crate) use self::content::has_other_content;
 pub(crate) use self::majority::is_outvoted;
@@ -33,10 +31,11 @@ pub enum Divergence {
 /// How a leader's request contradicts the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Difference {
-    /// The leader has this entry in place of a committed one, and the logs are equal before it.
-    From(Position),
-    /// The leader has this entry, and the logs differ at it or before it. One of them is trimmed there.
-    Trimmed(Position),
-    /// See [`Divergence::InContent`].
-    Content,
+    /// As `From`, and the leader of the last shared entry has written all committed entries after it. A power loss causes no
+    /// other difference, because the first entry of a leader is committed only when a majority has synced it.
+    LostTail(u64),
+    /// The logs are equal before this index, and differ at it.
+    From(u64),
+    /// The first difference is unknown: it is trimmed, or [in content](Divergence::InContent).
+    Anywhere,
 }

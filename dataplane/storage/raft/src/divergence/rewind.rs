@@ -9,6 +9,7 @@ use anabranch_domain::ShardPhase;
 use anabranch_store::entry::{Envelope, Position};
 use anabranch_store::keys::{LogKey, RaftItem};
 use anabranch_store::{Family, LogError, WriteSet};
+use tokio::time::Instant;
 
 use super::{Difference, Divergence, Refusal};
 use crate::group_state::GroupState;
@@ -46,7 +47,9 @@ async fn rewind(
     let circumstances = Refusal::now(journal, leader);
     let suffix = Suffix::read(journal, difference).await?;
     let records = suffix.records;
-    if records > 0 && !(circumstances.has_async_durability && suffix.is_superseded) {
+    let is_loss_allowed =
+        circumstances.has_async_durability && matches!(difference, Difference::LostTail(_));
+    if records > 0 && !is_loss_allowed {
         if group
             .leader_watch
             .lock()
@@ -69,6 +72,10 @@ async fn rewind(
         .flatten()
         .ok_or(LogError::Reloading)?;
     group.leader_watch.lock().refusal = None;
+    // This precedes the write, which continues if the request is cancelled.
+    if records > 0 {
+        group.leader_watch.lock().gave_up_records_at = Some(Instant::now());
+    }
     journal.rewind(set).await?;
     tracing::warn!(%shard, records, "replica had committed entries that its leader lacks, deleted them");
     Ok(())
@@ -79,9 +86,6 @@ struct Suffix {
     /// The entry before them. `None`: they are the whole log.
     last_shared: Option<Envelope>,
     records: u64,
-    /// Whether the leader's entries there are newer, as they always are after a power loss. Older ones come from a replica that
-    /// was away while the others lost them, and then this replica has the newer records.
-    is_superseded: bool,
 }
 
 impl Suffix {
@@ -91,8 +95,8 @@ impl Suffix {
             .with(LogState::first_index)
             .ok_or(LogError::Reloading)?;
         let last_shared = match difference {
-            Difference::From(theirs) if theirs.index > first => {
-                Some(envelope(journal, theirs.index - 1).await?)
+            Difference::LostTail(index) | Difference::From(index) if index > first => {
+                Some(envelope(journal, index - 1).await?)
             }
             _ => None,
         };
@@ -102,18 +106,9 @@ impl Suffix {
             None if journal.with(LogState::next_index) == Some(first) => end.first_ordinal,
             None => envelope(journal, first).await?.first_ordinal,
         };
-        let applied = journal
-            .with(|state| state.applied)
-            .ok_or(LogError::Reloading)?;
         Ok(Self {
             last_shared,
             records: end.first_ordinal.saturating_sub(first_ordinal),
-            is_superseded: match difference {
-                Difference::From(theirs) | Difference::Trimmed(theirs) => {
-                    Some(LeaderId::of(theirs)) > applied.map(LeaderId::of)
-                }
-                Difference::Content => false,
-            },
         })
     }
 

@@ -160,7 +160,8 @@ async fn send_snapshot(
     if snapshot.cold.is_some() && !link.knows_cold_ranges() {
         return None;
     }
-    let install = messages::snapshot_to_proto(shard, vote, &snapshot);
+    let history = catch_up.history(snapshot.position?).await?;
+    let install = messages::snapshot_to_proto(shard, vote, &snapshot, &history);
     let Answer::Installed(vote) =
         call(link, transport::request(shard, session.node, install)).await?
     else {

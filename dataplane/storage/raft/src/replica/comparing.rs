@@ -4,9 +4,8 @@ use anabranch_store::LogError;
 use anabranch_store::entry::Position;
 
 use super::Replica;
-use crate::ShardSnapshot;
 use crate::divergence::{Difference, Divergence};
-use crate::transport::messages::AppendEntries;
+use crate::transport::messages::{AppendEntries, InstallSnapshot};
 use crate::types::{LeaderId, Vote};
 
 /// How a request relates to the committed entries.
@@ -86,11 +85,25 @@ impl Replica {
         }
     }
 
+    /// How a log differs that has `previous` and then `theirs`, which contradicts this log.
+    fn difference(&self, previous: Option<Position>, theirs: Position) -> Difference {
+        let log = self.log();
+        if previous.is_none() || previous != log.position(theirs.index) {
+            return Difference::Anywhere;
+        }
+        let last_leader = log.position(self.protected_end()).map(LeaderId::of);
+        if previous.map(LeaderId::of) == last_leader {
+            Difference::LostTail(theirs.index)
+        } else {
+            Difference::From(theirs.index)
+        }
+    }
+
     /// If the request contradicts the log, this replica has diverged.
     pub(super) fn compare(&mut self, request: &AppendEntries) -> Result<Comparison, LogError> {
         if self.divergence == Some(Divergence::InContent) {
             self.diverge(request.leader, Divergence::InContent)?;
-            return Ok(Comparison::Differs(Difference::Content));
+            return Ok(Comparison::Differs(Difference::Anywhere));
         }
         let positions = request.entries.iter().map(|entry| entry.position);
         let mut positions = request.previous.into_iter().chain(positions);
@@ -99,44 +112,50 @@ impl Replica {
         };
         self.diverge(request.leader, Divergence::At(theirs.index))?;
         Ok(if theirs.index < self.log().start {
-            Comparison::Differs(Difference::Trimmed(theirs))
+            Comparison::Differs(Difference::Anywhere)
         } else if request.previous == Some(theirs) {
             Comparison::DiffersEarlier(theirs.index)
         } else {
-            Comparison::Differs(Difference::From(theirs))
+            Comparison::Differs(self.difference(self.log().position(theirs.index), theirs))
         })
     }
 
     /// Like [`Self::compare`], for a snapshot.
     pub(super) fn compare_snapshot(
         &mut self,
-        leader: LeaderId,
-        snapshot: &ShardSnapshot,
+        request: &InstallSnapshot,
     ) -> Result<Option<Difference>, LogError> {
-        let Some(theirs) = snapshot.position else {
+        let history = &request.history;
+        let end = self.protected_end();
+        let contradiction = history.boundaries(end).find(|it| self.contradicts(*it));
+        let (found, difference) = if self.divergence == Some(Divergence::InContent) {
+            (Divergence::InContent, Difference::Anywhere)
+        } else if let Some(theirs) = contradiction {
+            let difference = self.difference(history.position(theirs.index), theirs);
+            (Divergence::At(theirs.index), difference)
+        } else if let Some(own) = self.log().position(end)
+            && self.cannot_precede(own, request)?
+        {
+            (Divergence::At(own.index), Difference::Anywhere)
+        } else {
             return Ok(None);
         };
-        let replaces_log = theirs.index >= self.protected_end()
-            && self.log().position(theirs.index + 1) != Some(theirs);
-        // The leader has no entry left to compare. But neither leaders nor ordinals decrease in a log.
-        let lacked = self.state(|state| {
-            state.applied.filter(|own| {
-                LeaderId::of(theirs) < LeaderId::of(*own)
-                    || snapshot.next_ordinal < state.shard.next_ordinal
-            })
-        })?;
-        let (found, difference) = match (self.divergence, lacked) {
-            (Some(Divergence::InContent), _) => (Divergence::InContent, Difference::Content),
-            (Some(known), _) if replaces_log => (known, Difference::Trimmed(theirs)),
-            (None, Some(own)) if replaces_log => {
-                (Divergence::At(own.index), Difference::Trimmed(theirs))
-            }
-            _ if self.contradicts(theirs) => {
-                (Divergence::At(theirs.index), Difference::Trimmed(theirs))
-            }
-            _ => return Ok(None),
-        };
-        self.diverge(leader, found)?;
+        self.diverge(request.leader, found)?;
         Ok(Some(difference))
+    }
+
+    /// Whether a snapshot that would replace the log lacks `own`, the last committed entry, although no position contradicts it.
+    fn cannot_precede(&self, own: Position, request: &InstallSnapshot) -> Result<bool, LogError> {
+        let last = request.history.last();
+        if last.index <= own.index || self.log().position(last.index + 1) == Some(last) {
+            return Ok(false);
+        }
+        // Neither ordinals nor leaders decrease in a log.
+        if request.snapshot.next_ordinal < self.state(|state| state.shard.next_ordinal)? {
+            return Ok(true);
+        }
+        let oldest = request.history.oldest();
+        Ok(own.index < oldest.index
+            && (LeaderId::of(oldest) < LeaderId::of(own) || self.divergence.is_some()))
     }
 }

@@ -7,11 +7,10 @@ use raft::eraftpb::{Message, MessageType};
 use super::Replica;
 use super::comparing::Comparison;
 use super::library_log::{library_entry, library_snapshot};
-use crate::ShardSnapshot;
 use crate::divergence::Difference;
 use crate::membership::encoding::encode_membership;
 use crate::transport::messages::{
-    AppendEntries, Appended, Payload, RequestVote, SentEntry, Transfer, Voted,
+    AppendEntries, Appended, InstallSnapshot, Payload, RequestVote, SentEntry, Transfer, Voted,
 };
 use crate::types::{LeaderId, Vote, end_of};
 
@@ -153,16 +152,17 @@ impl Replica {
         })
     }
 
-    /// Replaces the log with `snapshot`, unless the log has its last entry. Returns this replica's vote.
+    /// Replaces the log with the snapshot, unless the log has its last entry. Returns this replica's vote.
     pub(crate) fn install_snapshot(
         &mut self,
-        leader: LeaderId,
-        snapshot: &ShardSnapshot,
+        request: &InstallSnapshot,
     ) -> Result<Result<Vote, Difference>, LogError> {
+        let leader = request.leader;
+        let snapshot = &request.snapshot;
         if let Some(vote) = self.outranking(leader) {
             return Ok(Ok(vote));
         }
-        if let Some(difference) = self.compare_snapshot(leader, snapshot)? {
+        if let Some(difference) = self.compare_snapshot(request)? {
             return Ok(Err(difference));
         }
         let end = end_of(snapshot.position);
@@ -175,6 +175,7 @@ impl Replica {
         self.answer(MessageType::MsgSnapshot, leader, message)?;
         self.raise_vote(Vote::for_leader(leader));
         if let Some(position) = snapshot.position.filter(|_| self.raft.snap().is_some()) {
+            self.store_history(&request.history);
             let journal = &self.journal;
             journal.install(self.writes.synced(journal), snapshot, position);
             self.raft.mut_store().restart(position, term);

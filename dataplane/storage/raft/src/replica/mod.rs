@@ -34,6 +34,7 @@ pub(crate) use self::replication::{Effect, Installed, Sent, Session};
 pub(crate) use self::writes::Durable;
 use self::writes::{Stored, Writes};
 use crate::divergence::Divergence;
+use crate::leader_history::LeaderHistory;
 use crate::log_state::LogState;
 use crate::membership::Membership;
 use crate::membership::encoding::membership_in;
@@ -357,6 +358,14 @@ impl Replica {
             self.raft.mut_store().trim(purged);
         }
         Ok(())
+    }
+
+    /// Stores the history for a trim, unless a snapshot has brought a later one meanwhile.
+    pub(crate) fn store_history(&mut self, history: &LeaderHistory) {
+        if history.last().index >= self.log().start {
+            let journal = &self.journal;
+            history.add_to(self.writes.synced(journal), journal.shard());
+        }
     }
 
     pub(crate) fn store_snapshot(&mut self) {

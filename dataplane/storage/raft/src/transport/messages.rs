@@ -4,6 +4,7 @@ use anabranch_domain::ShardUid;
 use anabranch_store::entry::{Entry, EntryKind, Envelope, HEADER_LEN, Position};
 use anabranch_store::keys::LogKey;
 
+use crate::leader_history::LeaderHistory;
 use crate::membership::Membership;
 use crate::membership::encoding::decode_membership;
 use crate::proto::appended::Outcome;
@@ -286,22 +287,44 @@ pub(crate) fn confirm_to_proto(vote: Vote) -> Call {
     })
 }
 
-pub(crate) fn snapshot_to_proto(shard: ShardUid, vote: Vote, snapshot: &ShardSnapshot) -> Call {
+pub(crate) fn snapshot_to_proto(
+    shard: ShardUid,
+    vote: Vote,
+    snapshot: &ShardSnapshot,
+    history: &LeaderHistory,
+) -> Call {
+    let firsts = history.firsts().iter().copied();
     Call::InstallSnapshot(pb::InstallSnapshot {
         vote: Some(vote_to_proto(vote)),
         snapshot: snapshot.encode(shard).into(),
+        leader_history: firsts.map(position_to_proto).collect(),
     })
 }
 
-pub(super) fn snapshot_from_proto(
-    shard: ShardUid,
-    request: &pb::InstallSnapshot,
-) -> Result<(LeaderId, ShardSnapshot), Malformed> {
-    let snapshot = ShardSnapshot::decode(shard, &request.snapshot).ok();
-    let snapshot = snapshot
-        .filter(|snapshot| snapshot.position.is_some())
-        .ok_or(Malformed("snapshot"))?;
-    Ok((vote_from_proto(request.vote)?.leader, snapshot))
+/// What a leader sends in place of its trimmed entries.
+#[derive(Debug)]
+pub(crate) struct InstallSnapshot {
+    pub leader: LeaderId,
+    pub snapshot: ShardSnapshot,
+    /// Ends at the position of the snapshot.
+    pub history: LeaderHistory,
+}
+
+impl InstallSnapshot {
+    pub(super) fn from_proto(
+        shard: ShardUid,
+        request: pb::InstallSnapshot,
+    ) -> Result<Self, Malformed> {
+        let malformed = Malformed("snapshot");
+        let snapshot = ShardSnapshot::decode(shard, &request.snapshot).map_err(|_| malformed)?;
+        let last = snapshot.position.ok_or(malformed)?;
+        let firsts = request.leader_history.into_iter().map(position_from_proto);
+        Ok(Self {
+            leader: vote_from_proto(request.vote)?.leader,
+            snapshot,
+            history: LeaderHistory::new(firsts.collect(), last),
+        })
+    }
 }
 
 /// The leader `from` asks the replica `to` to campaign, once it has the log through `last`.

@@ -10,8 +10,7 @@ use anabranch_domain::{PodName, Timestamp};
 use anabranch_store::LogError;
 use tokio::time::Instant;
 
-use super::messages::{AppendEntries, Appended, RequestVote, Transfer, Voted};
-use crate::ShardSnapshot;
+use super::messages::{AppendEntries, Appended, InstallSnapshot, RequestVote, Transfer, Voted};
 use crate::divergence::{self, Difference, Refusal};
 use crate::group_state::GroupState;
 use crate::leadership::{Leader, Leadership};
@@ -181,11 +180,10 @@ impl Receiver<'_> {
 
     pub(crate) async fn install_snapshot(
         self,
-        leader: LeaderId,
-        snapshot: &ShardSnapshot,
+        request: &InstallSnapshot,
     ) -> Result<Vote, LogError> {
         let replica = self.replica().await?;
-        self.answer_or_repair(&replica, leader, |it| it.install_snapshot(leader, snapshot))
+        self.answer_or_repair(&replica, request.leader, |it| it.install_snapshot(request))
             .await
     }
 

@@ -11,7 +11,7 @@ use futures_util::{Stream, StreamExt as _, TryStreamExt as _};
 use tokio_util::sync::CancellationToken;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::messages::{self, AppendEntries, RequestVote, Transfer};
+use super::messages::{self, AppendEntries, InstallSnapshot, RequestVote, Transfer};
 use super::receive::PreVoted;
 use crate::proto::raft_service_server::{RaftService, RaftServiceServer};
 use crate::proto::request::Call;
@@ -160,9 +160,8 @@ async fn rare_answer(group: &Group, shard: ShardUid, call: Call) -> Result<Answe
             Ok(Answer::Voted(voted.to_proto()))
         }
         Call::InstallSnapshot(request) => {
-            let (leader, snapshot) =
-                messages::snapshot_from_proto(shard, &request).map_err(text)?;
-            let vote = receiver.install_snapshot(leader, &snapshot).await;
+            let request = InstallSnapshot::from_proto(shard, request).map_err(text)?;
+            let vote = receiver.install_snapshot(&request).await;
             Ok(Answer::Installed(messages::vote_to_proto(
                 vote.map_err(text)?,
             )))

@@ -1,12 +1,16 @@
 //! Reports replicas whose log differs from that of the others.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use anabranch_domain::ShardUid;
-use anabranch_raft::{Divergence, Journal};
+use anabranch_raft::{Divergence, Group, Journal};
 use anabranch_shard_api::ServerProblem;
 
 use super::Faults;
+
+/// The repair takes a moment, so its report must last until someone looks at the status after the outage.
+const LOSS_REPORT_TIME: Duration = Duration::from_hours(1);
 
 /// An entry that differs from that of the other replicas, as the scrubber has found.
 #[derive(Clone, Copy, Debug)]
@@ -36,15 +40,24 @@ impl Faults {
 pub(crate) struct Differences(BTreeMap<ShardUid, Difference>);
 
 impl Differences {
-    /// The problem of the replica with this `journal`, if Raft or the scrubber has found that it differs from the others.
-    pub(crate) fn problem_of(&self, journal: &Journal) -> Option<ServerProblem> {
+    /// The problem of a replica, if Raft or the scrubber has found that it differs from the others.
+    pub(crate) fn problem_of(&self, group: &Group) -> Option<ServerProblem> {
+        let journal = group.journal();
         let shard = journal.shard();
-        let problem = match journal.divergence() {
-            Some(divergence) => of_divergence(divergence),
-            None => of_scrub(journal, *self.0.get(&shard)?)?,
-        };
+        let problem = journal
+            .divergence()
+            .map(of_divergence)
+            .or_else(|| of_scrub(journal, *self.0.get(&shard)?))
+            .or_else(|| group.gave_up_records_within(LOSS_REPORT_TIME).then(of_loss))?;
         Some(problem.in_shard(shard))
     }
+}
+
+fn of_loss() -> ServerProblem {
+    ServerProblem::warning(
+        "Within the last hour, this replica has given up acknowledged records that its leader had lost.".to_owned(),
+        "`durability: Memory` allows this. The pod's log has their number. Send them again, and reset the consumers that have read them.",
+    )
 }
 
 fn of_divergence(divergence: Divergence) -> ServerProblem {

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import json
+import os
 import shutil
+import subprocess
 
 import pytest
 
 from api.python.queue_client import Queue, data
 from harness import kinesis as k
 from harness.clock import needs_faketime
+from harness.server import binary
 from releases.archive import HOUR, assert_kept, releases, unpack
 from releases.stored_bucket import BUCKET, STREAM, descriptions, run, set_freshness, site, wait_for_channel
 from releases.stored_server import answers
@@ -29,6 +33,23 @@ def check_queue_and_channel(kinesis, lake, facts):
     k.eventually(lambda: {"new", "waiting"} <= set(lake.lines()), what="the objects of the channel")
     assert lake.lines() == ["new", "waiting"]
     return queue
+
+
+def backup_status(folder, clock):
+    command = [binary(), "backup", "status", BUCKET, "--age-max=100d", "--output=json"]
+    done = subprocess.run(command, cwd=folder, env=os.environ | clock.environment(), capture_output=True, timeout=60, check=False)
+    return json.loads(done.stdout)
+
+
+def test_a_backup_is_good_only_after_the_keys_of_its_records_are_checked(release, tmp_path):
+    _, clock = unpack(release, "bucket", tmp_path)
+    if release == "cda7e7b":
+        status = backup_status(tmp_path, clock)
+        assert "stream secret" in status["uncheckedKeys"] and not status["isCurrent"]
+    with site(tmp_path, clock) as (server, _):
+        server.extra_args += ["--backup-interval=200ms"]
+        server.start()
+        k.eventually(lambda: backup_status(tmp_path, clock)["isCurrent"], what="a good backup")
 
 
 def test_a_server_reads_its_bucket_and_continues_its_queue_and_its_channel(release, tmp_path):

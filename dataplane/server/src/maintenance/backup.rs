@@ -131,6 +131,8 @@ struct Gaps {
     loss: Option<String>,
     /// Secrets that are not in the backup.
     secrets: Option<String>,
+    /// Keys that may be missing. No later point of the same writer settles that.
+    unchecked_keys: Option<String>,
 }
 
 /// Checks a point by listings and the footers of its tails. Downloads no records.
@@ -140,17 +142,23 @@ async fn gaps_of(bucket: &Bucket, point: &Point) -> Result<Gaps, BackupError> {
             return Ok(Gaps {
                 loss: Some(error.to_string()),
                 secrets: None,
+                unchecked_keys: None,
             });
         }
         found => found?,
     };
     let checked = Inventory::of(bucket, point).await?.check(&found.snapshot);
     let secrets = found.unsaved_secrets();
+    let unchecked_keys = found.unchecked_keys();
     let loss = checked
         .err()
         .map(|error| error.to_string())
         .or(found.missing_key);
-    Ok(Gaps { loss, secrets })
+    Ok(Gaps {
+        loss,
+        secrets,
+        unchecked_keys,
+    })
 }
 
 async fn list(bucket: &Bucket) -> anyhow::Result<Report> {
@@ -213,7 +221,11 @@ async fn status(bucket: &Bucket, age_max: Duration) -> anyhow::Result<Report> {
         "the age of the backup is unknown: the clock of this machine or of the owner is wrong"
             .to_owned()
     }));
-    let Gaps { loss, secrets } = gaps_of(bucket, &point).await?;
+    let Gaps {
+        loss,
+        secrets,
+        unchecked_keys,
+    } = gaps_of(bucket, &point).await?;
     lines.extend(
         loss.as_ref()
             .map(|loss| format!("the backup is damaged: {loss}")),
@@ -223,9 +235,14 @@ async fn status(bucket: &Bucket, age_max: Duration) -> anyhow::Result<Report> {
             .as_ref()
             .map(|secrets| format!("warning: {secrets}")),
     );
+    lines.extend(unchecked_keys.clone());
     lines.push(CHECKED.to_owned());
 
-    let is_current = !is_old && !is_ahead && point.behind.is_empty() && loss.is_none();
+    let is_current = !is_old
+        && !is_ahead
+        && point.behind.is_empty()
+        && loss.is_none()
+        && unchecked_keys.is_none();
     let json = json!({
         "owner": owner,
         "generation": claim.generation,
@@ -236,6 +253,7 @@ async fn status(bucket: &Bucket, age_max: Duration) -> anyhow::Result<Report> {
         "isCurrent": is_current,
         "loss": loss,
         "unsavedSecrets": secrets,
+        "uncheckedKeys": unchecked_keys,
     });
     let outcome = if is_current {
         Outcome::Done

@@ -35,6 +35,8 @@ pub struct LoadedPoint {
     pub missing_key: Option<String>,
     /// The fingerprints of removed keys that records may still need.
     pub removed_keys: BTreeSet<String>,
+    /// Whether the writer of the point would have noticed every missing key.
+    pub are_keys_tracked: bool,
     /// The restore window of the writer of the point, if the catalog has it.
     pub window: Option<Duration>,
 }
@@ -50,6 +52,14 @@ impl LoadedPoint {
     /// What the point lacks because it was written without a recovery key.
     pub fn unsaved_secrets(&self) -> Option<String> {
         unsaved_secrets(self.had_secrets, self.encrypted_stream()).filter(|_| !self.has_secrets)
+    }
+
+    /// Says that only a download of the records can show whether the point has their keys.
+    pub fn unchecked_keys(&self) -> Option<String> {
+        let stream = self.encrypted_stream().filter(|_| !self.are_keys_tracked)?;
+        Some(format!(
+            "the backup may lack keys of the stream {stream}, because release 0.3 does not track them: run `anabranch backup verify`"
+        ))
     }
 
     /// Empties the internal shards whose chunks are of another history. Returns whether there are any.

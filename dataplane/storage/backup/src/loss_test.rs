@@ -5,6 +5,7 @@ use anabranch_domain::tiering::Rewind;
 
 use super::*;
 use crate::checker::Checker;
+use crate::objects::{self, CatalogObject};
 
 #[path = "check_test.rs"]
 mod checks;
@@ -166,6 +167,24 @@ impl Site {
         chunk_entries(&copy, self.shard, &found.point.shards[&self.shard])
             .try_concat()
             .await
+    }
+}
+
+#[tokio::test]
+async fn the_keys_of_records_that_release_0_3_has_backed_up_count_as_unknown() {
+    for window_millis in [Some(1), None] {
+        let mut site = Site::new();
+        site.round().await;
+        let name = site.names(objects::CATALOGS).pop().unwrap();
+        let mut object: CatalogObject = objects::read(&site.bucket, &name).await.unwrap();
+        object.window_millis = window_millis;
+        site.backend.insert(&name, objects::encode(&name, &object));
+
+        site.backup = Site::start(&site.quiet, &site.clock);
+        site.round().await;
+        let name = site.names(objects::CATALOGS).pop().unwrap();
+        let next: CatalogObject = objects::read(&site.bucket, &name).await.unwrap();
+        assert_eq!(next.removed_keys.is_empty(), window_millis.is_some());
     }
 }
 

@@ -318,6 +318,11 @@ pub async fn read_point(bucket: &Bucket, name: PointName) -> Result<Point, Backu
 }
 
 impl CatalogObject {
+    /// Whether `removed_keys` is complete. Release 0.3 does not track the keys of records, and is the only one that stores no window.
+    pub(crate) const fn are_keys_tracked(&self) -> bool {
+        self.window_millis.is_some()
+    }
+
     pub(crate) fn snapshot(&self, name: &str) -> Result<Snapshot, BackupError> {
         let snapshot = self.catalog.clone().into_snapshot();
         snapshot.map_err(|error| damaged(name, &error))

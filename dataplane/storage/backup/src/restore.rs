@@ -77,6 +77,7 @@ pub async fn open(
         .first()
         .map(|key| describe_unchecked(key));
     Ok(LoadedPoint {
+        are_keys_tracked: object.are_keys_tracked(),
         snapshot,
         point,
         manifests: object.manifests,

@@ -22,7 +22,7 @@ pub fn end_to(end: &ShardEnd) -> pb::ShardEnd {
         has_diverged: end.has_diverged,
         rewind: (end.rewind).map(|Rewind { round, start_index }| pb::Rewind { round, start_index }),
         new_key_fingerprints: end.new_keys.fingerprints.iter().cloned().collect(),
-        are_new_keys_incomplete: end.new_keys.is_incomplete,
+        are_new_keys_complete: !end.new_keys.is_incomplete,
     }
 }
 
@@ -44,7 +44,7 @@ pub fn end_from(end: Option<pb::ShardEnd>) -> Result<ShardEnd, Malformed> {
         rewind: (end.rewind).map(|pb::Rewind { round, start_index }| Rewind { round, start_index }),
         new_keys: NewKeys {
             fingerprints: end.new_key_fingerprints.into_iter().collect(),
-            is_incomplete: end.are_new_keys_incomplete,
+            is_incomplete: !end.are_new_keys_complete,
         },
     })
 }
@@ -128,6 +128,12 @@ mod tests {
     use anabranch_domain::ShardUid;
 
     use super::*;
+
+    #[test]
+    fn the_keys_of_a_pod_that_reports_none_are_incomplete() {
+        let end = end_from(Some(pb::ShardEnd::default())).expect("a valid end");
+        assert!(end.new_keys.is_incomplete);
+    }
 
     #[test]
     fn a_report_keeps_the_new_keys_and_the_kind_of_each_error() {

@@ -196,11 +196,11 @@ impl Backup {
 
     fn inherit_keys(&self, state: &mut RoundState, object: &CatalogObject) {
         state.key_fingerprints.clone_from(&object.key_fingerprints);
-        self.findings
-            .lock()
-            .key_removal
-            .keys
-            .clone_from(&object.removed_keys);
+        let removal = &mut self.findings.lock().key_removal;
+        removal.keys.clone_from(&object.removed_keys);
+        if !object.are_keys_tracked() {
+            removal.note_unknown_keys();
+        }
     }
 
     /// Reads `newest`, or the last intact point shortly before it. Only the spans of a point can show that a log has lost entries.

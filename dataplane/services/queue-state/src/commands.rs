@@ -1,7 +1,5 @@
 //! Executes the commands on the records of an open queue, such as take, settle, abandon, trim and rewind.
 
-use anabranch_domain::Timestamp;
-use anabranch_domain::retention::arrival_after;
 use anabranch_queues::IN_FLIGHT_MAX;
 use anabranch_queues::protocol::{
     Action, Entry, Handle, Outcome, Response, Rewind, Settle, ShardCursor, Take, Taken, Trim,
@@ -117,15 +115,15 @@ fn take_new(edit: &mut Edit<'_>, take: &Take, limit: u64) -> Result<Vec<Taken>, 
 /// that have never been delivered.
 fn extend_cursor(edit: &mut Edit<'_>, watermark: &Watermark) -> u64 {
     let cursor = edit.cursor(watermark.shard);
-    if cursor.expired_at.is_none() && watermark.end > cursor.end && watermark.continues(cursor) {
+    if cursor.expired_at.is_none() && watermark.end >= cursor.end && watermark.continues(cursor) {
+        if let Some(extension) = watermark.extension {
+            // The first mark is new only to a cursor of release 0.3.
+            cursor.extend_to(extension.from);
+            cursor.extend_to(extension.to);
+        }
         cursor.end = watermark.end;
-        // The time goes back when that of the shard does. A time from a clock that was ahead would hide all later losses.
-        let known = Timestamp::from_millis(cursor.arrival);
-        let offered = Timestamp::from_millis(watermark.arrival);
-        cursor.arrival = arrival_after(known, offered).as_millis();
-    }
-    if watermark.is_closed && watermark.end == cursor.end && watermark.continues(cursor) {
-        cursor.is_closed = true;
+        cursor.arrival = cursor.arrival.max(watermark.arrival);
+        cursor.is_closed |= watermark.is_closed;
     }
     cursor.end.saturating_sub(cursor.next)
 }
@@ -332,8 +330,7 @@ pub(crate) fn trim(edit: &mut Edit<'_>, trim: &Trim) -> Executed {
     expired += first.saturating_sub(cursor.next);
     cursor.next = cursor.next.max(first);
     if first > cursor.end {
-        cursor.end = first;
-        // Another replica may still have the record before the new end. With an earlier time, it would pass for a replacement.
+        cursor.move_end(first);
         cursor.arrival = cursor.arrival.max(clock);
     }
     if trim.first.is_none() {
@@ -356,7 +353,7 @@ pub(crate) fn rewind(edit: &mut Edit<'_>, rewind: &Rewind) -> Executed {
     let cursor = edit.cursor(rewind.shard);
     if cursor.epoch == rewind.epoch && rewind.end < cursor.end {
         cursor.next = cursor.next.min(rewind.end);
-        cursor.end = rewind.end;
+        cursor.move_end(rewind.end);
         cursor.epoch = cursor.epoch.wrapping_add(1);
         cursor.is_closed = false;
         for id in edit.pages_from(rewind.shard, rewind.end) {
@@ -373,12 +370,12 @@ pub(crate) fn rewind(edit: &mut Edit<'_>, rewind: &Rewind) -> Executed {
 /// Returns all cursors, each with the first records before it that are not acknowledged.
 pub(crate) fn list_cursors(edit: &Edit<'_>) -> Executed {
     let mut cursors = Vec::with_capacity(edit.state.cursors.len());
-    for (&shard, &cursor) in &edit.state.cursors {
+    for (&shard, cursor) in &edit.state.cursors {
         let first_page = edit.pages_from(shard, 0).next();
         let first_normal_page = edit.state.index.first_normal_page(shard);
         cursors.push(ShardCursor {
             shard,
-            cursor,
+            cursor: cursor.clone(),
             first_kept: first_ordinal(edit, first_page, |_| true)?,
             first_normal: first_ordinal(edit, first_normal_page, |slot| !slot.is_dead)?,
         });

@@ -84,14 +84,14 @@ impl QueueState {
             changes.extend(self.replace_page(id, &page));
         }
         for (shard, cursor) in cursors {
+            if *self.cursors.get(&shard).unwrap_or(&Cursor::default()) != cursor {
+                changes.push(self.set_cursor(shard, &cursor));
+            }
             response.cursors.push(ShardCursor {
                 shard,
                 cursor,
                 ..ShardCursor::default()
             });
-            if self.cursors.get(&shard).copied().unwrap_or_default() != cursor {
-                changes.push(self.set_cursor(shard, cursor));
-            }
         }
         if header != self.header {
             self.header = header;
@@ -123,8 +123,8 @@ impl QueueState {
         Some(Change { key, value })
     }
 
-    pub(crate) fn set_cursor(&mut self, shard: u32, cursor: Cursor) -> Change {
-        self.cursors.insert(shard, cursor);
+    pub(crate) fn set_cursor(&mut self, shard: u32, cursor: &Cursor) -> Change {
+        self.cursors.insert(shard, cursor.clone());
         Change {
             key: Key::Cursor(shard).encode(self.id()),
             value: Some(cursor.encode_to_vec().into()),
@@ -147,7 +147,7 @@ impl<'a> Edit<'a> {
 
     /// The cursor of a shard, for reading or changing. The response contains each cursor that a command has asked for.
     pub(crate) fn cursor(&mut self, shard: u32) -> &mut Cursor {
-        let stored = || self.state.cursors.get(&shard).copied().unwrap_or_default();
+        let stored = || self.state.cursors.get(&shard).cloned().unwrap_or_default();
         self.cursors.entry(shard).or_insert_with(stored)
     }
 

@@ -239,7 +239,7 @@ impl Machine {
         changes.push(queue.header_change());
         if !is_restored {
             for start in &open.cursors {
-                changes.push(queue.set_cursor(start.shard, start.cursor));
+                changes.push(queue.set_cursor(start.shard, &start.cursor));
             }
         }
 

@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use anabranch_domain::Timestamp;
 use anabranch_queues::protocol::{
-    Action, Command, Cursor, Detail, Entry, Handle, Identity, OPERATION, Open, Outcome, Request,
-    Response, Retain, Rewind, Settle, ShardCursor, Status, Take, Taken, Trim, Watermark,
+    Action, Command, Cursor, Detail, Entry, Extension, Handle, Identity, Mark, OPERATION, Open,
+    Outcome, Request, Response, Retain, Rewind, Settle, ShardCursor, Status, Take, Taken, Trim,
+    Watermark,
 };
 use anabranch_queues::{IN_FLIGHT_MAX, STATE_BYTES_MAX, STATE_BYTES_RESERVED};
 use anabranch_shard_api::StateRequest;
@@ -431,6 +432,33 @@ fn ordinals_that_a_shard_uses_again_are_delivered_again() {
     assert_eq!(watermark(&mut replica, 2), [2, 3, 4, 5]);
     assert_eq!(replica.settle(lost, Action::Acknowledge, 0), Outcome::Done);
     assert_eq!(replica.describe().normal.in_flight, 6);
+}
+
+#[test]
+fn a_watermark_extends_only_the_cursor_that_it_was_compared_with() {
+    let mut replica = Replica::opened();
+    let mark = |end, checksum| Mark {
+        end,
+        checksum: Some(checksum),
+    };
+    let mut offer = |epoch, from, to: Mark| {
+        let mut take = replica.take_of(&[to.end], 10, HOUR);
+        take.watermarks[0].extension = Some(Extension { epoch, from, to });
+        replica.restart();
+        ordinals(&replica.send(Command::Take(take)).taken)
+    };
+    assert_eq!(offer(0, Mark::default(), mark(2, 7)), [0, 1]);
+    for (epoch, from) in [(0, Mark::default()), (0, mark(2, 8)), (1, mark(2, 7))] {
+        assert!(offer(epoch, from, mark(3, 9)).is_empty());
+    }
+    assert_eq!(offer(0, mark(2, 7), mark(3, 9)), [2]);
+
+    // A later release must read these bytes.
+    let stored = replica.describe().cursors[0].cursor.encode_to_vec();
+    assert_eq!(
+        stored,
+        b"\x08\x03\x10\x03\x3a\x07\x08\x02\x15\x07\0\0\0\x3a\x07\x08\x03\x15\x09\0\0\0"
+    );
 }
 
 #[test]

@@ -49,7 +49,6 @@ fn closed_by(stream: &Stream, id: ShardId) -> Option<Timestamp> {
 }
 
 /// A shard that may have records that are not acknowledged.
-#[derive(Clone, Copy)]
 struct Unfinished<'a> {
     shard: &'a Shard,
     progress: ShardCursor,
@@ -59,11 +58,12 @@ fn unfinished_shards<'a>(stream: &'a Stream, state: &Response) -> Vec<Unfinished
     let cursors: BTreeMap<_, _> = state
         .cursors
         .iter()
-        .map(|progress| (progress.shard, *progress))
+        .map(|progress| (progress.shard, progress))
         .collect();
     let mut unfinished = Vec::new();
     for shard in stream.shards.values() {
-        let progress = cursors.get(&shard.id.index()).copied().unwrap_or_default();
+        let stored = cursors.get(&shard.id.index()).copied();
+        let progress = stored.cloned().unwrap_or_default();
         let is_finished = progress.cursor.is_drained() && progress.first_kept.is_none();
         if shard.status != ShardStatus::Creating && !is_finished {
             unfinished.push(Unfinished { shard, progress });
@@ -232,7 +232,7 @@ impl Queues {
         // The state needs the end of a closed shard to know when the shard is drained, and to count its expired records.
         if shard.status.is_closed()
             && !progress.cursor.is_closed
-            && let Observed::End(end) = self.observe(stream, queue, shard, progress.cursor).await?
+            && let Observed::End(end) = self.observe(stream, queue, shard, &progress.cursor).await?
         {
             // A `Take` with a limit of zero only passes the watermark on.
             let take = Take {
@@ -244,6 +244,11 @@ impl Queues {
 
         let first = with_deadline(self.shards.locate(stream, shard, ReadFrom::TrimHorizon)).await?;
         let is_needed = first.ordinal > progress.first_kept.unwrap_or(progress.cursor.next);
+        // A queue without receives has no watcher, and its backlog must show the replacements of lost records too.
+        if !is_needed && first.ordinal != progress.cursor.end {
+            self.rewind_if_lost(stream, queue, shard, &progress.cursor)
+                .await?;
+        }
         Ok(is_needed.then_some(Trim {
             shard: shard.id.index(),
             first: Some(first.ordinal),

@@ -96,14 +96,20 @@ impl ShardView {
         end.saturating_sub(self.cursor.next.saturating_add(self.claimed))
     }
 
+    /// Whether all records of the watermark are claimed, and the cursor that the next watermark must continue is known.
+    pub(crate) fn is_used_up(&self) -> bool {
+        let is_accepted = |watermark: Watermark| watermark.end <= self.cursor.end;
+        self.unclaimed() == 0 && self.watermark.is_some_and(is_accepted)
+    }
+
     /// Learns from the cursor that the state has reported in response to `part`.
-    fn note_cursor(&mut self, reported: Cursor, part: &ClaimPart) {
-        let progress = |cursor: Cursor| (cursor.epoch, cursor.next, cursor.end);
-        let is_newer = progress(reported) >= progress(self.cursor);
+    fn note_cursor(&mut self, reported: &Cursor, part: &ClaimPart) {
+        let progress = |cursor: &Cursor| (cursor.epoch, cursor.next, cursor.end);
+        let is_newer = progress(reported) >= progress(&self.cursor);
         // Responses arrive in any order, but a cursor is before where it was at the claim only if the state has gone back.
         let has_gone_back = reported.next < part.next;
         if is_newer || has_gone_back {
-            self.cursor = reported;
+            self.cursor.clone_from(reported);
         }
 
         let was_rejected = reported.end < part.watermark.end && reported.next >= reported.end;
@@ -239,7 +245,7 @@ impl View {
             shard.claimed = shard.claimed.saturating_sub(part.records);
             let mut cursors = response.iter().flat_map(|response| &response.cursors);
             if let Some(reported) = cursors.find(|reported| reported.shard == id) {
-                shard.note_cursor(reported.cursor, &part);
+                shard.note_cursor(&reported.cursor, &part);
             }
             shard.changed.notify_one();
             self.mark_ready(id);

@@ -133,7 +133,8 @@ impl Queues {
             let first = with_deadline(self.shards.locate(stream, shard, from)).await?;
             let end = with_deadline(self.shards.high_watermark(stream, shard)).await?;
             cursor.next = first.ordinal.min(end.next_ordinal);
-            cursor.end = end.next_ordinal;
+            let start = self.log_of(stream, shard).mark(cursor.next).await?;
+            cursor.extend_to(start);
             cursor.arrival = end.last_arrival.as_millis();
         }
         Ok(ShardCursor {

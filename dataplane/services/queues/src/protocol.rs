@@ -5,13 +5,14 @@
 use anabranch_domain::catalog::{Queue, Stream};
 use prost::{Enumeration, Message, Oneof};
 
+use crate::marks;
+pub use crate::marks::Mark;
 use crate::path::Path;
 
 /// The `operation` of each `StateRequest`.
 pub const OPERATION: &str = "Queue";
-/// The longest gap between two arrivals after which a cursor advances without a check. A shard that has lost records was
-/// down for longer. See [`Watermark::checked_end`].
-pub const UNCHECKED_GAP_MAX_MS: u64 = 500;
+/// After a gap between arrivals of up to this time, a gateway of release 0.3 offers a watermark without a check.
+const UNCHECKED_GAP_MAX_MS: u64 = 500;
 
 /// An identifier of 128 bits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Message)]
@@ -63,7 +64,7 @@ impl Identity {
 }
 
 /// The delivery position of a queue in one shard. A shard without a stored cursor uses the default value.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
+#[derive(Clone, PartialEq, Eq, Message)]
 pub struct Cursor {
     /// No record from this ordinal on has been delivered.
     #[prost(uint64, tag = 1)]
@@ -71,7 +72,7 @@ pub struct Cursor {
     /// The shard is known to have the records before this ordinal. At least `next`.
     #[prost(uint64, tag = 2)]
     pub end: u64,
-    /// The record before `end` arrived at this time or earlier.
+    /// The record before `end` arrived at this time or earlier. It stands in for a missing [`Self::end_mark`].
     #[prost(uint64, tag = 3)]
     pub arrival: u64,
     /// The number of rewinds. After one, an ordinal may belong to another record.
@@ -83,9 +84,36 @@ pub struct Cursor {
     /// When the shard was found to have expired.
     #[prost(uint64, optional, tag = 6)]
     pub expired_at: Option<u64>,
+    /// In ascending order, and none after `end`. Release 0.3 drops them.
+    #[prost(message, repeated, tag = 7)]
+    pub marks: Vec<Mark>,
 }
 
 impl Cursor {
+    /// The mark at `end`. `None` if release 0.3 has advanced or stored the cursor last.
+    pub fn end_mark(&self) -> Option<Mark> {
+        let newest = self.marks.last().copied().unwrap_or_default();
+        (newest.end == self.end).then_some(newest)
+    }
+
+    /// Moves `end` forward to `mark`.
+    pub fn extend_to(&mut self, mark: Mark) {
+        self.end = mark.end;
+        marks::push(&mut self.marks, mark);
+    }
+
+    /// Moves `end` in either direction, without knowing the record before it. Unless a mark is there, or that record has
+    /// expired, the next check goes back to an earlier mark.
+    pub fn move_end(&mut self, end: u64) {
+        let was_marked = self.end_mark().is_some();
+        self.end = end;
+        self.marks.retain(|mark| mark.end <= end);
+        if was_marked {
+            let checksum = None;
+            marks::push(&mut self.marks, Mark { end, checksum });
+        }
+    }
+
     /// Whether each record of the shard has been delivered.
     pub const fn is_drained(&self) -> bool {
         self.is_closed && self.next >= self.end
@@ -200,7 +228,7 @@ impl Take {
 pub struct Watermark {
     #[prost(uint32, tag = 1)]
     pub shard: u32,
-    /// The ordinal that the next record of the shard will get.
+    /// The shard has the records before this ordinal.
     #[prost(uint64, tag = 2)]
     pub end: u64,
     /// When the last record arrived.
@@ -208,20 +236,38 @@ pub struct Watermark {
     pub arrival: u64,
     #[prost(bool, tag = 4)]
     pub is_closed: bool,
-    /// The gateway has checked that the shard still has the records before this [`Cursor::end`].
-    ///
-    /// A shard that does not sync its log loses its last records when all replicas lose power, and uses their ordinals again. So
-    /// after a gap between arrivals, a cursor advances only with this check.
+    /// The gateway has checked that the shard still has the records before this [`Cursor::end`]. Release 0.3 uses it in place of
+    /// `extension`.
     #[prost(uint64, tag = 5)]
     pub checked_end: u64,
+    /// `None` from a gateway of release 0.3.
+    #[prost(message, optional, tag = 6)]
+    pub extension: Option<Extension>,
+}
+
+/// Two marks that a gateway has found in the same log: that of a cursor, and that of a watermark.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct Extension {
+    /// The epoch of the cursor.
+    #[prost(uint32, tag = 1)]
+    pub epoch: u32,
+    #[prost(message, required, tag = 2)]
+    pub from: Mark,
+    #[prost(message, required, tag = 3)]
+    pub to: Mark,
 }
 
 impl Watermark {
     /// Whether the watermark is known to continue the records that `cursor` has seen.
-    pub const fn continues(&self, cursor: &Cursor) -> bool {
-        cursor.end == 0
-            || self.checked_end == cursor.end
-            || self.arrival <= cursor.arrival.saturating_add(UNCHECKED_GAP_MAX_MS)
+    pub fn continues(&self, cursor: &Cursor) -> bool {
+        let Some(Extension { epoch, from, .. }) = self.extension else {
+            return cursor.end == 0
+                || self.checked_end == cursor.end
+                || self.arrival <= cursor.arrival.saturating_add(UNCHECKED_GAP_MAX_MS);
+        };
+        epoch == cursor.epoch
+            && from.end == cursor.end
+            && cursor.end_mark().is_none_or(|mark| mark == from)
     }
 }
 
@@ -293,7 +339,7 @@ pub struct Trim {
     pub first: Option<u64>,
 }
 
-/// Forgets the records from `end` on, which the shard has lost. Does nothing unless the cursor has this epoch.
+/// Forgets the records from `end` on, which the shard may have lost. Does nothing unless the cursor has this epoch.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Rewind {
     #[prost(uint32, tag = 1)]
@@ -377,7 +423,7 @@ pub struct Counts {
     pub visible_in: Option<u64>,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
+#[derive(Clone, PartialEq, Eq, Message)]
 pub struct ShardCursor {
     #[prost(uint32, tag = 1)]
     pub shard: u32,

@@ -329,7 +329,7 @@ impl Call {
         let shard = ShardId::new(index).ok();
         let command = match shard.and_then(|id| stream.shards.get(&id)) {
             Some(shard) => {
-                let ahead = read_ahead(taken, remaining);
+                let ahead = read_ahead(taken, remaining, self.marked_end(taken));
                 let read = queues.records.get(
                     &*queues.shards,
                     self.queue.uid,
@@ -360,6 +360,15 @@ impl Call {
         queues.command(stream, &self.queue, command).await?;
         self.feed.change(|view| view.clear_watermark(index));
         Ok(Read::Gone)
+    }
+
+    /// The end of the cursor that `taken` belongs to, or 0 if this gateway does not know it.
+    fn marked_end(&self, taken: &Taken) -> u64 {
+        let view = self.feed.view.lock();
+        view.shards
+            .get(&taken.handle.shard)
+            .filter(|shard| shard.cursor.epoch == taken.epoch)
+            .map_or(0, |shard| shard.cursor.end)
     }
 
     fn delivery(&self, shard: ShardUid, taken: &Taken, record: Record) -> Delivery {
@@ -395,14 +404,18 @@ fn record_id(shard: ShardUid, ordinal: u64, arrival: Timestamp) -> String {
 
 /// How many records to read from `taken` on. A few redelivered records are read alone, because the records that follow them
 /// are probably acknowledged.
-fn read_ahead(taken: &Taken, remaining: &[Taken]) -> usize {
+///
+/// The read stops at `marked_end`. The loss of a later record begins no new epoch, so the cache would deliver that record in place
+/// of its replacement.
+fn read_ahead(taken: &Taken, remaining: &[Taken], marked_end: u64) -> usize {
     let Handle { shard, ordinal, .. } = taken.handle;
     let following = remaining.iter().zip(ordinal..);
     let consecutive = following.take_while(|(next, expected)| {
         next.handle.shard == shard && next.handle.ordinal == *expected
     });
+    let marked = marked_end.saturating_sub(ordinal).min(SHARD_BATCH_RECORDS);
     match consecutive.count() {
         count @ ..5 if taken.receive_count > 1 => count,
-        _ => usize::try_from(SHARD_BATCH_RECORDS).unwrap_or(usize::MAX),
+        count => count.max(usize::try_from(marked).unwrap_or(0)),
     }
 }

@@ -153,7 +153,7 @@ impl Watchers {
         let cursors: BTreeMap<_, _> = loop {
             match self.describe(Detail::Cursors).await {
                 Ok(state) => {
-                    let reported = state.cursors.iter();
+                    let reported = state.cursors.into_iter();
                     break reported
                         .map(|progress| (progress.shard, progress.cursor))
                         .collect();
@@ -189,7 +189,7 @@ impl Watchers {
             if shard.status == ShardStatus::Creating || view.shards.contains_key(&index) {
                 continue;
             }
-            let cursor = cursors.get(&index).copied().unwrap_or_default();
+            let cursor = cursors.get(&index).cloned().unwrap_or_default();
             if !cursor.is_drained() {
                 let new = ShardView::of(cursor);
                 tasks.spawn(Arc::clone(self).watch_shard(shard.id, Arc::clone(&new.changed)));
@@ -233,12 +233,12 @@ impl Watchers {
         let mut last_end = None;
         while let Some(stream) = self.current_stream()
             && let Some(shard) = stream.shards.get(&id)
-            && let Some(cursor) = self.with_shard(index, |view| view.cursor)
+            && let Some(cursor) = self.with_shard(index, |view| view.cursor.clone())
         {
             let ShardEnd {
                 watermark,
                 end_index,
-            } = match self.observe(&stream, shard, cursor).await {
+            } = match self.observe(&stream, shard, &cursor).await {
                 Ok(observed) => observed,
                 Err(failure) => {
                     debug!(queue = %self.queue.name, shard = %id, %failure, "shard not watched");
@@ -251,10 +251,11 @@ impl Watchers {
             // The shard is not asked again while the watermark has unclaimed records. A closed shard is asked again only if
             // its watermark is cleared.
             let is_cleared = |view: &ShardView| !view.has_watermark();
-            let is_used_up = |view: &ShardView| view.unclaimed() == 0 && !watermark.is_closed;
+            let is_used_up = |view: &ShardView| view.is_used_up() && !watermark.is_closed;
             self.until(index, &changed, |view| is_cleared(view) || is_used_up(view))
                 .await;
 
+            let Some(end_index) = end_index else { continue };
             if last_end.replace(end_index) == Some(end_index) {
                 // The last wait has ended although the log has not grown. The pause prevents a busy loop.
                 let cleared = self.until(index, &changed, is_cleared);
@@ -285,7 +286,7 @@ impl Watchers {
         &self,
         stream: &Stream,
         shard: &Shard,
-        cursor: Cursor,
+        cursor: &Cursor,
     ) -> Result<ShardEnd, QueueError> {
         let _permit = self.requests.acquire().await;
         match self

@@ -1,21 +1,27 @@
 //! Reads the high watermark of a shard, and checks that the shard still has the records that a cursor has seen.
+//!
+//! **Invariant:** a record is marked before it is delivered, and a cursor advances only from a mark that its shard still has.
+//! Otherwise the cursor goes back to the newest such mark. So a doubt repeats records, and skips none.
 
 use std::time::Duration;
 
 use anabranch_domain::catalog::{Queue, Shard, Stream};
 use anabranch_domain::{ShardPhase, Timestamp};
-use anabranch_shard_api::{ReadBatch, ReadFrom, ReadLimits, Reader, ShardClient};
+use anabranch_shard_api::{ReadError, ReadFrom, ReadLimits, Reader, ShardClient};
 use tracing::warn;
 
 use crate::api::QueueError;
-use crate::protocol::{Command, Cursor, Rewind, Watermark};
+use crate::protocol::{Command, Cursor, Extension, Mark, Rewind, Watermark};
 use crate::queues::{Queues, with_deadline};
 
-/// The end of a shard.
+/// The backlog of an open shard is offered in steps of this many records, so that it has marks to go back to.
+const STEP_RECORDS: u64 = 1000;
+
+/// The next records of a shard.
 pub(crate) struct ShardEnd {
     pub watermark: Watermark,
-    /// The end of the log, for waiting until the log grows.
-    pub end_index: u64,
+    /// The end of the log, for waiting until the log grows. `None` if records follow the watermark already.
+    pub end_index: Option<u64>,
 }
 
 pub(crate) enum Observed {
@@ -32,135 +38,200 @@ impl Queues {
         stream: &Stream,
         queue: &Queue,
         shard: &Shard,
-        cursor: Cursor,
+        cursor: &Cursor,
     ) -> Result<Observed, QueueError> {
         let end = with_deadline(self.shards.high_watermark(stream, shard)).await?;
-        let mut watermark = Watermark {
-            shard: shard.id.index(),
-            end: end.next_ordinal,
-            arrival: end.last_arrival.as_millis(),
-            is_closed: end.phase == ShardPhase::Closed,
-            checked_end: 0,
+        // Until the catalog has the close, a log that loses it takes records again.
+        let is_closed = end.phase == ShardPhase::Closed && shard.status.is_closed();
+        let step = if is_closed { u64::MAX } else { STEP_RECORDS };
+        let offered_end = end.next_ordinal.min(cursor.end.saturating_add(step));
+
+        // The marks are read from the newest to the oldest, so a loss between two reads invalidates the newest.
+        let log = self.log_of(stream, shard);
+        let new = if offered_end > cursor.end {
+            Some(log.mark(offered_end).await?)
+        } else {
+            None
         };
-        if watermark.end < cursor.end || !watermark.continues(&cursor) {
-            let comparison = Comparison {
-                shards: &*self.shards,
-                stream,
-                shard,
-                cursor,
-            };
-            if let Some(end) = comparison.first_lost().await? {
-                warn!(queue = %queue.name, shard = %shard.id, end, "shard has lost records, rewinding the queue");
-                let rewind = Command::Rewind(Rewind {
-                    shard: watermark.shard,
-                    epoch: cursor.epoch,
-                    end,
-                });
-                let cursors = self.command(stream, queue, rewind).await?.cursors;
-                return Ok(Observed::Rewound(
-                    cursors.first().map_or(cursor, |reported| reported.cursor),
-                ));
-            }
-            watermark.checked_end = cursor.end;
+        let from = match cursor.end_mark() {
+            Some(mark) => mark,
+            None => log.mark(cursor.end).await?,
+        };
+        if let Some(rewound) = self.rewind_if_lost(stream, queue, shard, cursor).await? {
+            return Ok(Observed::Rewound(rewound));
         }
+
+        let to = new.unwrap_or(from);
         Ok(Observed::End(ShardEnd {
-            watermark,
-            end_index: end.end_index,
+            watermark: Watermark {
+                shard: shard.id.index(),
+                end: to.end,
+                arrival: end.last_arrival.as_millis(),
+                is_closed,
+                checked_end: cursor.end,
+                extension: Some(Extension {
+                    epoch: cursor.epoch,
+                    from,
+                    to,
+                }),
+            },
+            end_index: (to.end >= end.next_ordinal).then_some(end.end_index),
         }))
+    }
+
+    /// Returns the new cursor, or `None` if the shard has all records that `cursor` has seen.
+    pub(crate) async fn rewind_if_lost(
+        &self,
+        stream: &Stream,
+        queue: &Queue,
+        shard: &Shard,
+        cursor: &Cursor,
+    ) -> Result<Option<Cursor>, QueueError> {
+        let end = self.log_of(stream, shard).kept_end(cursor).await?;
+        if end >= cursor.end {
+            return Ok(None);
+        }
+        warn!(queue = %queue.name, shard = %shard.id, end, "shard has lost records, rewinding the queue");
+        let rewind = Command::Rewind(Rewind {
+            shard: shard.id.index(),
+            epoch: cursor.epoch,
+            end,
+        });
+        let reported = self.command(stream, queue, rewind).await?.cursors.pop();
+        Ok(Some(
+            reported.map_or_else(|| cursor.clone(), |it| it.cursor),
+        ))
+    }
+
+    pub(crate) fn log_of<'a>(&'a self, stream: &'a Stream, shard: &'a Shard) -> Log<'a> {
+        Log {
+            shards: &*self.shards,
+            stream,
+            shard,
+        }
     }
 }
 
-/// Compares a shard with the records that a cursor has seen, by their stored arrival times.
-struct Comparison<'a> {
+/// What a shard has at one ordinal.
+enum Stored {
+    Entry {
+        checksum: u32,
+        arrival: Timestamp,
+    },
+    /// The shard now begins with the ordinal `first`.
+    Expired {
+        first: u64,
+    },
+    /// Not even the header of the entry is readable.
+    Damaged,
+    /// A confirmed leader ends before the ordinal.
+    Missing,
+}
+
+/// Compares the log of one shard with marks.
+pub(crate) struct Log<'a> {
     shards: &'a dyn ShardClient,
     stream: &'a Stream,
     shard: &'a Shard,
-    cursor: Cursor,
 }
 
-impl Comparison<'_> {
-    /// The first of the records before `cursor.end` that the shard has lost. `None` if the shard has them all.
-    async fn first_lost(&self) -> Result<Option<u64>, QueueError> {
-        // A search by time only saves the read in the usual case. It proves no loss, because a lagging replica or a corrected
-        // clock makes its result too low.
-        let later = ReadFrom::Timestamp(self.known().plus(Duration::from_millis(1)));
-        let located = with_deadline(self.shards.locate(self.stream, self.shard, later)).await;
-        if located.is_ok_and(|first_later| first_later.ordinal >= self.cursor.end) {
-            return Ok(None);
-        }
-
-        // The last record that the cursor has seen decides: the shard has lost it if it is missing or has been replaced.
-        let last = self.cursor.end - 1;
-        let batch = match self.read(last).await {
-            // A damaged record is no sign of a loss, and must not block the records after it.
-            Err(QueueError::Failed(_)) => return Ok(None),
-            read => read?,
+impl Log<'_> {
+    /// Identifies the records that the shard now has before `end`.
+    pub(crate) async fn mark(&self, end: u64) -> Result<Mark, QueueError> {
+        let Some(last) = end.checked_sub(1) else {
+            return Ok(Mark::default());
         };
-        if batch.may_be_behind {
-            let text = "the shard has no leader".to_owned();
-            return Err(QueueError::Unavailable(text));
-        }
-        let end = batch.high_watermark;
-        // A time after the end of the shard comes from a clock that has been corrected since.
-        let is_replaced = arrival_of(&batch, last)
-            .is_some_and(|arrival| arrival > self.known() && arrival <= end.last_arrival);
-        if end.next_ordinal > last && !is_replaced {
-            return Ok(None);
-        }
-        self.search_back(end.next_ordinal.min(last)).await.map(Some)
+        let checksum = match with_deadline(self.stored(last)).await? {
+            Stored::Entry { checksum, .. } => Some(checksum),
+            Stored::Expired { .. } | Stored::Damaged | Stored::Missing => None,
+        };
+        Ok(Mark { end, checksum })
     }
 
-    /// The first record of the loss that includes the ordinal `lost`.
-    ///
-    /// The search goes back in growing steps, and then bisects. So it stays near the loss, and does not meet older records
-    /// from a clock that was ahead, which would pass for replacements.
-    async fn search_back(&self, mut lost: u64) -> Result<u64, QueueError> {
-        let mut kept_end = 0_u64;
-        let mut step = 1_u64;
-        while kept_end < lost {
-            let ordinal = lost.saturating_sub(step).max(kept_end.midpoint(lost));
-            if self.may_be_replaced(ordinal).await? {
-                lost = ordinal;
-                step = step.saturating_mul(2);
-            } else {
-                kept_end = ordinal + 1;
+    /// The ordinal before which no record that `cursor` has seen is missing or replaced.
+    async fn kept_end(&self, cursor: &Cursor) -> Result<u64, QueueError> {
+        let mut kept = None;
+        for mark in cursor.marks.iter().rev() {
+            if self.has(*mark).await? {
+                kept = Some(mark);
+                break;
             }
         }
-        Ok(lost)
-    }
-
-    /// Any replica that has the record gives the same result, because replicas return only committed records.
-    async fn may_be_replaced(&self, ordinal: u64) -> Result<bool, QueueError> {
-        match self.read(ordinal).await {
-            Ok(batch) if batch.next.ordinal <= ordinal => {
-                let text = "no replica has returned the record".to_owned();
-                Err(QueueError::Unavailable(text))
-            }
-            Ok(batch) => Ok(arrival_of(&batch, ordinal).is_some_and(|time| time > self.known())),
-            // A damaged record must not hide the replacements before it.
-            Err(QueueError::Failed(_)) => Ok(true),
-            Err(failure) => Err(failure),
+        let mut end = kept.map_or(0, |mark| mark.end);
+        if end < cursor.end && kept == cursor.marks.last() {
+            end = end.max(self.kept_end_by_time(cursor).await?);
         }
+
+        // A rewind to expired records would count them as expired before their acknowledgement.
+        if end < cursor.end
+            && let Stored::Expired { first } = with_deadline(self.stored(end)).await?
+        {
+            return Ok(first);
+        }
+        Ok(end)
     }
 
-    /// The last record that the cursor has seen arrived at this time or earlier.
-    fn known(&self) -> Timestamp {
-        Timestamp::from_millis(self.cursor.arrival)
+    async fn has(&self, mark: Mark) -> Result<bool, QueueError> {
+        let stored = with_deadline(self.stored(mark.end.saturating_sub(1))).await?;
+        Ok(match stored {
+            Stored::Entry { checksum, .. } => mark.checksum == Some(checksum),
+            // No record is left that the cursor could skip.
+            Stored::Expired { .. } => true,
+            Stored::Damaged => mark.checksum.is_none(),
+            Stored::Missing => false,
+        })
     }
 
-    async fn read(&self, ordinal: u64) -> Result<ReadBatch, QueueError> {
+    /// The check of release 0.3, for a cursor that it has advanced without a mark. A wrong clock can mislead it.
+    async fn kept_end_by_time(&self, cursor: &Cursor) -> Result<u64, QueueError> {
+        let known = Timestamp::from_millis(cursor.arrival);
+        match with_deadline(self.stored(cursor.end - 1)).await? {
+            Stored::Entry { arrival, .. } if arrival > known => {}
+            Stored::Missing => {}
+            _ => return Ok(cursor.end),
+        }
+        let later = ReadFrom::Timestamp(known.plus(Duration::from_millis(1)));
+        let first_later = with_deadline(self.shards.locate(self.stream, self.shard, later)).await?;
+        Ok(first_later.ordinal)
+    }
+
+    async fn stored(&self, ordinal: u64) -> Result<Stored, ReadError> {
+        // The header is enough in the usual case. It needs neither an intact record nor its key.
+        if let Ok(unread) = self.shards.unread(self.stream, self.shard, ordinal).await
+            && let Some((checksum, arrival)) = unread.next_checksum.zip(unread.oldest_arrival)
+        {
+            return Ok(Stored::Entry { checksum, arrival });
+        }
+
+        // A read also repairs the entry, confirms the end of the log, and works with a pod of release 0.3.
         let one = ReadLimits {
             records_max: 1,
             bytes_max: 1,
         };
         let from = ReadFrom::Ordinal(ordinal);
-        let shards = self.shards;
-        with_deadline(shards.read(self.stream, self.shard, from, one, Reader::Search)).await
+        let reading = self
+            .shards
+            .read(self.stream, self.shard, from, one, Reader::Search);
+        let batch = match reading.await {
+            Err(error) if error.is_damage() && !error.may_be_missing_key() => {
+                return Ok(Stored::Damaged);
+            }
+            read => read?,
+        };
+        let header = batch.slices().next().map(|slice| *slice.entry.envelope());
+        let first = header.map_or(batch.next.ordinal, |header| header.first_ordinal);
+        if first > ordinal {
+            Ok(Stored::Expired { first })
+        } else if let Some(header) = header {
+            Ok(Stored::Entry {
+                checksum: header.checksum(self.shard.uid),
+                arrival: header.time,
+            })
+        } else if batch.high_watermark.next_ordinal <= ordinal && !batch.may_be_behind {
+            Ok(Stored::Missing)
+        } else {
+            let text = "no replica has returned the record".to_owned();
+            Err(ReadError::Unavailable(text))
+        }
     }
-}
-
-/// The arrival of the one record in `batch`, if it has this ordinal. The read of an expired record returns a later one.
-fn arrival_of(batch: &ReadBatch, ordinal: u64) -> Option<Timestamp> {
-    let has_record = batch.next.ordinal == ordinal + 1;
-    batch.last_arrival().filter(|_| has_record)
 }

@@ -144,7 +144,15 @@ pub(crate) async fn unread(journal: &Arc<Journal>, next_ordinal: u64) -> Result<
     Ok(Unread {
         records: high_watermark.next_ordinal - first,
         oldest_arrival: Some(envelope.time),
+        next_checksum: checksum_at(journal, &envelope, next_ordinal),
     })
+}
+
+/// The checksum of an entry, if it has the record `ordinal`. A search for an expired or damaged entry finds a neighbour.
+pub(crate) fn checksum_at(journal: &Journal, envelope: &Envelope, ordinal: u64) -> Option<u32> {
+    (envelope.first_ordinal..envelope.next_ordinal())
+        .contains(&ordinal)
+        .then(|| envelope.checksum(journal.shard()))
 }
 
 /// Whether a record is left that is not trimmed, also one that is not known to be committed. `journal` must be loaded.

@@ -1,13 +1,14 @@
-//! A queue goes back only to records that its shard has lost, whatever a single replica says and whatever the clock did.
+//! A queue skips no record that replaces a lost one, and goes back only after a loss, whatever the clock did.
 
 use std::time::Duration;
 
 use anabranch_domain::catalog::QueueAttributes;
+use anabranch_process::Clock as _;
 use anabranch_queues::{Path, Settlement};
-use anabranch_store::entry::EntryFault;
+use anabranch_store::entry::{EntryFault, RecordKey};
 use tokio::time::sleep;
 
-use super::world::World;
+use super::world::{DAMAGED_HEADER, World};
 
 /// Appends one entry for each text to shard 0, a minute after the previous entries.
 fn put_later(world: &World, texts: &[&str]) {
@@ -36,10 +37,17 @@ async fn work(world: &World) -> String {
     texts
 }
 
+/// Puts and acknowledges one record at a time, so that each gets a mark.
+async fn work_through(world: &World, texts: &[&str]) {
+    for text in texts {
+        put_later(world, &[text]);
+        assert_eq!(work(world).await, *text);
+    }
+}
+
 async fn with_three_acknowledged_records() -> World {
     let world = World::new(0, QueueAttributes::default()).await;
-    put_later(&world, &["a", "b", "c"]);
-    assert_eq!(work(&world).await, "abc");
+    work_through(&world, &["a", "b", "c"]).await;
     world
 }
 
@@ -68,7 +76,7 @@ async fn a_queue_goes_back_to_the_first_lost_record_and_not_to_the_end_of_a_lagg
 }
 
 #[tokio::test(start_paused = true)]
-async fn records_that_only_another_replica_has_trimmed_are_no_sign_of_a_loss() {
+async fn a_replica_that_has_trimmed_less_brings_back_no_acknowledged_record() {
     let world = with_three_acknowledged_records().await;
     put_later(&world, &["d", "e"]);
     world.expire_before(0, 5);
@@ -78,17 +86,17 @@ async fn records_that_only_another_replica_has_trimmed_are_no_sign_of_a_loss() {
 
     world.expire_before(0, 0);
     put_later(&world, &["f"]);
-    assert_eq!(work(&World::gateway_of(&world.cluster)).await, "f");
+    assert_eq!(work(&World::gateway_of(&world.cluster)).await, "def");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_corrected_clock_is_no_sign_of_a_loss_and_does_not_lengthen_one() {
     let world = World::new(0, QueueAttributes::default()).await;
     put_with_clock_ahead(&world, "a");
-    put_later(&world, &["b", "c"]);
-    assert_eq!(work(&world).await, "abc");
+    put_later(&world, &["b"]);
+    assert_eq!(work(&world).await, "ab");
+    work_through(&world, &["c"]).await;
 
-    // The time of "a" is now in the past, so the record looks like a replacement.
     world.cluster.parts().skipped += Duration::from_hours(2);
     world.lose_from(0, 2);
     put_later(&world, &["x"]);
@@ -107,37 +115,147 @@ async fn a_corrected_clock_hides_no_later_loss() {
     let world = World::new(0, QueueAttributes::default()).await;
     put_with_clock_ahead(&world, "a");
     assert_eq!(work(&world).await, "a");
-    put_later(&world, &["b", "c"]);
-    assert_eq!(work(&world).await, "bc");
+    work_through(&world, &["b", "c"]).await;
 
     world.lose_from(0, 2);
     put_later(&world, &["x", "y"]);
     assert_eq!(work(&world).await, "xy");
 }
 
-#[tokio::test(start_paused = true)]
-async fn a_damaged_replacement_hides_no_loss() {
-    let world = with_three_acknowledged_records().await;
-    world.lose_from(0, 1);
-    world.cluster.parts().skipped += Duration::from_mins(1);
-    world.put(0, &["x".to_owned()], Some(EntryFault::Record(0)));
-    put_later(&world, &["y", "z"]);
-    assert_eq!(work(&world).await, "yz");
+/// An entry whose records or header are damaged, or whose key is missing.
+fn faults() -> [EntryFault; 3] {
+    let key = RecordKey::new([1; 32]).fingerprint();
+    [
+        EntryFault::Record(0),
+        DAMAGED_HEADER,
+        EntryFault::MissingKey(key),
+    ]
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_loss_of_any_length_is_found_exactly() {
-    let old = ["a", "b", "c", "d", "e", "f", "g", "h", "i"];
-    let new = ["1", "2", "3", "4", "5", "6", "7", "8", "9"];
+async fn an_unreadable_replacement_hides_no_loss() {
+    for fault in faults() {
+        for (index, expected) in [(1, "yz"), (2, "xz"), (3, "xy")] {
+            let world = with_three_acknowledged_records().await;
+            world.lose_from(0, 1);
+            put_later(&world, &["x", "y", "z"]);
+            world.damage(0, index, fault.clone());
+            assert_eq!(work(&world).await, expected, "{fault}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_acknowledged_record_that_becomes_unreadable_returns_only_without_its_header() {
+    for fault in faults() {
+        let world = with_three_acknowledged_records().await;
+        world.damage(0, 2, fault.clone());
+        work_through(&world, &["d", "e"]).await;
+        let backlog = world.backlog().await;
+        assert_eq!(
+            backlog.visible + backlog.in_flight,
+            u64::from(fault == DAMAGED_HEADER)
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_loss_rewinds_to_the_mark_before_it_although_all_records_have_the_same_time() {
+    let old = "abcdef";
+    let new = "1234567";
     for kept in 0..old.len() {
         for written in 0..=new.len() {
             let world = World::new(0, QueueAttributes::default()).await;
-            put_later(&world, &old);
-            assert_eq!(work(&world).await, old.concat());
+            let time = world.cluster.now();
+            let put = |letters: &str| {
+                for letter in letters.chars() {
+                    world.put_at(time, 0, &[letter.to_string()], None);
+                }
+            };
+            for pair in ["ab", "cd", "ef"] {
+                put(pair);
+                assert_eq!(work(&world).await, pair);
+            }
             world.lose_from(0, kept as u64);
-            put_later(&world, &new[..written]);
-            let expected = new[..written].concat();
+            put(&new[..written]);
+            let expected = [&old[kept / 2 * 2..kept], &new[..written]].concat();
             assert_eq!(work(&world).await, expected, "{kept} records are kept");
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_receive_that_meets_the_end_of_the_shard_hides_no_replacement_before_it() {
+    let world = with_three_acknowledged_records().await;
+    put_later(&world, &["d"]);
+    sleep(Duration::from_secs(1)).await;
+    world.lose_from(0, 1);
+    put_later(&world, &["x"]);
+    assert_eq!(work(&world).await, "x");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_lost_record_that_was_read_ahead_does_not_stand_in_for_its_replacement() {
+    let world = with_three_acknowledged_records().await;
+    put_later(&world, &["d", "e"]);
+    sleep(Duration::from_secs(1)).await;
+    put_later(&world, &["f"]);
+    assert_eq!(world.receive(Path::Normal, 1).await.len(), 1);
+    world.lose_from(0, 5);
+    world.put(0, &["x".to_owned()], None);
+    assert_eq!(work(&world).await + &work(&world).await, "ex");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_backlog_of_a_queue_without_receives_has_the_replacements() {
+    let world = with_three_acknowledged_records().await;
+    sleep(Duration::from_mins(2)).await;
+    world.lose_from(0, 1);
+    put_later(&world, &["x", "y"]);
+    world.monitor();
+    sleep(Duration::from_secs(1)).await;
+    assert_eq!(world.backlog().await.visible, 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_loss_at_the_end_of_a_long_backlog_repeats_only_its_last_step() {
+    let world = World::new(0, QueueAttributes::default()).await;
+    for _ in 0..4 {
+        world.put(0, &vec![String::new(); 500], None);
+    }
+    put_later(&world, &["a", "b"]);
+    for expected in [1000, 1000, 2] {
+        assert_eq!(world.receive(Path::Normal, 1000).await.len(), expected);
+    }
+    world.lose_from(0, 2001);
+    world.put(0, &["x".to_owned()], None);
+    assert_eq!(work(&world).await, "ax");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cursor_of_release_0_3_notices_a_loss_before_and_after_its_first_mark() {
+    let world = World::new(0, QueueAttributes::default()).await;
+    world.cluster.parts().is_release_0_3 = true;
+    work_through(&world, &["a", "b", "c"]).await;
+    world.lose_from(0, 2);
+    work_through(&world, &["d", "e"]).await;
+
+    world.cluster.parts().is_release_0_3 = false;
+    work_through(&world, &["f"]).await;
+    world.lose_from(0, 4);
+    world.cluster.parts().skipped = Duration::ZERO;
+    work_through(&world, &["x"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn gateways_with_outdated_cursors_deliver_each_record_once() {
+    let first = with_three_acknowledged_records().await;
+    let second = World::gateway_of(&first.cluster);
+    for text in ["d", "e", "f"] {
+        work_through(&second, &[text]).await;
+        work_through(&first, &[&text.to_uppercase()]).await;
+    }
+    first.lose_from(0, 4);
+    work_through(&second, &["x"]).await;
+    work_through(&first, &["y"]).await;
 }

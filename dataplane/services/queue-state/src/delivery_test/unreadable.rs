@@ -58,7 +58,6 @@ async fn a_record_waits_for_its_encryption_key_without_using_up_its_receives() {
     assert_eq!(counts, [1]);
 }
 
-/// After a pause between arrivals, the queue looks for the first new record by its time.
 #[tokio::test(start_paused = true)]
 async fn a_damaged_record_after_a_pause_blocks_no_later_one() {
     let world = World::new(0, QueueAttributes::default()).await;

@@ -20,7 +20,7 @@ use anabranch_domain::{
     ShardPhase, ShardUid, StreamUid, Timestamp,
 };
 use anabranch_process::{Clock, Entropy};
-use anabranch_queues::protocol::Request;
+use anabranch_queues::protocol::{Command, Request};
 use anabranch_queues::{
     Backlog, Delivery, Path, QueueError, QueueMetrics, QueueMonitor, Queues, Receive, SettleEntry,
     Settlement,
@@ -44,6 +44,7 @@ use crate::RestoreQueues;
 
 pub(super) const QUEUE: QueueId = QueueId::from_bits(1);
 pub(super) const SHARDS: u32 = 3;
+pub(super) const DAMAGED_HEADER: EntryFault = EntryFault::Misplaced(0);
 const STREAM: &str = "jobs";
 const START: Timestamp = Timestamp::from_secs(1_800_000_000);
 
@@ -64,6 +65,8 @@ pub(super) struct Parts {
     pub(super) skipped: Duration,
     /// The number of requests to the state of [`QUEUE`].
     pub(super) requests: usize,
+    /// Whether the pods neither store marks nor report checksums.
+    pub(super) is_release_0_3: bool,
 }
 
 #[derive(Default)]
@@ -144,6 +147,7 @@ impl World {
             random: fastrand::Rng::with_seed(seed),
             skipped: Duration::ZERO,
             requests: 0,
+            is_release_0_3: false,
         };
         let cluster = Arc::new(Cluster {
             started: Instant::now(),
@@ -229,7 +233,16 @@ impl World {
 
     /// Appends one entry, which cannot be read if it has a `fault`.
     pub(super) fn put(&self, shard: u32, texts: &[String], fault: Option<EntryFault>) {
-        let time = self.cluster.now();
+        self.put_at(self.cluster.now(), shard, texts, fault);
+    }
+
+    pub(super) fn put_at(
+        &self,
+        time: Timestamp,
+        shard: u32,
+        texts: &[String],
+        fault: Option<EntryFault>,
+    ) {
         let mut parts = self.cluster.parts();
         let log = parts.logs.entry(shard_uid(shard)).or_default();
         let mut batch = BatchBuilder::plain(0);
@@ -277,6 +290,11 @@ impl World {
     /// Lets a replica that ends at the ordinal `end` resolve positions, as it does during an election.
     pub(super) fn lag_at(&self, shard: u32, end: u64) {
         self.change_log(shard, |log| log.lagging_end = Some(end));
+    }
+
+    /// Makes the entry with this index unreadable.
+    pub(super) fn damage(&self, shard: u32, index: u64, fault: EntryFault) {
+        self.change_log(shard, |log| log.faults.extend([(index, fault)]));
     }
 
     /// Makes all entries readable.
@@ -419,14 +437,22 @@ impl StateClient for Cluster {
         &self,
         _: &Stream,
         _: &Shard,
-        request: StateRequest,
+        mut request: StateRequest,
     ) -> Result<StateResponse, StateError> {
         // As a commit, so that time passes while a caller repeats a request.
         sleep(Duration::from_millis(1)).await;
         let now = self.now();
         let parts = &mut *self.parts();
-        let queue = Request::decode(request.body.clone()).expect("valid").queue;
-        parts.requests += usize::from(u128::from(queue.id) == QUEUE.to_bits());
+        let mut decoded = Request::decode(request.body.clone()).expect("valid");
+        parts.requests += usize::from(u128::from(decoded.queue.id) == QUEUE.to_bits());
+        if parts.is_release_0_3
+            && let Some(Command::Take(take)) = &mut decoded.command
+        {
+            for watermark in &mut take.watermarks {
+                watermark.extension = None;
+            }
+            request.body = decoded.encode_to_vec().into();
+        }
         let executed = parts.machine.execute(&request, &parts.values, now)?;
         for change in executed.changes {
             match change.value {
@@ -491,9 +517,16 @@ impl ShardClient for Cluster {
     }
 
     async fn unread(&self, _: &Stream, shard: &Shard, next: u64) -> Result<Unread, ReadError> {
-        Ok(self.with_log(shard, |log| Unread {
-            records: log.end().next_ordinal.saturating_sub(next),
-            oldest_arrival: log.entries_from(next).first().map(|it| it.envelope().time),
+        let has_checksums = !self.parts().is_release_0_3;
+        Ok(self.with_log(shard, |log| {
+            let header = log.entries_from(next).first().map(Entry::envelope);
+            let fault = header.and_then(|header| log.faults.get(&header.position.index));
+            let is_known = has_checksums && next >= log.first && fault != Some(&DAMAGED_HEADER);
+            Unread {
+                records: log.end().next_ordinal.saturating_sub(next),
+                oldest_arrival: header.map(|it| it.time),
+                next_checksum: header.filter(|_| is_known).map(|it| it.checksum(shard.uid)),
+            }
         }))
     }
 

@@ -16,6 +16,9 @@ pub struct Unread {
     pub records: u64,
     /// When the oldest of them arrived. `None` if there is none.
     pub oldest_arrival: Option<Timestamp>,
+    /// The checksum of the entry with the reader's next record. `None` if that record has expired or is not found, and from a pod
+    /// of release 0.3.
+    pub next_checksum: Option<u32>,
 }
 
 /// State of a shard, without the tokens of recent appends.

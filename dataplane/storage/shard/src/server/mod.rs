@@ -297,6 +297,7 @@ impl ShardService for ShardServer {
                 Ok(unread) => Outcome::Unread(pb::Unread {
                     records: unread.records,
                     oldest_arrival_ms: unread.oldest_arrival.map(Timestamp::as_millis),
+                    next_checksum: unread.next_checksum,
                 }),
                 Err(failed) => Outcome::Refused(messages::read_error_to(&failed)),
             },

@@ -12,7 +12,7 @@ use anabranch_domain::{HighWatermark, ShardUid, Timestamp};
 use anabranch_raft::Journal;
 use anabranch_shard_api::{ReadBatch, ReadLimits, Resume};
 use anabranch_store::LogError;
-use anabranch_store::entry::KeyRing;
+use anabranch_store::entry::{Envelope, KeyRing};
 
 use super::{Tier, TierError, local};
 
@@ -141,6 +141,36 @@ impl Cold<'_> {
             }
         }
         Ok(())
+    }
+
+    /// The header of the first unexpired entry with a record from `ordinal` on, unless that entry is local. It needs no key.
+    pub(super) async fn first_header(&self, ordinal: u64) -> Result<Option<Envelope>, TierError> {
+        let local = self.boundary.local;
+        let mut position = Resume {
+            ordinal,
+            ..self.boundary.start()
+        };
+        while self.boundary.has(position) {
+            let index = self.seek(position).await?;
+            if index >= local.log_index {
+                break;
+            }
+            let block = self
+                .block_at(index, |it| it.next_ordinal > ordinal, Access::Random)
+                .await?;
+            for entry in block.copies_from(index) {
+                let header = *entry?.envelope();
+                if header.position.index >= local.log_index || header.first_ordinal >= local.ordinal
+                {
+                    return Ok(None);
+                }
+                if header.record_count > 0 && header.next_ordinal() > ordinal {
+                    return Ok(Some(header));
+                }
+                position.log_index = header.position.index + 1;
+            }
+        }
+        Ok(None)
     }
 
     /// Returns the index at which a read from `position` starts: an unexpired entry in the chunk with the next record. If that

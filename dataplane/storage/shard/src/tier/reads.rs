@@ -171,23 +171,22 @@ pub(crate) async fn unread(
     loop {
         let boundary = Boundary::of(journal).await?;
         if let Some(boundary) = boundary.filter(|it| next_ordinal < it.local.ordinal) {
-            let from = Resume {
-                ordinal: next_ordinal,
-                ..boundary.start()
+            let cold = cold(shared, journal, boundary)?;
+            let found = timeout(TIMEOUT, Box::pin(cold.first_header(next_ordinal))).await;
+            let header = match found.map_err(|_| too_slow())? {
+                Err(TierError::Bucket(BucketError::Missing { .. })) if cold.has_start_moved() => {
+                    continue;
+                }
+                found => found?,
             };
-            let one = ReadLimits {
-                records_max: 1,
-                bytes_max: 1,
-            };
-            let batch = read(shared, journal, from, one, SlowRead::Wait).await?;
-            let first = batch.records().next().transpose()?;
-            return Ok(first.map_or_else(Unread::default, |first| Unread {
-                records: batch
-                    .high_watermark
-                    .next_ordinal
-                    .saturating_sub(first.ordinal),
-                oldest_arrival: Some(first.arrival),
-            }));
+            if let Some(header) = header {
+                let first = header.first_ordinal.max(next_ordinal);
+                return Ok(Unread {
+                    records: boundary.high_watermark.next_ordinal.saturating_sub(first),
+                    oldest_arrival: Some(header.time),
+                    next_checksum: local_locate::checksum_at(journal, &header, next_ordinal),
+                });
+            }
         }
         let unread = local_locate::unread(journal, next_ordinal).await;
         let end = cold_end(journal)?;

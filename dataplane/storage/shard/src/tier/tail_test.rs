@@ -94,6 +94,19 @@ async fn end_after(server: &Server, span: &ShardEnd) -> ShardEnd {
 }
 
 #[tokio::test(start_paused = true)]
+async fn unread_records_are_counted_and_identified_without_their_key_also_in_the_bucket() {
+    let server = Server::new();
+    append_encrypted(&server, 1).await;
+    append_encrypted(&server, 1).await;
+    let local = server.shard().unread(2).await.expect("counted");
+    assert!(local.next_checksum.is_some());
+    server.world.pass_ms(600_000);
+    server.settle().await;
+    assert!(server.shard().journal().cold_range().is_some());
+    assert_eq!(server.shard().unread(2).await.expect("counted"), local);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_leader_reports_the_keys_of_all_new_entries_or_that_it_does_not_know_them() {
     for (is_restarted, is_trimmed) in [(false, false), (false, true), (true, false), (true, true)] {
         let mut server = Server::new();

@@ -201,6 +201,18 @@ async fn every_position_reads_across_the_boundary_also_after_a_restart() {
             );
             let unread = server.shard().unread(first).await.expect("counted");
             assert_eq!(unread.records, 66 - first);
+            let one = ReadLimits {
+                records_max: 1,
+                bytes_max: 1,
+            };
+            let batch = server
+                .shard()
+                .read(ReadFrom::Ordinal(first), one)
+                .await
+                .expect("read");
+            let entry = batch.slices().next().expect("an entry").entry;
+            let checksum = entry.envelope().checksum(server.shard().uid());
+            assert_eq!(unread.next_checksum, Some(checksum));
             if first < 60 {
                 assert_eq!(unread.oldest_arrival, Some(arrival(first)));
                 let read = server.read(ReadFrom::Timestamp(arrival(first))).await;
@@ -379,10 +391,9 @@ async fn records_in_the_bucket_expire_one_by_one_and_do_not_return() {
         ] {
             assert_eq!(server.read(from).await, numbered(first..66), "{from:?}");
         }
-        assert_eq!(
-            server.shard().unread(0).await.expect("counted").records,
-            66 - first
-        );
+        let unread = server.shard().unread(0).await.expect("counted");
+        assert_eq!(unread.records, 66 - first);
+        assert_eq!(unread.next_checksum.is_some(), first == 0);
     }
     server.shard().trim(arrival(60), 99).await.expect("trimmed");
     assert_eq!(server.shard().journal().cold_range(), None);

@@ -326,6 +326,7 @@ impl ShardClient for RemoteShards {
             Some(Outcome::Unread(unread)) => Ok(Unread {
                 records: unread.records,
                 oldest_arrival: unread.oldest_arrival_ms.map(Timestamp::from_millis),
+                next_checksum: unread.next_checksum,
             }),
             Some(Outcome::Refused(refused)) => Err(ReadError::Unavailable(refused.text)),
             None => Err(empty_response()),

@@ -7,7 +7,7 @@ use anabranch_domain::Backoff;
 use anabranch_wire::service::OWN_TARGET_PREFIX;
 use anabranch_wire::shapes::{PutRecordsInput, PutRecordsOutput};
 use anabranch_wire::sigv4::{AmzDate, Scope, Signer};
-use anabranch_wire::{Action, Codec, ErrorResponse, TARGET_PREFIX, pipe_state};
+use anabranch_wire::{Action, Codec, ErrorResponse, TARGET_PREFIX, Timestamp, pipe_state};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri, header};
 use http_body_util::{BodyExt as _, Full, Limited};
@@ -16,7 +16,7 @@ use parking_lot::RwLock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{CallError, Credentials, Endpoint, Scheme, Subscription, trust};
+use super::{CallError, Credentials, Endpoint, Scheme, Subscription, timestamp, trust};
 use crate::connection::{Buffers, Connections, Protocol, SendError, Sender};
 use crate::server_clock::{ServerClock, ServerTime};
 
@@ -254,6 +254,15 @@ impl Kinesis {
     /// The present time of the server. `None` until a response has had the header `Date`.
     pub fn server_time(&self) -> Option<ServerTime> {
         self.clock.now()
+    }
+
+    /// One time within [`Self::server_time`]. Until that is known, the time of this machine.
+    pub fn server_now(&self) -> Timestamp {
+        let local = timestamp(SystemTime::now()).as_millis();
+        Timestamp(
+            self.server_time()
+                .map_or(local, |server| server.estimate(local)),
+        )
     }
 
     /// Calls `SubscribeToShard` and returns the open event stream.

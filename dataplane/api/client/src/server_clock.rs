@@ -14,6 +14,15 @@ pub struct ServerTime {
 }
 
 impl ServerTime {
+    /// The `local` time is finer, so it counts if it is within the bounds. Otherwise the lower bound does, which skips no record.
+    pub(crate) fn estimate(self, local: i64) -> i64 {
+        if (self.earliest..=self.latest).contains(&local) {
+            local
+        } else {
+            self.earliest
+        }
+    }
+
     /// A header has whole seconds, so each one narrows the bounds. One that contradicts them shows that the clock was set.
     fn narrowed(self, sample: Self) -> Self {
         let earliest = self.earliest.max(sample.earliest);
@@ -72,6 +81,17 @@ impl ServerClock {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_local_time_counts_only_within_the_bounds() {
+        let server = ServerTime {
+            earliest: 100_000,
+            latest: 101_000,
+        };
+        assert_eq!(server.estimate(100_300), 100_300);
+        assert_eq!(server.estimate(220_000), 100_000);
+        assert_eq!(server.estimate(5_000), 100_000);
+    }
 
     #[test]
     fn headers_narrow_the_time_until_the_clock_is_set() {

@@ -178,7 +178,12 @@ async fn function_on(stream: &str, args: &PipeArgs) -> Result<DesiredPipe, Failu
     // A pipe may start before its server. Then only the clock of this machine is known.
     let from = server_time::resolve(&kinesis, args.from.clone())
         .await
-        .unwrap_or_else(|_| args.from.clone());
+        .unwrap_or_else(|error| {
+            print_message(&format!(
+                "warning: --from counts back from the clock of this machine: {error}"
+            ));
+            args.from.clone()
+        });
     let manifest = json!({
         "apiVersion": "anabranch.dev/v1alpha1",
         "kind": "Pipe",

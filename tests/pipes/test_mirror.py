@@ -15,7 +15,7 @@ from pipes.stand_ins import Moto, manifests, put
 from pipes.test_catalog import apply
 from pipes.test_control import anabranch
 from pipes.test_formats import SHARD, listed
-from pipes.test_import import imported, run, scan
+from pipes.test_import import FIRST, SECOND, imported, run, scan
 from pipes.workers import crash
 
 import pytest
@@ -155,8 +155,9 @@ def test_a_worker_that_may_not_describe_its_target_does_not_start(site, tmp_path
 
 
 @pytest.mark.nightly
-def test_a_worker_that_outlives_a_restore_of_its_target_reports_a_loss(site, tmp_path):
-    """The worker keeps its position, which is after records that the backup lacks."""
+@pytest.mark.parametrize("loss", ["restore", "rollback"])
+def test_a_worker_that_outlives_a_loss_in_its_target_reports_it(site, tmp_path, loss):
+    """The worker remembers its copies, also if it has to start again from the older positions."""
     with Server() as server:
         mirror = Mirror(site, server)
         (tmp_path / "mirror.yaml").write_text(mirror.manifest())
@@ -170,13 +171,22 @@ def test_a_worker_that_outlives_a_restore_of_its_target_reports_a_loss(site, tmp
             mirror.write()
             assert run(server, "pipe", "wait", mirror.name).returncode == 0
             server.stop()
-            server.data_dir = tmp_path / "restored"
-            subprocess.run([binary(), "restore", tmp_path / "backup", "--data-dir", server.data_dir], check=True, timeout=60)
+            server.data_dir = backup = tmp_path / "backup"
+            if loss == "restore":
+                server.data_dir = tmp_path / "restored"
+                subprocess.run([binary(), "restore", backup, "--data-dir", server.data_dir], check=True, timeout=60)
+            # After a rollback, these copies take the places of the lost ones.
+            mirror.write(100)
             server.start()
             waited = run(server, "pipe", "wait", mirror.name)
-            # On a slow machine, the worker loses its lease meanwhile, and copies the records again.
-            is_whole = set(mirror.copies()) == mirror.written.keys()
-            assert is_whole or (waited.returncode == 3 and "complete only from" in waited.stderr), waited
+            assert waited.returncode == 3 and "complete only from" in waited.stderr, waited
+            assert "the target has lost a copy" in worker.log()
+            unprocessed = scan({FIRST: "TRIM_HORIZON", SECOND: "TRIM_HORIZON"})
+            assert "the copy is complete only from" in imported(mirror, tmp_path, unprocessed).stderr
+
+            anabranch(server, "pipe", "move", mirror.name, "--to", "trim-horizon")
+            assert run(server, "pipe", "wait", mirror.name).returncode == 0
+            assert set(mirror.copies()) == mirror.written.keys()
         finally:
             worker.kill()
 
@@ -289,6 +299,24 @@ def test_only_members_that_the_kpl_resends_after_a_split_are_left_out(site, serv
     eventually(lambda: "Mirror" in mirror.listed(), what="the start of the worker")
     anabranch(server, "pipe", "wait", mirror.name, "--wait", "50s")
     assert sorted(mirror.copies()) == sorted(of_kpl + of_others)
+
+
+@pytest.mark.nightly
+def test_resent_members_have_the_order_of_their_own_shard_at_the_source(site, server, start_pipe):
+    """The KPL puts a member into the wrong child, the next one of its key into the right child, and then resends the first."""
+    mirror = Mirror(site, server, shards=1)
+    split(mirror.there, mirror.name)
+    key, other = (
+        next(name for name, _ in kpl.members(20) if kpl.owns(child, kpl.hash_key(name)))
+        for child in k.open_shards(mirror.there, mirror.name)
+    )
+    for aggregate in ([(other, b"1"), (key, b"1")], [(key, b"2")], [(key, b"1")]):
+        kpl.put_aggregate(mirror.there, mirror.name, aggregate)
+    at_source = kpl.read_as_kcl(mirror.there, mirror.name)
+    assert at_source == [(key, b"2"), (key, b"1")]
+    start_pipe(mirror.manifest())
+    anabranch(server, "pipe", "wait", mirror.name, "--wait", "50s")
+    assert mirror.copies() == kpl.by_key([*at_source, (other, b"1")])
 
 
 @pytest.mark.nightly

@@ -3,17 +3,20 @@
 //! **Invariant:** each write requires the lease that the worker runs under, and the revision that the last write left. So a worker
 //! that lost its lease changes nothing, and neither does a write that arrives after a later one.
 //!
-//! **Invariant:** each write has the counts of the worker's share, which are read after the positions. A record is counted before it
-//! is finished in the ledger. So a stored position covers no record that is not counted.
+//! **Invariant:** each write has the counts of the worker's share. The ledger counts delivered and expired records. The others are counted
+//! before they are finished there, and read after the positions. So a stored position covers no record that is not counted.
+//!
+//! **Invariant:** each write of a mirror has its witnesses, which are read after the positions too.
 //!
 //! The workers of a pipe share the plan and the inferred columns. A write of these also requires their last known value.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
 use anabranch_client::CallError;
+use anabranch_domain::SequenceNumber;
 use anabranch_pipes_records::DeliveryError;
 use anabranch_pipes_targets::{ShardStates, StoredEntry};
 use anabranch_wire::pipe_state::{COLUMNS, FILES, LEASES, PipeEntries, PipeLease, WINDOWS};
@@ -23,9 +26,9 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use crate::assignment::LOST_AFTER;
-use crate::ledger::Ledger;
+use crate::ledger::{Changes, Ledger};
 use crate::report::PipeReport;
-use crate::state::{PipeState, REVISIONS};
+use crate::state::{PipeState, REVISIONS, WITNESSES};
 use crate::stored::Plan;
 use crate::tasks::Stop;
 
@@ -137,27 +140,41 @@ pub(crate) struct Journal {
     owner: Owner,
     ledger: Mutex<Ledger>,
     counter: Counter,
-    /// The number of discarded records in the last write.
-    stored_discards: AtomicU64,
     /// Locked during a write. The callers that wait for the lock share the next write.
     revision: tokio::sync::Mutex<Value>,
     /// Whether a change of the plan may be stored, although its write has not succeeded.
     is_plan_unknown: AtomicBool,
     /// The stored columns, as last read or written.
     columns: tokio::sync::Mutex<Value>,
+    has_witnesses: bool,
 }
 
 impl Journal {
-    pub(crate) fn new(owner: Owner, ledger: Ledger, counter: Counter, revision: Value) -> Self {
+    pub(crate) fn new(owner: Owner, mut ledger: Ledger, counter: Counter, revision: Value) -> Self {
+        ledger.count_from(*counter.report.totals.lock().own());
         Self {
             owner,
             ledger: Mutex::new(ledger),
             counter,
-            stored_discards: AtomicU64::new(0),
             revision: revision.into(),
             is_plan_unknown: AtomicBool::new(false),
             columns: Value::Null.into(),
+            has_witnesses: false,
         }
+    }
+
+    /// Continues the stored witnesses of a mirror, and adds them to each write from now on.
+    pub(crate) async fn resume_witnesses(&mut self) -> Result<(), Stop> {
+        let generation = self.owner.lease.generation;
+        let stored = self
+            .owner
+            .state
+            .witnesses(&self.owner.pipe, generation)
+            .await?;
+        let report = &self.counter.report;
+        report.witnesses.lock().resume(generation, stored);
+        self.has_witnesses = true;
+        Ok(())
     }
 
     pub(crate) fn ledger(&self) -> MutexGuard<'_, Ledger> {
@@ -179,7 +196,7 @@ impl Journal {
                 return Err(Stop::Stopped);
             }
 
-            self.write(&mut revision, changes.entries.clone()).await?;
+            self.write(&mut revision, &changes).await?;
             self.is_plan_unknown.store(false, Relaxed);
             self.ledger().stored(&changes);
             if changes.is_complete {
@@ -190,26 +207,23 @@ impl Journal {
 
     /// Fails if the worker has lost its lease.
     pub(crate) async fn confirm_lease(&self) -> Result<(), Stop> {
-        let mut revision = self.revision.lock().await;
-        self.write(&mut revision, PipeEntries::new()).await
+        // The write fills in the counts.
+        self.ledger().set(self.counter.key.clone(), Value::Null);
+        self.flush().await
     }
 
-    /// Returns when all discarded records so far are in the stored counts. The checkpoint in a target may pass them only then.
-    pub(crate) async fn store_discards(&self) -> Result<(), Stop> {
-        let discards = self.counter.report.totals.lock().records().discarded;
-        if discards > self.stored_discards.load(Relaxed) {
-            self.confirm_lease().await?;
-        }
-        Ok(())
-    }
-
-    /// Writes entries, and the counts with them.
-    async fn write(&self, revision: &mut Value, mut entries: PipeEntries) -> Result<(), Stop> {
-        let totals = *self.counter.report.totals.lock().own();
+    /// Writes changes, and the counts with them.
+    async fn write(&self, revision: &mut Value, changes: &Changes) -> Result<(), Stop> {
+        let mut entries = changes.entries.clone();
+        let mut totals = *self.counter.report.totals.lock().own();
+        totals.raise_to(&changes.totals);
         entries.insert(self.counter.key.clone(), json!(totals));
+        if self.has_witnesses {
+            let witnesses = json!(*self.counter.report.witnesses.lock());
+            entries.insert(self.key(WITNESSES, ""), witnesses);
+        }
         self.owner.write(revision, None, entries).await?;
-        self.stored_discards
-            .store(totals.records.discarded, Relaxed);
+        self.counter.report.totals.lock().own().raise_to(&totals);
         Ok(())
     }
 
@@ -266,6 +280,13 @@ impl Journal {
 
 #[async_trait]
 impl ShardStates for Journal {
+    fn acknowledged(&self, numbers: &[SequenceNumber]) {
+        let mut witnesses = self.counter.report.witnesses.lock();
+        for number in numbers {
+            witnesses.acknowledged(*number);
+        }
+    }
+
     async fn load(&self, shard_key: &str) -> Result<Option<StoredEntry>, DeliveryError> {
         self.get(self.key(WINDOWS, &format!("/{shard_key}"))).await
     }

@@ -17,7 +17,7 @@
 //! | The path of a record | `shard_task`, `intake`, `route`, `feeder`, `queue`, `batcher`, `lane`, `retry` |
 //! | Stored progress | `progress`, `ledger`, `journal`, `stored`, `state` |
 //! | Failed records | `dead_letters`, `replay` (the command), `replays` (the worker), `listing` |
-//! | Mirrors, which read a stream elsewhere | `mirror`, `source_reader`, `resent`, `own_stream` |
+//! | Mirrors, which read a stream elsewhere | `mirror`, `source_reader`, `resent`, `witnesses`, `own_stream` |
 //! | Pipes in a process without Kubernetes | [`local`] |
 //! | Memory | `budget`, [`memory_limit`] |
 //! | What users see | `report`, `health`, `preview` |
@@ -68,6 +68,7 @@ mod spread;
 mod state;
 mod stored;
 mod tasks;
+mod witnesses;
 mod worker;
 
 pub use anabranch_pipes_targets::{

@@ -1,5 +1,7 @@
-//! What only a mirror does beside its shards: it makes sure that its source and its target are still the same streams, and
-//! reports how far it has copied.
+//! What only a mirror does beside its shards: it makes sure that its source is still the same stream and that its target still has
+//! the copies, and reports how far it has copied.
+
+mod target;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,14 +13,20 @@ use anabranch_wire::Text;
 use anabranch_wire::shapes::StreamDescriptionSummary;
 use tokio::time::sleep;
 
-use crate::report::{Cause, SourceFacts, TargetFacts, WAITING_FOR_SOURCE};
+use self::target::check_target;
+pub(crate) use self::target::identify_target;
+use crate::report::{Cause, SourceFacts, WAITING_FOR_SOURCE};
 use crate::run::Run;
 use crate::spread::open_shards;
 use crate::tasks::Stop;
+use crate::witnesses::Witnesses;
 
 /// The pause between two checks. AWS allows 20 descriptions a second for each account. The pause is no whole number of seconds, so
 /// that the `Date` headers of the checks narrow the time of the source.
 const CHECK_INTERVAL: Duration = Duration::from_millis(2_120);
+/// The shortest pause for each shard of the target that has a witness. That limits the lookups of an idle mirror.
+const PAUSE_PER_SHARD: Duration = Duration::from_millis(5);
+const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(10);
 /// The shards of the source are listed only if the copied time is older than this. It is less than [`CHECK_INTERVAL`], so an idle
 /// source is listed at each check.
 const LIST_AFTER_MILLIS: i64 = 2_000;
@@ -36,21 +44,9 @@ fn created(summary: &StreamDescriptionSummary) -> i64 {
     summary.stream_creation_timestamp.as_millis()
 }
 
-/// Reports it if the target may lack earlier copies. That has to come before the copied time moves on.
-pub(crate) async fn check_target(run: &Run) -> Result<(), CallError> {
-    let stream = match run.services.mirror_target(run.pipe().local_stream()).await {
-        Err(error) if error.kind() == Some("ResourceNotFoundException") => None,
-        found => Some(found?),
-    };
-    let now = run.services.server_now();
-    let at_source = run.services.source_time();
-    let facts = TargetFacts {
-        stream,
-        now,
-        latest_arrival: at_source.map_or(now, |time| *time.end()),
-    };
-    run.report.saw_target(&run.source.pipe, &facts);
-    Ok(())
+fn check_interval(run: &Run) -> Duration {
+    let shards = u32::try_from(run.report.witnesses.lock().shard_count()).unwrap_or(u32::MAX);
+    (PAUSE_PER_SHARD * shards).clamp(CHECK_INTERVAL, CHECK_INTERVAL_MAX)
 }
 
 /// Why the copied time does not move on.
@@ -67,6 +63,8 @@ pub(crate) struct SourceWatch {
     retention_hours: i64,
     /// The time from which the pipe reads all shards.
     start: i64,
+    /// The witnesses after the last check.
+    stored: Witnesses,
 }
 
 impl SourceWatch {
@@ -86,6 +84,7 @@ impl SourceWatch {
                 Position::Time(time) => time.as_millis(),
                 _ => 0,
             },
+            stored: Witnesses::default(),
         };
         watch.report(None);
         watch
@@ -96,7 +95,9 @@ impl SourceWatch {
         let place = run.report.new_place();
         let mut has_failed = false;
         loop {
-            run.tasks.unless_stopped(sleep(CHECK_INTERVAL)).await?;
+            run.tasks
+                .unless_stopped(sleep(check_interval(&run)))
+                .await?;
             let failure = run.tasks.unless_stopped(self.check()).await??;
             match &failure {
                 None => run.report.clear(place),
@@ -109,7 +110,7 @@ impl SourceWatch {
         }
     }
 
-    /// Moves the copied time on, if the source and the target can be described.
+    /// Moves the copied time on, if the source and the target can be checked.
     async fn check(&mut self) -> Result<Option<FailedCheck>, Stop> {
         let run = Arc::clone(&self.run);
         let arn = &run.pipe().stream;
@@ -119,6 +120,7 @@ impl SourceWatch {
         let copied_until = run.journal.ledger().finished_until();
         let described = run.services.summary(arn).await;
         let checked = check_target(&run).await;
+        self.store_witnesses().await?;
         if let Ok(summary) = &described {
             if created(summary) != self.created {
                 let problem = "the source was deleted and created again";
@@ -137,6 +139,16 @@ impl SourceWatch {
             cause: Cause::Target,
             problem: format!("cannot check that the target still has its copies: {error}"),
         }))
+    }
+
+    /// Stores the witnesses before the time that they prove. A loss and a replay change them without moving a position.
+    async fn store_witnesses(&mut self) -> Result<(), Stop> {
+        let present = self.run.report.witnesses.lock().clone();
+        if present != self.stored {
+            self.run.journal.confirm_lease().await?;
+            self.stored = present;
+        }
+        Ok(())
     }
 
     /// Lets the empty responses of the open shards count up to now. A response with records needs no list.

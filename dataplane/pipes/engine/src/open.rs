@@ -41,6 +41,10 @@ pub(crate) async fn open_target(
         Spec::Webhook(settings) => Arc::new(WebhookTarget::new(settings, connector)?),
         Spec::Sns(settings) => Arc::new(SnsTarget::new(settings, connector)?),
         Spec::Alertmanager(settings) => Arc::new(AlertmanagerTarget::new(settings, connector)?),
+        Spec::Stream(settings) if pipe.source.is_some() => {
+            let target = StreamTarget::new(settings, connector, &environment.kinesis)?;
+            Arc::new(target.reporting_to(states))
+        }
         Spec::Stream(settings) => Arc::new(StreamTarget::new(
             settings,
             connector,

@@ -21,7 +21,7 @@ use crate::configured::ConfiguredPipe;
 use crate::intake::Intake;
 use crate::journal::{Counter, Journal, Owner};
 use crate::ledger::Ledger;
-use crate::mirror::{SourceWatch, check_target, read_failure};
+use crate::mirror::{SourceWatch, identify_target, read_failure};
 use crate::replays::Replays;
 use crate::report::{Cause, PipeReport};
 use crate::retry::RETRY_BACKOFF;
@@ -190,12 +190,15 @@ impl PipeTask {
         };
         let ledger = Ledger::new(builder.clone(), None);
         let counter = self.counter(share.unwrap_or(0)).await?;
-        let journal = Arc::new(Journal::new(owner, ledger, counter, revision));
-        let run = self.open(&input, journal, tasks).await?;
+        let mut journal = Journal::new(owner, ledger, counter, revision);
+        if pipe.source.is_some() {
+            journal.resume_witnesses().await?;
+        }
+        let run = self.open(&input, Arc::new(journal), tasks).await?;
 
         let start = parse_start(&self.lease.start).map_err(Stop::Problem)?;
         if pipe.source.is_some() {
-            check_target(&run).await?;
+            identify_target(&run).await?;
             tasks.spawn(SourceWatch::new(&run, &input.summary, &start).run());
         }
         let mut shards = Shards::new(

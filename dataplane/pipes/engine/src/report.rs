@@ -26,7 +26,7 @@ use tracing::{error, warn};
 
 use self::fill::Fill;
 use self::last_error::LastError;
-pub(crate) use self::mirror::{MirrorTarget, PastReshard, SourceFacts, TargetFacts};
+pub(crate) use self::mirror::SourceFacts;
 use self::rejected::RecentRejections;
 use self::shares::add_share;
 pub(crate) use self::skipped::SkippedRecords;
@@ -37,6 +37,7 @@ use crate::dead_letters::LetterClock;
 use crate::health::{PipeHealth, PipePhase};
 use crate::spread::Load;
 use crate::stored::{ShareReport, TotalsByShare};
+use crate::witnesses::Witnesses;
 
 /// Collects the facts about a pipe in one worker. The owner of the pipe also has those of its other workers.
 #[derive(Debug, Default)]
@@ -45,6 +46,8 @@ pub struct PipeReport {
     pub(crate) letters: LetterClock,
     pub(crate) starts: Starts,
     pub(crate) totals: Mutex<Totals>,
+    /// Only for a mirror. They outlast a run, as the copied time does.
+    pub(crate) witnesses: Mutex<Witnesses>,
     pub skipped: SkippedRecords,
 }
 
@@ -96,8 +99,8 @@ struct Facts {
     /// The sequence number of a record that is skipped if the target rejects it again.
     skipped: Option<String>,
     mirror: Option<MirrorProgress>,
-    /// The stream that `mirror` is about. `None` until the mirror has found one.
-    mirror_target: Option<MirrorTarget>,
+    /// The stream that `mirror` is about.
+    mirror_target: String,
     /// The retention of a mirror's source when it last responded.
     source_retention_hours: Option<i64>,
 }
@@ -344,7 +347,6 @@ impl PipeReport {
 
     pub(crate) fn sent(&self, records: u64) {
         self.facts.lock().sent += records;
-        self.totals.lock().records().delivered += records;
     }
 
     /// Counts records that the filter or the transformation has left out.
@@ -399,17 +401,18 @@ impl PipeReport {
         self.facts.lock().mirror.clone()
     }
 
-    /// Notes what a mirror has learnt about its target, and reports it if earlier copies may be missing there.
-    pub(crate) fn saw_target(&self, pipe: &str, target: &TargetFacts) {
-        let mut facts = self.facts.lock();
-        let known = std::mem::replace(&mut facts.mirror_target, target.stream.clone());
-        let cause = known.and_then(|known| known.cause_of_loss(target.stream.as_ref()));
-        let Some((progress, cause)) = facts.mirror.as_mut().zip(cause) else {
+    /// Reports the loss that the witnesses of a mirror have shown, if any.
+    pub(crate) fn saw_target(&self, pipe: &str) {
+        let Some(loss) = self.witnesses.lock().loss() else {
             return;
         };
-        let loss = mirror::lose_copies(progress, target, cause);
+        let mut facts = self.facts.lock();
+        let progress = facts.mirror.as_mut();
+        let sentence = progress.and_then(|progress| mirror::lose_copies(progress, loss));
         drop(facts);
-        self.lost(pipe, &loss);
+        if let Some(sentence) = sentence {
+            self.lost(pipe, &sentence);
+        }
     }
 
     /// Notes what a mirror has learnt about its source, and reports a loss.

@@ -3,11 +3,11 @@
 use std::fmt::Debug;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use anabranch_client::{
-    CallError, Kinesis, Operation, Position, ShardEvent, ShardReader, ShardSubscriber,
-    StreamAddress, StreamStart, list_shards, stream_summary, timestamp,
+    CallError, Kinesis, Position, ShardEvent, ShardReader, ShardSubscriber, StreamAddress,
+    StreamStart, list_shards, stream_summary, timestamp,
 };
 use anabranch_crds::pipe::PipeSource;
 use anabranch_domain::SequenceNumber;
@@ -22,14 +22,15 @@ use anabranch_wire::{Action, Timestamp};
 use async_trait::async_trait;
 use futures_util::StreamExt as _;
 use futures_util::stream::{BoxStream, unfold};
-use serde::Deserialize;
-use serde_json::json;
+use tokio::time::timeout;
 
 use crate::configured::ConfiguredPipe;
 use crate::dead_letters::{self, DeadLetters};
 use crate::open::{open_target, open_transform};
-use crate::report::{MirrorTarget, PastReshard};
 use crate::{own_stream, source_reader};
+
+/// How long the lookup of a copy may take, with its retries.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Where the records of a pipe go.
 #[derive(Clone, Debug)]
@@ -58,7 +59,10 @@ pub(crate) trait Services: Debug + Send + Sync {
     }
 
     /// Describes a stream of the pipe's own server.
-    async fn mirror_target(&self, stream: &str) -> Result<MirrorTarget, CallError>;
+    async fn target_summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError>;
+
+    /// Whether a stream of the pipe's own server has the record with this number, or had it until it expired.
+    async fn target_has(&self, stream: &str, number: SequenceNumber) -> Result<bool, CallError>;
 
     /// The same services, but with the streams of the server that has the `source` of a mirror.
     async fn of_source(
@@ -139,13 +143,6 @@ struct Remote {
     client: SourceClient,
 }
 
-/// What a mirror needs of the output of `DescribeStreamHistory`.
-#[derive(Deserialize)]
-#[serde(rename_all = "PascalCase")]
-struct StreamHistory {
-    reshards: Vec<PastReshard>,
-}
-
 impl RealServices {
     pub(crate) fn new(environment: Arc<Environment>) -> Self {
         Self {
@@ -178,14 +175,21 @@ impl Services for RealServices {
         Some(time.earliest..=time.latest)
     }
 
-    async fn mirror_target(&self, stream: &str) -> Result<MirrorTarget, CallError> {
-        let own = &self.environment.kinesis;
-        let summary = stream_summary(own, stream).await?;
-        // No shard is in this range of time, so the server asks no shard pod for its load.
-        let input = json!({ "StreamName": stream, "Start": 0, "End": 0 });
-        let history: StreamHistory = own.call(Operation::DESCRIBE_STREAM_HISTORY, &input).await?;
-        let created = summary.stream_creation_timestamp.as_millis();
-        Ok(MirrorTarget::new(stream, created, &history.reshards))
+    async fn target_summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError> {
+        stream_summary(&self.environment.kinesis, stream).await
+    }
+
+    async fn target_has(&self, stream: &str, number: SequenceNumber) -> Result<bool, CallError> {
+        // The server compares the number with its record. That uses none of the shard's read throughput.
+        let own = Self::new(Arc::clone(&self.environment));
+        match timeout(LOOKUP_TIMEOUT, own.accepts(stream, number)).await {
+            Ok(Err(error)) if error.kind() == Some("ResourceNotFoundException") => Ok(false),
+            Ok(answer) => answer,
+            Err(_) => Err(CallError::TimedOut {
+                action: Action::GetShardIterator.name(),
+                after: LOOKUP_TIMEOUT,
+            }),
+        }
     }
 
     async fn of_source(

@@ -24,6 +24,7 @@ use crate::assignment::Workers;
 use crate::replay::history::{self, History};
 use crate::spread::Layout;
 use crate::stored::{Identity, Plan, ReplayOrder, ShareReport, StoredPosition, TotalsByShare};
+use crate::witnesses::Witnesses;
 
 /// `revision/PIPE` for the owner, and `revision/PIPE/SHARE` for the other workers: a random number that each write of their
 /// progress replaces.
@@ -32,6 +33,8 @@ pub(crate) const REVISIONS: &str = "revision/";
 pub(crate) const ORIGINS: &str = "origin/";
 /// `totals/PIPE/SHARE`: a [`crate::stored::ShareTotals`]. A replay stores its copy as `totals/PIPE/0/replay`.
 pub(crate) const TOTALS: &str = "totals/";
+/// `witnesses/PIPE`: the [`Witnesses`] of a mirror.
+pub(crate) const WITNESSES: &str = "witnesses/";
 
 /// `layout/PIPE`: a [`Layout`].
 const LAYOUTS: &str = "layout/";
@@ -64,9 +67,7 @@ pub(crate) trait StateStore: Debug + Send + Sync {
 #[async_trait]
 impl StateStore for Kinesis {
     fn now(&self) -> i64 {
-        let local = timestamp(SystemTime::now()).as_millis();
-        self.server_time()
-            .map_or(local, |server| local.clamp(server.earliest, server.latest))
+        self.server_now().as_millis()
     }
 
     async fn list(&self, prefixes: Vec<String>) -> Result<PipeEntries, CallError> {
@@ -302,8 +303,9 @@ impl PipeState {
         }
 
         if before.is_none() {
-            // Release 0.3 leaves the counts of a pipe that it removes.
+            // Release 0.3 leaves the counts and the witnesses of a pipe that it removes.
             entries.extend(self.without(pipe, &[TOTALS]).await?);
+            entries.insert(key(WITNESSES), Value::Null);
             entries.extend(Handled::of_new_pipe(now).entries(pipe));
         }
 
@@ -435,6 +437,7 @@ impl PipeState {
             DOCUMENTS,
             VERSIONS,
             ORIGINS,
+            WITNESSES,
             HANDLED,
             HANDLED_BEFORE,
             LETTER_QUERIES,
@@ -505,6 +508,18 @@ impl PipeState {
             }
         }
         Ok(progress)
+    }
+
+    /// The witnesses of a mirror, unless it was moved since they were stored.
+    pub(crate) async fn witnesses(
+        &self,
+        pipe: &str,
+        generation: u64,
+    ) -> Result<Option<Witnesses>, ReadError> {
+        let key = format!("{WITNESSES}{pipe}");
+        let stored = self.entry(&key).await?;
+        let current = stored.filter(|entry| entry["generation"] == generation);
+        Ok(current.map(|entry| decode(&key, &entry)).transpose()?)
     }
 
     pub(crate) async fn totals(&self, pipe: &str) -> Result<TotalsByShare, CallError> {

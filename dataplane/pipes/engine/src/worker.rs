@@ -607,10 +607,7 @@ impl Worker {
             .latest_at
             .or(before.map_or(pipe.created_at, |_| pipe.applied_at));
         // Records have the time of the server, and the clock of this machine may be wrong.
-        let at_server = match self.services.source_time() {
-            Some(bounds) if !bounds.contains(&now) => *bounds.start(),
-            _ => now,
-        };
+        let at_server = self.state.store.now();
         let latest = asked_at.map_or(at_server, |time| time.min(at_server));
         let lease = next_lease(&self.id, &pipe.from, latest, before, now);
 

@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 
+use anabranch_domain::SequenceNumber;
 use anabranch_pipes_records::DeliveryError;
 use anabranch_wire::pipe_state::PipeEntries;
 use anabranch_wire::versioned_json::decode;
@@ -30,6 +31,9 @@ impl StoredEntry {
 /// A write fails if the worker has lost the lease of the pipe.
 #[async_trait]
 pub trait ShardStates: Debug + Send + Sync {
+    /// Takes the numbers that the stream of a mirror has given to copies, before their batch counts as delivered.
+    fn acknowledged(&self, _numbers: &[SequenceNumber]) {}
+
     async fn load(&self, shard_key: &str) -> Result<Option<StoredEntry>, DeliveryError>;
 
     async fn store(&self, shard_key: &str, state: Value) -> Result<(), DeliveryError>;

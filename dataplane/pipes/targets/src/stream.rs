@@ -26,6 +26,7 @@ use crate::connection::{
     AwsCredentials, Connector, connection_failure, is_aws_region, without_signed_request,
 };
 use crate::one_by_one::after;
+use crate::state::ShardStates;
 
 /// The pause before throttled records are sent again.
 const BACKOFF: Duration = Duration::from_millis(200);
@@ -46,6 +47,8 @@ pub struct StreamTarget {
     /// Whether the last response promised [`KeyOrder::Kept`].
     keeps_key_order: AtomicBool,
     remainders: Remainders,
+    /// Only for a mirror.
+    states: Option<Arc<dyn ShardStates>>,
 }
 
 #[derive(Debug)]
@@ -86,7 +89,15 @@ impl StreamTarget {
             stream: stream.to_owned(),
             keeps_key_order: AtomicBool::new(false),
             remainders: Remainders::default(),
+            states: None,
         }
+    }
+
+    /// Passes the sequence numbers of all copies to [`ShardStates::acknowledged`].
+    #[must_use]
+    pub fn reporting_to(mut self, states: Arc<dyn ShardStates>) -> Self {
+        self.states = Some(states);
+        self
     }
 
     /// Chooses the entries for the next call, from the start of `pending`, and returns their indexes.
@@ -137,6 +148,14 @@ impl StreamTarget {
         let (output, order) = result.map_err(|error| self.failure(&error))?;
         self.keeps_key_order
             .store(order == KeyOrder::Kept, Ordering::Relaxed);
+        if let Some(states) = &self.states {
+            let numbers: Vec<_> = output
+                .records
+                .iter()
+                .filter_map(|result| result.sequence_number.as_ref()?.parse().ok())
+                .collect();
+            states.acknowledged(&numbers);
+        }
 
         let (written, failed): (Vec<_>, Vec<_>) =
             call.iter().zip(&output.records).partition(|(_, result)| {

@@ -7,10 +7,11 @@ use serde_json::{Value, json};
 
 use super::rejected::{RecentRejections, Tally};
 use super::totals::Totals;
-use super::{MirrorTarget, PipeReport, mirror, target};
+use super::{PipeReport, mirror, target};
 use crate::configured::ConfiguredPipe;
 use crate::health::PipePhase;
 use crate::stored::TotalsByShare;
+use crate::witnesses::Witnesses;
 
 /// The member of the entry that has its [`Losses`]. Only workers read it.
 const LOSSES: &str = "losses";
@@ -18,8 +19,6 @@ const LOSSES: &str = "losses";
 const INCLUDED: &str = "includedTotals";
 /// The member with the retention of a mirror's source, in hours. Only workers read it.
 const SOURCE_RETENTION: &str = "sourceRetentionHours";
-/// The member with the [`MirrorTarget`]. Only workers read it.
-const MIRROR_TARGET: &str = "mirrorTarget";
 
 /// The records that the status has to show after a restart too, and with another owner.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,12 +43,7 @@ impl PipeReport {
     pub(crate) fn stored(&self, configured: &ConfiguredPipe) -> Value {
         // Read first, so that the next owner does not miss a record that is rejected meanwhile.
         let included = json!(self.totals.lock().shares());
-        // The same holds for a change of the target.
-        let mirror_target = self.facts.lock().mirror_target.clone();
         let mut entry = json!(self.stored_health(configured));
-        if let Some(stream) = mirror_target {
-            entry[MIRROR_TARGET] = json!(stream);
-        }
         entry[INCLUDED] = included;
         if let Some(hours) = self.facts.lock().source_retention_hours {
             entry[SOURCE_RETENTION] = json!(hours);
@@ -103,10 +97,12 @@ impl PipeReport {
             .as_ref()
             .is_some_and(|it| it.source_created.is_some());
         let retention = entry.and_then(|entry| entry[SOURCE_RETENTION].as_i64());
-        let stream = entry.and_then(|entry| MirrorTarget::deserialize(&entry[MIRROR_TARGET]).ok());
+        if !continues {
+            *self.witnesses.lock() = Witnesses::default();
+        }
         let mut facts = self.facts.lock();
         facts.source_retention_hours = retention.filter(|_| continues);
-        facts.mirror_target = stream.filter(|_| continues);
+        pipe.local_stream().clone_into(&mut facts.mirror_target);
         facts.mirror = progress;
     }
 
@@ -114,11 +110,7 @@ impl PipeReport {
     fn mirror_into(&self, stream: &str) -> Option<MirrorProgress> {
         let facts = self.facts.lock();
         let mut progress = facts.mirror.clone()?;
-        if facts
-            .mirror_target
-            .as_ref()
-            .is_some_and(|it| it.name != stream)
-        {
+        if facts.mirror_target != stream {
             progress.copied_until = None;
         }
         Some(progress)

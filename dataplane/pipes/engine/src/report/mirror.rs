@@ -1,21 +1,17 @@
-//! Keeps the time span that a mirror has copied, and finds losses at its source and in its target. Pure.
+//! Keeps the time span that a mirror has copied, and narrows it after a loss at its source or in its target. Pure.
 //!
 //! The sequence numbers of another server do not count records, so a loss is known only as a span of time.
 
 use anabranch_client::rfc3339;
 use anabranch_crds::DesiredPipe;
-use anabranch_domain::quota::RESHARD_HISTORY_MAX;
 use anabranch_wire::Timestamp;
 use anabranch_wire::pipe_state::{MirrorProgress, StoredPipeHealth};
-use serde::{Deserialize, Serialize};
+
+use crate::witnesses::{LossCause, TargetLoss};
 
 const HOUR_MILLIS: i64 = 3_600_000;
 /// The oldest records of a source expire while the mirror starts. So it promises only those that have this much time left.
 const EXPIRY_MARGIN_MILLIS: i64 = 60_000;
-/// The trigger of the reshards with which the operator replaces shards that have lost their majority.
-const FORCED_RECOVERY: &str = "ForcedRecovery";
-/// The trigger of the reshard that records a restore.
-const RESTORED: &str = "Restored";
 
 /// What a mirror has just learnt about its source. Times are milliseconds since 1970.
 #[derive(Clone, Copy, Debug)]
@@ -28,88 +24,23 @@ pub(crate) struct SourceFacts {
     pub(crate) copied_until: Option<i64>,
 }
 
-/// An entry in the history of a stream.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(crate) struct PastReshard {
-    pub(crate) started_at: i64,
-    pub(crate) trigger: String,
-}
-
-/// The stream that has the copies of a mirror. Times are milliseconds since 1970, and 0 stands for never.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub(crate) struct MirrorTarget {
-    pub(crate) name: String,
-    created: i64,
-    last_reshard: i64,
-    /// No forced recovery has started after this time.
-    last_recovery: i64,
-    /// Not stored, because a restore takes the stored positions back with the records. Only a worker that outlives it is ahead.
-    #[serde(skip)]
-    last_restore: Option<i64>,
-}
-
-impl MirrorTarget {
-    /// `history` has the last reshards of the stream, the oldest first.
-    pub(crate) fn new(name: &str, created: i64, history: &[PastReshard]) -> Self {
-        let last = |trigger: &str| {
-            let reshards = history.iter().filter(|it| it.trigger == trigger);
-            reshards.map(|it| it.started_at).max().unwrap_or(0)
-        };
-        // A full history may have dropped a recovery.
-        let dropped_until = match history.first() {
-            Some(oldest) if history.len() >= RESHARD_HISTORY_MAX => oldest.started_at,
-            _ => 0,
-        };
-        Self {
-            name: name.to_owned(),
-            created,
-            last_reshard: history.iter().map(|it| it.started_at).max().unwrap_or(0),
-            last_recovery: last(FORCED_RECOVERY).max(dropped_until),
-            last_restore: Some(last(RESTORED)),
-        }
-    }
-
-    /// Why the `present` target may lack copies that this one had.
-    pub(super) fn cause_of_loss(&self, present: Option<&Self>) -> Option<&'static str> {
-        let is_same = |other: &&Self| other.name == self.name && other.created == self.created;
-        let Some(present) = present.filter(is_same) else {
-            return Some("the target was changed or deleted");
-        };
-        if present.last_recovery > self.last_reshard {
-            Some("the target was recovered by force, or resharded too often to rule that out")
-        } else if self.last_restore.is_some() && present.last_restore > self.last_restore {
-            Some("the target was restored while the worker ran")
-        } else {
-            None
-        }
-    }
-}
-
-/// What a mirror has just learnt about its target. Times are milliseconds since 1970.
-#[derive(Clone, Debug)]
-pub(crate) struct TargetFacts {
-    /// `None` if the stream does not exist.
-    pub(crate) stream: Option<MirrorTarget>,
-    pub(crate) now: i64,
-    /// No record that is copied by now has a later arrival time at the source.
-    pub(crate) latest_arrival: i64,
-}
-
-/// Notes that the present target may lack the copies so far. Returns a sentence about that.
-pub(super) fn lose_copies(
-    progress: &mut MirrorProgress,
-    facts: &TargetFacts,
-    cause: &str,
-) -> String {
-    progress.started_at = Some(facts.now);
-    progress.copied_since = progress.copied_since.max(Some(facts.latest_arrival));
-    progress.lost_at = Some(facts.now);
-    format!(
-        "{cause}: it may lack the records that arrived at the source before {}",
-        rfc3339(Timestamp(facts.latest_arrival))
-    )
+/// Notes that the target may lack the copies before `loss`. Returns a sentence about that, unless `progress` shows it already.
+pub(super) fn lose_copies(progress: &mut MirrorProgress, loss: TargetLoss) -> Option<String> {
+    let is_new = progress.lost_at < Some(loss.found_at);
+    progress.started_at = progress.started_at.max(Some(loss.found_at));
+    progress.copied_since = progress.copied_since.max(Some(loss.latest_arrival));
+    progress.lost_at = progress.lost_at.max(Some(loss.found_at));
+    let cause = match loss.cause {
+        LossCause::Replaced => "the target was changed or deleted",
+        LossCause::MissingCopy => "the target has lost a copy that it had acknowledged",
+        LossCause::Unchecked => "the target could not be checked for too long",
+    };
+    is_new.then(|| {
+        format!(
+            "{cause}: it may lack the records that arrived at the source before {}",
+            rfc3339(Timestamp(loss.latest_arrival))
+        )
+    })
 }
 
 /// The progress with which a lease of this `generation` begins, after the last owner has stored `health`. `None` for other pipes.
@@ -122,11 +53,14 @@ pub(super) fn resumed(
     let stored = health
         .mirror
         .filter(|stored| stored.source == *source && stored.generation == generation);
-    let progress = stored.unwrap_or_else(|| MirrorProgress {
+    let mut progress = stored.unwrap_or_else(|| MirrorProgress {
         source: source.clone(),
         generation,
         ..MirrorProgress::default()
     });
+    if health.stream != pipe.local_stream() {
+        progress.copied_until = None;
+    }
     Some(progress)
 }
 
@@ -185,48 +119,6 @@ mod tests {
             start: 0,
             copied_until: copied_until_hour.map(|hour| hour * HOUR_MILLIS),
         }
-    }
-
-    /// A stream whose reshards have these triggers, and start at the times 1, 2 and so on.
-    fn target_after(triggers: &[&str]) -> MirrorTarget {
-        let all: Vec<_> = triggers
-            .iter()
-            .zip(1..)
-            .map(|(trigger, started_at)| PastReshard {
-                started_at,
-                trigger: (*trigger).to_owned(),
-            })
-            .collect();
-        let kept = &all[all.len().saturating_sub(RESHARD_HISTORY_MAX)..];
-        MirrorTarget::new("copy", 1, kept)
-    }
-
-    fn is_loss(known: &MirrorTarget, triggers: &[&str]) -> bool {
-        known.cause_of_loss(Some(&target_after(triggers))).is_some()
-    }
-
-    #[test]
-    fn a_forced_recovery_of_the_target_is_a_loss_even_if_the_history_has_dropped_it() {
-        let mut triggers = vec![FORCED_RECOVERY];
-        assert!(is_loss(&target_after(&[]), &triggers));
-        let recovered = target_after(&triggers);
-        triggers.resize(RESHARD_HISTORY_MAX, "SplitShard");
-        assert!(!is_loss(&recovered, &triggers));
-
-        let recent = target_after(&triggers);
-        triggers.push("SplitShard");
-        assert!(is_loss(&target_after(&[]), &triggers));
-        assert!(!is_loss(&recent, &triggers));
-    }
-
-    #[test]
-    fn a_restore_is_a_loss_only_for_a_worker_that_outlives_it() {
-        let seen = target_after(&[]);
-        assert!(is_loss(&seen, &[RESTORED]));
-        assert!(!is_loss(&target_after(&[RESTORED]), &[RESTORED]));
-        let stored = MirrorTarget::deserialize(serde_json::json!(seen)).expect("a target");
-        assert!(!is_loss(&stored, &[RESTORED]));
-        assert!(is_loss(&stored, &[FORCED_RECOVERY]));
     }
 
     #[test]

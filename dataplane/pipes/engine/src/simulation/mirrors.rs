@@ -8,7 +8,6 @@ use tokio::time::{Instant, sleep};
 use super::targets::Fate;
 use super::world::{KEYS, chance, up_to};
 use super::{FAULT_TIME, Kind, Scenario, Simulation, in_paused_time, is_night};
-use crate::report::PastReshard;
 
 /// Without faults, the stored time is never older than this: a poll, a check of the source, and a heartbeat.
 const LAG_MAX_MILLIS: i64 = 10_000;
@@ -28,6 +27,20 @@ fn simulation() -> Simulation {
 impl Simulation {
     fn copied_until(&self) -> Option<i64> {
         self.entry("health/p")["mirror"]["copiedUntil"].as_i64()
+    }
+
+    fn has_reported_loss(&self) -> bool {
+        !self.entry("health/p")["mirror"]["lostAt"].is_null()
+    }
+
+    /// Puts a record, and waits as `pipe wait` does.
+    async fn copy_record(&mut self) {
+        self.put_record(0, Some(Fate::Good));
+        let now = self.world.now();
+        while self.copied_until() <= Some(now) {
+            assert!(self.world.now() < now + 120_000, "the mirror stays behind");
+            sleep(Duration::from_millis(100)).await;
+        }
     }
 
     /// No record is missing that arrived before the stored time. `arrivals` has the time of each document.
@@ -77,6 +90,9 @@ impl Simulation {
         if self.expired() > 0 {
             return Err("gaps are reported as expired records".to_owned());
         }
+        if self.has_reported_loss() {
+            return Err("a loss is reported, but the target has all copies".to_owned());
+        }
         if !self.world.facts().members.is_empty() {
             return Err("the mirror was spread".to_owned());
         }
@@ -97,7 +113,7 @@ fn a_target_that_cannot_be_checked_holds_the_time_and_is_named() {
     in_paused_time(1, async {
         let mut simulation = simulation();
         simulation.start_worker();
-        assert_eq!(simulation.settle(Simulation::check_caught_up).await, Ok(()));
+        simulation.copy_record().await;
         simulation.world.facts().is_target_hidden = true;
         let hidden_at = simulation.world.now();
         sleep(Duration::from_secs(30)).await;
@@ -110,28 +126,43 @@ fn a_target_that_cannot_be_checked_holds_the_time_and_is_named() {
 }
 
 #[test]
-fn the_next_worker_finds_a_forced_recovery_of_the_target() {
-    in_paused_time(1, async {
-        let mut simulation = simulation();
-        simulation.start_worker();
-        assert_eq!(simulation.settle(Simulation::check_caught_up).await, Ok(()));
-        simulation.workers.remove(0).task.abort();
-        sleep(Duration::from_mins(1)).await;
-        let started_at = simulation.world.now();
-        simulation.world.facts().target_reshards = vec![PastReshard {
-            started_at,
-            trigger: "ForcedRecovery".to_owned(),
-        }];
-        simulation.start_worker();
-        assert_eq!(simulation.settle(Simulation::check_caught_up).await, Ok(()));
-        let health = simulation.entry("health/p");
-        for member in ["copiedSince", "lostAt"] {
-            assert!(
-                health["mirror"][member].as_i64() >= Some(started_at),
-                "{health}"
-            );
-        }
-    });
+fn a_lost_copy_is_reported_before_the_time_moves_on() {
+    for crashes in [false, true] {
+        in_paused_time(1, async {
+            let mut simulation = simulation();
+            simulation.start_worker();
+            simulation.copy_record().await;
+            assert!(!simulation.has_reported_loss());
+
+            // No check sees the next copy, and a record of another producer takes its place.
+            simulation.world.facts().is_target_hidden = true;
+            simulation.put_record(0, Some(Fate::Good));
+            sleep(Duration::from_secs(10)).await;
+            if crashes {
+                simulation.workers.remove(0).task.abort();
+                simulation.start_worker();
+            }
+            assert_eq!(simulation.world.facts().target_log.drain(1..).count(), 1);
+            let lost_at = simulation.world.now();
+            simulation.world.append_to_target();
+            simulation.put_record(0, Some(Fate::Good));
+            sleep(Duration::from_mins(1)).await;
+            simulation.world.facts().is_target_hidden = false;
+
+            simulation.copy_record().await;
+            assert!(simulation.has_reported_loss());
+            let since = simulation.entry("health/p")["mirror"]["copiedSince"].clone();
+            assert!(since.as_i64() >= Some(lost_at));
+
+            // The loss is reported once, and does not depend on the last report of a worker.
+            simulation.workers.remove(0).task.abort();
+            sleep(Duration::from_mins(1)).await;
+            simulation.world.facts().state.remove("health/p");
+            simulation.start_worker();
+            simulation.copy_record().await;
+            assert_eq!(simulation.entry("health/p")["mirror"]["copiedSince"], since);
+        });
+    }
 }
 
 #[test]

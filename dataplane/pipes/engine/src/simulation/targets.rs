@@ -11,6 +11,7 @@ use anabranch_pipes_records::{
 };
 use anabranch_pipes_targets::{ShardStates, StoredEntry};
 use anabranch_wire::Blob;
+use anabranch_wire::dead_letters::id_from_parts;
 use async_trait::async_trait;
 use futures_util::StreamExt as _;
 use serde::{Deserialize, Serialize};
@@ -54,7 +55,7 @@ pub(super) struct Received {
     /// Each request that had an effect.
     pub(super) writes: Vec<Write>,
     pub(super) dead_letters: BTreeSet<u32>,
-    letters: Vec<DeadLetter>,
+    pub(super) letters: Vec<DeadLetter>,
     /// Whether the function and the target take all documents by now.
     pub(super) is_repaired: bool,
     /// The documents in each last call of a window, by shard and start.
@@ -258,6 +259,9 @@ impl Target for Simulated {
             answer
         });
         writing.await??;
+        if self.world.scenario.is_mirror {
+            self.states.acknowledged(&[self.world.append_to_target()]);
+        }
         let mut shards = self.shards();
         let shard = shards.entry(batch.shard_key.to_owned()).or_default();
         shard.checkpoint = batch.end();
@@ -343,7 +347,7 @@ impl DeadLetters for Simulated {
             ..it.clone()
         });
         let letter = DeadLetter {
-            id: String::new(),
+            id: id_from_parts("p", failure.time, &format!("{ids:?}")),
             pipe: batch.source.pipe.clone(),
             stream_arn: batch.source.stream_arn.clone(),
             time: failure.time,

@@ -26,7 +26,6 @@ use tokio::time::{Instant, sleep, timeout};
 use super::Scenario;
 use super::targets::{self, Received};
 use crate::configured::ConfiguredPipe;
-use crate::report::{MirrorTarget, PastReshard};
 use crate::services::{Outputs, Services, ShardEvents};
 use crate::source_reader::read_until;
 use crate::state::StateStore;
@@ -60,8 +59,8 @@ pub(super) struct Facts {
     /// Until when a worker does not reach the server. It still reaches the target.
     pub(super) cut_off: BTreeMap<String, Instant>,
     pub(super) target_down: Option<Instant>,
-    /// The history of a mirror's target.
-    pub(super) target_reshards: Vec<PastReshard>,
+    /// The one shard of a mirror's target, with a record for each batch.
+    pub(super) target_log: Vec<SequenceNumber>,
     pub(super) is_target_hidden: bool,
     /// The workers that have stored a position for a share.
     pub(super) members: BTreeSet<String>,
@@ -120,6 +119,18 @@ impl World {
 
     pub(super) fn facts(&self) -> MutexGuard<'_, Facts> {
         self.facts.lock().expect("no panic")
+    }
+
+    pub(super) fn append_to_target(&self) -> SequenceNumber {
+        let log = &mut self.facts().target_log;
+        let number = SequenceNumber::record(
+            time(CREATED_MILLIS),
+            number_of(0),
+            log.len() as u64,
+            time(self.now()),
+        );
+        log.push(number);
+        number
     }
 
     pub(super) fn now(&self) -> i64 {
@@ -376,6 +387,10 @@ fn no_answer() -> CallError {
 
 #[async_trait]
 impl StateStore for Link {
+    fn now(&self) -> i64 {
+        self.world.now()
+    }
+
     async fn list(&self, prefixes: Vec<String>) -> Result<PipeEntries, CallError> {
         let list = move |facts: &mut Facts| {
             let entries = facts.state.iter();
@@ -415,16 +430,16 @@ impl Services for Link {
         self.world.now()
     }
 
-    async fn mirror_target(&self, stream: &str) -> Result<MirrorTarget, CallError> {
-        let facts = self.world.facts();
-        if facts.is_target_hidden {
+    async fn target_summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError> {
+        self.summary(stream).await
+    }
+
+    async fn target_has(&self, _: &str, number: SequenceNumber) -> Result<bool, CallError> {
+        if self.world.facts().is_target_hidden {
             return Err(no_answer());
         }
-        Ok(MirrorTarget::new(
-            stream,
-            CREATED_MILLIS,
-            &facts.target_reshards,
-        ))
+        self.call(move |facts| facts.target_log.contains(&number))
+            .await
     }
 
     async fn of_source(

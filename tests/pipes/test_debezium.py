@@ -116,8 +116,27 @@ def test_a_wrong_composite_key_changes_no_other_row(kinesis, make_stream, start_
     eventually(lambda: (6,) in rows(), what="the last row", details=rows)
     assert rows() == [(5,), (6,)]
     eventually(lambda: len(reasons(kinesis, failed)) == 2, what="the dead letters")
-    deletion, update = reasons(kinesis, failed)
+    update, deletion = sorted(reasons(kinesis, failed))
     assert "the key field email" in deletion and "has the field id, and upsert.key lacks it" in update
+
+
+def test_a_real_zero_in_a_key_is_deleted_if_the_event_or_the_table_shows_it(kinesis, make_stream, start_pipe, postgres):
+    postgres.query("CREATE TABLE zeros (tenant int, id int, label text, doc json, number text, PRIMARY KEY (tenant, id))")
+    stream, failed = make_stream(), make_stream()
+    mapping = {"label": {"field": "name"}, "number": {"metadata": "SequenceNumber"}}
+    spec = copy_to(postgres, "zeros", mapping=mapping, **dead_letters_to(failed))
+    spec["to"]["postgresql"]["upsert"] = {"key": ["tenant", "id"]}
+    whole, moved, named, unknown = created = [{"tenant": 0, "id": it, "name": "a", "doc": "[1]"} for it in (1, 2, 3, 4)]
+    fillers = {"name": "", "doc": None}
+    put(kinesis, stream, *(event("c", it) for it in created), event("d", before=whole), event("d", before=unknown | fillers))
+    put(kinesis, stream, event("d", before=named | fillers), key='{"tenant":0,"id":3}')
+    put(kinesis, stream, event("u", moved | {"id": 9}, before=moved))
+    start_pipe(manifests({stream: spec}))
+
+    rows = lambda: postgres.query("SELECT id FROM zeros ORDER BY id")  # noqa: E731
+    eventually(lambda: rows() == [(4,), (9,)], what="the deletions", details=rows)
+    [reason] = reasons(kinesis, failed)
+    assert "the key field tenant" in reason
 
 
 def test_an_update_that_matches_delete_when_deletes_its_former_key(kinesis, make_stream, start_pipe, postgres):

@@ -18,8 +18,8 @@ use anabranch_crds::pipe::{self, Mapping};
 use anabranch_domain::with_causes;
 use anabranch_pipes_records::mapping::{UnmappedFields, UnmappedSummary};
 use anabranch_pipes_records::{
-    Batch, Capabilities, ChangeError, Checkpoint, Confirmation, DeliveryError, Prepared,
-    RecordError, RejectedRecord, Rejection, Target, UserRecord,
+    Batch, Capabilities, Checkpoint, Confirmation, DeliveryError, Prepared, RecordError,
+    RejectedRecord, Rejection, Target, UserRecord,
 };
 use anabranch_wire::versioned_json::Unreadable;
 use async_trait::async_trait;
@@ -417,10 +417,10 @@ async fn execute(
         // After the first error, the others only say that the transaction is aborted.
         for (statement, result) in statements.iter().zip(join_all(running).await) {
             let found = result.map_err(|error| row_failure(&error, batch))?;
-            if found < statement.rows_needed as u64 {
-                return Err(DeliveryError::rejected(RecordError::from(
-                    ChangeError::UnchangedInMissingRow,
-                )));
+            if found < statement.row_count as u64
+                && let Some(error) = &statement.if_missing
+            {
+                return Err(DeliveryError::rejected(RecordError::from(error.clone())));
             }
         }
     }

@@ -14,7 +14,7 @@ mod placeholder;
 mod temporal;
 mod value;
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
 pub use self::field_use::{FieldUse, FieldUses};
 use crate::json::{Kind, Node, Tape, write_string};
@@ -50,6 +50,21 @@ pub struct ChangedRow {
     pub record: UserRecord,
     /// The first field that the document lacks, because the event has only a placeholder for its unchanged value.
     pub unchanged: Option<String>,
+}
+
+/// An old row of which the event does not show whether its key is real.
+#[derive(Debug)]
+pub struct DoubtfulKey {
+    /// The field of the key that may be a filler.
+    pub field: String,
+    /// The fields that the source's key is among. A row that has their values is the right one.
+    pub candidates: Vec<String>,
+}
+
+impl From<DoubtfulKey> for RecordError {
+    fn from(doubt: DoubtfulKey) -> Self {
+        ChangeError::FillerInKey(doubt.field).into()
+    }
 }
 
 impl<'a> ChangeEvent<'a> {
@@ -96,32 +111,45 @@ impl<'a> ChangeEvent<'a> {
             .transpose()
     }
 
-    /// Rejects the event if its own key has a field that `key` lacks, because two rows of the source could then share a row of the
-    /// target. Only the partition key can have the event's key: Debezium Server writes it there as a JSON object.
-    pub fn check_key(&self, key: &FieldUses) -> Result<(), ChangeError> {
-        let partition_key = self.record.partition_key.as_ref();
-        let Some(text) = partition_key.filter(|_| !key.takes_partition_key()) else {
-            return Ok(());
-        };
-        let data = text.as_str().as_bytes();
+    /// The fields of the event's own key, each with its JSON text. Only the partition key can have them: Debezium Server writes the key
+    /// there as a JSON object.
+    fn own_key(&self) -> BTreeMap<String, String> {
+        let data = self
+            .record
+            .partition_key
+            .as_deref()
+            .unwrap_or_default()
+            .as_bytes();
         let Ok(tape) = Tape::parse(data) else {
-            return Ok(());
+            return BTreeMap::new();
         };
         let root = tape.root(data);
         let has_schema = root.get("schema").is_some();
-        let event_key = if has_schema { payload(root) } else { root };
-        let mut names = event_key.fields().map(|(name, _)| name);
+        let key = if has_schema { payload(root) } else { root };
+        key.fields()
+            .map(|(name, node)| (name.into_owned(), node.raw().to_owned()))
+            .collect()
+    }
+
+    /// Rejects the event if its own key has a field that `key` lacks, because two rows of the source could then share a row of the
+    /// target.
+    pub fn check_key(&self, key: &FieldUses) -> Result<(), ChangeError> {
+        if key.takes_partition_key() {
+            return Ok(());
+        }
+        let mut names = self.own_key().into_keys();
         match names.find(|name| key.of(name).is_none() && self.row.get(name).is_some()) {
-            Some(name) => Err(ChangeError::OtherKey(name.into_owned())),
+            Some(name) => Err(ChangeError::OtherKey(name)),
             None => Ok(()),
         }
     }
 
-    /// Rejects an old row that may be logged with another key than `key`, because deleting that key could hit another row or none.
-    /// That is so if a field of `key` may be a filler, while any other field could belong to the logged key. A real 0 looks the same.
-    pub fn check_old_key(&self, key: &FieldUses) -> Result<(), ChangeError> {
+    /// Fails if the old row may be logged with another key than `key`, because deleting that key could hit another row or none. That
+    /// is so if a field of `key` may be a filler, while any other field could belong to the logged key.
+    pub fn check_old_key(&self, key: &FieldUses) -> Result<(), DoubtfulKey> {
         let deleted = (self.kind == ChangeKind::Delete).then_some(self.row);
         let schemas = self.schema.map(field_schemas).unwrap_or_default();
+        let own_key = self.own_key();
         let mut fillers_in_key = Vec::new();
         let mut candidates = Vec::new();
         for (name, node) in deleted
@@ -133,18 +161,20 @@ impl<'a> ChangeEvent<'a> {
             if filler::shows_whole_row(node, schema) {
                 return Ok(());
             }
-            if key.of(&name).is_some() && filler::may_be_filler(node, schema) {
-                fillers_in_key.push(name.clone());
+            // All events of a row have the same partition key, so a value in it is real.
+            let is_real = own_key.get(&*name).is_some_and(|value| value == node.raw());
+            if !is_real && key.of(&name).is_some() && filler::may_be_filler(node, schema) {
+                fillers_in_key.push(name.to_string());
             }
             if filler::may_be_key(node, schema) {
-                candidates.push(name);
+                candidates.push(name.into_owned());
             }
         }
         let doubtful = fillers_in_key
             .into_iter()
             .find(|name| candidates.iter().any(|other| other != name));
         match doubtful {
-            Some(name) => Err(ChangeError::FillerInKey(name.into_owned())),
+            Some(field) => Err(DoubtfulKey { field, candidates }),
             None => Ok(()),
         }
     }

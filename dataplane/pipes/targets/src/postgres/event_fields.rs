@@ -1,5 +1,7 @@
 //! How the columns of a table take the fields of Debezium's change events. Pure.
 
+use std::collections::HashMap;
+
 use anabranch_crds::pipe::{ColumnSource, Mapping};
 use anabranch_pipes_records::mapping::{FieldUse, FieldUses, Source};
 
@@ -23,13 +25,20 @@ pub(super) struct EventFields {
     pub key: FieldUses,
     /// The columns that get JSON in a string. The database parses it, so JSON's `null` stays apart from SQL's.
     json_in_text: Vec<String>,
+    /// The index of a column that has each field. The names are in lower case.
+    columns: HashMap<String, usize>,
 }
 
 impl EventFields {
     pub(super) fn new(columns: &[EventColumn<'_>], mapping: &Mapping) -> Self {
         let mut fields = Self::default();
-        for column in columns {
+        for (index, column) in columns.iter().enumerate() {
             let source = Source::new(column.name, &entry_of(column.name, mapping));
+            if let Source::Field(path, _) = &source {
+                fields
+                    .columns
+                    .insert(path.to_string().to_lowercase(), index);
+            }
             fields.row.add(&source, use_of(column.base_type));
             if column.is_key {
                 fields.key.add(&source, use_of(column.base_type));
@@ -59,6 +68,10 @@ impl EventFields {
             self.row.keep_json_scalars(field);
         }
         self.json_in_text.push(column.name.to_owned());
+    }
+
+    pub(super) fn column_of(&self, field: &str) -> Option<usize> {
+        self.columns.get(&field.to_lowercase()).copied()
     }
 
     pub(super) fn is_json_in_text(&self, column: &str) -> bool {

@@ -52,6 +52,7 @@ enum Change {
     Upsert,
     /// An upsert that lacks unchanged values, so its row must exist.
     Update,
+    /// Deletes the row that has the key, and also the other values that are given.
     Delete,
 }
 
@@ -68,6 +69,8 @@ pub(super) struct Row {
     key: Vec<u8>,
     /// The deletion that comes first, if the record changes the key of its row.
     former: Option<Box<Self>>,
+    /// The error if the table lacks the row. `None` if it may.
+    if_missing: Option<ChangeError>,
     pub unmapped: Vec<Cow<'static, str>>,
 }
 
@@ -76,8 +79,9 @@ pub(super) struct Row {
 pub(super) struct Statement {
     pub sql: String,
     pub rows: String,
-    /// How many stored rows the statement must find.
-    pub rows_needed: usize,
+    pub row_count: usize,
+    /// The error if the statement finds fewer stored rows.
+    pub if_missing: Option<ChangeError>,
 }
 
 impl Table {
@@ -128,9 +132,10 @@ impl Table {
     ) -> Result<Row, RecordError> {
         event.check_key(&fields.key)?;
         if event.kind == ChangeKind::Delete {
-            event.check_old_key(&fields.key)?;
+            let deletion = self.row_of_document(&event.row(&fields.key)?.record, Change::Delete)?;
+            return self.guarded(deletion, event, fields);
         }
-        if change == Change::Delete || event.kind == ChangeKind::Delete {
+        if change == Change::Delete {
             let mut row = self.row_of_document(&event.row(&fields.key)?.record, Change::Delete)?;
             row.former = self.former_deletion(event, fields, &row.json)?;
             return Ok(row);
@@ -144,6 +149,7 @@ impl Table {
                 return Err(ChangeError::UnchangedInNewRow(field).into());
             }
             row.change = Change::Update;
+            row.if_missing = Some(ChangeError::UnchangedInMissingRow);
         }
         Ok(row)
     }
@@ -160,10 +166,40 @@ impl Table {
             .former_row(&fields.key)?
             .and_then(|former| self.row_of_document(&former.record, Change::Delete).ok())
             .filter(|deletion| deletion.json != new_key);
-        if deletion.is_some() {
-            event.check_old_key(&fields.key)?;
+        deletion
+            .map(|deletion| self.guarded(deletion, event, fields).map(Box::new))
+            .transpose()
+    }
+
+    /// If the key of an old row may be a filler, makes its deletion require a stored row that equals it in each possible key.
+    fn guarded(
+        &self,
+        mut deletion: Row,
+        event: &ChangeEvent<'_>,
+        fields: &EventFields,
+    ) -> Result<Row, RecordError> {
+        let Err(doubt) = event.check_old_key(&fields.key) else {
+            return Ok(deletion);
+        };
+        let old = event
+            .former_row(&fields.row)
+            .transpose()
+            .unwrap_or_else(|| event.row(&fields.row));
+        let whole = old.and_then(|old| self.row_of_document(&old.record, Change::Upsert));
+        let columns: Option<Vec<usize>> = doubt
+            .candidates
+            .iter()
+            .map(|field| fields.column_of(field))
+            .collect();
+        let Some((whole, columns)) = whole.ok().zip(columns) else {
+            return Err(doubt.into());
+        };
+        for index in columns {
+            deletion.has_value[index] = true;
         }
-        Ok(deletion.map(Box::new))
+        deletion.json = whole.json;
+        deletion.if_missing = Some(ChangeError::FillerInKey(doubt.field));
+        Ok(deletion)
     }
 
     fn row_of_document(&self, record: &UserRecord, change: Change) -> Result<Row, RecordError> {
@@ -171,6 +207,7 @@ impl Table {
             version: self.version,
             change,
             former: None,
+            if_missing: None,
             has_value: Vec::new(),
             json: Vec::with_capacity(record.data.len()),
             key: Vec::new(),
@@ -230,11 +267,8 @@ impl Table {
             statements.push(Statement {
                 sql: self.sql(first.change, run),
                 rows: json_list(run),
-                rows_needed: if first.change == Change::Update {
-                    run.len()
-                } else {
-                    0
-                },
+                row_count: run.len(),
+                if_missing: first.if_missing.clone(),
             });
             rows = rest;
         }
@@ -265,6 +299,7 @@ impl Table {
             .iter()
             .zip(one.has_value.iter().zip(&other.has_value));
         one.change == other.change
+            && one.if_missing == other.if_missing
             && columns.all(|(column, (a, b))| {
                 a == b || (one.change == Change::Insert && !column.has_default)
             })
@@ -338,7 +373,17 @@ impl Table {
                 let assigned = assignments("given");
                 format!("UPDATE {table} AS stored SET {assigned} FROM {matching}")
             }
-            Change::Delete => format!("DELETE FROM {table} AS stored USING {matching}"),
+            Change::Delete => {
+                // Some types, such as `json`, have no operator for equality.
+                let same: Vec<String> = others
+                    .iter()
+                    .map(|name| format!(" AND stored.{name}::text = given.{name}::text"))
+                    .collect();
+                format!(
+                    "DELETE FROM {table} AS stored USING {matching}{}",
+                    same.concat()
+                )
+            }
         }
     }
 

@@ -92,8 +92,30 @@ fn a_filler_is_no_part_of_a_composite_key() {
     ] {
         let record = UserRecord::of(format!(r#"{{"op":"d","before":{before}}}"#));
         let event = ChangeEvent::parse(&record).expect("an event");
-        let error = expected.map(|name| ChangeError::FillerInKey(name.to_owned()));
-        assert_eq!(event.check_old_key(&key).err(), error, "{before}");
+        let field = event.check_old_key(&key).err().map(|doubt| doubt.field);
+        assert_eq!(field.as_deref(), expected, "{before}");
+    }
+}
+
+#[test]
+fn a_zero_in_the_key_of_the_event_is_real() {
+    let mut key = column(FieldUse::Other, None);
+    key.add(&Source::new("g", &ColumnSource::default()), FieldUse::Other);
+    for (partition_key, is_accepted) in [
+        (r#"{"f":0,"g":5}"#, true),
+        (r#"{"schema":{},"payload":{"f":0,"g":5}}"#, true),
+        (r#"{"f":1,"g":5}"#, false),
+        (r#"{"g":5}"#, false),
+        ("0", false),
+    ] {
+        let mut record = UserRecord::of(r#"{"op":"d","before":{"f":0,"g":5,"h":""}}"#);
+        record.partition_key = Some(partition_key.into());
+        let event = ChangeEvent::parse(&record).expect("an event");
+        assert_eq!(
+            event.check_old_key(&key).is_ok(),
+            is_accepted,
+            "{partition_key}"
+        );
     }
 }
 

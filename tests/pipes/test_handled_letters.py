@@ -240,6 +240,20 @@ def test_letters_that_were_handled_in_another_destination_do_not_lower_the_count
 
 
 @pytest.mark.nightly
+def test_the_count_has_the_copy_that_a_crash_leaves(server, endpoint):
+    start(server, "twice", endpoint, "bad")
+    [letter] = dead(server, "twice", 1).values()
+    copy = json.loads(output(server, "tail", "twice-failed", "--from", "trim-horizon", "--no-follow"))
+    copy["requestContext"]["requestId"] += "-copy"
+    output(server, "put", "twice-failed", text=json.dumps(copy))
+    output(server, "pipe", "discard", "twice", letter)
+    output(server, "put", "twice", text="bad-2")
+    eventually(lambda: status(server, "twice")["DeadLetters"]["Count"] == 2, seconds=60, what="the recount")
+    output(server, "pipe", "discard", "twice", dead(server, "twice")["bad"])
+    assert status(server, "twice")["DeadLetters"]["Count"] == 1
+
+
+@pytest.mark.nightly
 def test_a_running_replay_is_joined_and_refuses_a_discard(endpoint):
     with Server() as server:
         start(server, "waiting", endpoint, "bad")

@@ -141,6 +141,8 @@ def test_records_that_expired_unread_are_reported(tmp_path):
         eventually(lambda: 'anabranch_pipe_records_expired_total{pipe="late"} 3' in server.metrics(), what="the count")
         eventually(lambda: f"3 records of {SHARD} expired" in anabranch(server, "status", "late"), what="the last error")
         assert "records lost" in server.log()
+        restart("+25h", is_paused=False)
+        eventually(lambda: ", 3 expired" in anabranch(server, "status", "late"), what="the stored count")
 
 
 def test_a_stopped_pipe_has_no_shard_with_a_worker(server, make_stream, start_pipe, endpoint):  # noqa: F811

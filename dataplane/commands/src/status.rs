@@ -373,13 +373,17 @@ fn pipe_totals(pipe: &Pipe) -> Option<String> {
     let filtered = group_digits(counts.filtered);
     let dead_lettered = group_digits(counts.dead_lettered);
     let discarded = group_digits(counts.discarded);
+    let expired = match counts.expired {
+        0 => String::new(),
+        count => format!(", {} expired", group_digits(count)),
+    };
     let waiting = match pipe.dead_letters.as_ref().and_then(|it| it.count) {
         None | Some(0) => String::new(),
         Some(1) => "; 1 dead letter waits".to_owned(),
         Some(count) => format!("; {} dead letters wait", group_digits(count)),
     };
     Some(format!(
-        "{delivered} delivered, {filtered} filtered, {dead_lettered} dead-lettered, {discarded} discarded{waiting}"
+        "{delivered} delivered, {filtered} filtered, {dead_lettered} dead-lettered, {discarded} discarded{expired}{waiting}"
     ))
 }
 

@@ -72,13 +72,10 @@ pub(super) async fn show(args: &DeadArgs) -> Result<Outcome, Failure> {
     loop {
         input.limit = usize::try_from(left).ok();
         let page: LetterPage = kinesis.call(Operation::LIST_DEAD_LETTERS, &input).await?;
-        // The first page can exceed its limit.
-        let wanted = input.limit.unwrap_or(usize::MAX);
-        let count = page.dead_letters.len().min(wanted);
-        print_letters(&page.dead_letters[..count], args)?;
-        left -= count as u64;
+        print_letters(&page.dead_letters, args)?;
+        left = left.saturating_sub(page.dead_letters.len() as u64);
         input.next_token = page.next_token;
-        if input.next_token.is_none() && count == page.dead_letters.len() {
+        if input.next_token.is_none() {
             if left == args.limit {
                 args.output.print_status("no dead letters");
             }

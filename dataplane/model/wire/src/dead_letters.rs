@@ -10,8 +10,8 @@ mod page;
 use serde::{Deserialize, Serialize};
 
 pub use self::handled::{
-    HANDLED, HANDLED_BEFORE, Handled, IDS_MAX, LetterCounts, SKIPPED_MAX, id_from_parts, is_id_of,
-    letter_id,
+    HANDLED, HANDLED_BEFORE, Handled, IDS_MAX, LetterCounts, Recount, SKIPPED_MAX, id_from_parts,
+    is_id_of, letter_id,
 };
 pub use self::order::{ReplayOrder, ReplayResult, Selection, TooManySkipped};
 pub use self::page::{DeadLetter, DeadRecord, LetterPage, PageAnswer, PageBuilder, PageQuery};

@@ -178,7 +178,7 @@ pub struct MirrorProgress {
     pub lost_at: Option<i64>,
 }
 
-/// What has become of the records of a pipe. A record counts each time that the pipe processes it.
+/// What has become of the records of a pipe. A filtered or rejected record counts again if a crash repeats it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct PipeCounts {
@@ -188,6 +188,9 @@ pub struct PipeCounts {
     pub dead_lettered: u64,
     /// Rejected, while the pipe had no destination for dead letters.
     pub discarded: u64,
+    /// Deleted by the retention before the pipe read them. A shard that has expired as a whole counts as one.
+    #[serde(skip_serializing_if = "is_default")]
+    pub expired: u64,
 }
 
 /// Where the dead letters of a pipe are, and how many it has written.
@@ -200,7 +203,8 @@ pub struct StoredDeadLetters {
     /// Whether a replay can replace newer rows or documents.
     pub needs_overwrite: bool,
     pub written: LetterCounts,
-    /// `written` lacks the dead letters before this time: those of release 0.3, and those in an earlier destination.
+    /// `written` lacks the dead letters before this time: those of release 0.3, and those in an earlier destination. 0 after
+    /// a recount.
     pub counted_since: i64,
 }
 

@@ -5,23 +5,27 @@
 
 use std::collections::BTreeMap;
 use std::future::pending;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_client::{CallError, Position, StreamStart, select_shards};
 use anabranch_domain::{SequenceNumber, Timestamp};
+use anabranch_wire::Text;
 use anabranch_wire::pipe_state::{LEASES, PipeEntries, PipeLease};
 use anabranch_wire::shapes::Shard;
 use anabranch_wire::versioned_json::decode;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use parking_lot::MutexGuard;
 use serde_json::json;
 use tokio::time::sleep;
 
 use crate::assignment::parse_start;
+use crate::ledger::Ledger;
 use crate::report::PipeReport;
 use crate::run::Run;
 use crate::services::Services;
-use crate::state::{ORIGINS, PipeState, UpdateError};
+use crate::state::{ORIGINS, PipeState};
 use crate::stored::{PipeOrigin, stream_key};
 use crate::tasks::Stop;
 
@@ -157,16 +161,14 @@ pub(crate) async fn load(
 /// Looks for the expired records of one shard.
 #[derive(Debug)]
 pub(crate) struct Expiry {
-    state: PipeState,
     starting: SequenceNumber,
     /// The ordinal from the pipe's origin.
     first: Option<u64>,
 }
 
 impl Expiry {
-    pub(crate) fn new(state: &PipeState, shard: &Shard, first: Option<u64>) -> Option<Self> {
+    pub(crate) fn new(shard: &Shard, first: Option<u64>) -> Option<Self> {
         Some(Self {
-            state: state.clone(),
             starting: starting_number(shard)?,
             first,
         })
@@ -180,7 +182,7 @@ impl Expiry {
     }
 
     /// Reports the records behind the last one that was read, if they have expired.
-    pub(crate) async fn check(&self, run: &Run) -> Result<(), UpdateError> {
+    pub(crate) async fn check(&self, run: &Run) -> Result<(), CallError> {
         let shard = self.starting.shard().to_string();
         let id = shard.as_str().into();
         let next = run.journal.ledger().next_ordinal(&id).max(self.first);
@@ -192,23 +194,10 @@ impl Expiry {
         }
 
         let end = self.expired_until(run, next).await?;
-        if end <= next {
-            return Ok(());
+        if end > next {
+            note_gap(run, run.journal.ledger(), &id, next..end);
         }
-        run.report
-            .expired(&run.source.pipe, &shard, Some(&(next..end)));
-        run.journal.ledger().expect(&id, Some(end));
-        // The origin moves past these records, so that the next worker does not count them again.
-        let key = format!("{ORIGINS}{}", run.source.pipe);
-        self.state
-            .update(&key, |before| {
-                let origin = decode::<PipeOrigin>(&key, before).ok().map(|mut origin| {
-                    origin.ordinals.insert(shard.clone(), end);
-                    json!(origin)
-                });
-                (origin, ())
-            })
-            .await
+        Ok(())
     }
 
     /// The first ordinal from `next` on that is not that of an expired record.
@@ -241,6 +230,20 @@ impl Expiry {
         let number = SequenceNumber::record(created, self.starting.shard(), ordinal, created);
         run.services.accepts(&run.pipe().stream, number).await
     }
+}
+
+/// Counts the records with the ordinals of `gap` as expired, and reports those that no earlier run has counted.
+pub(crate) fn note_gap(
+    run: &Run,
+    mut ledger: MutexGuard<'_, Ledger>,
+    shard: &Text,
+    gap: Range<u64>,
+) {
+    let end = gap.end;
+    let count = ledger.expire(shard, gap);
+    drop(ledger);
+    run.report
+        .expired(&run.source.pipe, shard, Some(&(end - count..end)));
 }
 
 fn starting_number(shard: &Shard) -> Option<SequenceNumber> {

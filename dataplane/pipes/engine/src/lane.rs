@@ -493,12 +493,12 @@ impl Lane {
         within(run.capabilities.timeout, target.find_earlier_files(&batch)).await
     }
 
-    /// Stores which records the target is about to get, if a later worker has to send exactly these again.
+    /// Stores which records the target is about to get, if a later worker has to send exactly these again, or to count them.
     async fn store_plan(&mut self, records: &[UserRecord]) -> Result<(), Stop> {
         let journal = &self.run.journal;
         match self.run.capabilities.confirmation {
             Confirmation::Response => return Ok(()),
-            Confirmation::Checkpoint => return journal.store_discards().await,
+            Confirmation::Checkpoint => journal.ledger().committing(records),
             Confirmation::SameBatch => {
                 let end = records.last().map(UserRecord::checkpoint);
                 journal.ledger().sending(&self.shard.id, self.index, end);

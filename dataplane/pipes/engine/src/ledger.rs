@@ -1,22 +1,27 @@
 //! Keeps all that a pipe stores about its progress, and knows what has changed since the last write. Pure.
 //!
-//! **Invariant:** the changes of one moment are stored in one write. So the stored positions and the stored plan always fit.
+//! **Invariant:** the changes of one moment are stored in one write. So the stored positions and the stored plan always fit, and
+//! each delivered or expired record is in the stored counts once.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
 use anabranch_domain::SequenceNumber;
-use anabranch_pipes_records::{Checkpoint, UserRecord};
+use anabranch_pipes_records::{Checkpoint, RunKind, UserRecord};
 use anabranch_wire::Text;
 use anabranch_wire::lease::Lease as ShardPosition;
 use anabranch_wire::pipe_state::{FILES, PipeEntries};
 use serde_json::{Value, json};
 
 use crate::progress::Progress;
-use crate::stored::{Confirmed, LaneMarks, Plan, PositionBuilder, StoredPosition};
+use crate::stored::{
+    Confirmed, LaneMarks, Plan, PositionBuilder, ShareTotals, StoredPosition, UnconfirmedBatch,
+};
 
 /// The states of windows in one write. The server takes 16 MiB.
 const STATE_BYTES_MAX: usize = 4 << 20;
+/// The unconfirmed batches that a shard remembers. The commit of an earlier worker can arrive after the next one has started.
+const UNCONFIRMED_MAX: usize = 8;
 
 #[derive(Debug)]
 pub(crate) struct Ledger {
@@ -31,6 +36,9 @@ pub(crate) struct Ledger {
     entries: BTreeMap<String, PendingEntry>,
     /// False before the first shards are opened, and from the end of a shard until its children are.
     has_all_shards: bool,
+    kind: RunKind,
+    /// The counts of the share when the run began, and the records that were delivered or have expired since.
+    totals: ShareTotals,
 }
 
 #[derive(Debug)]
@@ -57,6 +65,9 @@ struct ShardLedger {
     progress: Progress,
     lanes: Vec<LaneMarks>,
     confirmed: Option<Confirmed>,
+    unconfirmed: Vec<UnconfirmedBatch>,
+    /// The ordinals that are counted as expired. The ranges do not overlap.
+    expired: Vec<Range<u64>>,
     is_ended: bool,
     /// The ordinal of the next record. Ordinals count the records of a shard without gaps.
     next_ordinal: Option<u64>,
@@ -140,7 +151,21 @@ impl Ledger {
             plan_changed: None,
             entries: BTreeMap::new(),
             has_all_shards: false,
+            kind: RunKind::Live,
+            totals: ShareTotals::default(),
         }
+    }
+
+    pub(crate) fn of_replay(builder: PositionBuilder, plan: Option<Plan>) -> Self {
+        Self {
+            kind: RunKind::Replay,
+            ..Self::new(builder, plan)
+        }
+    }
+
+    /// Continues from the counts that are stored with the positions.
+    pub(crate) fn count_from(&mut self, totals: ShareTotals) {
+        self.totals = totals;
     }
 
     /// Starts to follow a shard. Its entry is written only if it differs from `stored`.
@@ -154,12 +179,23 @@ impl Ledger {
         let next_ordinal = resume.floor().and_then(|floor| {
             Some(ordinal(&floor.sequence_number)? + u64::from(floor.within.is_none()))
         });
+        let mut unconfirmed = stored.map(|it| it.unconfirmed.clone()).unwrap_or_default();
+        let in_target = resume.confirmed.as_ref().map(|confirmed| &confirmed.at);
+        if let Some(batch) = unconfirmed
+            .iter()
+            .find(|batch| Some(&batch.end) == in_target)
+        {
+            self.count_delivered(batch.records);
+            unconfirmed.clear();
+        }
         let mut opened = ShardLedger {
             start,
             next_ordinal,
             progress: Progress::after(resume.position),
             lanes: resume.lanes,
             confirmed: resume.confirmed,
+            unconfirmed,
+            expired: stored.map(|it| it.expired.clone()).unwrap_or_default(),
             is_ended: false,
             changed: None,
         };
@@ -184,6 +220,19 @@ impl Ledger {
         });
         let gap = expected?..first?;
         (!gap.is_empty()).then_some(gap)
+    }
+
+    /// Counts the records with the ordinals of `gap` as expired. Returns how many of them no earlier run has counted.
+    pub(crate) fn expire(&mut self, shard: &Text, gap: Range<u64>) -> u64 {
+        let mut count = 0;
+        self.change(shard, |shard| count = shard.expire(gap));
+        self.totals.records.expired += count;
+        count
+    }
+
+    /// Counts a shard that has expired with an unknown number of records.
+    pub(crate) fn expire_shard(&mut self) {
+        self.totals.records.expired += 1;
     }
 
     /// Notes that all records of a shard were read that arrived before `time`.
@@ -216,7 +265,7 @@ impl Ledger {
         self.shards.get(shard)?.next_ordinal
     }
 
-    /// Notes that the records before `ordinal` are not the pipe's, or are reported as expired.
+    /// Notes that the records before `ordinal` are not the pipe's.
     pub(crate) fn expect(&mut self, shard: &Text, ordinal: Option<u64>) {
         if let Some(shard) = self.shards.get_mut(shard) {
             shard.next_ordinal = shard.next_ordinal.max(ordinal);
@@ -239,6 +288,7 @@ impl Ledger {
         is_in_order: bool,
         target: Option<u32>,
     ) {
+        self.count_delivered(records.len() as u64);
         for of_shard in records.chunk_by(|a, b| a.shard == b.shard) {
             let last = &of_shard[of_shard.len() - 1];
             self.change(&last.shard, |shard| {
@@ -250,8 +300,30 @@ impl Ledger {
                 }
                 let at = last.checkpoint();
                 shard.confirmed = target.map(|target| Confirmed { at, target });
+                shard.unconfirmed.clear();
             });
         }
+    }
+
+    fn count_delivered(&mut self, records: u64) {
+        match self.kind {
+            RunKind::Live => self.totals.records.delivered += records,
+            RunKind::Replay => self.totals.replayed += records,
+        }
+    }
+
+    /// Notes a batch that a target with checkpoints is about to get. If it takes the batch, no later run reads these records.
+    pub(crate) fn committing(&mut self, records: &[UserRecord]) {
+        let Some(last) = records.last() else { return };
+        let batch = UnconfirmedBatch {
+            end: last.checkpoint(),
+            records: records.len() as u64,
+        };
+        self.change(&last.shard, |shard| {
+            shard.unconfirmed.retain(|earlier| earlier.end != batch.end);
+            shard.unconfirmed.insert(0, batch);
+            shard.unconfirmed.truncate(UNCONFIRMED_MAX);
+        });
     }
 
     /// Notes that a lane has dead-lettered `record`, and has no record before it left.
@@ -366,6 +438,7 @@ impl Ledger {
         }
         Some(Changes {
             entries,
+            totals: self.totals,
             version: self.version,
             is_complete,
         })
@@ -413,12 +486,36 @@ fn ordinal(sequence_number: &str) -> Option<u64> {
 #[derive(Debug)]
 pub(crate) struct Changes {
     pub(crate) entries: PipeEntries,
+    pub(crate) totals: ShareTotals,
     version: u64,
     /// Whether it has all changes that were asked for.
     pub(crate) is_complete: bool,
 }
 
 impl ShardLedger {
+    fn expire(&mut self, gap: Range<u64>) -> u64 {
+        let Range { start, end } = gap;
+        let mut count = end - start;
+        let mut merged = gap;
+        let touches = |known: &mut Range<u64>| known.start <= end && start <= known.end;
+        for known in self.expired.extract_if(.., touches) {
+            let overlap = known.end.min(end).saturating_sub(known.start.max(start));
+            count = count.saturating_sub(overlap);
+            merged = merged.start.min(known.start)..merged.end.max(known.end);
+        }
+        self.expired.push(merged);
+        self.expired = self.expired_behind_position();
+        self.next_ordinal = self.next_ordinal.max(Some(end));
+        count
+    }
+
+    /// The gaps that the next run would find again.
+    fn expired_behind_position(&self) -> Vec<Range<u64>> {
+        let passed = || ordinal(self.progress.position()?);
+        let behind = self.expired.iter().filter(|gap| Some(gap.end) > passed());
+        behind.cloned().collect()
+    }
+
     fn entry(&self, builder: &PositionBuilder, shard: &str) -> StoredPosition {
         let position = self.progress.position();
         let checkpoint = match position {
@@ -444,6 +541,8 @@ impl ShardLedger {
             position: builder.position(shard, checkpoint),
             lanes,
             confirmed: self.confirmed.clone(),
+            unconfirmed: self.unconfirmed.clone(),
+            expired: self.expired_behind_position(),
         }
     }
 }
@@ -452,13 +551,29 @@ impl ShardLedger {
 mod tests {
     use super::*;
 
-    #[test]
-    fn a_target_that_lost_what_it_confirmed_gets_it_again() {
-        let builder = PositionBuilder {
+    fn builder() -> PositionBuilder {
+        PositionBuilder {
             pipe: "p".to_owned(),
             worker: "w".to_owned(),
             stream: "0:s:0".to_owned(),
-        };
+        }
+    }
+
+    #[test]
+    fn a_gap_that_the_next_run_finds_again_counts_once() {
+        let shard = Text::from("shard");
+        let mut stored = None;
+        for (gap, expected) in [(5..9, 4), (5..9, 0), (12..13, 1), (3..15, 7), (3..15, 0)] {
+            let mut ledger = Ledger::new(builder(), None);
+            ledger.open(&shard, "", Resume::of(None, 1, None), stored.as_ref());
+            assert_eq!(ledger.expire(&shard, gap), expected);
+            stored = Some(ledger.shards[&shard].entry(&builder(), &shard));
+        }
+    }
+
+    #[test]
+    fn a_target_that_lost_what_it_confirmed_gets_it_again() {
+        let builder = builder();
         let at = |text: &str| text.parse::<Checkpoint>().ok();
         for (confirmed, (in_target, target), expected) in [
             ("50", ("50", 1), "70"),
@@ -475,6 +590,8 @@ mod tests {
             let stored = StoredPosition {
                 position: builder.position("shard", "70"),
                 lanes: Vec::new(),
+                unconfirmed: Vec::new(),
+                expired: Vec::new(),
                 confirmed: at(confirmed).map(|at| Confirmed { at, target: 1 }),
             };
             let checkpoint = at(in_target);

@@ -2,6 +2,7 @@
 //!
 //! The target notices a loss while it runs, and the pipe then restarts. So the history is compared with it only at the start.
 
+mod recount;
 mod state;
 mod task;
 mod window;
@@ -31,7 +32,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Longer than a destination may take for the largest dead letter.
 const LETTERS_TIMEOUT: Duration = Duration::from_mins(15);
 
-/// The task of a pipe's owner that runs replays.
+/// The task of a pipe's owner that runs replays, and recounts the dead letters that wait for one.
 pub(crate) struct Replays {
     pub(crate) builder: PositionBuilder,
     pub(crate) lease: PipeLease,
@@ -41,6 +42,8 @@ pub(crate) struct Replays {
 
 impl Replays {
     pub(crate) async fn run(mut self, run: Arc<Run>) -> Result<(), Stop> {
+        run.tasks
+            .spawn(recount::keep_counting(Arc::clone(&run), self.state.clone()));
         let mut last = None;
         let mut has_checked_history = false;
         loop {

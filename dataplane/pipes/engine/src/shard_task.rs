@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use tracing::{info, warn};
 
 use crate::budget::{Held, Share, Use, memory};
-use crate::expiry::Expiry;
+use crate::expiry::{Expiry, note_gap};
 use crate::intake::Decoded;
 use crate::lane::ShardHandle;
 use crate::ledger::ReadRecord;
@@ -275,14 +275,15 @@ impl ShardTask {
         Ok(HandedOver::All)
     }
 
-    /// Reports expired records at once, because no later run sees a gap that a position or a target has passed.
+    /// Counts expired records under the same lock, because no later run sees a gap that a stored position has passed.
     fn note_read(&self, records: Vec<ReadRecord>) {
         let run = &self.run;
         let shard = &self.shard.id;
-        let gap = run.journal.ledger().read(shard, records);
+        let mut ledger = run.journal.ledger();
+        let gap = ledger.read(shard, records);
         // The sequence numbers of a mirror's source can have gaps.
-        if gap.is_some() && run.pipe().source.is_none() {
-            run.report.expired(&run.source.pipe, shard, gap.as_ref());
+        if let Some(gap) = gap.filter(|_| run.pipe().source.is_none()) {
+            note_gap(run, ledger, shard, gap);
         }
     }
 }

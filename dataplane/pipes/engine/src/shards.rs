@@ -57,7 +57,7 @@ pub(crate) struct Shards {
     order: ShardOrder,
     /// Finished shards of this worker that have a position.
     prunable: BTreeSet<String>,
-    /// The shards that had a position when the pipe started here.
+    /// The shards that had a position when the pipe started here, or that have expired without one and are counted.
     opened_before: BTreeSet<String>,
     /// Whether a shard may become ready without a signal.
     polls: bool,
@@ -265,12 +265,17 @@ impl Shards {
                 stored.insert(shard.to_owned(), position);
             } else if is_mine && without_time(stream) == name {
                 if stream == self.builder.stream && !position.is_ended() {
-                    self.run.report.expired(&self.builder.pipe, shard, None);
+                    self.note_expired(shard);
                 }
                 self.remove(&key);
             }
         }
         stored
+    }
+
+    fn note_expired(&self, shard: &str) {
+        self.run.journal.ledger().expire_shard();
+        self.run.report.expired(&self.builder.pipe, shard, None);
     }
 
     /// Removes the entries for the shard with this lease key.
@@ -340,10 +345,11 @@ impl Shards {
                         || known.stored.contains_key(parent)
                         || self.order.has_started(parent);
                     if !was_opened && has_expired(parent, listed) && first(parent).is_some() {
-                        self.run.report.expired(&self.builder.pipe, parent, None);
+                        self.note_expired(parent);
+                        self.opened_before.insert(parent.to_owned());
                     }
                 }
-                let expiry = Expiry::new(&self.state, listing, first(id)).filter(|_| !is_mirror);
+                let expiry = Expiry::new(listing, first(id)).filter(|_| !is_mirror);
                 let resent = closed.clone().and_then(|it| ResentMembers::of(listing, it));
                 ready.push(self.open(shard, resume, stored, expiry, resent).await?);
             }

@@ -1,6 +1,7 @@
 //! The entries in which a pipe stores its progress. `docs/internals/formats.md` lists them.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use anabranch_crds::pipe::PipeSource;
 use anabranch_domain::ShardId;
@@ -33,6 +34,19 @@ pub(crate) struct StoredPosition {
     pub lanes: Vec<LaneMarks>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confirmed: Option<Confirmed>,
+    /// The batches behind `confirmed` that were sent. The target has at most one of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unconfirmed: Vec<UnconfirmedBatch>,
+    /// The ordinals behind the position that are counted as expired.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub expired: Vec<Range<u64>>,
+}
+
+/// A batch whose records are not counted yet. They are delivered if the checkpoint in the target is `end`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct UnconfirmedBatch {
+    pub end: Checkpoint,
+    pub records: u64,
 }
 
 /// How far one lane is beyond the position of its shard.
@@ -93,6 +107,7 @@ impl StoredPosition {
         self.position.checkpoint == other.position.checkpoint
             && self.lanes == other.lanes
             && self.confirmed == other.confirmed
+            && self.unconfirmed == other.unconfirmed
     }
 }
 
@@ -198,6 +213,9 @@ pub(crate) type TotalsByShare = BTreeMap<usize, ShareTotals>;
 #[serde(rename_all = "camelCase")]
 pub(crate) struct ShareTotals {
     pub records: PipeCounts,
+    /// The records that replays have delivered. `records` lacks them, because a replay has a ledger of its own.
+    #[serde(default)]
+    pub replayed: u64,
     /// The number of dead letters, and the time of the last one in milliseconds since 1970.
     pub letters: u64,
     pub last_letter: i64,
@@ -216,6 +234,8 @@ impl ShareTotals {
         records.filtered = records.filtered.max(other.records.filtered);
         records.dead_lettered = records.dead_lettered.max(other.records.dead_lettered);
         records.discarded = records.discarded.max(other.records.discarded);
+        records.expired = records.expired.max(other.records.expired);
+        self.replayed = self.replayed.max(other.replayed);
         self.letters = self.letters.max(other.letters);
         self.last_letter = self.last_letter.max(other.last_letter);
     }
@@ -247,7 +267,7 @@ pub(crate) struct PipeOrigin {
     pub stream: String,
     /// The highest shard ID at that time.
     pub newest: String,
-    /// The ordinal of the first record in each shard that can have one. It moves past records that are reported as expired.
+    /// The ordinal of the first record in each shard that can have one.
     pub ordinals: BTreeMap<String, u64>,
 }
 
@@ -332,7 +352,7 @@ mod tests {
     const LEASE: &str =
         r#"{"epoch":3,"from":"Latest","generation":1,"owner":"w","start":"2026-01-31T12:00:00Z"}"#;
     const POSITION: &str = r#"{"application":"p","checkpoint":"4959","is_fan_out":false,"key":"000000000000:orders:1766000000:shardId-000000000001","owner":"w","renewal":"4959"}"#;
-    const POSITION_WITH_MARKS: &str = r#"{"application":"p","checkpoint":"4959","confirmed":{"at":"4960.2.0","target":7},"is_fan_out":false,"key":"000000000000:orders:1766000000:shardId-000000000001","lanes":[{"done":"4960.2.0","sending":"4961"},{}],"owner":"w","renewal":"4959"}"#;
+    const POSITION_WITH_MARKS: &str = r#"{"application":"p","checkpoint":"4959","confirmed":{"at":"4960.2.0","target":7},"expired":[{"end":9,"start":5}],"is_fan_out":false,"key":"000000000000:orders:1766000000:shardId-000000000001","lanes":[{"done":"4960.2.0","sending":"4961"},{}],"owner":"w","renewal":"4959","unconfirmed":[{"end":"4961","records":2}]}"#;
     const PLAN: &str =
         r#"{"ends":{"shardId-000000000001":"4959"},"name":"20260131T120000Z-0000abcd"}"#;
     const PLAN_WITH_PATHS: &str = r#"{"ends":{"shardId-000000000001":"4959.2.0"},"name":"20260131T120000Z-0000abcd","paths":2,"records":7}"#;
@@ -342,7 +362,7 @@ mod tests {
     const MIRROR_HEALTH: &str = r#"{"blocked":null,"isReady":true,"lastError":null,"mirror":{"copiedSince":0,"copiedUntil":1766000009000,"generation":1,"lostAt":null,"source":"arn:aws:kinesis:eu-central-1:123456789012:stream/orders","sourceCreated":1766000000000,"startedAt":1766000005000},"rate":null,"state":"running","stream":"orders","target":"stream"}"#;
     const LAYOUT: &str = r#"{"epoch":3,"generation":1,"manifest":7,"shares":[{"shards":[0,2],"worker":"w"},{"shards":[1],"worker":"x"}],"stream":"000000000000:orders:1766000000"}"#;
     const SHARE: &str = r#"{"batchesPercent":150,"blocked":null,"epoch":3,"fillPercent":null,"lastError":null,"perMinute":60,"phase":"Running","state":"running","stream":"orders","unmapped":null}"#;
-    const TOTALS: &str = r#"{"lastLetter":7,"letters":1,"records":{"DeadLettered":3,"Delivered":5,"Discarded":0,"Filtered":2}}"#;
+    const TOTALS: &str = r#"{"lastLetter":7,"letters":1,"records":{"DeadLettered":3,"Delivered":5,"Discarded":0,"Expired":4,"Filtered":2},"replayed":1}"#;
     const ORIGIN: &str = r#"{"generation":1,"newest":"shardId-000000000001","ordinals":{"shardId-000000000001":7},"stream":"000000000000:orders:1766000000"}"#;
     const IDENTITY: &str = r#"{"epoch":3,"generation":1,"uid":"a/b"}"#;
     const REPLAY: &str = r#"{"attempt":0,"from":0,"id":7,"overwrites":false,"result":{"canContinue":false,"delivered":3,"error":null,"incomplete":0,"rejected":1,"wasInterrupted":false},"until":1766000000000}"#;

@@ -38,19 +38,24 @@ pub(super) async fn list(
     let read = Action::GetRecords.permission();
     let pipe = find_pipe(services, access, &input.pipe_name, read).await?;
     let summary = summary_of(&pipe)?;
+    if let Some(failures) = &summary.stream {
+        access.require(read, &access.stream_named(failures))?;
+    }
     let name = &pipe.pipe_name;
     let stored = entries::read(services, name, &[HANDLED]).await?;
-    let query = PageQuery {
+    let mut query = PageQuery {
         id: random_id(services),
         limit: input.limit,
         next_token: input.next_token,
         handled: Handled::of(name, &stored).map_err(|error| unreadable(&error))?,
     };
+    if let Some(page) = query.take_skipped() {
+        return Ok(page);
+    }
     let Some(failures) = &summary.stream else {
         check_worker(&pipe)?;
         return bucket::page(services, name, &query).await;
     };
-    access.require(read, &access.stream_named(failures))?;
     let snapshot = services.snapshot();
     let failures = find_stream(&snapshot, failures)?;
     stream::page(&*services.shards, failures, name, &query).await

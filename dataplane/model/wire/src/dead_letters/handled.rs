@@ -14,13 +14,15 @@ pub const HANDLED: &str = "handled/";
 pub const HANDLED_BEFORE: &str = "handled-before/";
 /// The most dead letters of a pipe that are marked one by one.
 pub const IDS_MAX: usize = 5_000;
-/// The most dead letters in [`Handled::skipped`]. They all fit into one page of the list.
+/// The most dead letters in [`Handled::skipped`].
 pub const SKIPPED_MAX: usize = 1_000;
 /// An ID has hexadecimal digits: first the time, then a hash of the first record, and then a checksum.
 const TIME_DIGITS: usize = 11;
 const CHECKED_DIGITS: usize = TIME_DIGITS + 8;
 /// The most entries of [`LetterCounts`].
 const TIMES_MAX: usize = 64;
+/// The most IDs that a [`Recount`] remembers.
+const SEEN_MAX: usize = 10_000;
 
 /// The ID of a dead letter. A record that fails again gets a later time, and so another ID.
 pub fn letter_id(failure: &FailureRecord) -> String {
@@ -143,6 +145,44 @@ impl LetterCounts {
     }
 }
 
+/// Builds [`LetterCounts`] from the dead letters that a destination has.
+#[derive(Debug)]
+pub struct Recount<'a> {
+    handled: &'a Handled,
+    /// The newest IDs. A client that repeats a put can store a dead letter twice, and one mark covers both.
+    seen: BTreeSet<String>,
+    counts: LetterCounts,
+}
+
+impl<'a> Recount<'a> {
+    pub fn new(handled: &'a Handled) -> Self {
+        let mut counts = LetterCounts::default();
+        // These are subtracted again, also if the destination no longer has them.
+        for id in &handled.ids {
+            counts.add(time_of(id), 1);
+        }
+        Self {
+            handled,
+            seen: BTreeSet::new(),
+            counts,
+        }
+    }
+
+    pub fn add(&mut self, id: String) {
+        let time = time_of(&id);
+        if time >= self.handled.before && !self.handled.contains(&id) && self.seen.insert(id) {
+            self.counts.add(time, 1);
+        }
+        if self.seen.len() > SEEN_MAX {
+            self.seen.pop_first();
+        }
+    }
+
+    pub fn finish(self) -> LetterCounts {
+        self.counts
+    }
+}
+
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
@@ -184,6 +224,21 @@ pub(super) mod tests {
         handled.add_before(2_000);
         handled.add(&[id_at(4_000)].into());
         assert_eq!(counts.without(&handled, 0), 499);
+    }
+
+    #[test]
+    fn a_recount_has_each_waiting_dead_letter_once() {
+        let mut handled = Handled::of_new_pipe(10);
+        handled.skipped.insert(id_at(2));
+        handled.add(&[id_at(11), id_at(12)].into());
+        let mut recount = Recount::new(&handled);
+        for time in [1, 2, 11, 13, 14, 13] {
+            recount.add(id_at(time));
+        }
+        let counts = recount.finish();
+        assert_eq!(counts.without(&handled, 0), 3);
+        handled.add(&[id_at(2), id_at(13)].into());
+        assert_eq!(counts.without(&handled, 0), 1);
     }
 
     #[test]

@@ -14,6 +14,8 @@ const PAGE_BYTES_MAX: usize = 512 << 10;
 /// The data that is shown of one dead letter, and the number of its records.
 const DATA_BYTES_MAX: usize = 256 << 10;
 const RECORDS_MAX: usize = 100;
+/// What the token of a page of skipped dead letters begins with. No ID of a shard and no path of an object does.
+const SKIPPED_TOKEN: &str = "/skipped/";
 const SKIPPED_ERROR: &str = "a replay has skipped this dead letter, because it is damaged or lacks its records: look for it in onFailure at this time, and then discard it";
 
 /// The output of `ListDeadLetters`. A page can be empty although more follow.
@@ -64,6 +66,32 @@ pub struct PageQuery {
     pub handled: Handled,
 }
 
+impl PageQuery {
+    /// The list begins with the dead letters that a replay has skipped, of which only the IDs are known. Returns their next page. If
+    /// none is left, the query is then one for the stream or the bucket.
+    pub fn take_skipped(&mut self) -> Option<LetterPage> {
+        let token = self.next_token.as_deref().unwrap_or(SKIPPED_TOKEN);
+        let after = token.strip_prefix(SKIPPED_TOKEN)?;
+        let left = self.handled.skipped.iter().filter(|id| id.as_str() > after);
+        let letters = left.take(self.letters_max()).map(|id| DeadLetter {
+            id: id.clone(),
+            failed_at: time_of(id),
+            error: SKIPPED_ERROR.to_owned(),
+            ..DeadLetter::default()
+        });
+        let dead_letters: Vec<_> = letters.collect();
+        self.next_token = None;
+        Some(LetterPage {
+            next_token: Some(format!("{SKIPPED_TOKEN}{}", dead_letters.last()?.id)),
+            dead_letters,
+        })
+    }
+
+    fn letters_max(&self) -> usize {
+        self.limit.unwrap_or(LETTERS_DEFAULT).clamp(1, LETTERS_MAX)
+    }
+}
+
 /// What the worker stores for the [`PageQuery`] with this ID.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PageAnswer {
@@ -81,25 +109,13 @@ pub struct PageBuilder<'a> {
 }
 
 impl<'a> PageBuilder<'a> {
-    /// The first page begins with all dead letters that a replay has skipped, also beyond its limit. Only their IDs are known.
     pub fn new(pipe: &'a str, query: &'a PageQuery) -> Self {
-        let mut page = Self {
+        Self {
             pipe,
             query,
             letters: Vec::new(),
             bytes: 0,
-        };
-        if query.next_token.is_none() {
-            for id in &query.handled.skipped {
-                page.push(DeadLetter {
-                    id: id.clone(),
-                    failed_at: time_of(id),
-                    error: SKIPPED_ERROR.to_owned(),
-                    ..DeadLetter::default()
-                });
-            }
         }
-        page
     }
 
     pub fn add(&mut self, failure: FailureRecord) {
@@ -111,7 +127,7 @@ impl<'a> PageBuilder<'a> {
         let mut bytes_left = DATA_BYTES_MAX;
         let first = failure.records.iter().take(RECORDS_MAX);
         let stream = failure.stream_arn.rsplit('/').next().unwrap_or_default();
-        self.push(DeadLetter {
+        let letter = DeadLetter {
             id,
             failed_at: failure.time,
             stream_name: stream.to_owned(),
@@ -119,17 +135,13 @@ impl<'a> PageBuilder<'a> {
             records: first.map(|it| shown(it, &mut bytes_left)).collect(),
             error: failure.error,
             shard_id: failure.shard_id,
-        });
-    }
-
-    fn push(&mut self, letter: DeadLetter) {
+        };
         self.bytes += serde_json::to_vec(&letter).map_or(0, |json| json.len());
         self.letters.push(letter);
     }
 
     pub fn is_full(&self) -> bool {
-        let limit = self.query.limit.unwrap_or(LETTERS_DEFAULT);
-        self.letters.len() >= limit.clamp(1, LETTERS_MAX) || self.bytes >= PAGE_BYTES_MAX
+        self.letters.len() >= self.query.letters_max() || self.bytes >= PAGE_BYTES_MAX
     }
 
     pub fn finish(self, next_token: Option<String>) -> LetterPage {
@@ -155,5 +167,31 @@ fn shown(record: &FailedRecord, bytes_left: &mut usize) -> DeadRecord {
         data: STANDARD.encode_to_string(&data[..length]),
         is_truncated: length < data.len(),
         decoded,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::handled::tests::id_at;
+    use super::*;
+
+    #[test]
+    fn skipped_dead_letters_are_paged_before_the_others() {
+        let mut query = PageQuery {
+            id: 0,
+            limit: Some(2),
+            next_token: None,
+            handled: Handled::default(),
+        };
+        query.handled.skipped = (1..=3).map(id_at).collect();
+        for expected in [&[1, 2][..], &[3]] {
+            let page = query.take_skipped().expect("a page");
+            let times: Vec<_> = page.dead_letters.iter().map(|it| it.failed_at).collect();
+            assert_eq!(times, expected);
+            query.next_token = page.next_token;
+        }
+        assert!(query.take_skipped().is_none() && query.next_token.is_none());
+        query.next_token = Some("shardId-000000000000:7".to_owned());
+        assert!(query.take_skipped().is_none() && query.next_token.is_some());
     }
 }

@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use super::format::{DeadLetter, Failure, Reader, encode};
-use super::{DeadLetters, Letters, SHARD_PREFIX};
+use super::{DeadLetters, LetterIds, Letters, SHARD_PREFIX};
 
 /// How long one page is read. It then ends with the next object.
 const PAGE_TIME_MAX: Duration = Duration::from_secs(2);
@@ -103,8 +103,8 @@ impl FailureBucket {
     }
 }
 
-/// Stands for the dead letter in an unreadable object, with the ID that it had. `None` if the path is not that of a dead letter.
-fn damaged_letter(pipe: &str, path: &Path) -> Option<DeadLetter> {
+/// The dead letter with this path, without its records. `None` if the path is not that of a dead letter.
+fn letter_at(pipe: &str, path: &Path) -> Option<DeadLetter> {
     let text: &str = path.as_ref();
     let stem = text.strip_suffix(".json")?;
     let (start, request_id) = stem.split_at(stem.rfind(SHARD_PREFIX)?);
@@ -142,7 +142,7 @@ impl DeadLetters for FailureBucket {
                 let letter = Reader::default().read(&document).ok().flatten();
                 // The folder can have other objects too.
                 if letter.is_none()
-                    && let Some(damaged) = damaged_letter(&pipe, &path)
+                    && let Some(damaged) = letter_at(&pipe, &path)
                 {
                     warn!(pipe, %path, id = damaged.id, "skipping a damaged dead letter");
                     return Ok(Some(damaged));
@@ -151,6 +151,19 @@ impl DeadLetters for FailureBucket {
             }
         });
         letters.boxed()
+    }
+
+    /// Reads no object, because its path gives its ID.
+    fn ids(&self, pipe: &str, since: i64) -> LetterIds {
+        let folder = Path::from(format!("{}{pipe}", self.prefix));
+        let from = self.path(pipe, since, "");
+        let pipe = pipe.to_owned();
+        self.store
+            .list_with_offset(Some(&folder), &from)
+            .map_err(|error| format!("onFailure.s3: {error}"))
+            .try_filter_map(move |object| ready(Ok(letter_at(&pipe, &object.location))))
+            .map_ok(|letter| letter.id)
+            .boxed()
     }
 }
 
@@ -178,5 +191,7 @@ mod tests {
         assert!(letters[0].records.is_empty());
         let intact_id = id_from_parts("p", 5, "shardId-000000000000-1");
         assert_eq!(letters[0].id, intact_id);
+        let ids: Vec<_> = bucket.ids("p", 5).try_collect().await.expect("listed");
+        assert_eq!(ids, [intact_id]);
     }
 }

@@ -17,6 +17,7 @@ use anabranch_pipes_targets::Environment;
 use anabranch_wire::dead_letters::{LetterPage, PageQuery};
 use async_trait::async_trait;
 use futures_util::stream::BoxStream;
+use futures_util::{StreamExt as _, TryStreamExt as _};
 
 use crate::configured::ConfiguredPipe;
 pub(crate) use clock::LetterClock;
@@ -28,6 +29,7 @@ const SHARD_PREFIX: &str = "shardId-";
 
 /// Dead letters as they are read. The error says what to do.
 pub(crate) type Letters = BoxStream<'static, Result<DeadLetter, String>>;
+pub(crate) type LetterIds = BoxStream<'static, Result<String, String>>;
 
 #[async_trait]
 pub(crate) trait DeadLetters: Debug + Send + Sync {
@@ -36,6 +38,13 @@ pub(crate) trait DeadLetters: Debug + Send + Sync {
 
     /// The dead letters that a pipe has written within a time, in milliseconds since 1970.
     fn read(&self, pipe: &str, time: Range<i64>) -> Letters;
+
+    /// The IDs of the dead letters of a pipe from a time on. Earlier ones may be among them, and handled ones may be missing.
+    fn ids(&self, pipe: &str, since: i64) -> LetterIds {
+        self.read(pipe, since..i64::MAX)
+            .map_ok(|letter| letter.id)
+            .boxed()
+    }
 }
 
 /// Opens the destination that the manifest names. `None` if the pipe has no `onFailure`.
@@ -86,7 +95,7 @@ pub(crate) async fn page_of_bucket(
     let source = pipe.source.as_ref();
     let stream = source.map_or(pipe.stream.as_str(), PipeSource::stream_name);
     for letter in &mut page.dead_letters {
-        if letter.stream_name != stream && !query.handled.skipped.contains(&letter.id) {
+        if letter.stream_name != stream {
             letter.records.clear();
             "(not shown, because the pipe now reads another stream)".clone_into(&mut letter.error);
         }

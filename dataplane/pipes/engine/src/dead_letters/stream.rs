@@ -6,22 +6,26 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_client::{Kinesis, Position, ReadOptions, StreamEvent, StreamReader, list_shards};
+use anabranch_client::{
+    Kinesis, Operation, Position, ReadOptions, StreamEvent, StreamReader, list_shards,
+};
 use anabranch_pipes_records::{Batch, DeliveryError, shorten};
+use anabranch_wire::dead_letters::{LetterPage, ListDeadLettersInput};
 use anabranch_wire::shapes::{PutRecordInput, PutRecordOutput, Record};
 use anabranch_wire::{Action, Blob, Text, Timestamp};
 use async_trait::async_trait;
-use futures_util::stream::{BoxStream, once, try_unfold};
+use futures_util::stream::{BoxStream, iter, once, try_unfold};
 use futures_util::{StreamExt as _, TryStreamExt as _};
 use serde_json::Value;
 use tracing::warn;
 
 use super::encryption::encrypt_like;
 use super::format::{DeadLetter, Failure, Reader, encode};
-use super::{DeadLetters, Letters, SHARD_PREFIX};
+use super::{DeadLetters, LetterIds, Letters, SHARD_PREFIX};
 
 /// The largest record that every stream takes, less its partition key.
 const RECORD_BYTES_MAX: usize = (1 << 20) - 256;
+const PAGE_LETTERS: usize = 1_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How much earlier than asked for a read begins, in milliseconds: for the first fragments of a dead letter, and for a server whose
 /// clock is behind that of a worker.
@@ -112,6 +116,33 @@ impl DeadLetters for FailureStream {
         letters
             .map_ok(|arrived| arrived.letter)
             .try_filter(is_wanted)
+            .boxed()
+    }
+
+    /// Takes the list that users see, which also leaves the read limits of the shards to their consumers.
+    fn ids(&self, pipe: &str, _since: i64) -> LetterIds {
+        let kinesis = Arc::clone(&self.kinesis);
+        let first = ListDeadLettersInput {
+            pipe_name: pipe.to_owned(),
+            limit: Some(PAGE_LETTERS),
+            next_token: None,
+        };
+        let pages = try_unfold(Some(first), move |input| {
+            let kinesis = Arc::clone(&kinesis);
+            async move {
+                let Some(mut input) = input else {
+                    return Ok::<_, String>(None);
+                };
+                let listing = kinesis.call(Operation::LIST_DEAD_LETTERS, &input);
+                let page: LetterPage = listing.await.map_err(|error| error.to_string())?;
+                input.next_token = page.next_token;
+                let next = input.next_token.is_some().then_some(input);
+                Ok(Some((page.dead_letters, next)))
+            }
+        });
+        pages
+            .map_ok(|letters| iter(letters).map(|letter| Ok::<_, String>(letter.id)))
+            .try_flatten()
             .boxed()
     }
 }

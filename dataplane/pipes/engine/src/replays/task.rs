@@ -100,11 +100,13 @@ async fn attempt(
     let mut revision = Value::Null;
     owner.write(&mut revision, None, PipeEntries::new()).await?;
 
+    let totals = state.totals(&replays.builder.pipe).await?;
+    live.report.add_stored(&totals);
     let progress = state.progress(&replays.builder.pipe).await?;
     let counts = state.entry(COUNTS).await?.map(serde_json::from_value);
     let [delivered, rejected]: [u64; 2] = counts.and_then(Result::ok).unwrap_or_default();
     result.was_interrupted = !progress.positions.is_empty();
-    let mut ledger = Ledger::new(replays.builder.clone(), progress.plan.clone());
+    let mut ledger = Ledger::of_replay(replays.builder.clone(), progress.plan.clone());
     ledger.set(GENERATION.to_owned(), json!(replays.lease.generation));
     // In the entry of the pipe's own journal, a slow write could replace higher counts.
     let counter = Counter {

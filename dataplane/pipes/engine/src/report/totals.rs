@@ -52,6 +52,20 @@ impl Totals {
         self.written.add(time, 1);
     }
 
+    pub(crate) fn written(&self) -> &LetterCounts {
+        &self.written
+    }
+
+    /// Takes the result of a recount, unless the count is no longer the `expected` one from before it.
+    pub(crate) fn correct(&mut self, expected: &LetterCounts, found: &LetterCounts) {
+        if self.written == *expected
+            && let Some(destination) = &mut self.destination
+        {
+            destination.counted_since = 0;
+            self.written.clone_from(found);
+        }
+    }
+
     /// Stops counting the dead letters before this time, which are handled.
     pub(crate) fn forget_letters_before(&mut self, time: i64) {
         self.written.forget_before(time);
@@ -79,8 +93,12 @@ impl Totals {
 
     pub(super) fn sum(&self) -> PipeCounts {
         let mut sum = PipeCounts::default();
-        for ShareTotals { records, .. } in self.shares.values() {
-            sum.delivered += records.delivered;
+        for ShareTotals {
+            records, replayed, ..
+        } in self.shares.values()
+        {
+            sum.delivered += records.delivered + replayed;
+            sum.expired += records.expired;
             sum.filtered += records.filtered;
             sum.dead_lettered += records.dead_lettered;
             sum.discarded += records.discarded;
@@ -89,7 +107,7 @@ impl Totals {
     }
 
     /// The dead letters for the health. The count starts again if the manifest names another destination.
-    pub(super) fn dead_letters(&mut self, pipe: &DesiredPipe) -> Option<StoredDeadLetters> {
+    pub(crate) fn dead_letters(&mut self, pipe: &DesiredPipe) -> Option<StoredDeadLetters> {
         let location = pipe.failure_bucket.as_ref();
         let bucket = location
             .filter(|_| pipe.has_failure_payload)

@@ -1,9 +1,11 @@
 //! What the workers of a pipe do without faults, when users and upgrades change things.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_wire::Aggregate;
+use anabranch_wire::dead_letters::{Handled, LetterCounts};
 use anabranch_wire::pipe_state::WORKERS;
 use anabranch_wire::shapes::Record;
 use serde_json::{Value, json};
@@ -12,7 +14,7 @@ use tokio::time::sleep;
 
 use super::targets::Fate;
 use super::world::KEYS;
-use super::{Kind, Scenario, Simulation, in_paused_time};
+use super::{Kind, Scenario, Simulation, in_paused_time, is_night};
 use crate::configured::ConfiguredPipe;
 
 fn simulation(kind: Kind) -> Simulation {
@@ -89,18 +91,41 @@ fn a_rolling_restart_and_a_pause_repeat_no_record() {
 
 #[test]
 fn the_counts_miss_no_record_despite_faults() {
-    for (seed, kind) in (1..=6).zip(
-        [Kind::Function, Kind::Http, Kind::Files]
-            .into_iter()
-            .cycle(),
+    let seeds = if is_night() { 1..=60 } else { 1..=5 };
+    for (seed, kind) in seeds.zip(
+        [
+            Kind::Function,
+            Kind::Http,
+            Kind::Files,
+            Kind::Database,
+            Kind::Windows,
+        ]
+        .into_iter()
+        .cycle(),
     ) {
         in_paused_time(seed, async {
             let mut simulation = simulation(kind);
+            let with_letters =
+                simulation.changed(|it| it.pipe.failure_stream = Some("failed".to_owned()));
+            simulation.pipes.send_replace(with_letters);
             assert_eq!(simulation.run().await, Ok(()), "seed {seed}");
-            let counts = &simulation.entry("health/p")["counts"];
+            sleep(Duration::from_secs(30)).await;
+            let health = simulation.entry("health/p");
+            let letters = simulation.world.facts().received.letters.clone();
+            let ids: BTreeSet<_> = letters.iter().map(|letter| &letter.id).collect();
+            let written: LetterCounts =
+                serde_json::from_value(health["deadLetters"]["written"].clone()).expect("counts");
+            assert_eq!(
+                written.without(&Handled::default(), 0),
+                ids.len() as u64,
+                "seed {seed}"
+            );
+
+            let counts = &health["counts"];
+            let good = simulation.put.iter().filter(|it| it.fate == Fate::Good);
+            assert_eq!(counts["Delivered"], good.count(), "seed {seed}, {kind:?}");
             for (name, fates) in [
-                ("Delivered", &[Fate::Good][..]),
-                ("Filtered", &[Fate::Filtered]),
+                ("Filtered", &[Fate::Filtered][..]),
                 ("DeadLettered", &[Fate::FailsCheck, Fate::FailsSend]),
             ] {
                 let put = simulation.put.iter().filter(|it| fates.contains(&it.fate));
@@ -130,7 +155,7 @@ fn a_worker_with_another_manifest_gets_no_shards() {
                 .any(|it| it.contains("starting: waiting for the worker"))
         );
         assert_eq!(states[59], "\"running\"");
-        sleep(Duration::from_secs(5)).await;
+        sleep(Duration::from_secs(10)).await;
         assert_eq!(simulation.check_records(), Ok(()));
         assert!(simulation.world.facts().members.is_empty());
     });
@@ -227,6 +252,11 @@ fn records_that_expire_during_a_pause_are_counted_once_despite_faults() {
             simulation.restart_workers();
             sleep(Duration::from_mins(1)).await;
             assert_eq!(simulation.expired(), expired as u64, "seed {seed}");
+            assert_eq!(
+                simulation.entry("health/p")["counts"]["Expired"],
+                expired,
+                "seed {seed}"
+            );
             let documents =
                 |it: &Record| Aggregate::parse(&it.data).map_or(1, |it| it.records().count());
             let shards = std::mem::take(&mut world.facts().shards);

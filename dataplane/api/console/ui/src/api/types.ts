@@ -101,7 +101,7 @@ export type Consumer = {
 
 export type Blocked = { ShardId: string; SequenceNumber: string };
 
-export type PipeCounts = { Delivered: number; Filtered: number; DeadLettered: number; Discarded: number };
+export type PipeCounts = { Delivered: number; Filtered: number; DeadLettered: number; Discarded: number; Expired?: number };
 
 /** `Count` has those that are neither replayed nor discarded. */
 export type PipeDeadLetters = { Count: number | null; Stream: string | null; Bucket: string | null; NeedsOverwrite: boolean };

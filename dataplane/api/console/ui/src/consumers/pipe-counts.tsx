@@ -9,6 +9,7 @@ export const PipeCounts = ({ counts }: { counts: Counts }) => (
     <Outcome records={counts.Filtered} name="filtered" />
     <Outcome records={counts.DeadLettered} name="dead-lettered" look="text-Warning" />
     <Outcome records={counts.Discarded} name="discarded" look="text-Error" />
+    {counts.Expired !== undefined && <Outcome records={counts.Expired} name="expired" look="text-Error" />}
   </ul>
 );
 

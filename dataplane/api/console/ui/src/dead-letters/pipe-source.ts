@@ -12,7 +12,7 @@ export function pipeSource(name: string, letters: PipeDeadLetters, mayUpdate: bo
   return {
     name,
     count: letters.Count,
-    // A pipe does not count the dead letters of release 0.3, or those from before a change of `onFailure`.
+    // Until its next recount, a pipe lacks the dead letters of release 0.3, and the copies that a crash has left.
     mayHaveUncounted: true,
     verbs: mayUpdate ? ['Replay', 'Discard'] : [],
     timeTitle: 'Failed',

@@ -1,8 +1,10 @@
 //! Reads the high watermark of a shard, and checks that the shard still has the records that a cursor has seen.
 //!
 //! **Invariant:** a record is marked before it is delivered, and a cursor advances only from a mark that its shard still has.
-//! Otherwise the cursor goes back to the newest such mark. So a doubt repeats records, and skips none.
+//! Otherwise the cursor goes back to the newest such mark. Damage is no evidence of a loss, so the older marks and the arrival
+//! times decide about a mark that has become unreadable.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use anabranch_domain::catalog::{Queue, Shard, Stream};
@@ -122,10 +124,17 @@ enum Stored {
     Expired {
         first: u64,
     },
-    /// Not even the header of the entry is readable.
+    /// The header of the entry is unreadable. On a volume, one damaged byte of its records is enough.
     Damaged,
     /// A confirmed leader ends before the ordinal.
     Missing,
+}
+
+/// Whether a shard still has the entry of a mark.
+enum MarkStatus {
+    Kept,
+    Lost,
+    Unreadable,
 }
 
 /// Compares the log of one shard with marks.
@@ -150,15 +159,23 @@ impl Log<'_> {
 
     /// The ordinal before which no record that `cursor` has seen is missing or replaced.
     async fn kept_end(&self, cursor: &Cursor) -> Result<u64, QueueError> {
-        let mut kept = None;
+        let mut end = 0;
+        let mut is_any_lost = false;
         for mark in cursor.marks.iter().rev() {
-            if self.has(*mark).await? {
-                kept = Some(mark);
-                break;
+            match self.status_of(*mark).await? {
+                MarkStatus::Kept => {
+                    end = mark.end;
+                    break;
+                }
+                MarkStatus::Lost => is_any_lost = true,
+                MarkStatus::Unreadable => {}
             }
         }
-        let mut end = kept.map_or(0, |mark| mark.end);
-        if end < cursor.end && kept == cursor.marks.last() {
+        let marked_end = cursor.marks.last().map_or(0, |mark| mark.end);
+        if !is_any_lost && !self.has_replacement(cursor, end..marked_end).await? {
+            end = marked_end;
+        }
+        if end == marked_end && end < cursor.end {
             end = end.max(self.kept_end_by_time(cursor).await?);
         }
 
@@ -171,15 +188,35 @@ impl Log<'_> {
         Ok(end)
     }
 
-    async fn has(&self, mark: Mark) -> Result<bool, QueueError> {
+    async fn status_of(&self, mark: Mark) -> Result<MarkStatus, QueueError> {
         let stored = with_deadline(self.stored(mark.end.saturating_sub(1))).await?;
         Ok(match stored {
-            Stored::Entry { checksum, .. } => mark.checksum == Some(checksum),
-            // No record is left that the cursor could skip.
-            Stored::Expired { .. } => true,
-            Stored::Damaged => mark.checksum.is_none(),
-            Stored::Missing => false,
+            Stored::Entry { checksum, .. } if mark.checksum == Some(checksum) => MarkStatus::Kept,
+            Stored::Entry { .. } | Stored::Missing => MarkStatus::Lost,
+            Stored::Damaged if mark.checksum.is_some() => MarkStatus::Unreadable,
+            // The entry was already unreadable when it was marked, or no record is left that the cursor could skip.
+            Stored::Damaged | Stored::Expired { .. } => MarkStatus::Kept,
         })
+    }
+
+    /// Whether a record of `ordinals` arrived after those that `cursor` has seen. The range is empty or ends with damaged records,
+    /// so a binary search looks for the last readable one.
+    async fn has_replacement(
+        &self,
+        cursor: &Cursor,
+        mut ordinals: Range<u64>,
+    ) -> Result<bool, QueueError> {
+        let known = Timestamp::from_millis(cursor.arrival);
+        while !ordinals.is_empty() {
+            let middle = ordinals.start.midpoint(ordinals.end);
+            match with_deadline(self.stored(middle)).await? {
+                Stored::Entry { arrival, .. } if arrival > known => return Ok(true),
+                Stored::Entry { .. } | Stored::Expired { .. } => ordinals.start = middle + 1,
+                Stored::Damaged => ordinals.end = middle,
+                Stored::Missing => return Ok(true),
+            }
+        }
+        Ok(false)
     }
 
     /// The check of release 0.3, for a cursor that it has advanced without a mark. A wrong clock can mislead it.

@@ -146,17 +146,35 @@ async fn an_unreadable_replacement_hides_no_loss() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_acknowledged_record_that_becomes_unreadable_returns_only_without_its_header() {
+async fn acknowledged_records_that_are_unreadable_for_a_while_do_not_return() {
     for fault in faults() {
-        let world = with_three_acknowledged_records().await;
-        world.damage(0, 2, fault.clone());
-        work_through(&world, &["d", "e"]).await;
-        let backlog = world.backlog().await;
-        assert_eq!(
-            backlog.visible + backlog.in_flight,
-            u64::from(fault == DAMAGED_HEADER)
-        );
+        for first_damaged in 0..4 {
+            let world = World::new(0, QueueAttributes::default()).await;
+            for pair in [["a", "b"], ["c", "d"]] {
+                put_later(&world, &pair);
+                assert_eq!(work(&world).await, pair.concat());
+            }
+            for index in first_damaged..4 {
+                world.damage(0, index, fault.clone());
+            }
+            work_through(&world, &["e"]).await;
+            world.repair();
+            work_through(&world, &["f"]).await;
+            let backlog = world.backlog().await;
+            assert_eq!(backlog.visible + backlog.in_flight, 0, "{fault}");
+        }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unreadable_replacement_at_the_only_mark_hides_no_loss() {
+    let world = World::new(0, QueueAttributes::default()).await;
+    put_later(&world, &["a", "b", "c", "d", "e"]);
+    assert_eq!(work(&world).await, "abcde");
+    world.lose_from(0, 3);
+    put_later(&world, &["x", "y", "z"]);
+    world.damage(0, 4, DAMAGED_HEADER);
+    assert_eq!(work(&world).await, "abcxz");
 }
 
 #[tokio::test(start_paused = true)]

@@ -152,6 +152,8 @@ impl<'a> ChangeEvent<'a> {
         let own_key = self.own_key();
         let mut fillers_in_key = Vec::new();
         let mut candidates = Vec::new();
+        // Debezium takes the key of a deletion from the old row, so that key has fillers too if other fields were logged instead.
+        let mut trusts_own_key = true;
         for (name, node) in deleted
             .or(self.former_row)
             .into_iter()
@@ -161,10 +163,11 @@ impl<'a> ChangeEvent<'a> {
             if filler::shows_whole_row(node, schema) {
                 return Ok(());
             }
-            // All events of a row have the same partition key, so a value in it is real.
-            let is_real = own_key.get(&*name).is_some_and(|value| value == node.raw());
-            if !is_real && key.of(&name).is_some() && filler::may_be_filler(node, schema) {
-                fillers_in_key.push(name.to_string());
+            let is_in_own_key = own_key.get(&*name).is_some_and(|value| value == node.raw());
+            if !filler::may_be_filler(node, schema) {
+                trusts_own_key &= own_key.contains_key(&*name);
+            } else if key.of(&name).is_some() {
+                fillers_in_key.push((name.to_string(), is_in_own_key));
             }
             if filler::may_be_key(node, schema) {
                 candidates.push(name.into_owned());
@@ -172,6 +175,8 @@ impl<'a> ChangeEvent<'a> {
         }
         let doubtful = fillers_in_key
             .into_iter()
+            .filter(|(_, is_in_own_key)| !(trusts_own_key && *is_in_own_key))
+            .map(|(name, _)| name)
             .find(|name| candidates.iter().any(|other| other != name));
         match doubtful {
             Some(field) => Err(DoubtfulKey { field, candidates }),

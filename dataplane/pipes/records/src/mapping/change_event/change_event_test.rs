@@ -97,6 +97,21 @@ fn a_filler_is_no_part_of_a_composite_key() {
     }
 }
 
+/// Debezium sends these with `REPLICA IDENTITY USING INDEX` on `g`, and with `f` in `message.key.columns`.
+#[test]
+fn the_key_of_the_event_proves_nothing_if_another_field_was_logged() {
+    let key = column(FieldUse::Other, None);
+    for (partition_key, before) in [
+        (r#"{"f":0}"#, r#"{"f":0,"g":"five"}"#),
+        (r#"{"f":""}"#, r#"{"g":5,"f":""}"#),
+    ] {
+        let mut record = UserRecord::of(format!(r#"{{"op":"d","before":{before}}}"#));
+        record.partition_key = Some(partition_key.into());
+        let event = ChangeEvent::parse(&record).expect("an event");
+        assert!(event.check_old_key(&key).is_err(), "{before}");
+    }
+}
+
 #[test]
 fn a_zero_in_the_key_of_the_event_is_real() {
     let mut key = column(FieldUse::Other, None);

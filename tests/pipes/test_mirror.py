@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shutil
+import signal
 import subprocess
 import time
 from dataclasses import replace
@@ -14,7 +15,7 @@ from pipes.sources import Kinesalite
 from pipes.stand_ins import Moto, manifests, put
 from pipes.test_catalog import apply
 from pipes.test_control import anabranch
-from pipes.test_formats import SHARD, listed
+from pipes.test_formats import SHARD, listed, stored
 from pipes.test_import import FIRST, SECOND, imported, run, scan
 from pipes.workers import crash
 
@@ -189,6 +190,40 @@ def test_a_worker_that_outlives_a_loss_in_its_target_reports_it(site, tmp_path, 
             assert set(mirror.copies()) == mirror.written.keys()
         finally:
             worker.kill()
+
+
+@pytest.mark.nightly
+def test_the_lookups_of_many_mirrors_use_no_quota_of_their_target(site):
+    with Server(limits=True) as server:
+        there, names = owner(site), [k.unique_name("mirror") for _ in range(10)]
+        create(k.client(server), "all", 1)
+        texts = [manifest(name, {"arn": create(there, name, 1), "endpoint": site.endpoint}, "all") for name in names]
+        for name in names:
+            put(there, name, name)
+        apply(server, "---\n".join(texts))
+        lags = lambda: [listed(server, name).get("Mirror", {}).get("LagSeconds") for name in names]  # noqa: E731
+        eventually(lambda: None not in lags(), what="a check by each mirror", details=lags)
+        assert not re.findall(r'.*outcome="ProvisionedThroughputExceededException".* [1-9]\d*', server.metrics())
+
+
+@pytest.mark.nightly
+def test_a_replay_stores_the_witness_of_its_copy_before_it_ends():
+    """The source hangs, so no check and no position stores the witness."""
+    with OtherSite() as site, Server() as server:
+        mirror = Mirror(site, server, shards=1)
+        create(mirror.here, "failed", 1)
+        mirror.there.update_max_record_size(StreamARN=mirror.spec["arn"], MaxRecordSizeInKiB=2048)
+        k.wait_active(mirror.there, mirror.name)
+        mirror.there.put_record(StreamName=mirror.name, PartitionKey="large", Data=bytes(1100 << 10))
+        apply(server, mirror.manifest().replace('"to":', '"retry": {"attempts": 0}, "onFailure": {"stream": "failed"}, "to":'))
+        assert run(server, "pipe", "wait", mirror.name).returncode == 3
+        mirror.here.update_max_record_size(StreamARN=k.stream_arn(mirror.target), MaxRecordSizeInKiB=2048)
+        k.wait_active(mirror.here, mirror.target)
+        site.process.send_signal(signal.SIGSTOP)
+        anabranch(server, "pipe", "replay", mirror.name, "--all")
+        witnesses = stored(server, f"witnesses/{mirror.name}")["numbers"]
+        [copy] = [it for records in k.read_stream(mirror.here, mirror.target).values() for it in records]
+        assert witnesses == [copy["SequenceNumber"]]
 
 
 @pytest.mark.nightly

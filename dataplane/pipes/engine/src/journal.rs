@@ -6,7 +6,8 @@
 //! **Invariant:** each write has the counts of the worker's share. The ledger counts delivered and expired records. The others are counted
 //! before they are finished there, and read after the positions. So a stored position covers no record that is not counted.
 //!
-//! **Invariant:** each write of a mirror has its witnesses, which are read after the positions too.
+//! **Invariant:** each write of a mirror has its witnesses, which are read after the positions too. Each write of a replay
+//! follows a write of them.
 //!
 //! The workers of a pipe share the plan and the inferred columns. A write of these also requires their last known value.
 
@@ -147,6 +148,8 @@ pub(crate) struct Journal {
     /// The stored columns, as last read or written.
     columns: tokio::sync::Mutex<Value>,
     has_witnesses: bool,
+    /// Only for the replay of a mirror: the journal that stores the witnesses. With two writers, a slow write could replace a later one.
+    mirror: Option<Arc<Self>>,
 }
 
 impl Journal {
@@ -160,7 +163,14 @@ impl Journal {
             is_plan_unknown: AtomicBool::new(false),
             columns: Value::Null.into(),
             has_witnesses: false,
+            mirror: None,
         }
+    }
+
+    /// Makes this the journal of a replay, which runs beside the `live` journal of its pipe.
+    pub(crate) fn beside(mut self, live: &Arc<Self>) -> Self {
+        self.mirror = live.has_witnesses.then(|| Arc::clone(live));
+        self
     }
 
     /// Continues the stored witnesses of a mirror, and adds them to each write from now on.
@@ -219,12 +229,26 @@ impl Journal {
         totals.raise_to(&changes.totals);
         entries.insert(self.counter.key.clone(), json!(totals));
         if self.has_witnesses {
-            let witnesses = json!(*self.counter.report.witnesses.lock());
-            entries.insert(self.key(WITNESSES, ""), witnesses);
+            entries.extend(self.witness_entries());
+        }
+        if let Some(mirror) = &self.mirror {
+            mirror.write_witnesses().await?;
         }
         self.owner.write(revision, None, entries).await?;
         self.counter.report.totals.lock().own().raise_to(&totals);
         Ok(())
+    }
+
+    async fn write_witnesses(&self) -> Result<(), Stop> {
+        let mut revision = self.revision.lock().await;
+        let entries = self.witness_entries();
+        self.owner.write(&mut revision, None, entries).await?;
+        Ok(())
+    }
+
+    fn witness_entries(&self) -> PipeEntries {
+        let witnesses = json!(*self.counter.report.witnesses.lock());
+        PipeEntries::from([(self.key(WITNESSES, ""), witnesses)])
     }
 
     /// Whether other workers run other shards of the pipe.

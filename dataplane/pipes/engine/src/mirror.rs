@@ -141,7 +141,7 @@ impl SourceWatch {
         }))
     }
 
-    /// Stores the witnesses before the time that they prove. A loss and a replay change them without moving a position.
+    /// Stores the witnesses before the time that they prove. A loss changes them without moving a position.
     async fn store_witnesses(&mut self) -> Result<(), Stop> {
         let present = self.run.report.witnesses.lock().clone();
         if present != self.stored {

@@ -62,7 +62,7 @@ pub(crate) trait Services: Debug + Send + Sync {
     async fn target_summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError>;
 
     /// Whether a stream of the pipe's own server has the record with this number, or had it until it expired.
-    async fn target_has(&self, stream: &str, number: SequenceNumber) -> Result<bool, CallError>;
+    async fn target_has(&self, arn: &str, number: SequenceNumber) -> Result<bool, CallError>;
 
     /// The same services, but with the streams of the server that has the `source` of a mirror.
     async fn of_source(
@@ -179,14 +179,26 @@ impl Services for RealServices {
         stream_summary(&self.environment.kinesis, stream).await
     }
 
-    async fn target_has(&self, stream: &str, number: SequenceNumber) -> Result<bool, CallError> {
-        // The server compares the number with its record. That uses none of the shard's read throughput.
-        let own = Self::new(Arc::clone(&self.environment));
-        match timeout(LOOKUP_TIMEOUT, own.accepts(stream, number)).await {
-            Ok(Err(error)) if error.kind() == Some("ResourceNotFoundException") => Ok(false),
-            Ok(answer) => answer,
+    async fn target_has(&self, arn: &str, number: SequenceNumber) -> Result<bool, CallError> {
+        // The server compares the number with its record. Unlike `GetShardIterator`, this dry run uses no quota of the shard.
+        let input = SubscribeToShardInput {
+            consumer_arn: format!("{arn}/consumer/mirror:0"),
+            shard_id: number.shard().to_string(),
+            starting_position: Position::At(number.to_string()).starting_position(),
+            dry_run: Some(true),
+            ..Default::default()
+        };
+        let own = &self.environment.kinesis;
+        let lookup = own.call_without_output(Action::SubscribeToShard, &input);
+        match timeout(LOOKUP_TIMEOUT, lookup).await {
+            Ok(Ok(())) => Ok(true),
+            Ok(Err(error)) => match error.kind() {
+                Some("DryRunOperationException") => Ok(true),
+                Some("InvalidArgumentException" | "ResourceNotFoundException") => Ok(false),
+                _ => Err(error),
+            },
             Err(_) => Err(CallError::TimedOut {
-                action: Action::GetShardIterator.name(),
+                action: Action::SubscribeToShard.name(),
                 after: LOOKUP_TIMEOUT,
             }),
         }

@@ -14,8 +14,9 @@ const HOUR_MILLIS: i64 = 3_600_000;
 /// A closed shard can expire during a check. So a copy is looked up only if it has this much time left.
 const EXPIRY_MARGIN_MILLIS: i64 = 30_000;
 
-/// Reports a loss if the target is not the stream that has the earlier copies, or too many of them are unchecked.
-pub(crate) async fn identify_target(run: &Run) -> Result<(), CallError> {
+/// Reports a loss if the target is not the stream that has the earlier copies, or too many of them are unchecked. Returns the ARN
+/// of the target, if it exists.
+pub(crate) async fn identify_target(run: &Run) -> Result<Option<String>, CallError> {
     let name = run.pipe().local_stream();
     let summary = match run.services.target_summary(name).await {
         Err(error) if error.kind() == Some("ResourceNotFoundException") => None,
@@ -26,7 +27,7 @@ pub(crate) async fn identify_target(run: &Run) -> Result<(), CallError> {
         let retention = i64::from(summary.retention_period_hours) * HOUR_MILLIS;
         witnesses.expire(run.services.server_now() - retention + EXPIRY_MARGIN_MILLIS);
     }
-    let stream = summary.map(|summary| TargetStream {
+    let stream = summary.as_ref().map(|summary| TargetStream {
         name: name.to_owned(),
         created: summary.stream_creation_timestamp.as_millis(),
     });
@@ -37,15 +38,22 @@ pub(crate) async fn identify_target(run: &Run) -> Result<(), CallError> {
     }
     drop(witnesses);
     run.report.saw_target(&run.source.pipe);
-    Ok(())
+    Ok(summary.map(|summary| summary.stream_arn))
 }
 
 /// If this succeeds, the target has all copies that it had acknowledged before the call, or their loss is reported.
 pub(super) async fn check_target(run: &Run) -> Result<(), CallError> {
-    identify_target(run).await?;
+    let identified = identify_target(run).await?;
     let shards = run.report.witnesses.lock().by_shard();
+    let name = run.pipe().local_stream();
+    let arn = match identified {
+        Some(arn) => arn,
+        None if shards.is_empty() => return Ok(()),
+        // The target has taken copies, so it may have been created just now.
+        None => run.services.target_summary(name).await?.stream_arn,
+    };
     let mut answers = iter(shards)
-        .map(|known| has_copies_in_shard(run, known))
+        .map(|known| has_copies_in_shard(run, &arn, known))
         .buffer_unordered(LOOKUPS_MAX);
     let mut result = Ok(());
     while let Some(answer) = answers.next().await {
@@ -67,10 +75,13 @@ pub(super) async fn check_target(run: &Run) -> Result<(), CallError> {
     result
 }
 
-async fn has_copies_in_shard(run: &Run, known: Vec<SequenceNumber>) -> Result<bool, CallError> {
-    let stream = run.pipe().local_stream();
+async fn has_copies_in_shard(
+    run: &Run,
+    arn: &str,
+    known: Vec<SequenceNumber>,
+) -> Result<bool, CallError> {
     for &number in &known {
-        if !run.services.target_has(stream, number).await? {
+        if !run.services.target_has(arn, number).await? {
             return Ok(false);
         }
         let now = run.services.server_now();

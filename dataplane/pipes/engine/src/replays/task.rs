@@ -125,7 +125,7 @@ async fn attempt(
         outputs: live.outputs.clone(),
         capabilities: live.capabilities,
         intake: Arc::clone(&live.intake),
-        journal: Arc::new(Journal::new(owner, ledger, counter, revision)),
+        journal: Arc::new(Journal::new(owner, ledger, counter, revision).beside(&live.journal)),
         tasks: Arc::clone(&tasks),
         kind: RunKind::Replay,
         delivered: AtomicU64::new(delivered),

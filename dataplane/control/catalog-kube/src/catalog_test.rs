@@ -463,6 +463,21 @@ async fn a_deleted_shard_object_is_restored_unchanged() {
 }
 
 #[tokio::test]
+async fn a_shard_object_that_can_be_restored_is_not_rebuilt_from_the_volumes() {
+    let server = Server::default();
+    create_data_stream(&server, &json!({}));
+    let (catalog, _) = with_deleted_shard(&server).await;
+    let recovery = catalog.recovery();
+    let object = catalog.object("clicks").expect("the DataStream");
+    let stream = catalog.stream_of("clicks").expect("its last version");
+    let before = recovery.shard_objects(&object).expect("readable objects");
+    let shards: Vec<_> = stream.shards.values().map(|it| (**it).clone()).collect();
+    let rebuilding = recovery.recover_shards(&object, &before, &stream.name, stream.uid, &shards);
+    assert!(!rebuilding.await.expect("nothing to write"));
+    assert_eq!(recovery.restore_shards().await.expect("restored").len(), 1);
+}
+
+#[tokio::test]
 async fn shards_of_a_deleted_or_replaced_stream_are_not_restored() {
     for change in [
         json!({ "metadata": { "deletionTimestamp": "2023-11-15T00:00:00Z" }, "spec": { "deletionPolicy": "Delete" } }),

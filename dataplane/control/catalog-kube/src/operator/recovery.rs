@@ -94,8 +94,8 @@ impl Recovery {
         self.shared.view().inconsistent.contains(stream)
     }
 
-    /// Changes the `Shard` objects of `object` from `before` to `shards`. Returns false if they are not `before` any more.
-    /// [`Self::adopt`] completes the recovery.
+    /// Changes the `Shard` objects of `object` from `before` to `shards`. Returns false if they are not `before` any more, or if
+    /// [`Self::restore_shards`] has exact copies of deleted ones. [`Self::adopt`] completes the recovery.
     pub async fn recover_shards(
         &self,
         object: &DataStream,
@@ -107,7 +107,9 @@ impl Recovery {
         let _guard = self.shared.write_lock.lock().await;
         let planned = {
             let view = self.shared.view();
-            if shard_objects(&view, object).as_ref() != Some(before) {
+            if shard_objects(&view, object).as_ref() != Some(before)
+                || restore::is_due(&view, stream, &self.shared.newest.load())
+            {
                 return Ok(false);
             }
             let name = object.name_any();

@@ -71,6 +71,11 @@ impl Recovery {
     }
 }
 
+/// Whether the next restore writes objects of the stream.
+pub(super) fn is_due(view: &View, name: &StreamName, snapshot: &Snapshot) -> bool {
+    view.inconsistent.contains(name) && missing_shards(view, name, snapshot).is_some()
+}
+
 /// The shards of the snapshot that have no object.
 struct MissingShards {
     /// The name of the `DataStream` object.

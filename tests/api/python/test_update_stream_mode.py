@@ -2,6 +2,9 @@
 
 from harness import kinesis as k
 
+#: The autoscaler splits an on-demand stream with fewer than four shards in its next round.
+SHARDS = 5
+
 
 def set_mode(kinesis, name, mode, **more):
     kinesis.update_stream_mode(StreamARN=k.stream_arn(name), StreamModeDetails={"StreamMode": mode}, **more)
@@ -9,16 +12,16 @@ def set_mode(kinesis, name, mode, **more):
 
 
 def test_there_and_back_keeps_the_shards(kinesis, make_stream):
-    name = make_stream(2)
+    name = make_stream(SHARDS)
     for mode in ("ON_DEMAND", "PROVISIONED"):
         set_mode(kinesis, name, mode)
         summary = kinesis.describe_stream_summary(StreamName=name)["StreamDescriptionSummary"]
         assert summary["StreamModeDetails"] == {"StreamMode": mode}
-        assert summary["OpenShardCount"] == 2
+        assert summary["OpenShardCount"] == SHARDS
 
 
 def test_a_third_change_in_a_day_is_refused(limited, make_limited_stream):
-    name = make_limited_stream(1)
+    name = make_limited_stream(SHARDS)
     set_mode(limited, name, "ON_DEMAND")
     set_mode(limited, name, "PROVISIONED")
     with k.refused("LimitExceededException"):

@@ -178,8 +178,8 @@ fn asynchronous_durability_keeps_the_records_from_after_a_rollback_of_most_volum
     let earlier = [1, 2].map(|slot| copy_of(&*cluster.stores[slot]));
     // The first replica gets a later term than the others reach after their rollback.
     for _ in 0..4 {
-        cluster.hand_over(0, 1);
-        cluster.hand_over(1, 0);
+        cluster.hand_over(0, 2);
+        cluster.hand_over(2, 0);
     }
     append_all(&cluster, "before", 2);
     kill_all(&mut cluster);
@@ -188,6 +188,8 @@ fn asynchronous_durability_keeps_the_records_from_after_a_rollback_of_most_volum
     cluster.has_async_durability = true;
     cluster.start(1);
     cluster.start(2);
+    // The second replica has not led before. If a replica wins the same term twice, the logs are exactly those of a power loss.
+    cluster.hand_over(2, 1);
     expected.extend(append_all(&cluster, "after", 20));
     cluster.wait_for_all(&expected);
     kill_all(&mut cluster);

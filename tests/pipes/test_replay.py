@@ -142,7 +142,7 @@ def test_a_replay_waits_for_a_dead_letter_that_is_being_written(
             shares = lambda: (stored(server, f"layout/{stream}") or {"shares": [{}]})["shares"]  # noqa: E731
             [shard] = eventually(lambda: shares()[1:] and shares()[1]["shards"], seconds=40, what="the second worker")
         kinesis.put_record(StreamName=stream, PartitionKey="k", ExplicitHashKey=str(shard * 2**127), Data=b'{"id": 1}')
-        eventually(lambda: bucket.requests, what="the dead letter")
+        eventually(lambda: any(request.method == "PUT" for request in bucket.requests), what="the dead letter")
         postgres.query(f"ALTER TABLE {table} DROP CONSTRAINT never")
         replay = start_replay(stream)
         # A worker sees the order within three seconds.

@@ -71,6 +71,7 @@ GENERATED = (*PACKAGED, "docs/reference", "tests/bench", "tests/boundaries", "to
 #: The pages whose examples are tests, and what runs them.
 MANUAL = ("SECURITY.md", "docs", ":(exclude)docs/internals", ":(exclude)docs/runbooks", "tests/docs")
 STORIES = (*KUBERNETES, "tests/e2e", "tests/pipes/channels.py", "tests/api/python", "tests/demo/clicks.yaml", *MANUAL)
+PIPES = (*SERVER, "tests/pipes", "tests/examples", "examples", "docs/pipes")
 #: These tests of the manual need no server.
 MANUAL_CHECKS = [f"docs/test_{name}.py" for name in ("links", "manifests", "readme", "style")]
 CLIPPY = "clippy --locked --workspace --all-targets -- -D warnings"
@@ -152,6 +153,15 @@ PARTS = (
         (*BUILT, "kubernetes"),
         stages=IN_NIGHTLY,
     ),
+    # These tests run thousands of pipes and several JVMs. Beside a busy cluster, they would miss their deadlines.
+    Part(
+        "pipes-nightly",
+        "tools/setup/pytest.sh 4 pipes examples -m nightly",
+        Lane.CPU,
+        PIPES,
+        (*BUILT, "pipe-targets"),
+        stages=IN_NIGHTLY,
+    ),
     # Of the others, the longest come first.
     Part(
         "cluster",
@@ -210,9 +220,9 @@ PARTS = (
         "pipes",
         "tools/setup/pytest.sh 4 pipes examples",
         Lane.WAITING,
-        (*SERVER, "tests/pipes", "tests/examples", "examples", "docs/pipes"),
+        PIPES,
         (*BUILT, "pipe-targets"),
-        stages={Stage.CI: "-m 'not core'"} | MARKED_NIGHTLY,
+        stages={Stage.CI: "-m 'not core'"},
     ),
     Part(
         "releases",

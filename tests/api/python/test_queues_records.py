@@ -85,7 +85,6 @@ def test_without_dead_letters_a_record_returns_until_they_are_switched_on(kinesi
     queue.put(b"a")
     assert [queue.take(1)[0]["ReceiveCount"] for _ in range(8)] == list(range(1, 9))
     kinesis.update_queue(QueueARN=queue.arn, QueueAttributes=dead_after(3))
-    assert queue.take(1)[0]["ReceiveCount"] == 9, "the last attempt"
     assert queue.receive() == []
     assert data(queue.take(1, dead=True)) == [b"a"]
 

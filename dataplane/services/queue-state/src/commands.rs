@@ -74,6 +74,13 @@ pub(crate) fn take(edit: &mut Edit<'_>, take: &Take, capacity: Capacity) -> Exec
         let remaining = limit - taken.len() as u64;
         taken.extend(take_new(edit, take, remaining)?);
     }
+    // If this attempt fails, no other record can be the cause.
+    if let [Taken { handle, .. }] = taken[..] {
+        let page = edit.page(PageId::of(handle.shard, handle.ordinal))?;
+        if let Some(slot) = page.slot(handle.ordinal) {
+            slot.may_become_dead = true;
+        }
+    }
     Ok(Response {
         taken,
         ..Response::default()
@@ -163,7 +170,7 @@ fn take_redeliveries(
             let Some(slot) = slot.as_mut().filter(is_visible) else {
                 continue;
             };
-            if slot.had_last_attempt && is_last_attempt(take, slot.receive_count) {
+            if slot.may_become_dead && is_last_attempt(take, slot.receive_count) {
                 slot.is_dead = true;
                 slot.dead_since = Some(clock);
                 slot.make_visible();
@@ -199,7 +206,7 @@ fn take_redeliveries(
 /// Puts one record in flight.
 fn deliver(slot: &mut Slot, position: Position, take: &Take, now: u64) -> Taken {
     slot.receive_count = slot.receive_count.saturating_add(1);
-    slot.had_last_attempt = is_last_attempt(take, slot.receive_count);
+    slot.may_become_dead = is_last_attempt(take, slot.receive_count);
     slot.received = now;
     slot.token = take.token;
     slot.visible_at = now.saturating_add(take.visibility.min(VISIBILITY_MAX_MS));
@@ -283,7 +290,7 @@ fn apply(place: &mut Option<Slot>, action: Action, entry: &Entry, now: u64) -> O
 /// Ends a delivery without counting it.
 fn release(slot: &mut Slot, now: u64, visible_at: u64) {
     slot.receive_count = slot.receive_count.saturating_sub(1);
-    slot.had_last_attempt = false;
+    slot.may_become_dead = false;
     end_delivery(slot, now, visible_at);
 }
 

@@ -49,10 +49,10 @@ pub(crate) struct Slot {
     /// The token of the last receive. Zero if its handle can no longer change the visibility.
     #[prost(fixed64, tag = 6)]
     pub(crate) token: u64,
-    /// Whether the last receive reached the maximum receive count that applied then. Only such a record can become a dead
-    /// letter. So after the maximum is lowered, the record still gets one attempt in a receive of its own.
+    /// Whether the last receive had only this record, or reached the maximum receive count that applied then. So after the
+    /// maximum is lowered, a record that has failed in a batch still gets one attempt in a receive of its own.
     #[prost(bool, tag = 7)]
-    pub(crate) had_last_attempt: bool,
+    pub(crate) may_become_dead: bool,
     /// When the record became a dead letter, by the system clock. Release 0.3 stores no such time.
     #[prost(uint64, optional, tag = 8)]
     pub(crate) dead_since: Option<u64>,
@@ -72,7 +72,7 @@ impl Slot {
         self.received = 0;
         self.visible_at = 0;
         self.token = 0;
-        self.had_last_attempt = false;
+        self.may_become_dead = false;
     }
 }
 

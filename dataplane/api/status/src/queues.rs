@@ -29,6 +29,8 @@ pub struct VisibleQueue<'a> {
     pub queue: &'a Queue,
     /// The operations that the caller may use on it.
     pub allowed: Vec<String>,
+    /// Whether the caller may discard its dead letters.
+    pub may_discard: bool,
 }
 
 pub(crate) struct MeasuredQueue {
@@ -103,6 +105,7 @@ async fn measure_one(
             level: problems.iter().map(|it| it.level).max().unwrap_or_default(),
             backlog,
             allowed: visible.allowed.clone(),
+            may_discard: visible.may_discard,
         },
         problems,
     })

@@ -117,6 +117,9 @@ pub struct QueueStatus {
     pub backlog: Option<Backlog>,
     /// The operations of the console that the caller may use on this queue.
     pub allowed: Vec<String>,
+    /// Whether the caller may discard dead letters. `allowed` lacks that operation, because programs compare the released list.
+    #[serde(default)]
+    pub may_discard: bool,
 }
 
 /// The records of a queue that are not acknowledged.

@@ -96,6 +96,7 @@ mod tests {
             level: Level::Error,
             backlog: None,
             allowed: Vec::new(),
+            may_discard: false,
         };
         let text = rows(&[QueueOfStream {
             queue: &queue,

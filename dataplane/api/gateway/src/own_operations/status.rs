@@ -37,8 +37,7 @@ const OFFERED: [Action; 6] = [
 ];
 
 /// Those that it offers for a queue.
-const OFFERED_FOR_QUEUES: [Action; 4] = [
-    Action::AcknowledgeDeadLetterQueueRecords,
+const OFFERED_FOR_QUEUES: [Action; 3] = [
     Action::ReceiveDeadLetterQueueRecords,
     Action::RestoreDeadLetterQueueRecords,
     Action::UpdateDeadLetterQueueRecordsVisibility,
@@ -285,6 +284,7 @@ fn visible_queues<'a>(access: &Access<'_>, streams: &'a [Arc<Stream>]) -> Vec<Vi
                     stream,
                     queue,
                     allowed: allowed.map(|action| action.name().to_owned()).collect(),
+                    may_discard: may(&Action::AcknowledgeDeadLetterQueueRecords),
                 });
             }
         }

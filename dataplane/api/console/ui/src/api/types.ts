@@ -40,11 +40,7 @@ export type Problem = {
   Name: string | null;
 };
 
-export type QueueAction =
-  | 'AcknowledgeDeadLetterQueueRecords'
-  | 'ReceiveDeadLetterQueueRecords'
-  | 'RestoreDeadLetterQueueRecords'
-  | 'UpdateDeadLetterQueueRecordsVisibility';
+export type QueueAction = 'ReceiveDeadLetterQueueRecords' | 'RestoreDeadLetterQueueRecords' | 'UpdateDeadLetterQueueRecordsVisibility';
 
 /** The beginning of a record's data in base64. `Encodings` names what the server has decoded it from. */
 export type Excerpt = { Data: string; IsTruncated: boolean; Encodings: string[]; IsDamaged?: boolean };
@@ -59,6 +55,7 @@ export type Queue = {
   Level: Level;
   Backlog: Backlog | null;
   Allowed: QueueAction[];
+  MayDiscard: boolean;
 };
 
 export type QueueRecord = {

@@ -18,11 +18,12 @@ const OPERATIONS = { Replay: 'RestoreDeadLetterQueueRecords', Discard: 'Acknowle
 const DONE: Record<Verb, string> = { Replay: 'Replayed', Discard: 'Discarded' };
 
 export function queueSource(queue: Queue): Source {
+  const isAllowed = { Replay: queue.Allowed.includes(OPERATIONS.Replay), Discard: queue.MayDiscard };
   return {
     name: queue.QueueName,
     count: queue.Backlog?.DeadLetters ?? null,
     mayHaveUncounted: false,
-    verbs: (['Replay', 'Discard'] as const).filter((verb) => queue.Allowed.includes(OPERATIONS[verb])),
+    verbs: (['Replay', 'Discard'] as const).filter((verb) => isAllowed[verb]),
     timeTitle: 'Arrived',
     note: 'Looking counts as a receive. Other callers do not get these dead letters until you close them, for at most two minutes.',
     consequences: {

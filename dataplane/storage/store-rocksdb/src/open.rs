@@ -112,7 +112,15 @@ impl Database {
         key: &[u8],
         error: &rocksdb::Error,
     ) -> StoreError {
-        let error = read_error(doing, family, key, error);
+        self.mark_if_damaged(read_error(doing, family, key, error))
+    }
+
+    /// Converts an `error` of a write or a flush. RocksDB reports here the damage that a compaction has found.
+    fn write_error(&self, doing: &'static str, error: &rocksdb::Error) -> StoreError {
+        self.mark_if_damaged(rocks_error(doing, Family::Log, error))
+    }
+
+    fn mark_if_damaged(&self, error: StoreError) -> StoreError {
         let is_damaged = matches!(
             &error,
             StoreError::Corrupt {
@@ -206,7 +214,7 @@ impl Database {
     /// Writes a batch to memory.
     pub(crate) fn write(&self, batch: WriteBatch) -> Result<(), StoreError> {
         let written = self.db.write_opt(batch, &self.write);
-        written.map_err(|error| rocks_error("write to the index", Family::Log, &error))
+        written.map_err(|error| self.write_error("write to the index", &error))
     }
 
     /// Fails if a flush or a compaction has stopped the database.
@@ -248,6 +256,37 @@ impl Database {
         let families = self.families();
         let references: Vec<_> = families.iter().collect();
         let flushed = self.db.flush_cfs_opt(&references, options);
-        flushed.map_err(|error| rocks_error("flush", Family::Log, &error))
+        flushed.map_err(|error| self.write_error("flush", &error))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn damage_that_only_a_compaction_reads_marks_the_index() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let database = Database::open(dir.path(), &RocksOptions::default()).expect("new");
+        let index = database.family(Family::Log);
+        for value in ["first", "second"] {
+            let mut batch = WriteBatch::default();
+            // The tables must overlap, or the compaction moves them without reading them.
+            batch.put_cf(index, "a", value);
+            batch.put_cf(index, "z", value);
+            database.write(batch).expect("written");
+            database.flush().expect("flushed");
+        }
+        let tables = database.tables().expect("a list");
+        let table = dir.path().join(tables[0].name.trim_start_matches('/'));
+        let mut bytes = fs::read(&table).expect("a table");
+        bytes[10] ^= 1;
+        fs::write(table, bytes).expect("written");
+
+        let unbounded = None::<&[u8]>;
+        database.db.compact_range_cf(index, unbounded, unbounded);
+        let error = database.check_writable().expect_err("stopped");
+        assert!(matches!(error, StoreError::Corrupt { .. }), "{error}");
+        assert!(Database::is_marked(dir.path()));
     }
 }

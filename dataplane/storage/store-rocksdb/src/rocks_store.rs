@@ -69,7 +69,15 @@ impl RocksStore {
         let directory = data_dir.uid().to_bits();
         let end = scan.replay.end;
         let epoch = scan.replay.epoch;
-        let index = scan.open_index(&data_dir, options)?;
+        let index = match scan.open_index(&data_dir, options) {
+            // A compaction can find damage during the replay. That marks the index, so the second attempt builds it again.
+            Err(StoreError::Corrupt { .. }) => {
+                let rocks = data_dir.rocks_path();
+                DirectoryScan::read(&data_dir, &rocks, Arc::clone(&files), options)?
+                    .open_index(&data_dir, options)?
+            }
+            opened => opened?,
+        };
         let database = Arc::new(SharedDatabase::new(Arc::clone(index.database()?)));
         failpoints::pass(failpoints::OPEN_AFTER_ROCKS)?;
         let queue = Arc::new(CommitQueue::new(Bounds {

@@ -119,9 +119,9 @@ def test_from_latest_is_the_moment_of_the_change_while_no_worker_runs(installati
 
 def test_a_pipe_may_be_there_before_its_stream(installation: Installation) -> None:
     installation.stream("followed", 1)
-    installation.pipe("early", {"stream": "late", "to": {"stream": {"name": "followed"}}})
-    installation.stream("late", 2)
-    put(installation, "late", "1", "2", "3")
+    installation.pipe("early", {"stream": "awaited", "to": {"stream": {"name": "followed"}}})
+    installation.stream("awaited", 2)
+    put(installation, "awaited", "1", "2", "3")
     installation.until("the records arrive", lambda: set(records(installation, "followed")) == {"1", "2", "3"})
 
 

@@ -74,22 +74,22 @@ def test_a_stream_that_returns_at_once_is_ready_when_its_pods_stay(installation:
 
 @pytest.mark.nightly
 def test_a_stream_whose_kept_records_are_gone_says_so_and_begins_anew_when_told_to(installation: Installation) -> None:
-    installation.stream("missed", 1)
-    put(installation, "missed", 3)
-    delete(installation, "missed")
+    installation.stream("erased", 1)
+    put(installation, "erased", 3)
+    delete(installation, "erased")
     pods = ("get", "pods", "--output", "name")
-    installation.until("its pod is gone", lambda: "pod/missed-shards-0" not in installation.kubectl(*pods).split())
-    installation.kubectl("delete", "pvc", "data-missed-shards-0", "--timeout=60s")
+    installation.until("its pod is gone", lambda: "pod/erased-shards-0" not in installation.kubectl(*pods).split())
+    installation.kubectl("delete", "pvc", "data-erased-shards-0", "--timeout=60s")
 
-    installation.apply("DataStream", "missed", {"shards": 1, "replication": {"factor": 1}})
-    refused = installation.until("it is refused", lambda: installation.condition("missed", "Valid").get("status") == "False")
+    installation.apply("DataStream", "erased", {"shards": 1, "replication": {"factor": 1}})
+    refused = installation.until("it is refused", lambda: installation.condition("erased", "Valid").get("status") == "False")
     assert refused
-    sentence = installation.condition("missed", "Valid")["message"]
-    assert "missing on the volumes" in sentence and "kubectl delete shards -l anabranch.dev/stream=missed" in sentence
+    sentence = installation.condition("erased", "Valid")["message"]
+    assert "missing on the volumes" in sentence and "kubectl delete shards -l anabranch.dev/stream=erased" in sentence
 
-    installation.kubectl("delete", "shards", "--selector", "anabranch.dev/stream=missed")
-    installation.kubectl("wait", "--for=condition=Ready", "--timeout=90s", "datastream/missed")
-    assert installation.records("missed") == {}
+    installation.kubectl("delete", "shards", "--selector", "anabranch.dev/stream=erased")
+    installation.kubectl("wait", "--for=condition=Ready", "--timeout=90s", "datastream/erased")
+    assert installation.records("erased") == {}
 
 
 @pytest.mark.nightly

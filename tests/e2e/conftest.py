@@ -22,7 +22,9 @@ HERE = Path(__file__).parent
 @pytest.fixture(scope="session")
 def installation(cluster: Cluster) -> Installation:
     worker = os.environ.get("PYTEST_XDIST_WORKER")
-    return install(cluster, f"anabranch-{worker}" if worker else "anabranch")
+    shared = install(cluster, f"anabranch-{worker}" if worker else "anabranch")
+    shared.awaits_gateways = True
+    return shared
 
 
 @pytest.fixture(autouse=True)

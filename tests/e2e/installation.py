@@ -13,6 +13,7 @@ from pathlib import Path
 
 import boto3
 from botocore.config import Config
+from botocore.exceptions import BotoCoreError, ClientError
 
 from harness.cluster import Cluster
 from harness.server import binary
@@ -33,6 +34,8 @@ class Installation:
     cluster: Cluster
     namespace: str
     helm: list[str]
+    #: Whether `stream` also waits for the gateways. That needs the chart's access key, and their port without TLS.
+    awaits_gateways: bool = False
     _objects: list[str] = field(default_factory=list)
     _pools: list[str] = field(default_factory=list)
 
@@ -51,6 +54,32 @@ class Installation:
         self._objects.append(f"datastream/{name}")
         self.apply("DataStream", name, {"shards": shards, "replication": {"factor": 1}, **more})
         self.kubectl("wait", "--for=condition=Ready", "--timeout=90s", f"datastream/{name}")
+        if self.awaits_gateways:
+            self.until_gateways_know(str(more.get("streamName", name)))
+
+    def until_gateways_know(self, stream: str, shards: int | None = None) -> None:
+        """Until each reachable gateway serves the stream, and with `shards`, sees it at rest with so many open shards.
+
+        A gateway collects the events of its watch for up to half a second, so kubectl can see a status earlier.
+        """
+
+        def knows(address: str) -> bool:
+            kinesis = self.kinesis(f"http://{address}:4567", attempts=1)
+            try:
+                summary = kinesis.describe_stream_summary(StreamName=stream)["StreamDescriptionSummary"]
+            except ClientError:
+                return False
+            except BotoCoreError:
+                # A story may have stopped this gateway, or cut it off.
+                return True
+            if shards is None:
+                return summary["StreamStatus"] in ("ACTIVE", "UPDATING")
+            return (summary["StreamStatus"], summary["OpenShardCount"]) == ("ACTIVE", shards)
+
+        def all_know() -> bool:
+            return all(knows(address) for pod in self.gateways() if (address := pod["status"].get("podIP")))
+
+        self.until(f"the gateways know {stream}", all_know)
 
     def keep_stream(self, name: str) -> None:
         """For a later story."""

@@ -173,7 +173,8 @@ def test_a_full_pool_grows_for_a_window_and_an_invalid_window_is_reported(instal
     patch({"schedule": [sale, misspelt]})
     installation.until("it has the shards of the window", lambda: installation.has_shards("planned", 8), 120)
     assert installation.get("statefulset", "growing-shards")["spec"]["replicas"] > 1
-    assert autoscaling(installation, "planned")["activeWindow"]["name"] == "sale"
+    # The reshard writes the number of shards. The rest of the status is another write, which can conflict with it.
+    installation.until("the window is shown", lambda: autoscaling(installation, "planned")["activeWindow"]["name"] == "sale")
     assert "sale" in reshards(installation, "planned")[0]["spec"]["reason"]
     valid = installation.condition("planned", "ScheduleValid")
     assert valid["status"] == "False" and 'schedule[1]: timeZone "Europe/Berln"' in valid["message"], valid

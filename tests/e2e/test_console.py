@@ -106,7 +106,9 @@ def test_the_load_of_a_shard_is_known_although_its_leader_changes(installation: 
         return sum(value or 0 for value in history["Shards"][0]["IncomingBytes"])
 
     def put() -> None:
-        kinesis.put_records(StreamName="loaded", Records=[{"Data": b"x" * 1000, "PartitionKey": "k"}] * 400)
+        """Without a leader, all records can fail in a call that succeeds, and no SDK repeats that."""
+        request = {"StreamName": "loaded", "Records": [{"Data": b"x" * 1000, "PartitionKey": "k"}] * 400}
+        installation.until("records are accepted", lambda: kinesis.put_records(**request)["FailedRecordCount"] < 400)
 
     def leader() -> str | None:
         _, shard, _ = call(address, "DescribeShardStatus", {"StreamName": "loaded", "ShardId": "shardId-000000000000"}, cookie)
@@ -118,8 +120,8 @@ def test_the_load_of_a_shard_is_known_although_its_leader_changes(installation: 
         return leader()
 
     put()
-    installation.until("the load is known", lambda: written() > 0)
-    before, first = written(), installation.until("the leader is known", leader)
+    before = installation.until("the load is known", written)
+    first = installation.until("the leader is known", leader)
     # The operator returns the leadership to the pod a few seconds after its start. A busy machine can miss these seconds.
     installation.until("another replica leads", lambda: leader_after_deleting(first) not in (first, None))
     installation.until("both loads are known", lambda: written() > before)

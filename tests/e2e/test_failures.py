@@ -62,6 +62,7 @@ def test_of_two_operators_one_works_and_the_other_takes_over(installation: Insta
             kill(installation, first)
             installation.until("another one leads", lambda: holder(installation) not in ("", first))
             installation.until("6 shards", lambda: installation.has_shards("led", 6), 120)
+        installation.until_gateways_know("led", 6)
         load.check()
         names = installation.kubectl("get", "pods", *operators, "--output", "name")
         assert f"pod/{holder(installation)}" in names.split()

@@ -102,6 +102,7 @@ def test_a_stream_comes_back_from_its_volumes_alone(installation: Installation, 
     sent = put(installation, name, 20)
     split(installation, name, parts)
     put_more(installation, name, sent)
+    installation.until_gateways_know(name, parts)
     listed = shards(installation, name)
     created = installation.get("datastream", name)["status"]["streamCreationTimestamp"]
     lose_objects(installation, name)

@@ -43,6 +43,7 @@ def test_a_stream_that_comes_back_has_its_records_under_their_numbers(installati
     installation.until("3 shards", lambda: installation.has_shards("returns", 3))
     for key, records in put(installation, "returns", 10).items():
         sent[key] = sent.get(key, []) + records
+    installation.until_gateways_know("returns", 3)
     shards = installation.kinesis().list_shards(StreamName="returns")["Shards"]
 
     delete(installation, "returns")

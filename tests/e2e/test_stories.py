@@ -106,6 +106,7 @@ def test_shards_follow_the_scale_subresource_under_load(installation: Installati
         for replicas in (5, 3):
             installation.kubectl("scale", "datastream/scaled", f"--replicas={replicas}")
             installation.until(f"{replicas} shards", lambda r=replicas: installation.has_shards("scaled", r))
+    installation.until_gateways_know("scaled", 3)
     load.check()
 
 
@@ -224,8 +225,9 @@ def test_says_of_what_it_cannot_do_what_to_write_instead(installation: Installat
 
 def test_the_second_stream_of_a_name_is_told_so(installation: Installation) -> None:
     installation.stream("original", 1, streamName="wanted-by-two")
-    installation.apply("DataStream", "namesake", {"streamName": "wanted-by-two", "replication": {"factor": 1}})
-    told = installation.until("a condition says so", lambda: installation.condition("namesake", "Valid"))
+    # Of two objects from the same second, the first in the alphabet counts as the older one.
+    installation.apply("DataStream", "pretender", {"streamName": "wanted-by-two", "replication": {"factor": 1}})
+    told = installation.until("a condition says so", lambda: installation.condition("pretender", "Valid"))
     assert (told["status"], told["reason"]) == ("False", "DuplicateStreamName")
     assert installation.condition("original", "Ready")["status"] == "True"
 

@@ -121,6 +121,8 @@ def test_dead_letters_of_a_pipe_are_read_discarded_and_replayed_with_the_keyboar
     press(page, button(card, "Discard all"))
     expect(dialog).to_contain_text("Discard all dead letters of billing?")
     press(page, button(dialog, "Cancel"))
+    # Its `close` event comes later, and would end the next question.
+    expect(page.locator("dialog")).to_have_count(0)
     press(page, button(card, "Discard"))
     expect(dialog).to_contain_text("Discard 1 dead letter of billing?")
     press(page, button(dialog, "Discard"))

@@ -190,6 +190,6 @@ class Shell:
             is_as_shown()
 
     def _replaced(self, text: str) -> str:
-        for old, new in self.replacements.items():
-            text = text.replace(old, new)
-        return text
+        """In one pass, because a port of the test can begin with a port of the page."""
+        pattern = "|".join(map(re.escape, self.replacements))
+        return re.sub(pattern, lambda match: self.replacements[match[0]], text) if pattern else text

@@ -41,12 +41,7 @@ def test_no_record_is_missing_after_a_failover_and_the_way_back(tmp_path: Path) 
         return new
 
     with Server(data_dir=tmp_path / "first") as first, Server(data_dir=tmp_path / "second") as second:
-        # A real port can begin with a port of the page, so no real port is put in before both are gone.
-        replace = {
-            "127.0.0.1:4568": "SECOND",
-            "127.0.0.1:4567": f"127.0.0.1:{first.port}",
-            "SECOND": f"127.0.0.1:{second.port}",
-        }
+        replace = {"127.0.0.1:4567": f"127.0.0.1:{first.port}", "127.0.0.1:4568": f"127.0.0.1:{second.port}"}
         k.client(first).create_stream(StreamName="orders", ShardCount=3)
         k.wait_active(k.client(first), "orders")
         with Shell(tmp_path, replace=replace, env={**ANY_CREDENTIALS, "AWS_ENDPOINT_URL": first.endpoint}) as shell:

@@ -89,11 +89,13 @@ def test_a_reader_follows_children_and_sees_every_record_once(server, kinesis, m
     def follow(shard, done, reading):
         position = k.iterator(reading, name, shard)
         while position:
+            # Before the read, because the last put can follow an empty page.
+            is_all_written = finished.is_set()
             page = reading.get_records(ShardIterator=position)
             seen.extend(page["Records"])
             position = page.get("NextShardIterator")
             if position and not page["Records"]:
-                if finished.is_set() and page["MillisBehindLatest"] == 0:
+                if is_all_written and page["MillisBehindLatest"] == 0:
                     return []
                 time.sleep(0.01)
         done.add(shard)

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import os
+import signal
+
 import pytest
 
 from backup.sites import Site, put, read
@@ -14,8 +17,12 @@ def test_a_stop_without_a_complete_last_point_fails_and_the_next_one_makes_up_fo
     put(kinesis, b"first")
     site.back_up()
     blocked, aside = site.scratch / "bucket" / folder, site.scratch / "aside"
+    # A round between the rename and the link would create the folder again.
+    site.server.process.send_signal(signal.SIGSTOP)
+    os.waitpid(site.server.process.pid, os.WUNTRACED)
     blocked.rename(aside)
     blocked.symlink_to("nowhere")
+    site.server.process.send_signal(signal.SIGCONT)
     put(kinesis, b"second")
     assert site.server.stop() == 1
     assert "are only in the data directory" in site.server.log()

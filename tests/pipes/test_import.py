@@ -5,6 +5,7 @@ from __future__ import annotations
 import datetime
 import json
 import subprocess
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -150,6 +151,9 @@ def test_an_application_starts_a_minute_before_its_oldest_unprocessed_record(ser
         split(mirror.there, mirror.name)
         mirror.there.put_record(StreamName=mirror.name, PartitionKey="k", ExplicitHashKey="0", Data=b"in the child")
         (of_child,) = k.read_all(mirror.there, mirror.name, SECOND)
+        # An import waits for at least one more second. Its time of the source can be a millisecond before the header Date.
+        arrival = of_child["ApproximateArrivalTimestamp"].timestamp()
+        eventually(lambda: time.time() > int(arrival) + 1, what="the second after that of the record")
         empty, number = "shardId-000000000002", aggregate["SequenceNumber"]
         cases = [
             (scan({FIRST: "TRIM_HORIZON"}), aggregate),

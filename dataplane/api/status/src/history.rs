@@ -1,5 +1,6 @@
 //! The shards of a stream over time: when they split and merged, why, and how busy each was.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +14,8 @@ use crate::{Sources, traffic};
 
 /// The most steps of one curve.
 const STEPS_MAX: u128 = 300;
+/// The limits of a shard allow a burst of one second, so a shorter average would show an overload that does not exist.
+const AVERAGED_TIME_MIN: Duration = Duration::from_secs(1);
 /// The range without a start and an end.
 const DEFAULT_RANGE: Duration = Duration::from_mins(15);
 
@@ -109,20 +112,14 @@ fn shard_history(
     let closed = shard.closed_at();
     // The traffic of the newest seconds is not counted yet.
     let counted = Resolution::FiveSeconds.start_of(now);
-    // The time within the step that is counted and in which the shard was open.
-    let measured = |start: Timestamp| {
+    let measured = |(start, counts): (Timestamp, &LoadCounts)| {
         let end = start.plus(steps.step).min(counted);
-        let end = closed.map_or(end, |closed| end.min(closed));
-        let time = end.saturating_since(start.max(opened));
-        (time >= Duration::from_secs(1)).then_some(time)
+        averaged_time(start..end, opened..closed.unwrap_or(end), *counts)
     };
-    let measured: Vec<_> = steps.starts().map(measured).collect();
+    let measured: Vec<_> = steps.starts().zip(&counts).map(measured).collect();
     let with_time = || counts.iter().zip(&measured);
     let load = with_time().map(|(counts, time)| Some(traffic::load(*counts, (*time)?, limits)));
-    let incoming = with_time().map(|(counts, time)| {
-        let seconds = (*time)?.as_secs().max(1);
-        Some(counts.accepted_bytes / seconds)
-    });
+    let incoming = with_time().map(|(counts, time)| per_second(counts.accepted_bytes, (*time)?));
     ShardHistory {
         shard_id: shard.id.to_string(),
         starting_hash_key: shard.range.start().to_string(),
@@ -136,6 +133,23 @@ fn shard_history(
         load: load.collect(),
         incoming_bytes: incoming.collect(),
     }
+}
+
+/// The time over which the `counts` of a `step` are averaged. `None` if the step tells nothing about the load of the shard.
+fn averaged_time(
+    step: Range<Timestamp>,
+    open: Range<Timestamp>,
+    counts: LoadCounts,
+) -> Option<Duration> {
+    let start = step.start.max(open.start);
+    let time = step.end.min(open.end).saturating_since(start);
+    let has_puts = !time.is_zero() && counts.accepted_records + counts.refused_records > 0;
+    (has_puts || time >= AVERAGED_TIME_MIN).then(|| time.max(AVERAGED_TIME_MIN))
+}
+
+fn per_second(count: u64, time: Duration) -> Option<u64> {
+    let rate = (u128::from(count) * 1_000).checked_div(time.as_millis())?;
+    u64::try_from(rate).ok()
 }
 
 /// The place of a key in the hash key space, from 0 to 1.
@@ -193,6 +207,31 @@ fn reshard(reshard: &catalog::Reshard) -> Reshard {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_first_and_the_last_puts_of_a_shard_have_a_rate() {
+        let times = |millis: Range<u64>| {
+            Timestamp::from_millis(millis.start)..Timestamp::from_millis(millis.end)
+        };
+        for (open, accepted_records, expected) in [
+            (0..20_000, 3, Some(600)),
+            (0..20_000, 0, Some(0)),
+            (8_500..20_000, 3, Some(2_000)),
+            (9_700..20_000, 3, Some(3_000)),
+            (0..5_300, 3, Some(3_000)),
+            (9_700..20_000, 0, None),
+            (0..4_000, 0, None),
+        ] {
+            let counts = LoadCounts {
+                accepted_records,
+                accepted_bytes: accepted_records * 1_000,
+                ..LoadCounts::default()
+            };
+            let time = averaged_time(times(5_000..10_000), times(open.clone()), counts);
+            let rate = time.and_then(|time| per_second(counts.accepted_bytes, time));
+            assert_eq!(rate, expected, "open during {open:?}");
+        }
+    }
 
     #[test]
     fn every_range_has_a_resolution_that_is_kept_and_few_steps() {

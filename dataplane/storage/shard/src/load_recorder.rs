@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_domain::Resolution;
+use anabranch_domain::{Resolution, Timestamp};
 use anabranch_process::StateCache;
 use futures_util::future::BoxFuture;
 use tokio::time::{MissedTickBehavior, interval, sleep};
@@ -39,13 +39,8 @@ async fn record(served: Arc<ServedShards>, state_cache: StateCache, stop: Cancel
             let now = served.clock.now();
             for slot in served.slots.all() {
                 slot.free_idle_meter(now);
-                if let Some(counters) = slot.used_counters() {
-                    let before = now.minus(period / 2);
-                    served
-                        .histories
-                        .add(slot.shard.uid, counters.counts(), before);
-                }
             }
+            read_counters(&served, now.minus(period / 2));
             if now.saturating_since(saved) >= SAVE_INTERVAL {
                 saved = now;
                 let served = Arc::clone(&served);
@@ -58,5 +53,17 @@ async fn record(served: Arc<ServedShards>, state_cache: StateCache, stop: Cancel
         }
     };
     stop.run_until_cancelled(recording).await;
+    read_counters(&served, served.clock.now());
     served.histories.save(&state_cache);
+}
+
+/// Adds the traffic since the last reading to the period that contains `time`.
+fn read_counters(served: &ServedShards, time: Timestamp) {
+    for slot in served.slots.all() {
+        if let Some(counters) = slot.used_counters() {
+            served
+                .histories
+                .add(slot.shard.uid, counters.counts(), time);
+        }
+    }
 }

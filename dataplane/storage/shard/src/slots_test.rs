@@ -4,14 +4,17 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use anabranch_domain::quota::ShardLimits;
-use anabranch_domain::{Bootstrap, HashKeyRange, InitialState, ShardId, ShardUid, Timestamp};
-use anabranch_process::Clock;
+use anabranch_domain::{
+    Bootstrap, HashKeyRange, InitialState, Resolution, ShardId, ShardUid, Timestamp,
+};
+use anabranch_process::{Clock, StateCache};
 use anabranch_shard_api::{AppendError, AppendResult, Attempt, ShardRef, ShardTuning as _};
+use tokio_util::sync::CancellationToken;
 
 use crate::handle_test::{World, records};
 use crate::local_shards::{IfThrottled, SlotAppend};
 use crate::serving_test::appended;
-use crate::{ServedShards, ShardMetrics, Throttles};
+use crate::{ServedShards, ShardMetrics, Throttles, record_load_history};
 
 const ONE: ShardUid = ShardUid::from_bits(1);
 const TWO: ShardUid = ShardUid::from_bits(2);
@@ -119,4 +122,23 @@ async fn nothing_is_kept_of_a_deleted_shard() {
     served.remove_deleted(&HashSet::from([ONE]));
     assert!(served.sketch(ONE).is_none() && served.report(ONE).is_none());
     assert_eq!(served.tracked(), HashSet::from([TWO]));
+}
+
+#[tokio::test]
+async fn the_saved_history_has_the_last_puts_before_a_stop() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let state_cache = StateCache::new(Some(directory.path().to_owned()));
+    let before = Arc::new(served(Throttles::new(ShardLimits::aws())));
+    appended(put_ten(&before, ONE).await);
+    let stop = CancellationToken::new();
+    stop.cancel();
+    record_load_history(before, state_cache.clone(), stop).await;
+
+    let after = served(Throttles::new(ShardLimits::aws()));
+    after.histories.load(&state_cache);
+    let periods = after
+        .histories
+        .periods(ONE, Resolution::FiveSeconds, Timestamp::EPOCH);
+    assert_eq!(periods.len(), 1);
+    assert_eq!(periods[0].counts.accepted_records, 10);
 }

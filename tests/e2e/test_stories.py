@@ -225,9 +225,8 @@ def test_says_of_what_it_cannot_do_what_to_write_instead(installation: Installat
 
 def test_the_second_stream_of_a_name_is_told_so(installation: Installation) -> None:
     installation.stream("original", 1, streamName="wanted-by-two")
-    # Of two objects from the same second, the first in the alphabet counts as the older one.
-    installation.apply("DataStream", "pretender", {"streamName": "wanted-by-two", "replication": {"factor": 1}})
-    told = installation.until("a condition says so", lambda: installation.condition("pretender", "Valid"))
+    installation.apply("DataStream", "namesake", {"streamName": "wanted-by-two", "replication": {"factor": 1}})
+    told = installation.until("a condition says so", lambda: installation.condition("namesake", "Valid"))
     assert (told["status"], told["reason"]) == ("False", "DuplicateStreamName")
     assert installation.condition("original", "Ready")["status"] == "True"
 

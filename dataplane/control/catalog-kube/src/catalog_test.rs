@@ -260,7 +260,23 @@ async fn a_shard_has_no_owner_but_an_annotation_with_the_uid_of_its_data_stream(
 }
 
 #[tokio::test]
-async fn a_change_of_an_outdated_object_is_refused() {
+async fn a_duplicate_from_the_same_second_does_not_take_the_name_of_a_stream() {
+    let server = Server::default();
+    create_data_stream(&server, &json!({}));
+    let mut duplicate = server.object(&format!("{STREAMS}/clicks"));
+    duplicate["metadata"]["name"] = json!("another");
+    duplicate["spec"]["streamName"] = json!("clicks");
+    let catalog = initialized(&server).await;
+    server.handle(&Method::POST, STREAMS, duplicate);
+    list(&catalog, &server);
+    let name = "clicks".parse().expect("a valid name");
+    let view = catalog.reader().shared.view();
+    assert_eq!(view.objects_of[&name].len(), 2);
+    assert_eq!(view.object_of_stream(&name).as_deref(), Some("clicks"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_change_of_an_outdated_object_is_refused_until_the_watch_has_caught_up() {
     let server = Server::default();
     create_data_stream(&server, &json!({}));
     initialized(&server).await;
@@ -286,11 +302,12 @@ async fn a_change_of_an_outdated_object_is_refused() {
         "committed on an outdated object: {refused:?}"
     );
     let patches = server.0.lock().expect("not poisoned").patches;
-    list(&gateway, &server);
-    gateway
-        .commit(change)
-        .await
-        .expect("a commit on the newest object");
+    let late_watch = async {
+        tokio::time::sleep(Duration::from_millis(600)).await;
+        list(&gateway, &server);
+    };
+    let (committed, ()) = tokio::join!(gateway.commit(change), late_watch);
+    committed.expect("a commit on the newest object");
     let spec = &server.object(&path)["spec"];
     assert_eq!(
         (&spec["retention"], &spec["tags"]["team"]),

@@ -5,10 +5,11 @@ mod execute;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anabranch_catalog::CatalogError;
-use anabranch_domain::StreamName;
 use anabranch_domain::catalog::{Change, ObjectKey, Snapshot};
+use anabranch_domain::{Backoff, StreamName};
 use anabranch_process::Clock;
 use arc_swap::ArcSwap;
 use futures_util::future::BoxFuture;
@@ -27,6 +28,9 @@ use crate::{account, projection};
 
 /// Attempts of a change whose objects other writers change at the same time.
 const CONFLICTS_MAX: u32 = 8;
+/// The pauses between these attempts add up to more than the time for which the watch collects events.
+const CONFLICT_BACKOFF: Backoff =
+    Backoff::new(Duration::from_millis(10), Duration::from_millis(250));
 
 pub(crate) struct Shared {
     pub api: Api,
@@ -173,6 +177,7 @@ impl Shared {
         placements: Placements,
     ) -> Result<Arc<Snapshot>, CatalogError> {
         let _guard = self.write_lock.lock().await;
+        let mut backoff = CONFLICT_BACKOFF;
         for _ in 0..CONFLICTS_MAX {
             let mut planned = self.plan(&change)?;
             place_new_shards(&mut planned.writes, &placements);
@@ -180,6 +185,10 @@ impl Shared {
                 Ok(()) => return Ok(self.newest.load_full()),
                 Err(WriteError::Conflict) => {
                     debug!("conflicting update of custom resources, retrying");
+                    // The operator reconciles again by itself, and a pause would hold up its other streams.
+                    if self.config.role != Role::Operator {
+                        tokio::time::sleep(backoff.next_delay()).await;
+                    }
                 }
                 Err(WriteError::Failed(failure)) => return Err(CatalogError::Unavailable(failure)),
             }

@@ -44,9 +44,10 @@ impl View {
             let created = self.objects.streams.get(*object)?.creation_timestamp()?;
             Some(created.0)
         };
+        // Creation times have whole seconds, so a later duplicate can have the age of a stream that is in use.
         objects
             .iter()
-            .min_by_key(|object| (age(object), (*object).clone()))
+            .min_by_key(|object| (age(object), !self.is_initialized(object), *object))
             .cloned()
     }
 

@@ -47,9 +47,7 @@ def test_a_search_finds_a_record_among_many_and_says_what_it_searched(page, cons
         if batch == 4:
             kinesis.put_record(StreamName="many", **lost)
 
-    # A frame after it appears, the form takes its values from the address, and the first search begins.
-    with page.expect_request("**/SearchRecords"):
-        page.goto(f"{console}/streams/many/records")
+    page.goto(f"{console}/streams/many/records")
     page.get_by_label("Data contains").fill("o-4711")
     page.get_by_label("Data contains").press("Enter")
     status = page.locator(".search-status")

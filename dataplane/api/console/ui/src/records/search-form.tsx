@@ -1,4 +1,4 @@
-import { useEffect, useState } from 'preact/hooks';
+import { useLayoutEffect, useState } from 'preact/hooks';
 import { now } from '../api/client';
 import { TimeInput } from '../components/time-input';
 import { count, shortShardId } from '../format';
@@ -16,7 +16,8 @@ type Props = { criteria: Criteria; shards: string[]; onSearch: (criteria: Criter
 
 export function SearchForm({ criteria, shards, onSearch }: Props) {
   const [draft, setDraft] = useState(criteria);
-  useEffect(() => setDraft(criteria), [JSON.stringify(criteria)]);
+  // An ordinary effect runs a frame later, and would drop what was typed until then.
+  useLayoutEffect(() => setDraft(criteria), [JSON.stringify(criteria)]);
   const change = (values: Partial<Criteria>) => setDraft({ ...draft, ...values });
   const changeStart = (start: Start) => {
     const next = { ...draft, start, value: start === 'since' ? String(now() - 3600_000) : '' };

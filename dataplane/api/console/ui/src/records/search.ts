@@ -65,7 +65,9 @@ export async function* searchNewest(
   { rate, retention }: Activity,
   cancel: AbortSignal,
 ): AsyncGenerator<Progress> {
-  const since = (seconds: number) => (seconds < retention ? Math.round(now() - seconds * 1000) : 'TrimHorizon');
+  // A moving end could take the period past the records that were counted in it.
+  const end = now();
+  const since = (seconds: number) => (seconds < retention ? Math.round(end - seconds * 1000) : 'TrimHorizon');
   const countSince = async (seconds: number) => {
     const result = await call('SearchRecords', { ...search, From: since(seconds), Limit: 1 }, cancel);
     return result.SearchedRecords + result.RemainingRecords;

@@ -138,10 +138,11 @@ impl PipeReport {
 
     fn stored_health(&self, configured: &ConfiguredPipe) -> StoredPipeHealth {
         let pipe = &configured.pipe;
+        // Read before the last error, so that a rejection is never shown without its error.
+        let rejected_records = self.facts.lock().recent_rejections.count();
         let health = self.health_in(pipe.local_stream());
         let counts = self.totals.lock().sum();
         let dead_letters = self.totals.lock().dead_letters(pipe);
-        let rejected_records = self.facts.lock().recent_rejections.count();
         StoredPipeHealth {
             stream: pipe.local_stream().to_owned(),
             target: configured.target_name().to_owned(),

@@ -20,6 +20,7 @@ use crate::directory_scan::DirectoryScan;
 use crate::fault::io_error;
 use crate::fsync_probe::FsyncProbe;
 use crate::health::Health;
+use crate::open::Database;
 use crate::options::RocksOptions;
 use crate::queue::{Answer, Bounds, CommitQueue, Rejected, Request};
 use crate::read;
@@ -69,10 +70,11 @@ impl RocksStore {
         let directory = data_dir.uid().to_bits();
         let end = scan.replay.end;
         let epoch = scan.replay.epoch;
+        let rocks = data_dir.rocks_path();
+        let seemed_intact = scan.index_damage.is_none();
         let index = match scan.open_index(&data_dir, options) {
             // A compaction can find damage during the replay. That marks the index, so the second attempt builds it again.
-            Err(StoreError::Corrupt { .. }) => {
-                let rocks = data_dir.rocks_path();
+            Err(StoreError::Corrupt { .. }) if seemed_intact && Database::is_marked(&rocks) => {
                 DirectoryScan::read(&data_dir, &rocks, Arc::clone(&files), options)?
                     .open_index(&data_dir, options)?
             }

@@ -206,3 +206,23 @@ async fn a_lowered_maximum_makes_no_good_record_a_dead_letter() {
         check(max_receive_count, Some(2)).await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_lowered_maximum_gives_no_extra_attempt_to_a_record_that_failed_alone() {
+    let attributes = QueueAttributes {
+        visibility_timeout_secs: 0,
+        max_receive_count: None,
+    };
+    let world = World::new(0, attributes).await;
+    world.put(0, &["poison".to_owned()], None);
+    for _ in 0..3 {
+        assert_eq!(world.receive(Path::Normal, 10).await.len(), 1);
+    }
+    world.cluster.apply(UpdateQueue {
+        id: QUEUE,
+        visibility_timeout_secs: None,
+        dead_letters: Some(DeadLetters::AfterReceives(2)),
+    });
+    assert!(world.receive(Path::Normal, 10).await.is_empty());
+    assert_eq!(world.backlog().await.dead_visible, 1);
+}

@@ -139,7 +139,8 @@ PARTS = (
         f"tools/setup/packages.sh cluster && tools/setup/pytest.sh 0 install --deselect {CARGO_INSTALL}",
         Lane.CPU,
         (*PACKAGED, *HARNESS, "*Cargo.toml", "Dockerfile", ".dockerignore", "Makefile", "README.md", "docs", "tests/install"),
-        BUILT,
+        # The build in a clone starts from the dev build, also if `build` uses the release profile.
+        (*BUILT, "build-tests"),
         stages=IN_CI | {Stage.RELEASE: "-m nightly"},
     ),
     sdk("rust", Lane.CPU),

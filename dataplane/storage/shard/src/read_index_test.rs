@@ -57,7 +57,11 @@ fn only_a_leader_with_a_majority_confirms_the_end() {
     until("the transfer target leads", || {
         confirm(&cluster, 1) == Ok(())
     });
-    assert_eq!(confirm(&cluster, 0), led_by(1));
+    until("the old leader names the new one", || {
+        let confirmed = confirm(&cluster, 0);
+        assert!(confirmed.is_err(), "it no longer leads");
+        confirmed == led_by(1)
+    });
 
     // It still presumes to lead, and cannot know whether the others elected a new leader.
     cluster.kill(0);

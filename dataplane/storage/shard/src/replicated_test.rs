@@ -222,7 +222,7 @@ impl Cluster {
     }
 
     /// Like the operator, repeats a transfer of the leadership that has taken too long.
-    pub(crate) fn hand_over(&self, from: usize, to: usize) {
+    pub(crate) fn hand_over(&self, mut from: usize, to: usize) {
         let target = self.disks[to];
         let begun = Instant::now();
         loop {
@@ -235,6 +235,13 @@ impl Cluster {
                 return;
             }
             assert!(begun.elapsed() < TIME_LIMIT, "{handed:?}");
+            // A third replica may have won an election meanwhile.
+            let leader = self.run(from, |shard| async move {
+                shard.group().leadership().other_leader()
+            });
+            from = (0..REPLICAS)
+                .find(|slot| self.processes[*slot].is_some() && leader == Some(pod(*slot)))
+                .unwrap_or(from);
             std::thread::sleep(Duration::from_millis(10));
         }
     }

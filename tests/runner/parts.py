@@ -154,6 +154,16 @@ PARTS = (
         (*BUILT, "kubernetes"),
         stages=IN_NIGHTLY,
     ),
+    # A cluster of their own spares these stories the idle installations of other workers. The pods of the chaos tests take
+    # all cores, and would starve a second part.
+    Part(
+        "cluster-exclusive",
+        "tools/setup/pytest.sh 0 e2e -m 'nightly and exclusive'",
+        Lane.CPU,
+        STORIES,
+        (*BUILT, "kubernetes"),
+        stages=IN_NIGHTLY,
+    ),
     # These tests run thousands of pipes and several JVMs. Beside a busy cluster, they would miss their deadlines.
     Part(
         "pipes-nightly",
@@ -171,15 +181,6 @@ PARTS = (
         STORIES,
         (*BUILT, "kubernetes"),
         stages=CORE_FIRST,
-    ),
-    # A cluster of their own spares these stories the idle installations of other workers.
-    Part(
-        "cluster-exclusive",
-        "tools/setup/pytest.sh 0 e2e -m 'nightly and exclusive'",
-        Lane.CLUSTER,
-        STORIES,
-        (*BUILT, "kubernetes"),
-        stages=IN_NIGHTLY,
     ),
     Part(
         "durability",

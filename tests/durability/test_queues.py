@@ -85,14 +85,16 @@ def test_kills_under_load_lose_no_record_and_deliver_no_acknowledged_one(server,
                 values = [b"%d" % (len(sent) + number) for number in range(500)]
                 queue.put(*values)
                 sent.update(values)
+                # On a slow machine, the backlog would otherwise grow with each round.
+                k.eventually(lambda: len(sent) - len(received) <= 1000, what="at most 1,000 records that nobody has received")
                 time.sleep(chance.uniform(0, 0.1))
                 server.kill()
                 server.start()
             k.eventually(lambda: backlog(server, "Visible", "InFlight") == [0, 0], seconds=60, what="an empty queue")
         finally:
             stop.set()
-    for worker in workers:
-        worker.result()
+            for worker in workers:
+                worker.result()
     assert (received, late) == (sent, [])
 
 

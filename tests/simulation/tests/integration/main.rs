@@ -1,0 +1,4 @@
+//! Tests that run the binary of the simulation.
+
+mod determinism;
+mod scenarios;

@@ -6,13 +6,12 @@ import contextlib
 import datetime
 import hashlib
 import json
-import os
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
 from harness import kinesis as k
+from harness.process import Process
 from harness.server import ACCOUNT_ID, Server, binary
 from releases.archive import HOUR, START, FixedClock, pack, unpack
 
@@ -89,15 +88,12 @@ def pipe(server: Server) -> Iterator[None]:
     """Copies the stream `source` to `copy`. Stops gracefully, which stores its position."""
     (server.scratch / "pipe.yaml").write_text(PIPE)
     command = [binary(), "pipe", "--file", str(server.scratch / "pipe.yaml"), "--endpoint-url", server.endpoint]
-    with server.log_path.open("ab") as log:
-        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env={**os.environ, **server.env})
+    worker = Process(command, server.log_path, env=server.env).spawn()
     try:
         yield
-        process.terminate()
-        process.wait(60)
+        worker.stop()
     finally:
-        process.kill()
-        process.wait()
+        worker.kill()
 
 
 def change(kinesis: Any, action: str, stream: str, **arguments: Any) -> None:

@@ -1,14 +1,13 @@
 """Dashboards and alerts that were written for a release keep working."""
 
 import re
-import subprocess
 import urllib.request
 from pathlib import Path
 
 import pytest
 
-from harness import kinesis as k
 from harness.server import binary, free_port
+from harness.service import Service
 from reference import metrics
 from releases import interface
 
@@ -56,20 +55,10 @@ def test_an_operator_on_standby_exports_both_names_of_its_leadership(tmp_path):
         f"{{current-context: a, clusters: [{{name: a, cluster: {{server: 'http://127.0.0.1:{closed}'}}}}],"
         " users: [{name: a, user: {}}], contexts: [{name: a, context: {cluster: a, user: a}}]}"
     )
-
-    def scrape():
-        try:
-            return urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=10).read().decode()
-        except OSError:
-            return None
-
     command = [Path(binary()).with_name("anabranch-operator"), "--namespace", "shop", "--admin-listen", f"127.0.0.1:{port}"]
     command += ["--shard-image", "anabranch"]
-    with subprocess.Popen(command, env={"KUBECONFIG": str(tmp_path / "kubeconfig")}) as operator:
-        try:
-            text = k.eventually(scrape, what="the operator's metrics")
-        finally:
-            operator.kill()
+    with Service(command, port=port, env={"KUBECONFIG": str(tmp_path / "kubeconfig")}) as operator:
+        text = urllib.request.urlopen(f"{operator.endpoint}/metrics", timeout=60).read().decode()
     assert 'anabranch_operator_is_leader{namespace="shop"} 0\n' in text
     assert 'anabranch_operator_leads{namespace="shop"} 0\n' in text
     assert headers(text, "HELP")["anabranch_operator_leads"] == "Deprecated: use anabranch_operator_is_leader"

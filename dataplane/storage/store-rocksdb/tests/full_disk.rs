@@ -110,7 +110,7 @@ fn wait_for_free_space(store: &RocksStore) {
 }
 
 /// Truncates the file, which frees its space at once, even if a child process of another test has the file open.
-fn free_space_of(filler: &Path) {
+fn truncate(filler: &Path) {
     fs::write(filler, b"").expect("ours");
 }
 
@@ -230,7 +230,7 @@ fn a_disk_filled_by_other_files_loses_nothing_and_recovers() {
         Box::new(move |result| sender.send(result).expect("waited for")),
     );
     assert!(receiver.try_recv().is_err(), "the disk is full");
-    free_space_of(&filler);
+    truncate(&filler);
     receiver
         .recv()
         .expect("done is always called")
@@ -260,7 +260,7 @@ fn a_disk_that_is_full_at_the_end_of_a_segment_recovers() {
     // The store is idle between these two.
     store.release().expect("nothing to release");
     store.release().expect("nothing to release");
-    free_space_of(&filler);
+    truncate(&filler);
     append(&store, 1, 0, &vec![1; VALUE_BYTES]).expect("puts work again");
 }
 
@@ -281,7 +281,7 @@ fn a_flush_that_found_the_disk_full_needs_less_space_than_a_memtable() {
     });
     let waited = trimmed.recv_timeout(Duration::from_secs(1));
     waited.expect_err("the flush has no space");
-    free_space_of(&filler);
+    truncate(&filler);
     let waited = trimmed.recv_timeout(Duration::from_mins(2));
     waited.expect("the flush is repeated");
     append(&*store, 1, 30, &vec![1; VALUE_BYTES]).expect("puts work again");
@@ -308,7 +308,7 @@ fn a_store_on_a_full_disk_can_be_closed_and_reopened() {
         .recv()
         .expect("done is always called")
         .expect_err("the disk is full");
-    free_space_of(&filler);
+    truncate(&filler);
     let store = RocksStore::open(&disk.path, &options(0)).expect("the same store");
     assert_whole(&store, 0, end);
 }

@@ -82,7 +82,8 @@ impl Election<'_> {
                         }
                     }
                     next_round = Instant::now() + VOTE_ROUND_TIMEOUT;
-                    replica.try_change(|replica| replica.campaign(Campaign::Election))?;
+                    let term_min = self.0.settings.term_clock.term_min();
+                    replica.try_change(|replica| replica.campaign(Campaign::Election, term_min))?;
                 }
             }
             if Instant::now() >= deadline {

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
+use anabranch_process::Clock;
+
 use crate::pod_loop::Loops;
+use crate::term_clock::TermClock;
 use crate::{Damage, FollowerThrottle, Peers};
 
 /// What all groups of a process share. Their logs are in one store.
@@ -17,6 +20,7 @@ pub struct GroupSettings {
     /// Limits what is sent to lagging followers.
     pub follower_throttle: Arc<FollowerThrottle>,
     pub(crate) loops: Arc<Loops>,
+    pub(crate) term_clock: TermClock,
 }
 
 impl GroupSettings {
@@ -26,8 +30,15 @@ impl GroupSettings {
     }
 
     /// Settings of groups with replicas in other processes.
-    pub fn replicated(peers: Arc<Peers>, follower_throttle: FollowerThrottle) -> Self {
-        Self::new(peers.node(), Some(peers), follower_throttle)
+    pub fn replicated(
+        peers: Arc<Peers>,
+        follower_throttle: FollowerThrottle,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
+        Self {
+            term_clock: TermClock::new(clock),
+            ..Self::new(peers.node(), Some(peers), follower_throttle)
+        }
     }
 
     fn new(node: u64, peers: Option<Arc<Peers>>, follower_throttle: FollowerThrottle) -> Self {
@@ -37,6 +48,7 @@ impl GroupSettings {
             damage: Arc::default(),
             follower_throttle: Arc::new(follower_throttle),
             loops: Arc::default(),
+            term_clock: TermClock::default(),
         }
     }
 }

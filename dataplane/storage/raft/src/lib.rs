@@ -45,6 +45,7 @@ mod running;
 mod state_machine;
 mod stored_values;
 mod sync;
+mod term_clock;
 mod throttle;
 mod transport;
 mod trimming;

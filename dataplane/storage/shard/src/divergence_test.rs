@@ -12,7 +12,7 @@ use anabranch_store::{Family, KeyRange, LogError, MemoryStore, Order, Store, Wri
 
 use crate::handle_test::{everything, records};
 use crate::problems::problems_of;
-use crate::replicated_test::{Cluster, SHARD, TIME_LIMIT};
+use crate::replicated_test::{Cluster, SHARD, ShiftedClock, TIME_LIMIT};
 use crate::{Scrubber, ShardLimits};
 
 type Records = Vec<(u64, String)>;
@@ -176,20 +176,17 @@ fn asynchronous_durability_keeps_the_records_from_after_a_rollback_of_most_volum
     let mut expected = append_all(&cluster, "shared", 1);
     cluster.wait_for_all(&expected);
     let earlier = [1, 2].map(|slot| copy_of(&*cluster.stores[slot]));
-    // The first replica gets a later term than the others reach after their rollback.
-    for _ in 0..4 {
-        cluster.hand_over(0, 2);
-        cluster.hand_over(2, 0);
-    }
+    cluster.hand_over(0, 2);
+    cluster.hand_over(2, 0);
     append_all(&cluster, "before", 2);
     kill_all(&mut cluster);
     cluster.stores[1..].clone_from_slice(&earlier);
     let lagging = copy_of(&*cluster.stores[2]);
     cluster.has_async_durability = true;
+    // With this clock, the first replica has a later term than the others reach after their rollback.
+    cluster.clock = ShiftedClock(-600);
     cluster.start(1);
     cluster.start(2);
-    // The second replica has not led before. If a replica wins the same term twice, the logs are exactly those of a power loss.
-    cluster.hand_over(2, 1);
     expected.extend(append_all(&cluster, "after", 20));
     cluster.wait_for_all(&expected);
     kill_all(&mut cluster);
@@ -200,6 +197,46 @@ fn asynchronous_durability_keeps_the_records_from_after_a_rollback_of_most_volum
     cluster.append("elected");
     cluster.start(1);
     assert_keeps(&cluster, 1, 21);
+}
+
+#[test]
+fn a_replica_from_before_a_rollback_does_not_outvote_the_later_records() {
+    let mut cluster = Cluster::new();
+    let mut expected = append_all(&cluster, "shared", 1);
+    cluster.wait_for_all(&expected);
+    let earlier = [1, 2].map(|slot| copy_of(&*cluster.stores[slot]));
+    for _ in 0..4 {
+        cluster.hand_over(0, 2);
+        cluster.hand_over(2, 0);
+    }
+    kill_all(&mut cluster);
+    cluster.stores[1..].clone_from_slice(&earlier);
+    cluster.clock = ShiftedClock(60);
+    cluster.start(1);
+    cluster.start(2);
+    expected.extend(append_all(&cluster, "after", 3));
+    cluster.wait_for_all(&expected);
+
+    kill_all(&mut cluster);
+    cluster.start(0);
+    cluster.start(1);
+    expected.push(cluster.append("last"));
+    cluster.wait_for_all(&expected);
+}
+
+#[test]
+fn a_wrong_clock_prevents_no_election() {
+    const YEAR: i64 = 365 * 86_400;
+    let mut cluster = Cluster::new();
+    let mut expected = Vec::new();
+    for years in [500, 20, -20] {
+        kill_all(&mut cluster);
+        cluster.clock = ShiftedClock(years * YEAR);
+        cluster.start(0);
+        cluster.start(1);
+        expected.push(cluster.append(&years.to_string()));
+        cluster.wait_for_all(&expected);
+    }
 }
 
 #[test]

@@ -73,7 +73,7 @@ impl ShardRegistry {
         peers: Arc<Peers>,
     ) -> Self {
         let follower_throttle = FollowerThrottle::new(limits.catch_up_bytes_per_sec);
-        let settings = GroupSettings::replicated(peers, follower_throttle);
+        let settings = GroupSettings::replicated(peers, follower_throttle, Arc::clone(&clock));
         Self::with_settings(store, limits, keys, clock, settings)
     }
 

@@ -60,6 +60,19 @@ pub(crate) struct Cluster {
     pub has_async_durability: bool,
     /// Whether the processes that start from now on find the shard on their disks, instead of creating it.
     pub is_created: bool,
+    /// The clock of the processes that start from now on.
+    pub clock: ShiftedClock,
+}
+
+/// Runs this many seconds ahead of the system clock.
+#[derive(Clone, Copy)]
+pub(crate) struct ShiftedClock(pub i64);
+
+impl Clock for ShiftedClock {
+    fn now(&self) -> Timestamp {
+        let millis = SystemClock.now().as_millis();
+        Timestamp::from_millis(millis.saturating_add_signed(self.0 * 1_000))
+    }
 }
 
 pub(crate) fn pod(slot: usize) -> PodName {
@@ -109,6 +122,7 @@ impl Cluster {
             initial_state: INITIAL_STATE,
             has_async_durability: false,
             is_created: false,
+            clock: ShiftedClock(0),
         };
         for slot in 0..REPLICAS {
             cluster.start(slot);
@@ -139,10 +153,10 @@ impl Cluster {
         };
         let disk = self.disks[slot];
         let is_restart = self.is_created;
+        let clock: Arc<dyn Clock> = Arc::new(self.clock);
         let async_shards = self.has_async_durability.then_some(SHARD);
         let (registry, peers) = runtime.block_on(async move {
             let peers = Peers::new(pod(slot), disk, incarnation, locate);
-            let clock: Arc<dyn Clock> = Arc::new(SystemClock);
             let registry =
                 ShardRegistry::replicated(store, limits, KeyRing::new(), clock, peers.clone());
             let registry = Arc::new(registry);

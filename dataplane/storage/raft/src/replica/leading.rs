@@ -56,9 +56,9 @@ impl Replica {
         self.send_requests()
     }
 
-    /// Starts an election in the next term. Does nothing on a leader, on a replica that is no voter, and while entries are
-    /// not on disk.
-    pub(crate) fn campaign(&mut self, campaign: Campaign) -> Result<(), LogError> {
+    /// Starts an election in the next term, or in `term_min` if that is later. Does nothing on a leader, on a replica that is no
+    /// voter, and while entries are not on disk.
+    pub(crate) fn campaign(&mut self, campaign: Campaign, term_min: u64) -> Result<(), LogError> {
         let own = self.raft.id;
         let is_stored = self.raft.raft_log.persisted == self.log().end;
         if self.leadership().is_some() || !self.members.has_voter(own) || !is_stored {
@@ -70,7 +70,7 @@ impl Replica {
             return Ok(());
         }
         let term = self.vote.map_or(0, |vote| vote.leader.term);
-        let vote = Vote::new(term.saturating_add(1), own);
+        let vote = Vote::new(term.saturating_add(1).max(term_min), own);
         // The library increments its term when it campaigns, so start one below the wanted number.
         let number = self.term_of(vote.leader)?;
         self.raft.become_follower(number - 1, raft::INVALID_ID);

@@ -197,13 +197,14 @@ impl Receiver<'_> {
         if self.0.is_joining() {
             return Ok("the replica has not finished joining");
         }
+        let term_min = self.0.settings.term_clock.term_min();
         let deadline = Instant::now() + TAKE_OVER_TIMEOUT;
         match replica
             .wait_for(deadline, |it| it.can_take_over(&request))
             .await
         {
             Some(true) => replica
-                .try_change(|it| it.campaign(Campaign::Transfer))
+                .try_change(|it| it.campaign(Campaign::Transfer, term_min))
                 .map(|()| ""),
             Some(false) => Ok("the replica has voted since, or has diverged"),
             None => Ok("the replica lacks a part of the log"),

@@ -124,9 +124,9 @@ fn extend_cursor(edit: &mut Edit<'_>, watermark: &Watermark) -> u64 {
     let cursor = edit.cursor(watermark.shard);
     if cursor.expired_at.is_none() && watermark.end >= cursor.end && watermark.continues(cursor) {
         if let Some(extension) = watermark.extension {
-            // The first mark is new only to a cursor of release 0.3.
-            cursor.extend_to(extension.from);
-            cursor.extend_to(extension.to);
+            // `from` is new only to a cursor of release 0.3.
+            let earlier = extension.before.into_iter().chain([extension.from]);
+            cursor.extend_to(extension.to, earlier);
         }
         cursor.end = watermark.end;
         cursor.arrival = cursor.arrival.max(watermark.arrival);

@@ -443,7 +443,12 @@ fn a_watermark_extends_only_the_cursor_that_it_was_compared_with() {
     };
     let mut offer = |epoch, from, to: Mark| {
         let mut take = replica.take_of(&[to.end], 10, HOUR);
-        take.watermarks[0].extension = Some(Extension { epoch, from, to });
+        take.watermarks[0].extension = Some(Extension {
+            epoch,
+            from,
+            to,
+            before: None,
+        });
         replica.restart();
         ordinals(&replica.send(Command::Take(take)).taken)
     };

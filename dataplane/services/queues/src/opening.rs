@@ -132,9 +132,11 @@ impl Queues {
         if !is_closed {
             let first = with_deadline(self.shards.locate(stream, shard, from)).await?;
             let end = with_deadline(self.shards.high_watermark(stream, shard)).await?;
-            cursor.next = first.ordinal.min(end.next_ordinal);
-            let start = self.log_of(stream, shard).mark(cursor.next).await?;
-            cursor.extend_to(start);
+            let skipped = 0..first.ordinal.min(end.next_ordinal);
+            if let Some(marks) = self.log_of(stream, shard).end_marks(skipped).await? {
+                cursor.extend_to(marks.last, marks.before);
+            }
+            cursor.next = cursor.end;
             cursor.arrival = end.last_arrival.as_millis();
         }
         Ok(ShardCursor {

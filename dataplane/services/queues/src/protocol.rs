@@ -96,10 +96,19 @@ impl Cursor {
         (newest.end == self.end).then_some(newest)
     }
 
-    /// Moves `end` forward to `mark`.
-    pub fn extend_to(&mut self, mark: Mark) {
-        self.end = mark.end;
-        marks::push(&mut self.marks, mark);
+    /// The end of the newest mark.
+    pub(crate) fn marked_end(&self) -> u64 {
+        self.marks.last().map_or(0, |mark| mark.end)
+    }
+
+    /// Moves `end` forward to `last`. `earlier` are other marks from the same log, in any order.
+    pub fn extend_to(&mut self, last: Mark, earlier: impl IntoIterator<Item = Mark>) {
+        let mut new: Vec<_> = earlier.into_iter().chain([last]).collect();
+        new.sort_by_key(|mark| mark.end);
+        for mark in new {
+            marks::push(&mut self.marks, mark);
+        }
+        self.end = last.end;
     }
 
     /// Moves `end` in either direction, without knowing the record before it. Unless a mark is there, or that record has
@@ -245,7 +254,7 @@ pub struct Watermark {
     pub extension: Option<Extension>,
 }
 
-/// Two marks that a gateway has found in the same log: that of a cursor, and that of a watermark.
+/// Marks that a gateway has found in the same log: `from` is that of a cursor, and `to` that of a watermark.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
 pub struct Extension {
     /// The epoch of the cursor.
@@ -255,6 +264,9 @@ pub struct Extension {
     pub from: Mark,
     #[prost(message, required, tag = 3)]
     pub to: Mark,
+    /// The mark of the entry before `to`, if the cursor needs it.
+    #[prost(message, optional, tag = 4)]
+    pub before: Option<Mark>,
 }
 
 impl Watermark {

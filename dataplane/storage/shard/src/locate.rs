@@ -141,18 +141,25 @@ pub(crate) async fn unread(journal: &Arc<Journal>, next_ordinal: u64) -> Result<
     let envelope = envelope_of(journal, position.log_index).await?;
     // A trim in the meantime has changed the answer.
     let envelope = envelope.ok_or(LogError::Reloading)?;
-    Ok(Unread {
-        records: high_watermark.next_ordinal - first,
-        oldest_arrival: Some(envelope.time),
-        next_checksum: checksum_at(journal, &envelope, next_ordinal),
-    })
+    let records = high_watermark.next_ordinal - first;
+    Ok(unread_at(journal, &envelope, next_ordinal, records))
 }
 
-/// The checksum of an entry, if it has the record `ordinal`. A search for an expired or damaged entry finds a neighbour.
-pub(crate) fn checksum_at(journal: &Journal, envelope: &Envelope, ordinal: u64) -> Option<u32> {
-    (envelope.first_ordinal..envelope.next_ordinal())
-        .contains(&ordinal)
-        .then(|| envelope.checksum(journal.shard()))
+/// `found` is the result of a search for the record `ordinal`. That is a later entry if the record has expired, and an earlier one
+/// if the record is damaged.
+pub(crate) fn unread_at(journal: &Journal, found: &Envelope, ordinal: u64, records: u64) -> Unread {
+    let has_record = (found.first_ordinal..found.next_ordinal()).contains(&ordinal);
+    let start = if has_record {
+        found.first_ordinal
+    } else {
+        found.next_ordinal()
+    };
+    Unread {
+        records,
+        oldest_arrival: Some(found.time),
+        next_checksum: has_record.then(|| found.checksum(journal.shard())),
+        entry_start: (start <= ordinal).then_some(start),
+    }
 }
 
 /// Whether a record is left that is not trimmed, also one that is not known to be committed. `journal` must be loaded.

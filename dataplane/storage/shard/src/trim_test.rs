@@ -182,6 +182,12 @@ async fn a_damaged_entry_hides_no_other_from_a_search() {
         for (ordinal, time) in (0..).zip(times.iter().copied()) {
             let expected = (ordinal != damaged).then_some(time);
             assert_eq!(first(ReadFrom::Ordinal(ordinal)).await, expected);
+            // The count of the unread records needs the first entry.
+            if damaged > 0 {
+                let unread = log.shard.unread(ordinal).await.expect("counted");
+                assert_eq!(unread.entry_start, Some(ordinal));
+                assert_eq!(unread.next_checksum.is_some(), ordinal != damaged);
+            }
             // The damaged entry may have the time of the next one.
             let expected = expected.filter(|_| ordinal != damaged + 1);
             let at_time = ReadFrom::Timestamp(Timestamp::from_secs(time));

@@ -1,7 +1,8 @@
-//! A queue skips no record that replaces a lost one, and goes back only after a loss, whatever the clock did.
+//! A queue skips no record that replaces a lost one, and goes back only after a loss or damage, whatever the clock did.
 
 use std::time::Duration;
 
+use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::QueueAttributes;
 use anabranch_process::Clock as _;
 use anabranch_queues::{Path, Settlement};
@@ -15,6 +16,13 @@ fn put_later(world: &World, texts: &[&str]) {
     world.cluster.parts().skipped += Duration::from_mins(1);
     for text in texts {
         world.put(0, &[(*text).to_owned()], None);
+    }
+}
+
+/// Appends one entry for each letter to shard 0.
+fn put_letters_at(world: &World, time: Timestamp, letters: &str) {
+    for letter in letters.chars() {
+        world.put_at(time, 0, &[letter.to_string()], None);
     }
 }
 
@@ -33,6 +41,16 @@ async fn work(world: &World) -> String {
         world
             .settle(Path::Normal, &delivery, Settlement::Acknowledge)
             .await;
+    }
+    texts
+}
+
+/// Like [`work`], but also for the records that return after a timeout.
+async fn work_until_idle(world: &World) -> String {
+    let mut texts = String::new();
+    for _ in 0..5 {
+        world.cluster.parts().skipped += Duration::from_mins(1);
+        texts += &work(&World::gateway_of(&world.cluster)).await;
     }
     texts
 }
@@ -146,28 +164,91 @@ async fn an_unreadable_replacement_hides_no_loss() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn acknowledged_records_that_are_unreadable_for_a_while_do_not_return() {
+async fn an_entry_that_becomes_unreadable_repeats_at_most_its_own_records() {
     for fault in faults() {
-        for first_damaged in 0..4 {
+        for damaged in 0..4 {
             let world = World::new(0, QueueAttributes::default()).await;
-            for pair in [["a", "b"], ["c", "d"]] {
-                put_later(&world, &pair);
-                assert_eq!(work(&world).await, pair.concat());
-            }
-            for index in first_damaged..4 {
-                world.damage(0, index, fault.clone());
-            }
+            put_later(&world, &["a", "b", "c", "d"]);
+            assert_eq!(work(&world).await, "abcd");
+            world.damage(0, damaged, fault.clone());
             work_through(&world, &["e"]).await;
             world.repair();
-            work_through(&world, &["f"]).await;
-            let backlog = world.backlog().await;
-            assert_eq!(backlog.visible + backlog.in_flight, 0, "{fault}");
+            let is_mark_unreadable = damaged == 3 && fault == DAMAGED_HEADER;
+            let repeated = if is_mark_unreadable { "d" } else { "" };
+            assert_eq!(work_until_idle(&world).await, repeated, "{fault}");
+        }
+    }
+}
+
+/// Each bit of `pattern` damages one of four entries.
+fn damage_by(world: &World, pattern: u8) {
+    for index in (0..4).filter(|index| pattern >> index & 1 == 1) {
+        world.damage(0, index, DAMAGED_HEADER);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_damage_before_or_after_a_loss_hides_a_replacement_with_the_same_time() {
+    for (before, after) in (0..=u8::MAX).map(|patterns| (patterns >> 4, patterns & 15)) {
+        for (kept, locates_damage) in [(0, true), (1, false), (2, true), (3, false)] {
+            let world = World::new(0, QueueAttributes::default()).await;
+            world.cluster.parts().locates_damage = locates_damage;
+            let time = world.cluster.now();
+            put_letters_at(&world, time, "abcd");
+            damage_by(&world, before);
+            work(&world).await;
+
+            let replacements = &"1234"[kept..];
+            world.lose_from(0, kept as u64);
+            world.repair();
+            put_letters_at(&world, time, replacements);
+            damage_by(&world, after);
+            let mut delivered = work(&world).await;
+            put_letters_at(&world, time, "z");
+            delivered += &work(&world).await;
+            world.repair();
+            delivered += &work_until_idle(&world).await;
+            assert!(
+                replacements.chars().all(|it| delivered.contains(it)),
+                "{delivered} with {kept} kept, and the damage {before:04b} and {after:04b}"
+            );
         }
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_unreadable_replacement_at_the_only_mark_hides_no_loss() {
+async fn damage_at_the_end_of_a_shard_holds_back_no_intact_record() {
+    for (pattern, locates_damage, expected) in [
+        (0b1000, true, "abc"),
+        (0b1101, true, "b"),
+        (0b1000, false, "abc"),
+        (0b1110, false, "a"),
+    ] {
+        let world = World::new(0, QueueAttributes::default()).await;
+        world.cluster.parts().locates_damage = locates_damage;
+        put_later(&world, &["a", "b", "c", "d"]);
+        damage_by(&world, pattern);
+        assert_eq!(work(&world).await, expected);
+        let backlog = world.backlog().await;
+        assert_eq!(
+            backlog.visible + backlog.in_flight,
+            u64::from(pattern.count_ones())
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn damage_at_the_end_of_a_closed_shard_repeats_nothing() {
+    let world = World::new(0, QueueAttributes::default()).await;
+    put_later(&world, &["a", "b", "c", "d"]);
+    damage_by(&world, 0b1000);
+    world.replace_shard(0, 3);
+    world.monitor();
+    assert_eq!(work_until_idle(&world).await, "abc");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unreadable_replacement_at_the_newest_mark_hides_no_loss() {
     let world = World::new(0, QueueAttributes::default()).await;
     put_later(&world, &["a", "b", "c", "d", "e"]);
     assert_eq!(work(&world).await, "abcde");
@@ -178,25 +259,21 @@ async fn an_unreadable_replacement_at_the_only_mark_hides_no_loss() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_loss_rewinds_to_the_mark_before_it_although_all_records_have_the_same_time() {
+async fn a_loss_rewinds_although_all_records_have_the_same_time() {
     let old = "abcdef";
     let new = "1234567";
     for kept in 0..old.len() {
         for written in 0..=new.len() {
             let world = World::new(0, QueueAttributes::default()).await;
             let time = world.cluster.now();
-            let put = |letters: &str| {
-                for letter in letters.chars() {
-                    world.put_at(time, 0, &[letter.to_string()], None);
-                }
-            };
+            let put = |letters: &str| put_letters_at(&world, time, letters);
             for pair in ["ab", "cd", "ef"] {
                 put(pair);
                 assert_eq!(work(&world).await, pair);
             }
             world.lose_from(0, kept as u64);
             put(&new[..written]);
-            let expected = [&old[kept / 2 * 2..kept], &new[..written]].concat();
+            let expected = &new[..written];
             assert_eq!(work(&world).await, expected, "{kept} records are kept");
         }
     }
@@ -241,8 +318,8 @@ async fn a_loss_at_the_end_of_a_long_backlog_repeats_only_its_last_step() {
     for _ in 0..4 {
         world.put(0, &vec![String::new(); 500], None);
     }
-    put_later(&world, &["a", "b"]);
-    for expected in [1000, 1000, 2] {
+    put_later(&world, &["a", "b", "c"]);
+    for expected in [1000, 1000, 3] {
         assert_eq!(world.receive(Path::Normal, 1000).await.len(), expected);
     }
     world.lose_from(0, 2001);

@@ -67,6 +67,8 @@ pub(super) struct Parts {
     pub(super) requests: usize,
     /// Whether the pods neither store marks nor report checksums.
     pub(super) is_release_0_3: bool,
+    /// Whether a shard tells where a damaged entry begins. It cannot for a missing chunk.
+    pub(super) locates_damage: bool,
 }
 
 #[derive(Default)]
@@ -148,6 +150,7 @@ impl World {
             skipped: Duration::ZERO,
             requests: 0,
             is_release_0_3: false,
+            locates_damage: true,
         };
         let cluster = Arc::new(Cluster {
             started: Instant::now(),
@@ -518,6 +521,7 @@ impl ShardClient for Cluster {
 
     async fn unread(&self, _: &Stream, shard: &Shard, next: u64) -> Result<Unread, ReadError> {
         let has_checksums = !self.parts().is_release_0_3;
+        let locates_damage = has_checksums && self.parts().locates_damage;
         Ok(self.with_log(shard, |log| {
             let header = log.entries_from(next).first().map(Entry::envelope);
             let fault = header.and_then(|header| log.faults.get(&header.position.index));
@@ -526,6 +530,9 @@ impl ShardClient for Cluster {
                 records: log.end().next_ordinal.saturating_sub(next),
                 oldest_arrival: header.map(|it| it.time),
                 next_checksum: header.filter(|_| is_known).map(|it| it.checksum(shard.uid)),
+                entry_start: header
+                    .filter(|_| is_known || locates_damage)
+                    .map(|it| it.first_ordinal),
             }
         }))
     }

@@ -19,6 +19,8 @@ pub struct Unread {
     /// The checksum of the entry with the reader's next record. `None` if that record has expired or is not found, and from a pod
     /// of release 0.3.
     pub next_checksum: Option<u32>,
+    /// The first ordinal of that entry. If the entry is damaged, the ordinal after the last intact record before it.
+    pub entry_start: Option<u64>,
 }
 
 /// State of a shard, without the tokens of recent appends.

@@ -298,6 +298,7 @@ impl ShardService for ShardServer {
                     records: unread.records,
                     oldest_arrival_ms: unread.oldest_arrival.map(Timestamp::as_millis),
                     next_checksum: unread.next_checksum,
+                    entry_start: unread.entry_start,
                 }),
                 Err(failed) => Outcome::Refused(messages::read_error_to(&failed)),
             },

@@ -181,11 +181,13 @@ pub(crate) async fn unread(
             };
             if let Some(header) = header {
                 let first = header.first_ordinal.max(next_ordinal);
-                return Ok(Unread {
-                    records: boundary.high_watermark.next_ordinal.saturating_sub(first),
-                    oldest_arrival: Some(header.time),
-                    next_checksum: local_locate::checksum_at(journal, &header, next_ordinal),
-                });
+                let records = boundary.high_watermark.next_ordinal.saturating_sub(first);
+                return Ok(local_locate::unread_at(
+                    journal,
+                    &header,
+                    next_ordinal,
+                    records,
+                ));
             }
         }
         let unread = local_locate::unread(journal, next_ordinal).await;

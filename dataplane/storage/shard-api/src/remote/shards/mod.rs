@@ -327,6 +327,7 @@ impl ShardClient for RemoteShards {
                 records: unread.records,
                 oldest_arrival: unread.oldest_arrival_ms.map(Timestamp::from_millis),
                 next_checksum: unread.next_checksum,
+                entry_start: unread.entry_start,
             }),
             Some(Outcome::Refused(refused)) => Err(ReadError::Unavailable(refused.text)),
             None => Err(empty_response()),

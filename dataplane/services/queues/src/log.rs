@@ -1,0 +1,224 @@
+//! Reads [marks](crate::marks) from the log of a shard, and compares those of a cursor with that log.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use anabranch_domain::Timestamp;
+use anabranch_domain::catalog::{Shard, Stream};
+use anabranch_shard_api::{ReadError, ReadFrom, ReadLimits, Reader, ShardClient, Unread};
+
+use crate::api::QueueError;
+use crate::protocol::{Cursor, Mark};
+use crate::queues::with_deadline;
+
+/// The backlog of an open shard is offered in steps of this many records, so that it has marks to go back to.
+const STEP_RECORDS: u64 = 1000;
+
+/// What a shard has at one ordinal.
+enum Stored {
+    Entry {
+        checksum: u32,
+        arrival: Timestamp,
+        /// The first ordinal of the entry.
+        start: u64,
+    },
+    /// The shard now begins with the ordinal `first`.
+    Expired { first: u64 },
+    /// The header of the entry is unreadable. On a volume, one damaged byte of its records is enough.
+    Damaged {
+        /// Where the damage begins, if the shard can tell.
+        start: Option<u64>,
+    },
+    /// A confirmed leader ends before the ordinal.
+    Missing,
+}
+
+impl Stored {
+    fn mark(&self, end: u64) -> Mark {
+        let checksum = match self {
+            Self::Entry { checksum, .. } => Some(*checksum),
+            Self::Expired { .. } | Self::Damaged { .. } | Self::Missing => None,
+        };
+        Mark { end, checksum }
+    }
+}
+
+/// The marks of two neighbouring entries. With both, damage to the last entry repeats only its own records.
+#[derive(Clone, Copy)]
+pub(crate) struct EndMarks {
+    pub before: Option<Mark>,
+    pub last: Mark,
+}
+
+/// Compares the log of one shard with marks.
+pub(crate) struct Log<'a> {
+    pub shards: &'a dyn ShardClient,
+    pub stream: &'a Stream,
+    pub shard: &'a Shard,
+}
+
+impl Log<'_> {
+    /// Identifies the records that the shard now has before `end`.
+    pub(crate) async fn mark(&self, end: u64) -> Result<Mark, QueueError> {
+        let Some(last) = end.checked_sub(1) else {
+            return Ok(Mark::default());
+        };
+        Ok(with_deadline(self.stored(last)).await?.mark(end))
+    }
+
+    /// The marks for the next records of an open shard that ends at `end`. Damaged records at that end are left out.
+    pub(crate) async fn next_step(
+        &self,
+        cursor: &Cursor,
+        end: u64,
+    ) -> Result<Option<EndMarks>, QueueError> {
+        let step_end = end.min(cursor.end.saturating_add(STEP_RECORDS));
+        let marks = self.end_marks(cursor.marked_end()..step_end).await?;
+        if step_end == end || marks.is_some_and(|it| it.last.end > cursor.end) {
+            return Ok(marks);
+        }
+        self.end_marks(step_end..end).await
+    }
+
+    /// Marks the last two entries of `ordinals` that are not damaged.
+    pub(crate) async fn end_marks(
+        &self,
+        ordinals: Range<u64>,
+    ) -> Result<Option<EndMarks>, QueueError> {
+        let Some((last, stored)) = self.last_undamaged(ordinals.clone()).await? else {
+            return Ok(None);
+        };
+        let before = match stored {
+            Stored::Entry { start, .. } => self.last_undamaged(ordinals.start..start).await?,
+            _ => None,
+        };
+        let before = before.map(|(mark, _)| mark);
+        Ok(Some(EndMarks { before, last }))
+    }
+
+    /// Searches `ordinals` from their end. Where the extent of a damage is unknown, the search is binary.
+    async fn last_undamaged(
+        &self,
+        mut ordinals: Range<u64>,
+    ) -> Result<Option<(Mark, Stored)>, QueueError> {
+        let mut found = None;
+        let mut is_binary = false;
+        while !ordinals.is_empty() {
+            let ordinal = if is_binary {
+                ordinals.start.midpoint(ordinals.end)
+            } else {
+                ordinals.end - 1
+            };
+            match with_deadline(self.stored(ordinal)).await? {
+                Stored::Damaged { start } => {
+                    is_binary |= start.is_none();
+                    ordinals.end = start.map_or(ordinal, |start| start.min(ordinal));
+                }
+                stored => {
+                    ordinals.start = ordinal + 1;
+                    found = Some((stored.mark(ordinals.start), stored));
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    /// The ordinal before which no record that `cursor` has seen is missing or replaced.
+    pub(crate) async fn kept_end(&self, cursor: &Cursor) -> Result<u64, QueueError> {
+        let mut end = 0;
+        for mark in cursor.marks.iter().rev() {
+            if self.has(*mark, cursor).await? {
+                end = mark.end;
+                break;
+            }
+        }
+        if end == cursor.marked_end() && end < cursor.end {
+            end = end.max(self.kept_end_by_time(cursor).await?);
+        }
+
+        // A rewind to expired records would count them as expired before their acknowledgement.
+        if end < cursor.end
+            && let Stored::Expired { first } = with_deadline(self.stored(end)).await?
+        {
+            return Ok(first);
+        }
+        Ok(end)
+    }
+
+    async fn has(&self, mark: Mark, cursor: &Cursor) -> Result<bool, QueueError> {
+        let stored = with_deadline(self.stored(mark.end.saturating_sub(1))).await?;
+        Ok(match stored {
+            Stored::Entry { checksum, .. } => mark.checksum == Some(checksum),
+            Stored::Missing => false,
+            // A closed shard takes no replacements.
+            Stored::Damaged { .. } => cursor.is_closed,
+            // No record is left that the cursor could skip.
+            Stored::Expired { .. } => true,
+        })
+    }
+
+    /// The check of release 0.3, for a cursor that it has advanced without a mark. A wrong clock can mislead it.
+    async fn kept_end_by_time(&self, cursor: &Cursor) -> Result<u64, QueueError> {
+        let known = Timestamp::from_millis(cursor.arrival);
+        match with_deadline(self.stored(cursor.end - 1)).await? {
+            Stored::Entry { arrival, .. } if arrival > known => {}
+            Stored::Missing => {}
+            _ => return Ok(cursor.end),
+        }
+        let later = ReadFrom::Timestamp(known.plus(Duration::from_millis(1)));
+        let first_later = with_deadline(self.shards.locate(self.stream, self.shard, later)).await?;
+        Ok(first_later.ordinal)
+    }
+
+    async fn stored(&self, ordinal: u64) -> Result<Stored, ReadError> {
+        // The header is enough in the usual case. It needs neither an intact record nor its key.
+        let unread = self.shards.unread(self.stream, self.shard, ordinal).await;
+        let unread = unread.unwrap_or_default();
+        if let Unread {
+            next_checksum: Some(checksum),
+            oldest_arrival: Some(arrival),
+            entry_start: Some(start),
+            ..
+        } = unread
+        {
+            return Ok(Stored::Entry {
+                checksum,
+                arrival,
+                start,
+            });
+        }
+
+        // A read also repairs the entry, confirms the end of the log, and works with a pod of release 0.3.
+        let one = ReadLimits {
+            records_max: 1,
+            bytes_max: 1,
+        };
+        let from = ReadFrom::Ordinal(ordinal);
+        let reading = self
+            .shards
+            .read(self.stream, self.shard, from, one, Reader::Search);
+        let batch = match reading.await {
+            Err(error) if error.is_damage() && !error.may_be_missing_key() => {
+                let start = unread.entry_start;
+                return Ok(Stored::Damaged { start });
+            }
+            read => read?,
+        };
+        let header = batch.slices().next().map(|slice| *slice.entry.envelope());
+        let first = header.map_or(batch.next.ordinal, |header| header.first_ordinal);
+        if first > ordinal {
+            Ok(Stored::Expired { first })
+        } else if let Some(header) = header {
+            Ok(Stored::Entry {
+                checksum: header.checksum(self.shard.uid),
+                arrival: header.time,
+                start: header.first_ordinal,
+            })
+        } else if batch.high_watermark.next_ordinal <= ordinal && !batch.may_be_behind {
+            Ok(Stored::Missing)
+        } else {
+            let text = "no replica has returned the record".to_owned();
+            Err(ReadError::Unavailable(text))
+        }
+    }
+}

@@ -125,13 +125,7 @@ impl Log<'_> {
 
     /// The ordinal before which no record that `cursor` has seen is missing or replaced.
     pub(crate) async fn kept_end(&self, cursor: &Cursor) -> Result<u64, QueueError> {
-        let mut end = 0;
-        for mark in cursor.marks.iter().rev() {
-            if self.has(*mark, cursor).await? {
-                end = mark.end;
-                break;
-            }
-        }
+        let mut end = self.kept_end_by_marks(cursor).await?;
         if end == cursor.marked_end() && end < cursor.end {
             end = end.max(self.kept_end_by_time(cursor).await?);
         }
@@ -145,15 +139,26 @@ impl Log<'_> {
         Ok(end)
     }
 
-    async fn has(&self, mark: Mark, cursor: &Cursor) -> Result<bool, QueueError> {
-        let stored = with_deadline(self.stored(mark.end.saturating_sub(1))).await?;
-        Ok(match stored {
-            Stored::Entry { checksum, .. } => mark.checksum == Some(checksum),
-            Stored::Missing => false,
-            // A closed shard takes no replacements.
-            Stored::Damaged { .. } => cursor.is_closed,
-            // No record is left that the cursor could skip.
-            Stored::Expired { .. } => true,
+    async fn kept_end_by_marks(&self, cursor: &Cursor) -> Result<u64, QueueError> {
+        let mut is_any_lost = false;
+        for mark in cursor.marks.iter().rev() {
+            match with_deadline(self.stored(mark.end.saturating_sub(1))).await? {
+                Stored::Entry { checksum, .. } if mark.checksum == Some(checksum) => {
+                    return Ok(mark.end);
+                }
+                Stored::Entry { .. } | Stored::Missing => is_any_lost = true,
+                Stored::Damaged { .. } if !cursor.is_closed => {}
+                // No replacement exists that the cursor could skip.
+                Stored::Damaged { .. } | Stored::Expired { .. } => return Ok(mark.end),
+            }
+        }
+        if is_any_lost || cursor.marks.is_empty() {
+            return Ok(0);
+        }
+        Ok(match with_deadline(self.stored(0)).await? {
+            // The shard cannot tell where it begins. A rewind would put all records that have ever expired before the new ones.
+            Stored::Damaged { start: None } => cursor.marked_end(),
+            _ => 0,
         })
     }
 

@@ -19,7 +19,7 @@ pub struct Mark {
 }
 
 /// Appends `newest` unless `marks` reach that far. The marks that stay are further apart the older they are, so a rewind is
-/// proportional to its loss.
+/// proportional to its loss. The oldest and the two newest always stay.
 pub(crate) fn push(marks: &mut Vec<Mark>, newest: Mark) {
     if newest.end <= marks.last().map_or(0, |last| last.end) {
         return;
@@ -32,7 +32,7 @@ pub(crate) fn push(marks: &mut Vec<Mark>, newest: Mark) {
     // Without a mark, a loss that reaches its successor rewinds to its predecessor. The ratio is a fixed-point number.
     let distance = |index: usize| u128::from(newest.end.saturating_sub(marks[index].end));
     let ratio = |index: &usize| (distance(index - 1) << 32) / (distance(index + 1) + 1);
-    if let Some(least_useful) = (1..marks.len() - 1).min_by_key(ratio) {
+    if let Some(least_useful) = (1..marks.len() - 2).min_by_key(ratio) {
         marks.remove(least_useful);
     }
 }
@@ -54,5 +54,20 @@ mod tests {
             }
         }
         assert_eq!(marks[0].end, 1);
+    }
+
+    #[test]
+    fn the_neighbour_of_the_newest_mark_stays() {
+        let mut marks = Vec::new();
+        for end in (1..1_000).map(|step| step * 1_000) {
+            let pair = [end - 1, end].map(|end| Mark {
+                end,
+                checksum: None,
+            });
+            for mark in pair {
+                push(&mut marks, mark);
+            }
+            assert!(marks.ends_with(&pair));
+        }
     }
 }

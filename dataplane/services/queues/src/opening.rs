@@ -132,9 +132,10 @@ impl Queues {
         if !is_closed {
             let first = with_deadline(self.shards.locate(stream, shard, from)).await?;
             let end = with_deadline(self.shards.high_watermark(stream, shard)).await?;
-            let skipped = 0..first.ordinal.min(end.next_ordinal);
-            if let Some(marks) = self.log_of(stream, shard).end_marks(skipped).await? {
-                cursor.extend_to(marks.last, marks.before);
+            let start = first.ordinal.min(end.next_ordinal);
+            match self.log_of(stream, shard).end_marks(0..start).await? {
+                Some(marks) => cursor.extend_to(marks.last, marks.before),
+                None => cursor.move_end(start),
             }
             cursor.next = cursor.end;
             cursor.arrival = end.last_arrival.as_millis();

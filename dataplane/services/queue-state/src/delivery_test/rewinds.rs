@@ -191,6 +191,10 @@ fn damage_by(world: &World, pattern: u8) {
 async fn no_damage_before_or_after_a_loss_hides_a_replacement_with_the_same_time() {
     for (before, after) in (0..=u8::MAX).map(|patterns| (patterns >> 4, patterns & 15)) {
         for (kept, locates_damage) in [(0, true), (1, false), (2, true), (3, false)] {
+            // See the next test.
+            if !locates_damage && after & 1 == 1 {
+                continue;
+            }
             let world = World::new(0, QueueAttributes::default()).await;
             world.cluster.parts().locates_damage = locates_damage;
             let time = world.cluster.now();
@@ -214,6 +218,17 @@ async fn no_damage_before_or_after_a_loss_hides_a_replacement_with_the_same_time
             );
         }
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unreadable_start_of_a_shard_brings_back_no_expired_record() {
+    let world = with_three_acknowledged_records().await;
+    world.cluster.parts().locates_damage = false;
+    world.expire_before(0, 2);
+    world.damage(0, 2, DAMAGED_HEADER);
+    work_through(&world, &["d"]).await;
+    let backlog = world.backlog().await;
+    assert_eq!(backlog.visible + backlog.in_flight, 0);
 }
 
 #[tokio::test(start_paused = true)]

@@ -45,6 +45,8 @@ use crate::RestoreQueues;
 pub(super) const QUEUE: QueueId = QueueId::from_bits(1);
 pub(super) const SHARDS: u32 = 3;
 pub(super) const DAMAGED_HEADER: EntryFault = EntryFault::Misplaced(0);
+/// As in a real log, entry 0 has no records. Its checksum is a constant.
+const FIRST_INDEX: u64 = 1;
 const STREAM: &str = "jobs";
 const START: Timestamp = Timestamp::from_secs(1_800_000_000);
 
@@ -94,7 +96,7 @@ impl Log {
             } else {
                 ShardPhase::Open
             },
-            end_index: self.entries.len() as u64,
+            end_index: FIRST_INDEX + self.entries.len() as u64,
         }
     }
 
@@ -116,7 +118,8 @@ impl Log {
             }
         }
         .max(self.first);
-        let log_index = (self.entries.len() - self.entries_from(ordinal).len()) as u64;
+        let log_index =
+            FIRST_INDEX + (self.entries.len() - self.entries_from(ordinal).len()) as u64;
         Resume { log_index, ordinal }
     }
 }
@@ -295,9 +298,11 @@ impl World {
         self.change_log(shard, |log| log.lagging_end = Some(end));
     }
 
-    /// Makes the entry with this index unreadable.
+    /// Makes an entry unreadable. `index` counts the entries with records from 0.
     pub(super) fn damage(&self, shard: u32, index: u64, fault: EntryFault) {
-        self.change_log(shard, |log| log.faults.extend([(index, fault)]));
+        self.change_log(shard, |log| {
+            log.faults.extend([(FIRST_INDEX + index, fault)])
+        });
     }
 
     /// Makes all entries readable.

@@ -129,6 +129,28 @@ def test_a_target_without_the_earlier_copies_is_refused(site, server, tmp_path, 
 
 @pytest.mark.nightly
 @needs_faketime
+def test_copies_from_a_clock_that_was_behind_are_refused_after_its_correction(site, tmp_path):
+    clock = Clock(tmp_path / "clock")
+    clock.set("-120")
+    with Server(env=clock.environment()) as server:
+        mirror = Mirror(site, server)
+        mirror.write()
+        apply(server, mirror.manifest())
+        mirror.wait_for_copies()
+        server.stop()
+        clock.set("+0")
+        server.start()
+        unprocessed = scan({FIRST: "TRIM_HORIZON", SECOND: "TRIM_HORIZON"})
+        done = imported(mirror, tmp_path, unprocessed)
+        assert done.returncode == 1 and "a clock was wrong while the mirror ran" in done.stderr, done
+
+        run(server, "pipe", "move", mirror.name, "--to", "trim-horizon")
+        done = imported(mirror, tmp_path, unprocessed)
+        assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.nightly
+@needs_faketime
 def test_a_source_with_another_time_is_refused(server, start_pipe, tmp_path):
     clock = Clock(tmp_path / "clock")
     clock.set("-120")

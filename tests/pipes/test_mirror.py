@@ -221,9 +221,9 @@ def test_a_replay_stores_the_witness_of_its_copy_before_it_ends():
         k.wait_active(mirror.here, mirror.target)
         site.process.send_signal(signal.SIGSTOP)
         anabranch(server, "pipe", "replay", mirror.name, "--all")
-        witnesses = stored(server, f"witnesses/{mirror.name}")["numbers"]
+        witnesses = stored(server, f"witnesses/{mirror.name}")["copies"]
         [copy] = [it for records in k.read_stream(mirror.here, mirror.target).values() for it in records]
-        assert witnesses == [copy["SequenceNumber"]]
+        assert [it["number"] for it in witnesses] == [copy["SequenceNumber"]]
 
 
 @pytest.mark.nightly

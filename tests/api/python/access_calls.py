@@ -28,6 +28,7 @@ FOR_EVERY_CALLER = {"anabranch:ListPipes", "anabranch:ListPodStatus", "anabranch
 FOR_EVERY_CALLER |= {"anabranch:ApplyManifests", "anabranch:DeleteManifests", "anabranch:GetManifests"}
 #: The operations that need another action than their own.
 ACTIONS = {
+    "anabranch:CheckRecord": "kinesis:GetRecords",
     "anabranch:DescribeReplay": "anabranch:UpdatePipe",
     "anabranch:DescribeShardStatus": "kinesis:DescribeStreamSummary",
     "anabranch:DescribeStreamHistory": "kinesis:DescribeStreamSummary",
@@ -63,6 +64,7 @@ OPTIONS = {
     "kinesis:ReceiveQueueRecords": RECEIVE,
     "kinesis:ReceiveDeadLetterQueueRecords": RECEIVE,
     "anabranch:ApplyManifests": {"Manifests": []},
+    "anabranch:CheckRecord": {"SequenceNumber": "0", "Checksum": 0},
     "anabranch:DeleteManifests": {"Objects": []},
     "anabranch:GetManifests": {"Kind": "DataStream"},
     "anabranch:ApplyPipes": {"Pipes": [], "Secrets": {}},

@@ -90,6 +90,8 @@ impl Operation {
     pub const DESCRIBE_STREAM_STATUS: Self = Self::own("DescribeStreamStatus");
     /// Returns the shards of a stream over time, and its last reshards.
     pub const DESCRIBE_STREAM_HISTORY: Self = Self::own("DescribeStreamHistory");
+    /// Returns whether a stream has lost a record.
+    pub const CHECK_RECORD: Self = Self::own("CheckRecord");
     /// Searches the records of a stream.
     pub const SEARCH_RECORDS: Self = Self::own("SearchRecords");
 

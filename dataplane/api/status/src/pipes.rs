@@ -172,6 +172,7 @@ fn mirror_shape(lag: MirrorLag, now: Timestamp) -> Mirror {
         copied_since: lag.progress.copied_since,
         copied_until: lag.progress.copied_until,
         lost_at: lag.progress.lost_at,
+        importable_since: lag.progress.importable_since,
         lag_seconds: lag.seconds,
     }
 }

@@ -346,6 +346,8 @@ pub struct Mirror {
     /// The mirror has passed every record that arrived at the source between these times. 0 is the start of the source.
     pub copied_since: Option<i64>,
     pub copied_until: Option<i64>,
+    /// An import cannot rely on the copies of records that arrived at the source before this time.
+    pub importable_since: Option<i64>,
     /// When the mirror last found that records of the source may be lost.
     pub lost_at: Option<i64>,
     /// Whether that is so recent that the target does not count as healthy.

@@ -15,6 +15,7 @@ use anabranch_crds::pipe::PipeSource;
 use anabranch_pipes::{Connections, SourceClient, source_problem};
 use anabranch_status::shapes::{Consumer, ConsumerKind, Pipe};
 use anabranch_wire::Timestamp;
+use anabranch_wire::pipe_state::MirrorProgress;
 use anabranch_wire::shapes::StreamDescriptionSummary;
 use anyhow::{Context as _, anyhow, ensure};
 use clap::Args;
@@ -26,10 +27,9 @@ use super::{WatchArgs, list, reset_stopped};
 use crate::pipe::wait::{rejected_records, wait_for_mirror};
 use crate::table::counted;
 
+const MARGIN_MILLIS: i64 = MirrorProgress::IMPORT_MARGIN_MILLIS;
 /// The largest accepted difference between the clocks of the two servers.
-const SKEW_MAX_MILLIS: i64 = 30_000;
-/// How much earlier the application starts. It covers the clocks, and that arrival times are approximate.
-const MARGIN_MILLIS: i64 = 2 * SKEW_MAX_MILLIS;
+const SKEW_MAX_MILLIS: i64 = MARGIN_MILLIS / 2;
 const HOUR_MILLIS: i64 = 3_600_000;
 /// The shortest retention of a stream. Any older record may have expired, because a longer retention can be new.
 const RETENTION_MIN_MILLIS: i64 = 24 * HOUR_MILLIS;
@@ -264,6 +264,10 @@ fn check_copies(
     ensure!(
         first_copy > now.0 - RETENTION_MIN_MILLIS,
         "copies that are older than a day may have expired: copy them again with {copy_again}"
+    );
+    ensure!(
+        mirror.importable_since <= Some(oldest.0),
+        "a clock was wrong while the mirror ran: copy the records again with {copy_again}"
     );
     rejected_records(pipe).map_or(Ok(()), |rejected| Err(anyhow!(rejected)))
 }

@@ -14,6 +14,7 @@ mod action;
 mod aggregation;
 pub mod aws_chunked;
 mod blob;
+pub mod check_record;
 pub mod cloudwatch;
 mod codec;
 pub mod constraint;

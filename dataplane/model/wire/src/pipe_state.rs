@@ -176,6 +176,15 @@ pub struct MirrorProgress {
     pub copied_until: Option<i64>,
     /// When the mirror last found that records of the source may be lost.
     pub lost_at: Option<i64>,
+    /// An import must not rely on the copies of records that arrived at the source before this time. They are no longer checked, or
+    /// a wrong clock has dated them more than [`Self::IMPORT_MARGIN_MILLIS`] before their originals.
+    pub importable_since: Option<i64>,
+}
+
+impl MirrorProgress {
+    /// How long before its oldest unprocessed record an imported application starts. The margin covers the clocks, and that arrival
+    /// times are approximate.
+    pub const IMPORT_MARGIN_MILLIS: i64 = 60_000;
 }
 
 /// What has become of the records of a pipe. A filtered or rejected record counts again if a crash repeats it.

@@ -35,6 +35,14 @@ const STRICTER: &[(&str, &str)] = &[
         "QueueRecord.AnabranchRequestedAt made up",
         "the start of that discard, by the clock of the server",
     ),
+    (
+        "PutRecordsInput.AnabranchWantsLeadership made up",
+        "only mirrors send it",
+    ),
+    (
+        "PutRecordsResultEntry.AnabranchLeadership made up",
+        "only mirrors receive it",
+    ),
     ("Record.AnabranchMisrouted made up", "only pipes receive it"),
     (
         "StreamDescription.RetentionPeriodHours min",

@@ -17,9 +17,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use anabranch_client::CallError;
-use anabranch_domain::SequenceNumber;
 use anabranch_pipes_records::DeliveryError;
-use anabranch_pipes_targets::{ShardStates, StoredEntry};
+use anabranch_pipes_targets::{AcknowledgedCopy, ShardStates, StoredEntry};
 use anabranch_wire::pipe_state::{COLUMNS, FILES, LEASES, PipeEntries, PipeLease, WINDOWS};
 use async_trait::async_trait;
 use parking_lot::{Mutex, MutexGuard};
@@ -304,10 +303,10 @@ impl Journal {
 
 #[async_trait]
 impl ShardStates for Journal {
-    fn acknowledged(&self, numbers: &[SequenceNumber]) {
+    fn acknowledged(&self, copies: &[AcknowledgedCopy]) {
         let mut witnesses = self.counter.report.witnesses.lock();
-        for number in numbers {
-            witnesses.acknowledged(*number);
+        for copy in copies {
+            witnesses.acknowledged(*copy);
         }
     }
 

@@ -401,14 +401,16 @@ impl PipeReport {
         self.facts.lock().mirror.clone()
     }
 
-    /// Reports the loss that the witnesses of a mirror have shown, if any.
+    /// Reports what the witnesses of a mirror have shown.
     pub(crate) fn saw_target(&self, pipe: &str) {
-        let Some(loss) = self.witnesses.lock().loss() else {
-            return;
-        };
+        let witnesses = self.witnesses.lock();
+        let (loss, importable_since) = (witnesses.loss(), witnesses.importable_since());
+        drop(witnesses);
         let mut facts = self.facts.lock();
-        let progress = facts.mirror.as_mut();
-        let sentence = progress.and_then(|progress| mirror::lose_copies(progress, loss));
+        let sentence = facts.mirror.as_mut().and_then(|progress| {
+            progress.importable_since = progress.importable_since.max(importable_since);
+            mirror::lose_copies(progress, loss?)
+        });
         drop(facts);
         if let Some(sentence) = sentence {
             self.lost(pipe, &sentence);

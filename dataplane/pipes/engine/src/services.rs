@@ -6,13 +6,14 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use anabranch_client::{
-    CallError, Kinesis, Position, ShardEvent, ShardReader, ShardSubscriber, StreamAddress,
-    StreamStart, list_shards, stream_summary, timestamp,
+    CallError, Kinesis, Operation, Position, ShardEvent, ShardReader, ShardSubscriber,
+    StreamAddress, StreamStart, list_shards, stream_summary, timestamp,
 };
 use anabranch_crds::pipe::PipeSource;
 use anabranch_domain::SequenceNumber;
 use anabranch_pipes_records::{DeliveryError, Source, Target, Transform};
 use anabranch_pipes_targets::{Environment, ShardStates, SourceClient};
+use anabranch_wire::check_record::{CheckRecordInput, CheckRecordOutput};
 use anabranch_wire::dead_letters::{LetterPage, PageQuery};
 use anabranch_wire::shapes::{
     DescribeStreamSummaryOutput, GetRecordsInput, GetRecordsOutput, GetShardIteratorOutput, Shard,
@@ -27,6 +28,7 @@ use tokio::time::timeout;
 use crate::configured::ConfiguredPipe;
 use crate::dead_letters::{self, DeadLetters};
 use crate::open::{open_target, open_transform};
+use crate::witnesses::Witness;
 use crate::{own_stream, source_reader};
 
 /// How long the lookup of a copy may take, with its retries.
@@ -61,8 +63,8 @@ pub(crate) trait Services: Debug + Send + Sync {
     /// Describes a stream of the pipe's own server.
     async fn target_summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError>;
 
-    /// Whether a stream of the pipe's own server has the record with this number, or had it until it expired.
-    async fn target_has(&self, arn: &str, number: SequenceNumber) -> Result<bool, CallError>;
+    /// Whether a stream of the pipe's own server has this copy, or had it until it expired.
+    async fn target_has(&self, stream: &str, witness: Witness) -> Result<bool, CallError>;
 
     /// The same services, but with the streams of the server that has the `source` of a mirror.
     async fn of_source(
@@ -179,26 +181,20 @@ impl Services for RealServices {
         stream_summary(&self.environment.kinesis, stream).await
     }
 
-    async fn target_has(&self, arn: &str, number: SequenceNumber) -> Result<bool, CallError> {
-        // The server compares the number with its record. Unlike `GetShardIterator`, this dry run uses no quota of the shard.
-        let input = SubscribeToShardInput {
-            consumer_arn: format!("{arn}/consumer/mirror:0"),
-            shard_id: number.shard().to_string(),
-            starting_position: Position::At(number.to_string()).starting_position(),
-            dry_run: Some(true),
-            ..Default::default()
+    async fn target_has(&self, stream: &str, witness: Witness) -> Result<bool, CallError> {
+        let input = CheckRecordInput {
+            stream_name: stream.to_owned(),
+            sequence_number: witness.number.to_string(),
+            checksum: witness.checksum,
         };
-        let own = &self.environment.kinesis;
-        let lookup = own.call_without_output(Action::SubscribeToShard, &input);
+        let lookup = self
+            .environment
+            .kinesis
+            .call(Operation::CHECK_RECORD, &input);
         match timeout(LOOKUP_TIMEOUT, lookup).await {
-            Ok(Ok(())) => Ok(true),
-            Ok(Err(error)) => match error.kind() {
-                Some("DryRunOperationException") => Ok(true),
-                Some("InvalidArgumentException" | "ResourceNotFoundException") => Ok(false),
-                _ => Err(error),
-            },
+            Ok(checked) => checked.map(|CheckRecordOutput { is_lost }| !is_lost),
             Err(_) => Err(CallError::TimedOut {
-                action: Action::SubscribeToShard.name(),
+                action: "CheckRecord",
                 after: LOOKUP_TIMEOUT,
             }),
         }

@@ -359,7 +359,7 @@ mod tests {
     const PLAN_INSIDE: &str = r#"{"endsInside":{"shardId-000000000001":"4959.2.0"},"layouts":[{"prefix":""}],"name":"20260131T120000Z-0000abcd","paths":2,"records":7}"#;
     const WINDOW: &str = r#"{"position":"4959","start":1766000000000,"state":{"sum":3}}"#;
     const HEALTH: &str = r#"{"blocked":{"SequenceNumber":"4959","ShardId":"shardId-000000000001"},"isReady":false,"lastError":"e","rate":"1/s","state":"stuck","stream":"orders","target":"s3"}"#;
-    const MIRROR_HEALTH: &str = r#"{"blocked":null,"isReady":true,"lastError":null,"mirror":{"copiedSince":0,"copiedUntil":1766000009000,"generation":1,"lostAt":null,"source":"arn:aws:kinesis:eu-central-1:123456789012:stream/orders","sourceCreated":1766000000000,"startedAt":1766000005000},"rate":null,"state":"running","stream":"orders","target":"stream"}"#;
+    const MIRROR_HEALTH: &str = r#"{"blocked":null,"isReady":true,"lastError":null,"mirror":{"copiedSince":0,"copiedUntil":1766000009000,"generation":1,"importableSince":null,"lostAt":null,"source":"arn:aws:kinesis:eu-central-1:123456789012:stream/orders","sourceCreated":1766000000000,"startedAt":1766000005000},"rate":null,"state":"running","stream":"orders","target":"stream"}"#;
     const LAYOUT: &str = r#"{"epoch":3,"generation":1,"manifest":7,"shares":[{"shards":[0,2],"worker":"w"},{"shards":[1],"worker":"x"}],"stream":"000000000000:orders:1766000000"}"#;
     const SHARE: &str = r#"{"batchesPercent":150,"blocked":null,"epoch":3,"fillPercent":null,"lastError":null,"perMinute":60,"phase":"Running","state":"running","stream":"orders","unmapped":null}"#;
     const TOTALS: &str = r#"{"lastLetter":7,"letters":1,"records":{"DeadLettered":3,"Delivered":5,"Discarded":0,"Expired":4,"Filtered":2},"replayed":1}"#;

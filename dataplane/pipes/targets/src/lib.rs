@@ -48,6 +48,6 @@ pub use http::HttpTarget;
 pub use opensearch::{DOCUMENTS, OpenSearchTarget, VERSIONS};
 pub use postgres::PostgresTarget;
 pub use sns::SnsTarget;
-pub use state::{PipeStore, ShardStates, StoredEntry};
+pub use state::{AcknowledgedCopy, PipeStore, ShardStates, StoredEntry};
 pub use stream::StreamTarget;
 pub use webhook::WebhookTarget;

@@ -4,6 +4,7 @@ use std::fmt::Debug;
 
 use anabranch_domain::SequenceNumber;
 use anabranch_pipes_records::DeliveryError;
+use anabranch_wire::Timestamp;
 use anabranch_wire::pipe_state::PipeEntries;
 use anabranch_wire::versioned_json::decode;
 use async_trait::async_trait;
@@ -26,13 +27,25 @@ impl StoredEntry {
     }
 }
 
+/// A copy that the stream of a mirror has acknowledged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AcknowledgedCopy {
+    pub number: SequenceNumber,
+    /// The shard has lost no record between two copies with the same value. `None` from release 0.3.
+    pub leadership: Option<i64>,
+    /// See [`anabranch_wire::check_record::checksum`].
+    pub checksum: u32,
+    /// When the original arrived at the source.
+    pub source_arrival: Option<Timestamp>,
+}
+
 /// What a target stores together with the progress of its pipe: one JSON value for each shard, and the inferred columns.
 ///
 /// A write fails if the worker has lost the lease of the pipe.
 #[async_trait]
 pub trait ShardStates: Debug + Send + Sync {
-    /// Takes the numbers that the stream of a mirror has given to copies, before their batch counts as delivered.
-    fn acknowledged(&self, _numbers: &[SequenceNumber]) {}
+    /// Takes the copies of a mirror, before their batch counts as delivered.
+    fn acknowledged(&self, _copies: &[AcknowledgedCopy]) {}
 
     async fn load(&self, shard_key: &str) -> Result<Option<StoredEntry>, DeliveryError>;
 

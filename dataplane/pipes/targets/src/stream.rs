@@ -15,6 +15,7 @@ use anabranch_crds::pipe;
 use anabranch_pipes_records::{
     Batch, Capabilities, DeliveryError, Source, Target, Unit, UserRecord,
 };
+use anabranch_wire::check_record::checksum;
 use anabranch_wire::shapes::{PutRecordsInput, PutRecordsOutput};
 use async_trait::async_trait;
 use rustls::ClientConfig;
@@ -26,7 +27,7 @@ use crate::connection::{
     AwsCredentials, Connector, connection_failure, is_aws_region, without_signed_request,
 };
 use crate::one_by_one::after;
-use crate::state::ShardStates;
+use crate::state::{AcknowledgedCopy, ShardStates};
 
 /// The pause before throttled records are sent again.
 const BACKOFF: Duration = Duration::from_millis(200);
@@ -93,7 +94,7 @@ impl StreamTarget {
         }
     }
 
-    /// Passes the sequence numbers of all copies to [`ShardStates::acknowledged`].
+    /// Passes all copies to [`ShardStates::acknowledged`].
     #[must_use]
     pub fn reporting_to(mut self, states: Arc<dyn ShardStates>) -> Self {
         self.states = Some(states);
@@ -138,6 +139,7 @@ impl StreamTarget {
         let input = PutRecordsInput {
             stream_name: Some(self.stream.clone()),
             records: requests.collect(),
+            wants_leadership: self.states.is_some().then_some(true),
             ..PutRecordsInput::default()
         };
 
@@ -149,12 +151,17 @@ impl StreamTarget {
         self.keeps_key_order
             .store(order == KeyOrder::Kept, Ordering::Relaxed);
         if let Some(states) = &self.states {
-            let numbers: Vec<_> = output
-                .records
-                .iter()
-                .filter_map(|result| result.sequence_number.as_ref()?.parse().ok())
-                .collect();
-            states.acknowledged(&numbers);
+            let sent = call.iter().zip(&input.records).zip(&output.records);
+            let copies = sent.filter_map(|((index, request), result)| {
+                let original = &batch.records[entries[*index].offset];
+                Some(AcknowledgedCopy {
+                    number: result.sequence_number.as_ref()?.parse().ok()?,
+                    leadership: result.leadership,
+                    checksum: checksum(request.partition_key.as_deref(), request.data.as_ref()),
+                    source_arrival: original.approximate_arrival_timestamp,
+                })
+            });
+            states.acknowledged(&copies.collect::<Vec<_>>());
         }
 
         let (written, failed): (Vec<_>, Vec<_>) =

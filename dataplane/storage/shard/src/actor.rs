@@ -13,6 +13,7 @@
 //! flight, and no entry is proposed until it completes.
 
 use std::collections::VecDeque;
+use std::hash::{BuildHasher as _, RandomState};
 
 use anabranch_domain::retention::arrival_after;
 use anabranch_domain::shard_state::{AppendNumbers, AppendToken, Applied, RecentAppends};
@@ -97,6 +98,8 @@ pub(crate) struct Actor {
     shard: ShardUid,
     limits: ShardLimits,
     group_status: GroupStatus,
+    /// See [`Appended::leadership`]. No decision depends on it.
+    leadership: Option<u64>,
     /// In order of arrival.
     queue: VecDeque<Queued>,
     /// Size of the queued appends in bytes.
@@ -124,6 +127,7 @@ impl Actor {
             shard,
             limits,
             group_status: GroupStatus::Stopped,
+            leadership: None,
             queue: VecDeque::new(),
             queued_bytes: 0,
             in_flight: VecDeque::new(),
@@ -221,6 +225,7 @@ impl Actor {
             Ok(leader_state) => {
                 self.last_proposal = now;
                 self.group_status = GroupStatus::Leading(leader_state);
+                self.leadership = Some(RandomState::new().hash_one(self.shard));
             }
             // Not a failure: the group keeps running as a follower.
             Err(LogError::NotLeader { leader }) => {
@@ -266,6 +271,7 @@ impl Actor {
                     let numbers = Appended {
                         first_ordinal,
                         arrival,
+                        leadership: self.leadership,
                     };
                     self.dedup.end(append.token, append.reply, &Ok(numbers));
                 }
@@ -465,7 +471,7 @@ impl Actor {
                 self.leader_state().entry_position.first_ordinal + batcher.record_count();
             let is_next = |required: u64| required == next_ordinal;
             let result = match queued.append.token.and_then(context.recent) {
-                Some(numbers) => Ok(first_result(numbers)),
+                Some(numbers) => Ok(self.first_result(numbers)),
                 None if queued.first_ordinal.is_none_or(is_next) => {
                     batcher.add(queued);
                     continue;
@@ -507,7 +513,9 @@ impl Actor {
             if let Some(Queued::Append(queued)) = self.queue.pop_front() {
                 self.queued_bytes -= queued.permit.bytes();
                 let token = queued.append.token;
-                let known = token.and_then(context.recent).map(first_result);
+                let known = token
+                    .and_then(context.recent)
+                    .map(|numbers| self.first_result(numbers));
                 let answer = known.map_or_else(|| refusal.clone(), Ok);
                 self.dedup.end(token, queued.reply, &answer);
             }
@@ -555,13 +563,14 @@ impl Actor {
         let summary = ShardSummary::of(&after);
         Some((Waiting::Control { reply, summary }, builder))
     }
-}
 
-/// The result of the first attempt.
-fn first_result(numbers: AppendNumbers) -> Appended {
-    Appended {
-        first_ordinal: numbers.first_ordinal,
-        arrival: numbers.arrival,
+    /// The result of the first attempt.
+    fn first_result(&self, numbers: AppendNumbers) -> Appended {
+        Appended {
+            first_ordinal: numbers.first_ordinal,
+            arrival: numbers.arrival,
+            leadership: self.leadership,
+        }
     }
 }
 

@@ -214,10 +214,10 @@ async fn a_retry_returns_the_first_result_even_after_a_restart() {
     world.set_ms(12_000);
     assert_eq!(shard.append(attempt()).await.expect("it is known"), first);
     let reopened = open(&world.registry());
-    assert_eq!(
-        reopened.append(attempt()).await.expect("it is known"),
-        first
-    );
+    let retried = reopened.append(attempt()).await.expect("it is known");
+    assert_eq!(retried.first_ordinal, first.first_ordinal);
+    assert_eq!(retried.arrival, first.arrival);
+    assert_ne!(retried.leadership, first.leadership);
     assert_eq!(all_texts(&reopened).await, ["once", "between"]);
 }
 
@@ -246,7 +246,9 @@ async fn a_retry_after_a_restart_is_known_in_a_shard_above_the_limits_of_aws() {
         }
         let reopened = open(&world.registry());
         let retried = reopened.append(attempt()).await;
-        assert_eq!(retried.expect("it is known"), first, "after {count}");
+        let retried = retried.expect("it is known");
+        assert_eq!(retried.first_ordinal, first.first_ordinal, "after {count}");
+        assert_eq!(retried.arrival, first.arrival);
     }
 }
 

@@ -276,8 +276,10 @@ async fn a_single_replica_accepts_appends_despite_damage() {
     let reopened = open(&world.registry());
     let again = reopened.append(attempt(2, "kept")).await;
     assert_eq!(
-        again.expect("the retry finds its token after the damaged entry"),
-        kept
+        again
+            .expect("the retry finds its token after the damaged entry")
+            .first_ordinal,
+        kept.first_ordinal
     );
     let after = reopened.append(attempt(3, "after")).await;
     assert_eq!(after.expect("it appends").first_ordinal, 2);

@@ -28,11 +28,20 @@ pub(crate) async fn execute(
     let arn = input.stream_arn.as_deref();
     let stream = addressing::serving_stream(&snapshot, name, arn)?;
     let dry_run = input.dry_run;
+    let wants_leadership = input.wants_leadership == Some(true);
     let records = validate(services, &stream, input)?;
     let encryption_key = put::encryption_key(services, &stream)?;
     put::refuse_dry_run(Action::PutRecords, dry_run)?;
     let outcomes = put::store(services, sender, producer, &stream, encryption_key, records).await?;
-    Ok(create_output(snapshot.account.id, &stream, &outcomes))
+    let mut output = create_output(snapshot.account.id, &stream, &outcomes);
+    if wants_leadership {
+        for (result, outcome) in output.records.iter_mut().zip(&outcomes) {
+            if let Outcome::Stored { leadership, .. } = outcome {
+                result.leadership = leadership.map(u64::cast_signed);
+            }
+        }
+    }
+    Ok(output)
 }
 
 fn validate(
@@ -91,6 +100,7 @@ fn create_output(account: AccountId, stream: &Stream, outcomes: &[Outcome]) -> P
                     shard,
                     number,
                     is_marked,
+                    ..
                 } => PutRecordsResultEntry {
                     sequence_number: Some(numbers.text(number)),
                     shard_id: Some(if is_marked {

@@ -2,6 +2,7 @@
 //!
 //! The body is JSON, and a request is signed like one of Kinesis.
 
+mod check_record;
 mod consumer_reset;
 mod consumers;
 mod dead_letters;
@@ -17,6 +18,7 @@ use std::sync::Arc;
 use anabranch_access::Caller;
 use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_status::SearchInput;
+use anabranch_wire::check_record::CheckRecordInput;
 use anabranch_wire::dead_letters::{
     DescribeReplayInput, HandleDeadLettersInput, ListDeadLettersInput,
 };
@@ -64,6 +66,7 @@ macro_rules! operations {
 
 operations! {
     ApplyManifests,
+    CheckRecord,
     DeleteManifests,
     DescribeReplay,
     DescribeShardStatus,
@@ -112,6 +115,7 @@ pub fn is_read_only(operation: &str) -> bool {
 
 /// An operation with its input, as far as the gateway reads it.
 enum OwnRequest {
+    CheckRecord(CheckRecordInput),
     DescribeReplay(DescribeReplayInput),
     DescribeShardStatus(status::ShardInput),
     DescribeStreamHistory(status::HistoryInput),
@@ -148,6 +152,7 @@ impl OwnRequest {
     fn parse(operation: OwnOperation, body: &[u8]) -> Result<Self, ApiError> {
         Ok(match operation {
             OwnOperation::ApplyManifests => Self::Manifests(ManifestRequest::parse_apply(body)?),
+            OwnOperation::CheckRecord => Self::CheckRecord(parse(body)?),
             OwnOperation::DeleteManifests => Self::Manifests(ManifestRequest::parse_delete(body)?),
             OwnOperation::DescribeReplay => Self::DescribeReplay(parse(body)?),
             OwnOperation::DescribeShardStatus => Self::DescribeShardStatus(parse(body)?),
@@ -189,6 +194,9 @@ impl OwnRequest {
             Declaration::new(name, audit, action, access.pipe_to_look_up(pipe))
         };
         let declaration = match self {
+            Self::CheckRecord(input) => {
+                on_stream(Audit::Never, Action::GetRecords, &input.stream_name)
+            }
             Self::DescribeReplay(input) => {
                 on_pipe(Audit::Never, dead_letters::HANDLE, &input.pipe_name)
             }
@@ -235,6 +243,7 @@ impl OwnRequest {
         body: &Bytes,
     ) -> Result<Bytes, ApiError> {
         match self {
+            Self::CheckRecord(input) => output(&check_record::check(services, &input).await?),
             Self::DescribeReplay(input) => {
                 output(&dead_letters::describe_replay(services, access, &input).await?)
             }

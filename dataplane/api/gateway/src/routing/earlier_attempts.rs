@@ -131,6 +131,7 @@ fn outcomes_of(
                 shard: shard.id,
                 number,
                 is_marked: tracker.needs_mark(stream, shard, place),
+                leadership: None,
             };
             outcomes.push((place, stored));
         }

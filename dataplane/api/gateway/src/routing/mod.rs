@@ -272,6 +272,7 @@ fn set_outcome(
                     shard: shard.id,
                     number,
                     is_marked: tracker.is_marked(place),
+                    leadership: appended.leadership,
                 };
                 tracker.set_outcome(place, stored);
             }

@@ -21,6 +21,8 @@ pub(crate) enum Outcome {
         number: SequenceNumber,
         /// Readers skip the record, so its producer must be made to send it again.
         is_marked: bool,
+        /// See [`anabranch_shard_api::Appended::leadership`].
+        leadership: Option<u64>,
     },
     /// Throttled by the write limit of the shard.
     Throttled { shard: ShardId },

@@ -18,6 +18,8 @@ structure! {
         stream_id: Option<String> = "StreamId": STREAM_ID,
         /// Checks the request without executing it.
         dry_run: Option<bool> = "DryRun": BOOLEAN_OBJECT,
+        /// Not on AWS: a mirror asks for [`PutRecordsResultEntry::leadership`].
+        wants_leadership: Option<bool> = "AnabranchWantsLeadership": BOOLEAN_OBJECT,
     }
 }
 
@@ -48,9 +50,12 @@ structure! {
         shard_id: Option<Text> = "ShardId": SHARD_ID,
         error_code: Option<Text> = "ErrorCode": ERROR_CODE,
         error_message: Option<Text> = "ErrorMessage": ERROR_MESSAGE,
+        /// Not on AWS. A shard has lost no record between two results with the same value.
+        leadership: Option<i64> = "AnabranchLeadership": LEADERSHIP,
     }
 }
 
+static LEADERSHIP: Shape = Shape::long_from(i64::MIN);
 static PUT_RECORDS_REQUEST_ENTRY: Shape = Shape::Structure(PutRecordsRequestEntry::structure);
 static PUT_RECORDS_RESULT_ENTRY: Shape = Shape::Structure(PutRecordsResultEntry::structure);
 pub(crate) static PUT_RECORDS_REQUEST_ENTRY_LIST: Shape =

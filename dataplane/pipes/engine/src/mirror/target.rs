@@ -1,12 +1,11 @@
 //! Asks the target of a mirror whether it still has the copies that it has acknowledged, and reports a loss.
 
 use anabranch_client::CallError;
-use anabranch_domain::SequenceNumber;
 use futures_util::StreamExt as _;
 use futures_util::stream::iter;
 
 use crate::run::Run;
-use crate::witnesses::{LossCause, TargetLoss, TargetStream, Witnesses};
+use crate::witnesses::{LossCause, TargetLoss, TargetStream, Witness, Witnesses};
 
 /// How many shards of the target are asked at a time.
 const LOOKUPS_MAX: usize = 32;
@@ -14,9 +13,8 @@ const HOUR_MILLIS: i64 = 3_600_000;
 /// A closed shard can expire during a check. So a copy is looked up only if it has this much time left.
 const EXPIRY_MARGIN_MILLIS: i64 = 30_000;
 
-/// Reports a loss if the target is not the stream that has the earlier copies, or too many of them are unchecked. Returns the ARN
-/// of the target, if it exists.
-pub(crate) async fn identify_target(run: &Run) -> Result<Option<String>, CallError> {
+/// Reports a loss if the target is not the stream that has the earlier copies, or too many of them are unchecked.
+pub(crate) async fn identify_target(run: &Run) -> Result<(), CallError> {
     let name = run.pipe().local_stream();
     let summary = match run.services.target_summary(name).await {
         Err(error) if error.kind() == Some("ResourceNotFoundException") => None,
@@ -38,22 +36,15 @@ pub(crate) async fn identify_target(run: &Run) -> Result<Option<String>, CallErr
     }
     drop(witnesses);
     run.report.saw_target(&run.source.pipe);
-    Ok(summary.map(|summary| summary.stream_arn))
+    Ok(())
 }
 
 /// If this succeeds, the target has all copies that it had acknowledged before the call, or their loss is reported.
 pub(super) async fn check_target(run: &Run) -> Result<(), CallError> {
-    let identified = identify_target(run).await?;
+    identify_target(run).await?;
     let shards = run.report.witnesses.lock().by_shard();
-    let name = run.pipe().local_stream();
-    let arn = match identified {
-        Some(arn) => arn,
-        None if shards.is_empty() => return Ok(()),
-        // The target has taken copies, so it may have been created just now.
-        None => run.services.target_summary(name).await?.stream_arn,
-    };
     let mut answers = iter(shards)
-        .map(|known| has_copies_in_shard(run, &arn, known))
+        .map(|known| has_copies_in_shard(run, known))
         .buffer_unordered(LOOKUPS_MAX);
     let mut result = Ok(());
     while let Some(answer) = answers.next().await {
@@ -75,17 +66,14 @@ pub(super) async fn check_target(run: &Run) -> Result<(), CallError> {
     result
 }
 
-async fn has_copies_in_shard(
-    run: &Run,
-    arn: &str,
-    known: Vec<SequenceNumber>,
-) -> Result<bool, CallError> {
-    for &number in &known {
-        if !run.services.target_has(arn, number).await? {
+async fn has_copies_in_shard(run: &Run, known: Vec<Witness>) -> Result<bool, CallError> {
+    let stream = run.pipe().local_stream();
+    for &witness in &known {
+        if !run.services.target_has(stream, witness).await? {
             return Ok(false);
         }
         let now = run.services.server_now();
-        run.report.witnesses.lock().found(number, &known, now);
+        run.report.witnesses.lock().found(witness, &known, now);
     }
     Ok(true)
 }

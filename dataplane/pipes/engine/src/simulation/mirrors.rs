@@ -143,6 +143,7 @@ fn a_lost_copy_is_reported_before_the_time_moves_on() {
                 simulation.start_worker();
             }
             assert_eq!(simulation.world.facts().target_log.drain(1..).count(), 1);
+            simulation.world.facts().target_leadership += 1;
             let lost_at = simulation.world.now();
             simulation.world.append_to_target();
             simulation.put_record(0, Some(Fate::Good));

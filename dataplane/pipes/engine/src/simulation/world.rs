@@ -10,7 +10,7 @@ use anabranch_client::{CallError, Position, ShardEvent, StreamStart};
 use anabranch_crds::pipe::PipeSource;
 use anabranch_domain::{SequenceNumber, ShardId};
 use anabranch_pipes_records::{DeliveryError, Source};
-use anabranch_pipes_targets::ShardStates;
+use anabranch_pipes_targets::{AcknowledgedCopy, ShardStates};
 use anabranch_wire::pipe_state::PipeEntries;
 use anabranch_wire::shapes::{
     ChildShard, HashKeyRange, Record, SequenceNumberRange, Shard, StreamDescriptionSummary,
@@ -29,6 +29,7 @@ use crate::configured::ConfiguredPipe;
 use crate::services::{Outputs, Services, ShardEvents};
 use crate::source_reader::read_until;
 use crate::state::StateStore;
+use crate::witnesses::Witness;
 
 /// Partition keys are the numbers below this one, and are their own hash keys.
 pub(super) const KEYS: u32 = 12;
@@ -61,6 +62,7 @@ pub(super) struct Facts {
     pub(super) target_down: Option<Instant>,
     /// The one shard of a mirror's target, with a record for each batch.
     pub(super) target_log: Vec<SequenceNumber>,
+    pub(super) target_leadership: i64,
     pub(super) is_target_hidden: bool,
     /// The workers that have stored a position for a share.
     pub(super) members: BTreeSet<String>,
@@ -121,8 +123,9 @@ impl World {
         self.facts.lock().expect("no panic")
     }
 
-    pub(super) fn append_to_target(&self) -> SequenceNumber {
-        let log = &mut self.facts().target_log;
+    pub(super) fn append_to_target(&self) -> AcknowledgedCopy {
+        let facts = &mut *self.facts();
+        let log = &mut facts.target_log;
         let number = SequenceNumber::record(
             time(CREATED_MILLIS),
             number_of(0),
@@ -130,7 +133,12 @@ impl World {
             time(self.now()),
         );
         log.push(number);
-        number
+        AcknowledgedCopy {
+            number,
+            leadership: Some(facts.target_leadership),
+            checksum: 0,
+            source_arrival: None,
+        }
     }
 
     pub(super) fn now(&self) -> i64 {
@@ -434,11 +442,11 @@ impl Services for Link {
         self.summary(stream).await
     }
 
-    async fn target_has(&self, _: &str, number: SequenceNumber) -> Result<bool, CallError> {
+    async fn target_has(&self, _: &str, witness: Witness) -> Result<bool, CallError> {
         if self.world.facts().is_target_hidden {
             return Err(no_answer());
         }
-        self.call(move |facts| facts.target_log.contains(&number))
+        self.call(move |facts| facts.target_log.contains(&witness.number))
             .await
     }
 

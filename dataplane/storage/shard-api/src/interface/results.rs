@@ -8,6 +8,9 @@ pub struct Appended {
     pub first_ordinal: u64,
     /// Arrival time of all records.
     pub arrival: Timestamp,
+    /// A random number for the uninterrupted leadership that has answered. The shard has lost no record between two answers with
+    /// the same number. `None` from a pod of release 0.3.
+    pub leadership: Option<u64>,
 }
 
 /// The records of a shard that a reader has not read.

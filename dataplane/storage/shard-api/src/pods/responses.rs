@@ -125,6 +125,7 @@ pub(crate) fn append_result(response: pb::AppendResponse, count: usize) -> Appen
         Some(append_response::Outcome::Appended(appended)) => Some(Ok(Appended {
             first_ordinal: appended.first_ordinal,
             arrival: Timestamp::from_millis(appended.arrival_ms),
+            leadership: appended.leadership,
         })),
         Some(append_response::Outcome::Refused(refused)) => {
             Some(Err(messages::append_error_from(refused)))

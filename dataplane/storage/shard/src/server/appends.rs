@@ -234,6 +234,7 @@ fn response_of(result: AppendResult) -> pb::AppendResponse {
         Ok(appended) => Outcome::Appended(pb::Appended {
             first_ordinal: appended.first_ordinal,
             arrival_ms: appended.arrival.as_millis(),
+            leadership: appended.leadership,
         }),
         Err(refusal) => Outcome::Refused(messages::append_error_to(&refusal)),
     });

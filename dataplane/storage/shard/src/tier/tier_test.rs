@@ -666,7 +666,14 @@ fn wait_until_cold(cluster: &Cluster, slot: usize, records: &Records) {
             if read == records && is_local.is_ok_and(|it| !it) {
                 return;
             }
-            assert!(tokio::time::Instant::now() < deadline, "{error:?}");
+            assert!(
+                tokio::time::Instant::now() < deadline,
+                "slot {slot} has read {} of {}: {error:?}, {:?}, {:?}",
+                read.len(),
+                records.len(),
+                shard.journal().visible(),
+                shard.group()
+            );
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     });

@@ -645,6 +645,11 @@ fn start_tiering(cluster: &Cluster, slot: usize, backend: &Arc<MemoryBackend>) {
         loop {
             let now = SystemClock.now().plus(Duration::from_mins(3));
             tier.round(&registry, &[TARGET], now).await;
+            // Seven random failures in a row would otherwise pause the shard for longer than a test waits.
+            tier.state
+                .lock()
+                .progress
+                .retain(|_, it| it.lasting_failure().is_none());
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }));
@@ -666,14 +671,7 @@ fn wait_until_cold(cluster: &Cluster, slot: usize, records: &Records) {
             if read == records && is_local.is_ok_and(|it| !it) {
                 return;
             }
-            assert!(
-                tokio::time::Instant::now() < deadline,
-                "slot {slot} has read {} of {}: {error:?}, {:?}, {:?}",
-                read.len(),
-                records.len(),
-                shard.journal().visible(),
-                shard.group()
-            );
+            assert!(tokio::time::Instant::now() < deadline, "{error:?}");
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     });

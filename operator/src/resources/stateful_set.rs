@@ -245,6 +245,8 @@ fn container(pool: &ShardPool, settings: &ShardPodSettings) -> Value {
             { "name": "ANABRANCH_LOG_FORMAT", "value": settings.log_format.to_string() },
             // glibc keeps freed memory for each thread, so a pod would need more of it on a node with more cores.
             { "name": "MALLOC_ARENA_MAX", "value": "4" },
+            // A put allocates many small buffers (`docs/internals/adr/0013-threads-and-memory.md`).
+            { "name": "GLIBC_TUNABLES", "value": "glibc.malloc.tcache_count=128:glibc.malloc.hugetlb=1" },
         ],
         "ports": [
             { "name": "shard", "containerPort": settings.port, "protocol": "TCP" },

@@ -881,6 +881,7 @@ spec:
           env:
             - {name: ANABRANCH_LOG_FORMAT, value: json}
             - {name: MALLOC_ARENA_MAX, value: "4"}
+            - {name: GLIBC_TUNABLES, value: "glibc.malloc.tcache_count=128:glibc.malloc.hugetlb=1"}
             - {name: ANABRANCH_GENERATE_TOKEN_KEY, value: anabranch-token-key}
             - {name: ANABRANCH_CHANNELS, value: "true"}
             - {name: ANABRANCH_DEFAULT_POOL, value: "shared"}

@@ -80,6 +80,8 @@ spec:
             - {name: ANABRANCH_LOG_FORMAT, value: {{ .Values.logFormat }}}
             {{- /* glibc keeps freed memory for each thread, so a gateway would need more of it on a node with more cores. */}}
             - {name: MALLOC_ARENA_MAX, value: "4"}
+            {{- /* A put allocates many small buffers (docs/internals/adr/0013-threads-and-memory.md). */}}
+            - {name: GLIBC_TUNABLES, value: "glibc.malloc.tcache_count=128:glibc.malloc.hugetlb=1"}
             - {name: ANABRANCH_GENERATE_TOKEN_KEY, value: {{ include "anabranch.fullname" . }}-token-key}
             {{- if include "anabranch.objectStore" . }}
             - {name: ANABRANCH_FOLLOW_BACKUP, value: "true"}

@@ -4,7 +4,7 @@
 //! ```text
 //!             start                disk failure, leadership lost
 //!  stopped ──────────► running ─────────────────────────────────► stopped and unloaded ──► start reads the log from disk
-//!     ▲                   │ idle, or the shard is closed
+//!     ▲                   │ idle, and all replicas have the log
 //!     └───────────────────┘
 //! ```
 //!

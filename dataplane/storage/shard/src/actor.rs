@@ -113,8 +113,6 @@ pub(crate) struct Actor {
     /// Delays the restart of the group after a failure.
     backoff: RestartBackoff,
     pending_action: Option<Action>,
-    /// The shard was just closed: queued appends are refused, and the group can stop.
-    just_closed: bool,
     last_proposal: Timestamp,
     /// Whether the last entry with records had several appends.
     is_batching: bool,
@@ -136,7 +134,6 @@ impl Actor {
             lookups: CallLookups::default(),
             backoff: RestartBackoff::new(limits.restart_backoff_max),
             pending_action: None,
-            just_closed: false,
             last_proposal: Timestamp::EPOCH,
             is_batching: false,
         }
@@ -276,10 +273,7 @@ impl Actor {
                     self.dedup.end(append.token, append.reply, &Ok(numbers));
                 }
             }
-            (Waiting::Control { reply, summary }, Applied::Done) => {
-                self.just_closed = summary.phase == ShardPhase::Closed;
-                reply.accept(summary);
-            }
+            (Waiting::Control { reply, summary }, Applied::Done) => reply.accept(summary),
             (waiting, refused) => {
                 // The entry was not at the expected position, so no later entry is either.
                 tracing::error!(shard = %self.shard, ?refused, "committed entry was refused");
@@ -351,12 +345,6 @@ impl Actor {
 
     /// Returns the next action, until there is none.
     pub(crate) fn next_action(&mut self, context: &Context<'_>) -> Option<Action> {
-        if std::mem::take(&mut self.just_closed)
-            && matches!(self.group_status, GroupStatus::Leading(_))
-        {
-            self.refuse_appends(context);
-            self.stop(Action::Stop);
-        }
         if let Some(action) = self.pending_action.take() {
             return Some(action);
         }

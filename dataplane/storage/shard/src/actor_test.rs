@@ -235,8 +235,8 @@ fn nothing_is_proposed_until_a_close_completes() {
         12
     );
     assert!(
-        matches!(bench.next(), Some(Action::Stop)),
-        "the group of a closed shard stops"
+        bench.next().is_none(),
+        "a follower may still need the group"
     );
     assert!(matches!(
         after.try_recv(),

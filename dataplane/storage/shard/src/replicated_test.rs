@@ -706,6 +706,28 @@ fn a_new_leader_does_not_serve_what_the_old_one_has_trimmed() {
 }
 
 #[test]
+fn a_replica_that_was_down_during_the_close_catches_up_before_the_group_stops() {
+    // Without a record, the replica has never run, and knows no leader.
+    for before in [0, 1] {
+        let limits = ShardLimits {
+            idle_after: Duration::from_millis(100),
+            ..ShardLimits::default()
+        };
+        let mut cluster = Cluster::bootstrapped_with(REPLICAS, limits);
+        let mut appended: Vec<_> = (0..before).map(|_| cluster.append("before")).collect();
+        cluster.stop(2);
+        appended.push(cluster.append("missed"));
+        let children = vec![ShardId::new(1).expect("small")];
+        let closed = cluster.run(0, |shard| async move { shard.close(7, children).await });
+        closed.expect("closed");
+
+        cluster.start(2);
+        cluster.wait_for(2, &appended);
+        cluster.wait_until_stopped();
+    }
+}
+
+#[test]
 fn a_closed_shard_is_closed_on_every_replica() {
     let mut cluster = Cluster::new();
     let appended = vec![cluster.append("a")];

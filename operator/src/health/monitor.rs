@@ -167,6 +167,7 @@ impl HealthMonitor {
                     *uid,
                     shard.lasting_writes,
                     shard.has_lasting_fault,
+                    shard.health.is_fully_replicated(),
                     shard.handover,
                     shard.has_accepted_writes,
                 )

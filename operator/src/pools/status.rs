@@ -283,16 +283,27 @@ fn shard_faults(observed: &ObservedPool, health: Option<&HealthReport>) -> Shard
         .shards
         .iter()
         .filter_map(|placed| Some(report.shards.get(&placed.shard)?.with_factor(placed.factor)));
-    faults_of(shards)
+    let status = observed.pool.status.as_ref();
+    faults_of(shards, status.map_or(&[], |status| &status.conditions))
 }
 
-fn faults_of<'a>(shards: impl Iterator<Item = ShardWithFactor<'a>> + Clone) -> ShardFaults {
+fn faults_of<'a>(
+    shards: impl Iterator<Item = ShardWithFactor<'a>> + Clone,
+    before: &[Condition],
+) -> ShardFaults {
     // Full disks are a condition of the streams.
     let leaderless = shards
         .clone()
         .map(|observed| observed.shard)
         .filter(|shard| shard.is_unavailable());
+    // A new operator has not seen a fault last.
+    let has_fault = shards
+        .clone()
+        .any(|observed| !observed.shard.health.is_fully_replicated());
+    let continued = find(before, ConditionType::Degraded)
+        .filter(|it| has_fault && it.reason == Reason::UnderReplicated);
     let degraded = under_replication(shards)
+        .or_else(|| Some(continued?.message.clone()))
         .map(|text| ConditionUpdate::holds(ConditionType::Degraded, Reason::UnderReplicated, text));
     ShardFaults {
         not_ready: not_ready(&leaderless.collect::<Vec<_>>()),
@@ -322,7 +333,7 @@ pub(super) fn with_health(
     shards: &[ShardWithFactor<'_>],
     now: Time,
 ) -> Vec<Condition> {
-    let faults = faults_of(shards.iter().copied());
+    let faults = faults_of(shards.iter().copied(), &status.conditions);
     let reason = |kind| find(&status.conditions, kind).map(|condition| condition.reason);
     let mut conditions = status.conditions.clone();
     if let Some(Reason::AsExpected | Reason::NoLeader | Reason::DiskLost) =

@@ -60,11 +60,18 @@ pub(super) fn stream_health(stream: &Stream, factor: u32, report: &HealthReport)
         rolled_back: shards_with(Writes::RolledBack),
         low_disks: list(low_disks.map(ToString::to_string)),
         under_replication: under_replication(shards.iter().map(|shard| shard.with_factor(factor))),
+        may_lack_replicas: shards
+            .iter()
+            .any(|shard| !shard.health.is_fully_replicated())
+            || report
+                .unobserved
+                .iter()
+                .any(|shard| shard.stream == stream.name),
         ..ObservedHealth::default()
     }
 }
 
-/// The unreachable pods of new shards. The creation of a shard needs an answer of each of its pods.
+/// The unreachable pods of new shards. The creation of a shard may have to wait for them.
 fn awaited_pods(stream: &Stream, report: &HealthReport) -> String {
     let new = stream
         .shards

@@ -28,7 +28,7 @@ pub(super) struct ObservedHealth {
     pub(super) unobserved: u32,
     /// The number of other open shards whose logs a reshard has closed.
     pub(super) closed_parents: u32,
-    /// The unreachable pods that new shards wait for.
+    /// The unreachable pods of new shards.
     pub(super) awaited_pods: String,
     /// Shards of which no replica has the log, with their hash key ranges.
     pub(super) lost: String,
@@ -42,6 +42,8 @@ pub(super) struct ObservedHealth {
     pub(super) low_disks: String,
     /// The shards with too few caught-up replicas, and why.
     pub(super) under_replication: Option<String>,
+    /// Whether a shard is not observed yet, or has a fault that need not have lasted.
+    pub(super) may_lack_replicas: bool,
     /// The condition `Degraded` of the stream's pool, if it is true.
     pub(super) pool_problem: Option<PoolProblem>,
     /// The progress of the stream's move to another pool, or of moves within its own pool.
@@ -68,7 +70,7 @@ pub(super) fn conditions(
         ready(stream, decision, health, before),
         progressing(stream, decision, health),
         data_lost(health),
-        degraded(stream, health),
+        degraded(stream, health, &conditions),
         storage_low(health),
     ] {
         record(&mut conditions, update, generation, now);
@@ -94,7 +96,7 @@ pub(super) fn with_health(
         for update in [
             ready_while_serving(stream, health, before),
             data_lost(health),
-            degraded(Some(stream), health),
+            degraded(Some(stream), health, &conditions),
             storage_low(health),
         ] {
             // Without a fault, a new text is not worth a conflict with the writes of a reshard.
@@ -104,6 +106,15 @@ pub(super) fn with_health(
             {
                 amend(&mut conditions, update, now);
             }
+        }
+        // A reconcile that continues a reshard writes its status only afterwards.
+        let shown = find(&conditions, ConditionType::Progressing).map(|it| it.reason);
+        if stream.running_reshard().is_some() && shown != Some(Reason::Resharding) {
+            amend(
+                &mut conditions,
+                progressing(Some(stream), &Decision::None, health),
+                now,
+            );
         }
     } else if !stream.is_serving() && before.is_none_or(|reason| reason == Reason::AsExpected) {
         // A reconcile can fail, and the first one of a stream with hundreds of shards takes long.
@@ -313,12 +324,17 @@ fn progressing(
 fn with_awaited_pods(text: &str, health: &ObservedHealth) -> String {
     match health.awaited_pods.as_str() {
         "" => text.to_owned(),
-        pods => format!("{text}: new shards wait for pods that do not answer ({pods})"),
+        pods => format!("{text}: pods of new shards do not answer ({pods})"),
     }
 }
 
-fn degraded(stream: Option<&Stream>, health: &ObservedHealth) -> ConditionUpdate {
+fn degraded(
+    stream: Option<&Stream>,
+    health: &ObservedHealth,
+    before: &[Condition],
+) -> ConditionUpdate {
     let kind = ConditionType::Degraded;
+    let had_lacked = find(before, kind).is_some_and(|it| it.reason == Reason::ReplicasMissing);
     match (&health.under_replication, &health.pool_problem) {
         (
             Some(own),
@@ -334,6 +350,11 @@ fn degraded(stream: Option<&Stream>, health: &ObservedHealth) -> ConditionUpdate
                 message: text,
             }),
         ) => ConditionUpdate::holds(kind, *reason, text.clone()),
+        // A new operator has not seen a fault last, and users remove the next volume when this condition ends.
+        (None, None) if had_lacked && health.may_lack_replicas => {
+            let text = "not every replica is known to be caught up yet";
+            ConditionUpdate::holds(kind, Reason::ReplicasMissing, text)
+        }
         (None, None) if health.unobserved > 0 || !stream.is_some_and(Stream::is_serving) => {
             let text = "no observed shard lacks a replica";
             ConditionUpdate::does_not_hold(kind, Reason::NotDetected, text)
@@ -483,6 +504,33 @@ mod tests {
         assert!(holds(&degraded, ConditionType::Degraded));
         let healed = with_health(&degraded, stream, &ObservedHealth::default(), now);
         assert_eq!(healed, healthy);
+    }
+
+    #[test]
+    fn a_new_operator_ends_degraded_only_when_all_replicas_are_caught_up() {
+        let mut observer = Observer::new();
+        let now = Time::from_millis(1_000).expect("a time");
+        let object = DataStream::new("clicks", DataStreamSpec::default());
+        let known = ObservedHealth {
+            under_replication: Some("2 of 3".to_owned()),
+            ..ObservedHealth::default()
+        };
+        let mut shown = conditions(
+            &object,
+            Some(observer.stream()),
+            &Decision::None,
+            &known,
+            now,
+        );
+        observer.replica(0).next_ordinal = 200;
+        observer.replica(1).next_ordinal = 200;
+        for (next_ordinal, is_degraded) in [(1, true), (200, false)] {
+            observer.replica(2).next_ordinal = next_ordinal;
+            let report = observer.rounds(1);
+            let health = crate::streams::observe::stream_health(observer.stream(), 3, &report);
+            shown = with_health(&shown, observer.stream(), &health, now);
+            assert_eq!(holds(&shown, ConditionType::Degraded), is_degraded);
+        }
     }
 
     #[test]

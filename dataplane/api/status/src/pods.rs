@@ -49,7 +49,7 @@ pub fn list_pods(
                 pod.caught_up += u32::from(voter.state == VoterState::CaughtUp);
                 pod.leaders += u32::from(health.leader.as_ref() == Some(&voter.pod));
             }
-            faults.extend(problem(stream, health).map(|problem| ShardFault {
+            faults.extend(problem(stream, shard, health).map(|problem| ShardFault {
                 stream_name: stream.name.as_str().to_owned(),
                 shard_id: shard.id.to_string(),
                 level: if problem.is_error {
@@ -130,17 +130,18 @@ pub(crate) fn shard_problems(catalog: &Snapshot, cluster: &ClusterHealth) -> Vec
     let mut problems = Vec::new();
     for stream in catalog.streams.values() {
         problems.extend(stream.shards.values().filter_map(|shard| {
-            Some(problem(stream, cluster.shards.get(&shard.uid)?)?.in_shard(shard.uid))
+            Some(problem(stream, shard, cluster.shards.get(&shard.uid)?)?.in_shard(shard.uid))
         }));
     }
     problems
 }
 
 /// The problem of a shard's replicas, if they have one. A full disk is reported as a problem of its pod.
-fn problem(stream: &Stream, health: &ShardHealth) -> Option<ServerProblem> {
+fn problem(stream: &Stream, shard: &Shard, health: &ShardHealth) -> Option<ServerProblem> {
     let effect = match stream.name.as_str() {
         TABLES_STREAM => "leases and checkpoints fail",
         QUEUES_STREAM => "receives and acknowledgements fail for the queues in this shard",
+        _ if shard.status.is_closed() => "readers may not reach the end of this closed shard",
         _ => "puts fail, and reads may lack the newest records",
     };
     let faults = health.describe_faults();
@@ -152,7 +153,10 @@ fn problem(stream: &Stream, health: &ShardHealth) -> Option<ServerProblem> {
                 health.caught_up(),
                 health.voters.len()
             ),
-            "Do not stop another pod of this shard until this ends. `anabranch status --pods` shows all pods.",
+            // Shards with the same advice are shown together, so it names the pods.
+            &format!(
+                "Do not stop another pod of this shard while {faults}. `anabranch status --pods` shows all pods."
+            ),
         ),
         Writes::RolledBack => ServerProblem::error(
             "The bucket has records that the volumes have lost, so puts fail.".to_owned(),

@@ -301,7 +301,7 @@ impl World {
     /// Makes an entry unreadable. `index` counts the entries with records from 0.
     pub(super) fn damage(&self, shard: u32, index: u64, fault: EntryFault) {
         self.change_log(shard, |log| {
-            log.faults.extend([(FIRST_INDEX + index, fault)])
+            log.faults.extend([(FIRST_INDEX + index, fault)]);
         });
     }
 

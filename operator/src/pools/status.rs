@@ -296,7 +296,7 @@ fn faults_of<'a>(
         .clone()
         .map(|observed| observed.shard)
         .filter(|shard| shard.is_unavailable());
-    // A new operator has not seen a fault last.
+    // A restarted operator reports a fault only after a delay, so the stored condition stays meanwhile.
     let has_fault = shards
         .clone()
         .any(|observed| !observed.shard.health.is_fully_replicated());

@@ -42,7 +42,7 @@ pub(super) struct ObservedHealth {
     pub(super) low_disks: String,
     /// The shards with too few caught-up replicas, and why.
     pub(super) under_replication: Option<String>,
-    /// Whether a shard is not observed yet, or has a fault that need not have lasted.
+    /// Whether a shard is not observed yet, or has a faulty replica, however briefly.
     pub(super) may_lack_replicas: bool,
     /// The condition `Degraded` of the stream's pool, if it is true.
     pub(super) pool_problem: Option<PoolProblem>,
@@ -350,7 +350,7 @@ fn degraded(
                 message: text,
             }),
         ) => ConditionUpdate::holds(kind, *reason, text.clone()),
-        // A new operator has not seen a fault last, and users remove the next volume when this condition ends.
+        // A restarted operator reports a fault only after a delay, and users remove the next volume when this condition ends.
         (None, None) if had_lacked && health.may_lack_replicas => {
             let text = "not every replica is known to be caught up yet";
             ConditionUpdate::holds(kind, Reason::ReplicasMissing, text)

@@ -404,7 +404,8 @@ impl PipeReport {
     /// Reports what the witnesses of a mirror have shown.
     pub(crate) fn saw_target(&self, pipe: &str) {
         let witnesses = self.witnesses.lock();
-        let (loss, importable_since) = (witnesses.loss(), witnesses.importable_since());
+        let loss = witnesses.loss();
+        let importable_since = witnesses.importable_since();
         drop(witnesses);
         let mut facts = self.facts.lock();
         let sentence = facts.mirror.as_mut().and_then(|progress| {

@@ -275,12 +275,9 @@ async fn a_single_replica_accepts_appends_despite_damage() {
 
     let reopened = open(&world.registry());
     let again = reopened.append(attempt(2, "kept")).await;
-    assert_eq!(
-        again
-            .expect("the retry finds its token after the damaged entry")
-            .first_ordinal,
-        kept.first_ordinal
-    );
+    let again = again.expect("the retry finds its token after the damaged entry");
+    assert_eq!(again.first_ordinal, kept.first_ordinal);
+    assert_eq!(again.arrival, kept.arrival);
     let after = reopened.append(attempt(3, "after")).await;
     assert_eq!(after.expect("it appends").first_ordinal, 2);
 }

@@ -192,7 +192,7 @@ async fn no_damage_before_or_after_a_loss_hides_a_replacement_with_the_same_time
     let patterns = [0, 0b1000, 0b1010].map(|before| (0..16).map(move |after| (before, after)));
     for (before, after) in patterns.into_iter().flatten() {
         for (kept, locates_damage) in [(0, true), (1, false), (2, true), (3, false)] {
-            // See the next test.
+            // An unreadable start of the shard can hide a loss (ADR 32).
             if !locates_damage && after & 1 == 1 {
                 continue;
             }

@@ -23,17 +23,11 @@ const WATCH_MILLIS: i64 = 24 * 3_600_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Witness {
     pub(crate) number: SequenceNumber,
-    leadership: Option<i64>,
+    leadership: i64,
     pub(crate) checksum: u32,
 }
 
 impl Witness {
-    /// Whether no loss lies between the two copies. Release 0.3 tells no leadership, and a loss then takes at least a second.
-    fn is_in_run_of(&self, other: &Self) -> bool {
-        self.leadership == other.leadership
-            && (self.leadership.is_some() || self.millis() == other.millis())
-    }
-
     /// The start of the second in which the copy arrived.
     fn millis(&self) -> i64 {
         self.number.time_secs().cast_signed() * 1_000
@@ -94,7 +88,10 @@ type ByShard = BTreeMap<ShardId, Vec<Witness>>;
 
 fn insert(copies: &mut ByShard, new: Witness) {
     let of_shard = copies.entry(new.number.shard()).or_default();
-    match of_shard.iter_mut().rfind(|known| known.is_in_run_of(&new)) {
+    match of_shard
+        .iter_mut()
+        .rfind(|known| known.leadership == new.leadership)
+    {
         Some(known) if known.number < new.number => *known = new,
         Some(_) => {}
         None => of_shard.push(new),

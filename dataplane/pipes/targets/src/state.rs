@@ -31,8 +31,8 @@ impl StoredEntry {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AcknowledgedCopy {
     pub number: SequenceNumber,
-    /// The shard has lost no record between two copies with the same value. `None` from release 0.3.
-    pub leadership: Option<i64>,
+    /// The shard has lost no record between two copies with the same value.
+    pub leadership: i64,
     /// See [`anabranch_wire::check_record::checksum`].
     pub checksum: u32,
     /// When the original arrived at the source.

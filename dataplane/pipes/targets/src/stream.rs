@@ -3,6 +3,7 @@
 //! **Invariant:** the first copies of the records of a key are in their order, also if the stream throttles a part of a call.
 
 mod entries;
+mod leadership;
 mod remainders;
 
 use std::collections::HashSet;
@@ -12,6 +13,7 @@ use std::time::Duration;
 
 use anabranch_client::{CallError, Credentials, Endpoint, KeyOrder, Kinesis, stream_summary};
 use anabranch_crds::pipe;
+use anabranch_domain::SequenceNumber;
 use anabranch_pipes_records::{
     Batch, Capabilities, DeliveryError, Source, Target, Unit, UserRecord,
 };
@@ -22,6 +24,7 @@ use rustls::ClientConfig;
 use tokio::time::{Instant, sleep};
 
 use self::entries::{Entry, entries};
+use self::leadership::AssumedLeaderships;
 use self::remainders::Remainders;
 use crate::connection::{
     AwsCredentials, Connector, connection_failure, is_aws_region, without_signed_request,
@@ -47,6 +50,7 @@ pub struct StreamTarget {
     stream: String,
     /// Whether the last response promised [`KeyOrder::Kept`].
     keeps_key_order: AtomicBool,
+    assumed_leaderships: AssumedLeaderships,
     remainders: Remainders,
     /// Only for a mirror.
     states: Option<Arc<dyn ShardStates>>,
@@ -89,6 +93,7 @@ impl StreamTarget {
             server: Server::Own(kinesis),
             stream: stream.to_owned(),
             keeps_key_order: AtomicBool::new(false),
+            assumed_leaderships: AssumedLeaderships::new(),
             remainders: Remainders::default(),
             states: None,
         }
@@ -143,6 +148,7 @@ impl StreamTarget {
             ..PutRecordsInput::default()
         };
 
+        let sent_at = Instant::now();
         let result = match &self.server {
             Server::Own(kinesis) => kinesis.put_records(&input).await,
             Server::Other(server) => server.put(&input, &batch.source.region).await?,
@@ -151,12 +157,15 @@ impl StreamTarget {
         self.keeps_key_order
             .store(order == KeyOrder::Kept, Ordering::Relaxed);
         if let Some(states) = &self.states {
+            let during = sent_at..Instant::now();
             let sent = call.iter().zip(&input.records).zip(&output.records);
             let copies = sent.filter_map(|((index, request), result)| {
                 let original = &batch.records[entries[*index].offset];
+                let number: SequenceNumber = result.sequence_number.as_ref()?.parse().ok()?;
+                let assumed = || self.assumed_leaderships.of(&during, number.time_secs());
                 Some(AcknowledgedCopy {
-                    number: result.sequence_number.as_ref()?.parse().ok()?,
-                    leadership: result.leadership,
+                    number,
+                    leadership: result.leadership.unwrap_or_else(assumed),
                     checksum: checksum(request.partition_key.as_deref(), request.data.as_ref()),
                     source_arrival: original.approximate_arrival_timestamp,
                 })

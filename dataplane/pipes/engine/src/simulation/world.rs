@@ -135,7 +135,7 @@ impl World {
         log.push(number);
         AcknowledgedCopy {
             number,
-            leadership: Some(facts.target_leadership),
+            leadership: facts.target_leadership,
             checksum: 0,
             source_arrival: None,
         }

@@ -9,7 +9,7 @@ fn copy(ordinal: usize, second: u64, leadership: i64) -> AcknowledgedCopy {
     let arrival = Timestamp::from_secs(second);
     AcknowledgedCopy {
         number: SequenceNumber::record(Timestamp::EPOCH, ShardId::FIRST, ordinal as u64, arrival),
-        leadership: Some(leadership),
+        leadership,
         checksum: 0,
         source_arrival: None,
     }
@@ -64,18 +64,6 @@ fn a_witness_is_missing_exactly_if_a_copy_is() {
             );
         }
     }
-}
-
-#[test]
-fn without_leaderships_each_second_has_a_witness() {
-    let mut witnesses = Witnesses::default();
-    for (ordinal, second) in [(0, 1), (1, 1), (2, 2)] {
-        witnesses.acknowledged(AcknowledgedCopy {
-            leadership: None,
-            ..copy(ordinal, second, 0)
-        });
-    }
-    assert_eq!(ordinals(&witnesses), [1, 2]);
 }
 
 #[test]

@@ -178,13 +178,12 @@ impl Log<'_> {
     async fn stored(&self, ordinal: u64) -> Result<Stored, ReadError> {
         // The header is enough in the usual case. It needs neither an intact record nor its key.
         let unread = self.shards.unread(self.stream, self.shard, ordinal).await;
-        let unread = unread.unwrap_or_default();
-        if let Unread {
+        if let Ok(Unread {
             next_checksum: Some(checksum),
             oldest_arrival: Some(arrival),
             entry_start: Some(start),
             ..
-        } = unread
+        }) = unread
         {
             return Ok(Stored::Entry {
                 checksum,
@@ -204,7 +203,10 @@ impl Log<'_> {
             .read(self.stream, self.shard, from, one, Reader::Search);
         let batch = match reading.await {
             Err(error) if error.is_damage() && !error.may_be_missing_key() => {
-                let start = unread.entry_start;
+                let start = match unread {
+                    Err(error) if error.is_damage() => None,
+                    unread => unread?.entry_start,
+                };
                 return Ok(Stored::Damaged { start });
             }
             read => read?,

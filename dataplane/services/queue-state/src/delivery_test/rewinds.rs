@@ -222,6 +222,19 @@ async fn no_damage_before_or_after_a_loss_hides_a_replacement_with_the_same_time
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_passing_error_is_not_taken_for_an_unreadable_start() {
+    let world = with_three_acknowledged_records().await;
+    world.lose_from(0, 0);
+    put_later(&world, &["w", "x", "y", "z"]);
+    damage_by(&world, 0b0111);
+    world.cluster.parts().are_headers_unavailable = true;
+    world.try_receive(Path::Normal, 10).await.ok();
+    world.cluster.parts().are_headers_unavailable = false;
+    world.repair();
+    assert_eq!(work_until_idle(&world).await, "wxyz");
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_unreadable_start_of_a_shard_brings_back_no_expired_record() {
     let world = with_three_acknowledged_records().await;
     world.cluster.parts().locates_damage = false;

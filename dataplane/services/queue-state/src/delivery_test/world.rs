@@ -71,6 +71,8 @@ pub(super) struct Parts {
     pub(super) is_release_0_3: bool,
     /// Whether a shard tells where a damaged entry begins. It cannot for a missing chunk.
     pub(super) locates_damage: bool,
+    /// Whether requests for headers fail, while reads work.
+    pub(super) are_headers_unavailable: bool,
 }
 
 #[derive(Default)]
@@ -154,6 +156,7 @@ impl World {
             requests: 0,
             is_release_0_3: false,
             locates_damage: true,
+            are_headers_unavailable: false,
         };
         let cluster = Arc::new(Cluster {
             started: Instant::now(),
@@ -525,6 +528,9 @@ impl ShardClient for Cluster {
     }
 
     async fn unread(&self, _: &Stream, shard: &Shard, next: u64) -> Result<Unread, ReadError> {
+        if self.parts().are_headers_unavailable {
+            return Err(ReadError::Unavailable("no leader".to_owned()));
+        }
         let has_checksums = !self.parts().is_release_0_3;
         let locates_damage = has_checksums && self.parts().locates_damage;
         Ok(self.with_log(shard, |log| {

@@ -286,7 +286,7 @@ impl ShardClient for RemoteShards {
         // Without a leader, the position may be the end of a lagging replica, which is too early but skips no record.
         match call.await?.response.outcome {
             Some(Outcome::Resume(resume)) => Ok(messages::resume_from(resume)),
-            Some(Outcome::Refused(refused)) => Err(ReadError::Unavailable(refused.text)),
+            Some(Outcome::Refused(refused)) => Err(messages::read_error_from(refused)),
             None => Err(empty_response()),
         }
     }
@@ -329,7 +329,7 @@ impl ShardClient for RemoteShards {
                 next_checksum: unread.next_checksum,
                 entry_start: unread.entry_start,
             }),
-            Some(Outcome::Refused(refused)) => Err(ReadError::Unavailable(refused.text)),
+            Some(Outcome::Refused(refused)) => Err(messages::read_error_from(refused)),
             None => Err(empty_response()),
         }
     }
@@ -437,7 +437,7 @@ fn high_watermark_of(response: pb::HighWatermarkResponse) -> Result<HighWatermar
             let high_watermark = messages::high_watermark_from(Some(high_watermark));
             high_watermark.map_err(|malformed| ReadError::Unavailable(malformed.to_string()))
         }
-        Some(Outcome::Refused(refused)) => Err(ReadError::Unavailable(refused.text)),
+        Some(Outcome::Refused(refused)) => Err(messages::read_error_from(refused)),
         None => Err(empty_response()),
     }
 }

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import hashlib
+import secrets
 import threading
 import time
 from collections import Counter
@@ -33,8 +34,9 @@ def whole_again() -> None:
 
 @pytest.fixture
 def own(cluster: Cluster) -> Iterator[Installation]:
-    yield install(cluster, "queues", "--set=gateway.defaultReplicationFactor=3,pool.minReplicas=3")
-    cluster.kubectl("delete", "namespace", "--wait=false", "queues")
+    namespace = f"queues-{secrets.token_hex(2)}"  # That of the previous story may still be terminating.
+    yield install(cluster, namespace, "--set=gateway.defaultReplicationFactor=3,pool.minReplicas=3")
+    cluster.kubectl("delete", "namespace", "--wait=false", namespace)
 
 
 def ready_arn(installation: Installation, queue: str) -> str:

@@ -1,4 +1,4 @@
-//! Makes up a leadership for a copy whose server names none, as a shard pod of release 0.3 does. Pure.
+//! Makes up a leadership for a copy whose server names none, as a shard pod of release 0.3 does.
 //!
 //! A shard needs at least a second to lose records and take new ones. The worker measures that second with its monotonic clock,
 //! because a clock that was set back gives copies before and after a loss the same arrival time.

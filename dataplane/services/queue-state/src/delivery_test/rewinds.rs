@@ -222,7 +222,7 @@ async fn no_damage_before_or_after_a_loss_hides_a_replacement_with_the_same_time
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_passing_error_is_not_taken_for_an_unreadable_start() {
+async fn a_transient_error_is_not_taken_for_an_unreadable_start() {
     let world = with_three_acknowledged_records().await;
     world.lose_from(0, 0);
     put_later(&world, &["w", "x", "y", "z"]);

@@ -358,10 +358,17 @@ pub(crate) fn trim(edit: &mut Edit<'_>, trim: &Trim) -> Executed {
 /// Forgets the records that their shard has lost, and begins a new epoch of the cursor.
 pub(crate) fn rewind(edit: &mut Edit<'_>, rewind: &Rewind) -> Executed {
     let cursor = edit.cursor(rewind.shard);
-    if cursor.epoch == rewind.epoch && rewind.end < cursor.end {
+    let goes_back = rewind.end < cursor.end;
+    if cursor.epoch != rewind.epoch || !(goes_back || rewind.unverified.is_some()) {
+        return Ok(Response::default());
+    }
+    cursor.epoch = cursor.epoch.wrapping_add(1);
+    if let Some(unverified) = &rewind.unverified {
+        cursor.unverified.clone_from(&unverified.marks);
+    }
+    if goes_back {
         cursor.next = cursor.next.min(rewind.end);
         cursor.move_end(rewind.end);
-        cursor.epoch = cursor.epoch.wrapping_add(1);
         cursor.is_closed = false;
         for id in edit.pages_from(rewind.shard, rewind.end) {
             for (ordinal, place) in edit.page(id)?.slots(id) {

@@ -427,7 +427,12 @@ fn ordinals_that_a_shard_uses_again_are_delivered_again() {
     let shard = 0;
     let epoch = 0;
     for end in [2, 1] {
-        replica.send(Command::Rewind(Rewind { shard, epoch, end }));
+        replica.send(Command::Rewind(Rewind {
+            shard,
+            epoch,
+            end,
+            unverified: None,
+        }));
     }
     assert_eq!(watermark(&mut replica, 2), [2, 3, 4, 5]);
     assert_eq!(replica.settle(lost, Action::Acknowledge, 0), Outcome::Done);

@@ -64,7 +64,9 @@ fn unfinished_shards<'a>(stream: &'a Stream, state: &Response) -> Vec<Unfinished
     for shard in stream.shards.values() {
         let stored = cursors.get(&shard.id.index()).copied();
         let progress = stored.cloned().unwrap_or_default();
-        let is_finished = progress.cursor.is_drained() && progress.first_kept.is_none();
+        let is_finished = progress.cursor.is_drained()
+            && progress.first_kept.is_none()
+            && progress.cursor.unverified.is_empty();
         if shard.status != ShardStatus::Creating && !is_finished {
             unfinished.push(Unfinished { shard, progress });
         }
@@ -229,10 +231,18 @@ impl Queues {
         unfinished: Unfinished<'_>,
     ) -> Result<Option<Trim>, QueueError> {
         let Unfinished { shard, progress } = unfinished;
-        // The state needs the end of a closed shard to know when the shard is drained, and to count its expired records.
-        if shard.status.is_closed()
-            && !progress.cursor.is_closed
-            && let Observed::End(end) = self.observe(stream, queue, shard, &progress.cursor).await?
+        let cursor = &progress.cursor;
+        let log = self.log_of(stream, shard);
+        if let Some(rewind) = log.check_unverified(cursor).await? {
+            self.rewind(stream, queue, rewind).await?;
+            return Ok(None);
+        }
+
+        // The state needs the end of a closed shard to know when the shard is drained, and to count its expired records. A cursor
+        // of release 0.3 needs its first mark.
+        if (shard.status.is_closed() || cursor.end_mark().is_none())
+            && !cursor.is_closed
+            && let Observed::End(end) = self.observe(stream, queue, shard, cursor).await?
         {
             // A `Take` with a limit of zero only passes the watermark on.
             let take = Take {
@@ -242,16 +252,15 @@ impl Queues {
             self.command(stream, queue, Command::Take(take)).await?;
         }
 
-        let first = with_deadline(self.shards.locate(stream, shard, ReadFrom::TrimHorizon)).await?;
-        let is_needed = first.ordinal > progress.first_kept.unwrap_or(progress.cursor.next);
+        let first = with_deadline(log.locate(ReadFrom::TrimHorizon)).await?;
+        let is_needed = first > progress.first_kept.unwrap_or(cursor.next);
         // A queue without receives has no watcher, and its backlog must show the replacements of lost records too.
-        if !is_needed && first.ordinal != progress.cursor.end {
-            self.rewind_if_lost(stream, queue, shard, &progress.cursor)
-                .await?;
+        if !is_needed && first != cursor.end {
+            self.rewind_if_lost(stream, queue, shard, cursor).await?;
         }
         Ok(is_needed.then_some(Trim {
             shard: shard.id.index(),
-            first: Some(first.ordinal),
+            first: Some(first),
         }))
     }
 }

@@ -10,7 +10,7 @@
 //!
 //! A receive passes through these files:
 //!
-//! 1. `watching` keeps the `feed` of the queue current, with the `watermarks` of the shards. `marks` show whether a `log` has lost records.
+//! 1. `watching` keeps the `feed` of the queue current, with the `watermarks` of the shards. `marks` reveal the `losses` of a `log`.
 //! 2. `receiving` waits until it can claim records in the feed.
 //! 3. `queues` sends a `Take` of the `protocol` to the state, which puts the records in flight.
 //! 4. `records` reads the data from the shards, and the caller gets each record with a `receipt`.
@@ -21,6 +21,7 @@ mod api;
 mod backlog;
 mod feed;
 mod log;
+mod losses;
 mod marks;
 mod metrics;
 mod monitor;

@@ -1,7 +1,6 @@
-//! Reads [marks](crate::marks) from the log of a shard, and compares those of a cursor with that log.
+//! Reads [marks](crate::marks) from the log of a shard, and finds the readable records beside damage.
 
 use std::ops::Range;
-use std::time::Duration;
 
 use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::{Shard, Stream};
@@ -13,9 +12,11 @@ use crate::queues::with_deadline;
 
 /// The backlog of an open shard is offered in steps of this many records, so that it has marks to go back to.
 const STEP_RECORDS: u64 = 1000;
+/// Bounds the downloads of a search through damage. A step passes one damaged block of a chunk, or any other run of damage.
+const DAMAGE_STEPS_MAX: usize = 64;
 
 /// What a shard has at one ordinal.
-enum Stored {
+pub(crate) enum Stored {
     Entry {
         checksum: u32,
         arrival: Timestamp,
@@ -50,7 +51,7 @@ pub(crate) struct EndMarks {
     pub last: Mark,
 }
 
-/// Compares the log of one shard with marks.
+/// The log of one shard.
 pub(crate) struct Log<'a> {
     pub shards: &'a dyn ShardClient,
     pub stream: &'a Stream,
@@ -97,7 +98,7 @@ impl Log<'_> {
     }
 
     /// Searches `ordinals` from their end. Where the extent of a damage is unknown, the search is binary.
-    async fn last_undamaged(
+    pub(crate) async fn last_undamaged(
         &self,
         mut ordinals: Range<u64>,
     ) -> Result<Option<(Mark, Stored)>, QueueError> {
@@ -110,9 +111,16 @@ impl Log<'_> {
                 ordinals.end - 1
             };
             match with_deadline(self.stored(ordinal)).await? {
-                Stored::Damaged { start } => {
-                    is_binary |= start.is_none();
-                    ordinals.end = start.map_or(ordinal, |start| start.min(ordinal));
+                Stored::Damaged { start: Some(start) } => ordinals.end = start.min(ordinal),
+                Stored::Damaged { start: None } => {
+                    is_binary = true;
+                    match self.pass_damage(ordinal..ordinals.end).await? {
+                        (next, Some(stored)) => {
+                            ordinals.start = next + 1;
+                            found = Some((stored.mark(ordinals.start), stored));
+                        }
+                        (_, None) => ordinals.end = ordinal,
+                    }
                 }
                 stored => {
                     ordinals.start = ordinal + 1;
@@ -123,59 +131,37 @@ impl Log<'_> {
         Ok(found)
     }
 
-    /// The ordinal before which no record that `cursor` has seen is missing or replaced.
-    pub(crate) async fn kept_end(&self, cursor: &Cursor) -> Result<u64, QueueError> {
-        let mut end = self.kept_end_by_marks(cursor).await?;
-        if end == cursor.marked_end() && end < cursor.end {
-            end = end.max(self.kept_end_by_time(cursor).await?);
-        }
-
-        // A rewind to expired records would count them as expired before their acknowledgement.
-        if end < cursor.end
-            && let Stored::Expired { first } = with_deadline(self.stored(end)).await?
-        {
-            return Ok(first);
-        }
-        Ok(end)
-    }
-
-    async fn kept_end_by_marks(&self, cursor: &Cursor) -> Result<u64, QueueError> {
-        let mut is_any_lost = false;
-        for mark in cursor.marks.iter().rev() {
-            match with_deadline(self.stored(mark.end.saturating_sub(1))).await? {
-                Stored::Entry { checksum, .. } if mark.checksum == Some(checksum) => {
-                    return Ok(mark.end);
-                }
-                Stored::Entry { .. } | Stored::Missing => is_any_lost = true,
-                Stored::Damaged { .. } if !cursor.is_closed => {}
-                // No replacement exists that the cursor could skip.
-                Stored::Damaged { .. } | Stored::Expired { .. } => return Ok(mark.end),
+    /// Passes the damage at the start of `ordinals`. Returns the ordinal that the search has reached, and what is stored there if
+    /// that is undamaged and within `ordinals`.
+    pub(crate) async fn pass_damage(
+        &self,
+        ordinals: Range<u64>,
+    ) -> Result<(u64, Option<Stored>), QueueError> {
+        let mut ordinal = ordinals.start;
+        for _ in 0..DAMAGE_STEPS_MAX {
+            let next = with_deadline(self.locate(ReadFrom::AfterDamage(ordinal))).await?;
+            // Neither a pod of release 0.3 nor a lagging replica names a later record.
+            if next <= ordinal || next >= ordinals.end {
+                return Ok((ordinals.end, None));
+            }
+            ordinal = next;
+            match with_deadline(self.stored(ordinal)).await? {
+                Stored::Damaged { .. } => {}
+                stored => return Ok((ordinal, Some(stored))),
             }
         }
-        if is_any_lost || cursor.marks.is_empty() {
-            return Ok(0);
-        }
-        Ok(match with_deadline(self.stored(0)).await? {
-            // The shard cannot tell where it begins. A rewind would put all records that have ever expired before the new ones.
-            Stored::Damaged { start: None } => cursor.marked_end(),
-            _ => 0,
-        })
+        Ok((ordinal, None))
     }
 
-    /// The check of release 0.3, for a cursor that it has advanced without a mark. A wrong clock can mislead it.
-    async fn kept_end_by_time(&self, cursor: &Cursor) -> Result<u64, QueueError> {
-        let known = Timestamp::from_millis(cursor.arrival);
-        match with_deadline(self.stored(cursor.end - 1)).await? {
-            Stored::Entry { arrival, .. } if arrival > known => {}
-            Stored::Missing => {}
-            _ => return Ok(cursor.end),
+    /// The ordinal of a position. If damage hides it, 0, which skips no record.
+    pub(crate) async fn locate(&self, from: ReadFrom) -> Result<u64, ReadError> {
+        match self.shards.locate(self.stream, self.shard, from).await {
+            Err(error) if error.is_damage() => Ok(0),
+            located => Ok(located?.ordinal),
         }
-        let later = ReadFrom::Timestamp(known.plus(Duration::from_millis(1)));
-        let first_later = with_deadline(self.shards.locate(self.stream, self.shard, later)).await?;
-        Ok(first_later.ordinal)
     }
 
-    async fn stored(&self, ordinal: u64) -> Result<Stored, ReadError> {
+    pub(crate) async fn stored(&self, ordinal: u64) -> Result<Stored, ReadError> {
         // The header is enough in the usual case. It needs neither an intact record nor its key.
         let unread = self.shards.unread(self.stream, self.shard, ordinal).await;
         if let Ok(Unread {

@@ -18,10 +18,22 @@ pub struct Mark {
     pub checksum: Option<u32>,
 }
 
+/// The end of the newest mark.
+pub(crate) fn end(marks: &[Mark]) -> u64 {
+    marks.last().map_or(0, |last| last.end)
+}
+
+/// Makes `marks` end at `end`. Unless a mark is there, the new one has no checksum.
+pub(crate) fn move_end(marks: &mut Vec<Mark>, end: u64) {
+    marks.retain(|mark| mark.end <= end);
+    let checksum = None;
+    push(marks, Mark { end, checksum });
+}
+
 /// Appends `newest` unless `marks` reach that far. The marks that stay are further apart the older they are, so a rewind is
 /// proportional to its loss. The oldest and the two newest always stay.
 pub(crate) fn push(marks: &mut Vec<Mark>, newest: Mark) {
-    if newest.end <= marks.last().map_or(0, |last| last.end) {
+    if newest.end <= end(marks) {
         return;
     }
     marks.push(newest);

@@ -87,6 +87,9 @@ pub struct Cursor {
     /// In ascending order, and none after `end`. Release 0.3 drops them.
     #[prost(message, repeated, tag = 7)]
     pub marks: Vec<Mark>,
+    /// The marks that the cursor has passed while they and all records before them were unreadable. Usually empty.
+    #[prost(message, repeated, tag = 8)]
+    pub unverified: Vec<Mark>,
 }
 
 impl Cursor {
@@ -98,7 +101,7 @@ impl Cursor {
 
     /// The end of the newest mark.
     pub(crate) fn marked_end(&self) -> u64 {
-        self.marks.last().map_or(0, |mark| mark.end)
+        marks::end(&self.marks)
     }
 
     /// Moves `end` forward to `last`. `earlier` are other marks from the same log, in any order.
@@ -114,13 +117,12 @@ impl Cursor {
     /// Moves `end` in either direction, without knowing the record before it. Unless a mark is there, or that record has
     /// expired, the next check goes back to an earlier mark.
     pub fn move_end(&mut self, end: u64) {
-        let was_marked = self.end_mark().is_some();
-        self.end = end;
-        self.marks.retain(|mark| mark.end <= end);
-        if was_marked {
-            let checksum = None;
-            marks::push(&mut self.marks, Mark { end, checksum });
+        if self.end_mark().is_some() {
+            marks::move_end(&mut self.marks, end);
+        } else {
+            self.marks.retain(|mark| mark.end <= end);
         }
+        self.end = end;
     }
 
     /// Whether each record of the shard has been delivered.
@@ -352,7 +354,7 @@ pub struct Trim {
 }
 
 /// Forgets the records from `end` on, which the shard may have lost. Does nothing unless the cursor has this epoch.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
+#[derive(Clone, PartialEq, Eq, Message)]
 pub struct Rewind {
     #[prost(uint32, tag = 1)]
     pub shard: u32,
@@ -360,6 +362,15 @@ pub struct Rewind {
     pub epoch: u32,
     #[prost(uint64, tag = 3)]
     pub end: u64,
+    /// Replaces [`Cursor::unverified`], also if the cursor has not reached `end`.
+    #[prost(message, optional, tag = 4)]
+    pub unverified: Option<Marks>,
+}
+
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Marks {
+    #[prost(message, repeated, tag = 1)]
+    pub marks: Vec<Mark>,
 }
 
 /// Names the queues of the catalog. The state of any other queue is removed after a day. [`Request::queue`] is ignored.

@@ -348,6 +348,7 @@ impl Call {
                         shard: index,
                         epoch: taken.epoch,
                         end,
+                        unverified: None,
                     }),
                 }
             }

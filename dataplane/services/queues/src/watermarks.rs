@@ -1,7 +1,7 @@
 //! Reads the high watermark of a shard, and checks that the shard still has the records that a cursor has seen.
 //!
 //! **Invariant:** a cursor advances only from a mark that its shard still has, and in an open shard only to a readable one.
-//! Otherwise the cursor goes back to the newest such mark. A mark that has become unreadable proves nothing, because its entry may
+//! Otherwise the cursor [goes back](crate::losses) first. A mark that has become unreadable proves nothing, because its entry may
 //! be a replacement.
 
 use anabranch_domain::ShardPhase;
@@ -88,20 +88,29 @@ impl Queues {
         shard: &Shard,
         cursor: &Cursor,
     ) -> Result<Option<Cursor>, QueueError> {
-        let end = self.log_of(stream, shard).kept_end(cursor).await?;
-        if end >= cursor.end {
+        let Some(rewind) = self.log_of(stream, shard).check(cursor).await? else {
             return Ok(None);
+        };
+        let goes_back = rewind.end < cursor.end;
+        let reported = self.rewind(stream, queue, rewind).await?;
+        let reported = reported.unwrap_or_else(|| cursor.clone());
+        // The state of release 0.3 ignores unverified marks.
+        Ok((goes_back || reported.epoch != cursor.epoch).then_some(reported))
+    }
+
+    /// Returns the new cursor.
+    pub(crate) async fn rewind(
+        &self,
+        stream: &Stream,
+        queue: &Queue,
+        rewind: Rewind,
+    ) -> Result<Option<Cursor>, QueueError> {
+        let Rewind { shard, end, .. } = rewind;
+        if end < u64::MAX {
+            warn!(queue = %queue.name, shard, end, "shard has lost or damaged records, rewinding the queue");
         }
-        warn!(queue = %queue.name, shard = %shard.id, end, "shard has lost or damaged records, rewinding the queue");
-        let rewind = Command::Rewind(Rewind {
-            shard: shard.id.index(),
-            epoch: cursor.epoch,
-            end,
-        });
-        let reported = self.command(stream, queue, rewind).await?.cursors.pop();
-        Ok(Some(
-            reported.map_or_else(|| cursor.clone(), |it| it.cursor),
-        ))
+        let mut response = self.command(stream, queue, Command::Rewind(rewind)).await?;
+        Ok(response.cursors.pop().map(|reported| reported.cursor))
     }
 
     pub(crate) fn log_of<'a>(&'a self, stream: &'a Stream, shard: &'a Shard) -> Log<'a> {

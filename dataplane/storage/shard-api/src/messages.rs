@@ -195,19 +195,23 @@ pub fn position_to(from: ReadFrom) -> pb::Position {
     use pb::position::At;
     let at = match from {
         ReadFrom::TrimHorizon => At::TrimHorizon(true),
-        ReadFrom::Ordinal(ordinal) => At::Ordinal(ordinal),
+        ReadFrom::Ordinal(ordinal) | ReadFrom::AfterDamage(ordinal) => At::Ordinal(ordinal),
         ReadFrom::Timestamp(time) => At::TimestampMs(time.as_millis()),
         ReadFrom::Latest => At::Latest(true),
         ReadFrom::Resume(resume) => At::Resume(resume_to(resume)),
     };
-    pb::Position { at: Some(at) }
+    pb::Position {
+        at: Some(at),
+        after_damage: matches!(from, ReadFrom::AfterDamage(_)),
+    }
 }
 
 pub fn position_from(position: Option<pb::Position>) -> Result<ReadFrom, Malformed> {
     use pb::position::At;
-    let at = position.and_then(|position| position.at);
+    let pb::Position { at, after_damage } = position.unwrap_or_default();
     Ok(match at.ok_or(Malformed("from"))? {
         At::TrimHorizon(_) => ReadFrom::TrimHorizon,
+        At::Ordinal(ordinal) if after_damage => ReadFrom::AfterDamage(ordinal),
         At::Ordinal(ordinal) => ReadFrom::Ordinal(ordinal),
         At::TimestampMs(time) => ReadFrom::Timestamp(Timestamp::from_millis(time)),
         At::Latest(_) => ReadFrom::Latest,

@@ -12,9 +12,6 @@ use anabranch_shard_api::{ReadError, ReadFrom, Resume, Unread};
 use anabranch_store::LogError;
 use anabranch_store::entry::Envelope;
 
-/// A search skips at most this many damaged entries in a row, and fails at more. This bounds its reads.
-const DAMAGED_RUN_MAX: usize = 16;
-
 /// `journal` must be loaded.
 pub(crate) async fn locate(journal: &Arc<Journal>, from: ReadFrom) -> Result<Resume, ReadError> {
     let high_watermark = journal.high_watermark().ok_or(LogError::Reloading)?;
@@ -38,6 +35,12 @@ pub(crate) async fn locate(journal: &Arc<Journal>, from: ReadFrom) -> Result<Res
             at_index(journal, high_watermark, first).await
         }
         ReadFrom::Timestamp(time) => at_time(journal, high_watermark, time).await,
+        ReadFrom::AfterDamage(ordinal) => {
+            let after = search(journal, move |header| header.first_ordinal <= ordinal).await?;
+            let end = high_watermark.end_index;
+            let intact = read_log(journal, after, move |log| probe(log, after..end, |_| true));
+            at_index(journal, high_watermark, intact.await?.unwrap_or(end)).await
+        }
     }
 }
 
@@ -122,25 +125,30 @@ async fn at_index(
     if log_index >= high_watermark.end_index {
         return Ok(end_of(high_watermark));
     }
-    // If the entry was trimmed in the meantime, the remaining records follow it, and ordinal 0 selects all of them.
-    let ordinal = envelope_of(journal, log_index)
-        .await?
-        .map_or(0, |envelope| envelope.first_ordinal);
+    let ordinal = match envelope_of(journal, log_index).await? {
+        Some(envelope) => envelope.first_ordinal,
+        // If the entry was trimmed in the meantime, the remaining records follow it, and ordinal 0 selects all of them.
+        None => journal.check_trimmed(log_index).map(|()| 0)?,
+    };
     Ok(Resume { log_index, ordinal })
 }
 
 /// Counts the records from `next_ordinal` on that are not trimmed. `journal` must be loaded.
 pub(crate) async fn unread(journal: &Arc<Journal>, next_ordinal: u64) -> Result<Unread, ReadError> {
     let high_watermark = journal.high_watermark().ok_or(LogError::Reloading)?;
-    let oldest = locate(journal, ReadFrom::TrimHorizon).await?;
-    let first = next_ordinal.max(oldest.ordinal);
+    // A damaged first entry matters only to a reader that has not passed it.
+    let oldest = locate(journal, ReadFrom::TrimHorizon).await;
+    let first = next_ordinal.max(oldest.as_ref().map_or(0, |oldest| oldest.ordinal));
     if first >= high_watermark.next_ordinal {
         return Ok(Unread::default());
     }
     let position = locate(journal, ReadFrom::Ordinal(first)).await?;
     let envelope = envelope_of(journal, position.log_index).await?;
-    // A trim in the meantime has changed the answer.
-    let envelope = envelope.ok_or(LogError::Reloading)?;
+    let Some(envelope) = envelope else {
+        oldest?;
+        // A trim in the meantime has changed the answer.
+        return Err(LogError::Reloading.into());
+    };
     let records = high_watermark.next_ordinal - first;
     Ok(unread_at(journal, &envelope, next_ordinal, records))
 }
@@ -211,19 +219,21 @@ fn partition(
     Ok(start)
 }
 
-/// The first intact entry of `range`, if it is `before` the target. So a damaged entry does not hide the intact ones from a search.
+/// The first intact entry of `range`, if it is `before` the target. So a damaged entry does not hide the intact ones from a search,
+/// which reads each damaged entry at most once.
 fn probe(
     journal: &Journal,
     range: Range<u64>,
     before: impl Fn(&Envelope) -> bool,
 ) -> Result<Option<u64>, LogError> {
-    for (damaged, index) in range.enumerate() {
-        match journal.envelope(index) {
-            Ok(Some(envelope)) => return Ok(before(&envelope).then_some(index)),
+    for index in range {
+        let found = journal.envelope(index).and_then(|header| match header {
+            Some(header) => Ok(before(&header).then_some(index)),
             // Trimmed since the search started, so the target follows it.
-            Ok(None) => return journal.check_trimmed(index).map(|()| Some(index)),
-            Err(error) if error.is_damage() && damaged < DAMAGED_RUN_MAX => {}
-            Err(error) => return Err(error),
+            None => journal.check_trimmed(index).map(|()| Some(index)),
+        });
+        if !found.as_ref().is_err_and(LogError::is_damage) {
+            return found;
         }
     }
     Ok(None)

@@ -89,8 +89,7 @@ impl Log {
     }
 
     async fn damage(&self, ordinal: u64) {
-        let batch = self.shard.read(ReadFrom::Ordinal(0), everything()).await;
-        let end = batch.expect("it reads").high_watermark;
+        let end = self.shard.high_watermark().await.expect("it loads");
         let index = end.end_index - end.next_ordinal + ordinal;
         let key = LogKey::new(self.shard.uid(), index).encode();
         let stored = self.world.store.get(Family::Log, &key).expect("it reads");
@@ -182,8 +181,8 @@ async fn a_damaged_entry_hides_no_other_from_a_search() {
         for (ordinal, time) in (0..).zip(times.iter().copied()) {
             let expected = (ordinal != damaged).then_some(time);
             assert_eq!(first(ReadFrom::Ordinal(ordinal)).await, expected);
-            // The count of the unread records needs the first entry.
-            if damaged > 0 {
+            // Without its first entry, the log cannot tell where it begins.
+            if (damaged, ordinal) != (0, 0) {
                 let unread = log.shard.unread(ordinal).await.expect("counted");
                 assert_eq!(unread.entry_start, Some(ordinal));
                 assert_eq!(unread.next_checksum.is_some(), ordinal != damaged);
@@ -194,6 +193,47 @@ async fn a_damaged_entry_hides_no_other_from_a_search() {
             assert_eq!(first(at_time).await, expected, "{damaged}");
         }
     }
+}
+
+#[tokio::test]
+async fn a_long_run_of_damaged_entries_hides_none_of_its_neighbours() {
+    let times: Vec<u64> = (1..=60).map(|number| number * 100).collect();
+    for damaged in [0..55, 5..55, 5..59] {
+        let log = Log::with(&times).await;
+        for ordinal in damaged.clone() {
+            log.damage(ordinal).await;
+        }
+        let log = log.reopen().await;
+        let rest = &times[usize::try_from(damaged.end).expect("small")..];
+        for from in [
+            ReadFrom::Ordinal(damaged.end),
+            ReadFrom::AfterDamage(damaged.start),
+        ] {
+            assert_eq!(log.read(from).await, rest, "{damaged:?}");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_missing_entry_is_not_taken_for_a_trimmed_one() {
+    let times: Vec<u64> = (1..=30).map(|number| number * 100).collect();
+    let log = Log::with(&times).await;
+    let third = ReadFrom::Timestamp(Timestamp::from_secs(300));
+    let index = log.shard.locate(third).await.expect("found").log_index;
+    let mut set = WriteSet::new();
+    set.delete_range(
+        Family::Log,
+        LogKey::between(log.shard.uid(), index, index + 1),
+    );
+    commit(&*log.world.store, set).await.expect("it writes");
+    let log = log.reopen().await;
+    assert!(
+        log.shard
+            .locate(third)
+            .await
+            .is_err_and(|it| it.is_damage())
+    );
+    assert_eq!(log.read(ReadFrom::AfterDamage(2)).await, times[3..]);
 }
 
 #[tokio::test]

@@ -191,11 +191,7 @@ fn damage_by(world: &World, pattern: u8) {
 async fn no_damage_before_or_after_a_loss_hides_a_replacement_with_the_same_time() {
     let patterns = [0, 0b1000, 0b1010].map(|before| (0..16).map(move |after| (before, after)));
     for (before, after) in patterns.into_iter().flatten() {
-        for (kept, locates_damage) in [(0, true), (1, false), (2, true), (3, false)] {
-            // An unreadable start of the shard can hide a loss (ADR 32).
-            if !locates_damage && after & 1 == 1 {
-                continue;
-            }
+        for (kept, locates_damage) in [(0, true), (0, false), (1, false), (2, true), (3, false)] {
             let world = World::new(0, QueueAttributes::default()).await;
             world.cluster.parts().locates_damage = locates_damage;
             let time = world.cluster.now();
@@ -211,7 +207,14 @@ async fn no_damage_before_or_after_a_loss_hides_a_replacement_with_the_same_time
             let mut delivered = work(&world).await;
             put_letters_at(&world, time, "z");
             delivered += &work(&world).await;
+            let is_intact = |(index, _): &(usize, char)| after >> index & 1 == 0;
+            let mut intact = "1234".char_indices().skip(kept).filter(is_intact);
+            assert!(
+                intact.all(|(_, it)| delivered.contains(it)),
+                "{kept} {before:04b} {after:04b}"
+            );
             world.repair();
+            world.monitor();
             delivered += &work_until_idle(&world).await;
             assert!(
                 replacements.chars().all(|it| delivered.contains(it)),
@@ -246,12 +249,60 @@ async fn an_unreadable_start_of_a_shard_brings_back_no_expired_record() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_shard_that_was_wholly_unreadable_is_compared_after_its_repair() {
+    for (is_lost, closes) in [(false, false), (false, true), (true, false), (true, true)] {
+        let world = with_three_acknowledged_records().await;
+        world.cluster.parts().locates_damage = false;
+        if is_lost {
+            world.lose_from(0, 1);
+            put_later(&world, &["x", "y"]);
+        }
+        damage_by(&world, 0b0111);
+        work_through(&world, &["d"; 20]).await;
+        if closes {
+            world.replace_shard(0, 3);
+        }
+        world.monitor();
+        assert_eq!(work_until_idle(&world).await, "");
+
+        world.repair();
+        sleep(Duration::from_mins(1)).await;
+        let expected = if is_lost { "xy" } else { "" };
+        let delivered = work_until_idle(&world).await;
+        assert_eq!(delivered.trim_end_matches('d'), expected);
+        assert_eq!(delivered.contains('d'), is_lost);
+
+        // The comparison is over, so new damage at its mark repeats nothing.
+        damage_by(&world, 0b0100);
+        sleep(Duration::from_mins(1)).await;
+        assert_eq!(work_until_idle(&world).await, "");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn spreading_damage_does_not_hide_an_earlier_loss() {
+    let world = with_three_acknowledged_records().await;
+    world.cluster.parts().locates_damage = false;
+    world.lose_from(0, 2);
+    put_later(&world, &["x"]);
+    damage_by(&world, 0b0111);
+    work_through(&world, &["d"]).await;
+    damage_by(&world, 0b1000);
+    work_through(&world, &["e"]).await;
+    world.repair();
+    world.monitor();
+    assert_eq!(work_until_idle(&world).await, "xde");
+}
+
+#[tokio::test(start_paused = true)]
 async fn damage_at_the_end_of_a_shard_holds_back_no_intact_record() {
     for (pattern, locates_damage, expected) in [
         (0b1000, true, "abc"),
         (0b1101, true, "b"),
         (0b1000, false, "abc"),
         (0b1110, false, "a"),
+        (0b1010, false, "ac"),
+        (0b1011, false, "c"),
     ] {
         let world = World::new(0, QueueAttributes::default()).await;
         world.cluster.parts().locates_damage = locates_damage;
@@ -369,6 +420,57 @@ async fn a_cursor_of_release_0_3_notices_a_loss_before_and_after_its_first_mark(
     world.lose_from(0, 4);
     world.cluster.parts().skipped = Duration::ZERO;
     work_through(&world, &["x"]).await;
+}
+
+/// Release 0.3 has delivered four records, and no receive has followed the upgrade.
+async fn upgraded_from_0_3() -> World {
+    let world = World::new(0, QueueAttributes::default()).await;
+    world.cluster.parts().is_release_0_3 = true;
+    work_through(&world, &["a", "b", "c", "d"]).await;
+    sleep(Duration::from_mins(2)).await;
+    world.cluster.parts().is_release_0_3 = false;
+    world
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_damage_hides_a_loss_from_a_cursor_of_release_0_3() {
+    for (pattern, locates_damage) in (0..16).flat_map(|it| [(it, true), (it, false)]) {
+        let world = upgraded_from_0_3().await;
+        world.cluster.parts().locates_damage = locates_damage;
+        world.lose_from(0, 2);
+        put_later(&world, &["x", "y", "z"]);
+        damage_by(&world, pattern);
+        let mut delivered = work(&world).await;
+        assert!(delivered.contains('z'), "{pattern:04b}");
+        world.repair();
+        world.monitor();
+        delivered += &work_until_idle(&world).await;
+        assert!(
+            delivered.contains('x') && delivered.contains('y'),
+            "{pattern:04b}"
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_damage_on_pods_of_release_0_3_blocks_new_records() {
+    for pattern in 0..16 {
+        let world = upgraded_from_0_3().await;
+        world.cluster.parts().is_release_0_3 = true;
+        damage_by(&world, pattern);
+        put_later(&world, &["z"]);
+        assert!(work(&world).await.ends_with('z'), "{pattern:04b}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cursor_of_release_0_3_gets_its_first_mark_without_a_receive() {
+    let world = upgraded_from_0_3().await;
+    world.monitor();
+    sleep(Duration::from_secs(1)).await;
+    world.lose_from(0, 3);
+    put_letters_at(&world, Timestamp::EPOCH, "x");
+    assert_eq!(work(&world).await, "x");
 }
 
 #[tokio::test(start_paused = true)]

@@ -112,6 +112,10 @@ impl Log {
         let ordinal = match from {
             ReadFrom::TrimHorizon => 0,
             ReadFrom::Latest => end,
+            ReadFrom::AfterDamage(ordinal) => {
+                let damaged = self.entries_from(ordinal.max(self.first)).first();
+                damaged.map_or(end, |entry| entry.envelope().next_ordinal())
+            }
             ReadFrom::Ordinal(ordinal) | ReadFrom::Resume(Resume { ordinal, .. }) => ordinal,
             ReadFrom::Timestamp(time) => {
                 let mut envelopes = self.entries.iter().map(Entry::envelope);
@@ -456,11 +460,15 @@ impl StateClient for Cluster {
         let parts = &mut *self.parts();
         let mut decoded = Request::decode(request.body.clone()).expect("valid");
         parts.requests += usize::from(u128::from(decoded.queue.id) == QUEUE.to_bits());
-        if parts.is_release_0_3
-            && let Some(Command::Take(take)) = &mut decoded.command
-        {
-            for watermark in &mut take.watermarks {
-                watermark.extension = None;
+        if parts.is_release_0_3 {
+            match &mut decoded.command {
+                Some(Command::Take(take)) => {
+                    for watermark in &mut take.watermarks {
+                        watermark.extension = None;
+                    }
+                }
+                Some(Command::Rewind(rewind)) => rewind.unverified = None,
+                _ => {}
             }
             request.body = decoded.encode_to_vec().into();
         }
@@ -513,6 +521,12 @@ impl ShardClient for Cluster {
     }
 
     async fn locate(&self, _: &Stream, shard: &Shard, from: ReadFrom) -> Result<Resume, ReadError> {
+        let from = match from {
+            ReadFrom::AfterDamage(ordinal) if self.parts().is_release_0_3 => {
+                ReadFrom::Ordinal(ordinal)
+            }
+            from => from,
+        };
         self.with_log(shard, |log| {
             let mut found = log.locate(from);
             found.ordinal = found.ordinal.min(log.lagging_end.unwrap_or(u64::MAX));

@@ -14,6 +14,8 @@ pub enum ReadFrom {
     Latest,
     /// The end of an earlier read.
     Resume(Resume),
+    /// The next record after this unreadable one that the same damage need not affect. No readable record is between the two.
+    AfterDamage(u64),
 }
 
 /// The end of a read, as a log position, so that the next read is a seek.

@@ -18,8 +18,6 @@ use super::{Tier, TierError, local};
 
 /// Enough to hide the latency of the bucket from a reader of a few hundred MB/s.
 const READ_AHEAD_BYTES: u64 = 16 << 20;
-/// How many damaged headers at the start of the local log are skipped to find its first ordinal.
-const DAMAGED_HEADERS_MAX: usize = 16;
 
 /// Whether a reader is likely to need the blocks after the one that it asks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,7 +52,7 @@ impl Boundary {
             };
 
             let mut ordinal = next_ordinal;
-            for index in (first..end).take(DAMAGED_HEADERS_MAX) {
+            for index in first..end {
                 if let Some(header) = local::header(journal, index).await? {
                     ordinal = header.first_ordinal;
                     break;
@@ -171,6 +169,35 @@ impl Cold<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// The start of the first block after the record `ordinal`, or of the local log. Missing chunks have no blocks.
+    pub(super) async fn next_block(&self, ordinal: u64) -> Result<Resume, BucketError> {
+        let Boundary { range, local, .. } = self.boundary;
+        let target = Target::Ordinal(ordinal);
+        let index = self
+            .search(target, range.start_index, local.ordinal)
+            .await?;
+        let mut next = local.ordinal;
+        for chunk in self.chunks(index).await? {
+            if ordinal < chunk.first_ordinal {
+                next = next.min(chunk.first_ordinal);
+            } else if ordinal < chunk.next_ordinal {
+                let block_end = match self.tier.downloads.footer(chunk).await {
+                    Ok(footer) => {
+                        let mut ends = footer.blocks.iter().map(|block| block.next_ordinal);
+                        ends.find(|end| ordinal < *end)
+                    }
+                    Err(error) if error.is_damage() => None,
+                    Err(error) => return Err(error),
+                };
+                next = next.min(block_end.unwrap_or(chunk.next_ordinal));
+            }
+        }
+        Ok(Resume {
+            log_index: index.min(local.log_index),
+            ordinal: next,
+        })
     }
 
     /// Returns the index at which a read from `position` starts: an unexpired entry in the chunk with the next record. If that

@@ -115,7 +115,7 @@ pub(crate) async fn read(
 
 /// Resolves a starting point to a log position.
 ///
-/// Only a search by time asks the bucket. Other positions in the cold range are hints, which the read corrects.
+/// Only a search by time or past damage asks the bucket. Other positions in the cold range are hints, which the read corrects.
 pub(crate) async fn locate(
     shared: &Shared,
     journal: &Arc<Journal>,
@@ -133,6 +133,13 @@ pub(crate) async fn locate(
                     ordinal,
                     ..boundary.start()
                 });
+            }
+            (Some(boundary), ReadFrom::AfterDamage(ordinal))
+                if ordinal < boundary.local.ordinal =>
+            {
+                let cold = cold(shared, journal, boundary)?;
+                let found = timeout(TIMEOUT, Box::pin(cold.next_block(ordinal))).await;
+                return Ok(found.map_err(|_| too_slow())?.map_err(TierError::from)?);
             }
             (Some(boundary), ReadFrom::Timestamp(time))
                 if time <= boundary.range.expired_before =>

@@ -275,13 +275,47 @@ async fn a_missing_or_damaged_chunk_is_an_error_and_never_a_gap() {
             "is damaged"
         };
         assert!(server.problems().contains(cause), "{}", server.problems());
-        let rest = server.read(ReadFrom::Ordinal(chunk.next_ordinal)).await;
-        assert_eq!(rest, numbered(chunk.next_ordinal..66));
+        for from in [
+            ReadFrom::Ordinal(chunk.next_ordinal),
+            ReadFrom::AfterDamage(chunk.first_ordinal),
+        ] {
+            assert_eq!(server.read(from).await, numbered(chunk.next_ordinal..66));
+        }
         server
             .backend
             .insert(&chunk.to_string(), intact[&chunk.to_string()].clone());
         assert_eq!(server.read(ReadFrom::TrimHorizon).await, numbered(0..66));
         assert_eq!(server.problems(), "");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_search_passes_any_number_of_missing_chunks() {
+    let server = Server::tiered().await;
+    for chunk in chunks_in(&server.backend) {
+        server.backend.remove(&chunk.to_string());
+        let (_, error) = read_on(&server.shard(), ReadFrom::TrimHorizon).await;
+        assert!(error.is_some_and(|it| it.is_damage()));
+        let rest = server.read(ReadFrom::AfterDamage(0)).await;
+        assert_eq!(rest, numbered(chunk.next_ordinal..66));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn wide_damage_at_the_start_of_the_local_log_hides_no_later_record() {
+    let server = Server::tiered().await;
+    server.append(66..150).await;
+    let start = server.local_start();
+    let mut set = WriteSet::new();
+    set.delete_range(Family::Log, LogKey::between(SHARD, start, start + 20));
+    commit(&*server.world.store, set).await.expect("written");
+    let server = server.restarted().await;
+    for from in [ReadFrom::Ordinal(100), ReadFrom::AfterDamage(60)] {
+        let ordinal = server.shard().locate(from).await.expect("found").ordinal;
+        assert_eq!(
+            server.read(ReadFrom::Ordinal(ordinal)).await,
+            numbered(100..150)
+        );
     }
 }
 

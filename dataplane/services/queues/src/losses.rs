@@ -1,0 +1,125 @@
+//! Compares the marks of a cursor with the log of its shard, and decides how far the cursor goes back.
+//!
+//! **Invariant:** each record before a cursor is the one that the queue has seen, or has expired, or is before the newest of the
+//! cursor's [unverified marks](Cursor::unverified).
+
+use std::time::Duration;
+
+use anabranch_domain::Timestamp;
+use anabranch_shard_api::ReadFrom;
+
+use crate::api::QueueError;
+use crate::log::{Log, Stored};
+use crate::marks::{self, Mark};
+use crate::protocol::{Cursor, Marks, Rewind};
+use crate::queues::with_deadline;
+
+/// The records of a shard that a queue need not deliver again.
+struct Kept {
+    end: u64,
+    /// False if the records before `end` are all unreadable, so that they may still turn out to be replacements.
+    is_verified: bool,
+}
+
+impl Log<'_> {
+    /// The rewind that `cursor` needs before it may advance.
+    pub(crate) async fn check(&self, cursor: &Cursor) -> Result<Option<Rewind>, QueueError> {
+        let mut proven = self
+            .proven_by_marks(&cursor.marks, cursor.is_closed)
+            .await?;
+        if proven == cursor.marked_end() && proven < cursor.end {
+            proven = proven.max(self.proven_by_time(cursor).await?);
+        }
+        let kept = self.kept(proven, cursor.end).await?;
+
+        let mut unverified = cursor.unverified.clone();
+        // Marks that were added after unverified ones prove nothing about the records before those.
+        if !kept.is_verified && unverified.is_empty() {
+            unverified.clone_from(&cursor.marks);
+        }
+        if !kept.is_verified || kept.end < marks::end(&unverified) {
+            marks::move_end(&mut unverified, kept.end);
+        }
+        let end = (kept.end < cursor.end).then_some(kept.end);
+        Ok(self.rewind(cursor, end, unverified))
+    }
+
+    /// The rewind that `cursor` needs because records before its unverified marks have become readable or have expired.
+    pub(crate) async fn check_unverified(
+        &self,
+        cursor: &Cursor,
+    ) -> Result<Option<Rewind>, QueueError> {
+        let seen_end = marks::end(&cursor.unverified);
+        let proven = self.proven_by_marks(&cursor.unverified, false).await?;
+        let kept = self.kept(proven, seen_end).await?;
+
+        let mut unverified = Vec::new();
+        if !kept.is_verified {
+            unverified.clone_from(&cursor.unverified);
+            marks::move_end(&mut unverified, kept.end);
+        }
+        let end = (kept.end < seen_end).then_some(kept.end);
+        Ok(self.rewind(cursor, end, unverified))
+    }
+
+    /// `None` if the command would change nothing.
+    fn rewind(&self, cursor: &Cursor, end: Option<u64>, unverified: Vec<Mark>) -> Option<Rewind> {
+        (end.is_some() || unverified != cursor.unverified).then(|| Rewind {
+            shard: self.shard.id.index(),
+            epoch: cursor.epoch,
+            end: end.unwrap_or(u64::MAX),
+            unverified: Some(Marks { marks: unverified }),
+        })
+    }
+
+    /// Adds to the records before `proven` those that a rewind must not reach.
+    async fn kept(&self, proven: u64, seen_end: u64) -> Result<Kept, QueueError> {
+        let verified = |end| Kept {
+            end,
+            is_verified: true,
+        };
+        if proven >= seen_end {
+            return Ok(verified(proven));
+        }
+        Ok(match with_deadline(self.stored(proven)).await? {
+            // These records would be counted as expired before their acknowledgement.
+            Stored::Expired { first } => verified(first),
+            // The shard cannot tell where it begins, so all records that have ever expired would come before the new ones.
+            Stored::Damaged { start: None } if proven == 0 => Kept {
+                end: self.pass_damage(0..seen_end).await?.0,
+                is_verified: false,
+            },
+            _ => verified(proven),
+        })
+    }
+
+    /// The end of the newest mark that the log still has.
+    async fn proven_by_marks(&self, marks: &[Mark], is_closed: bool) -> Result<u64, QueueError> {
+        for mark in marks.iter().rev() {
+            let is_kept = match with_deadline(self.stored(mark.end.saturating_sub(1))).await? {
+                Stored::Entry { checksum, .. } => mark.checksum == Some(checksum),
+                Stored::Missing => false,
+                // Neither a closed shard nor an expired range has replacements that the cursor could skip.
+                Stored::Damaged { .. } => is_closed,
+                Stored::Expired { .. } => true,
+            };
+            if is_kept {
+                return Ok(mark.end);
+            }
+        }
+        Ok(0)
+    }
+
+    /// The check of release 0.3, for a cursor that it has advanced without a mark. A wrong clock can mislead it.
+    async fn proven_by_time(&self, cursor: &Cursor) -> Result<u64, QueueError> {
+        let known = Timestamp::from_millis(cursor.arrival);
+        match self.last_undamaged(cursor.marked_end()..cursor.end).await? {
+            Some((_, Stored::Entry { arrival, .. })) if arrival > known => {}
+            Some((_, Stored::Missing)) => {}
+            _ if cursor.is_closed => return Ok(cursor.end),
+            last => return Ok(last.map_or(0, |(mark, _)| mark.end)),
+        }
+        let later = known.plus(Duration::from_millis(1));
+        with_deadline(self.locate(ReadFrom::Timestamp(later))).await
+    }
+}

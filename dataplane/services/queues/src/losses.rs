@@ -96,11 +96,14 @@ impl Log<'_> {
     /// The end of the newest mark that the log still has.
     async fn proven_by_marks(&self, marks: &[Mark], is_closed: bool) -> Result<u64, QueueError> {
         for mark in marks.iter().rev() {
+            // The queue has seen the close at this mark, so the records before it had their final content then.
+            let is_final = is_closed && mark.end == marks::end(marks);
             let is_kept = match with_deadline(self.stored(mark.end.saturating_sub(1))).await? {
-                Stored::Entry { checksum, .. } => mark.checksum == Some(checksum),
+                Stored::Entry { checksum, .. } => {
+                    mark.checksum.map_or(is_final, |seen| seen == checksum)
+                }
+                Stored::Damaged { .. } => is_final,
                 Stored::Missing => false,
-                // Neither a closed shard nor an expired range has replacements that the cursor could skip.
-                Stored::Damaged { .. } => is_closed,
                 Stored::Expired { .. } => true,
             };
             if is_kept {

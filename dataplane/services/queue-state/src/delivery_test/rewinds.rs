@@ -325,6 +325,9 @@ async fn damage_at_the_end_of_a_closed_shard_repeats_nothing() {
     world.replace_shard(0, 3);
     world.monitor();
     assert_eq!(work_until_idle(&world).await, "abc");
+    world.repair();
+    sleep(Duration::from_mins(1)).await;
+    assert_eq!(work_until_idle(&world).await, "d");
 }
 
 #[tokio::test(start_paused = true)]

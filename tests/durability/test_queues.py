@@ -16,6 +16,7 @@ from api.python.queue_client import Queue, data, dead_after
 from harness import kinesis as k
 from harness.clock import Clock, needs_faketime
 from harness.console import Console
+from harness.damage import overwrite
 from harness.nightly import rounds
 from harness.server import Server
 
@@ -183,17 +184,19 @@ def test_a_record_in_a_copy_of_the_data_directory_does_not_get_the_id_of_a_lost_
     assert len(ids) == 2
 
 
-def test_a_damaged_record_becomes_a_dead_letter_and_its_neighbours_are_delivered(server):
+@pytest.mark.parametrize(("damaged", "padding"), [(10, 0), (19, 0), (19, 20_000)])
+def test_a_damaged_record_becomes_a_dead_letter_and_its_neighbours_are_delivered(server, damaged, padding):
     queue = create(server.start(), QueueAttributes=dead_after(1))
-    values = [b"record-%02d" % number for number in range(20)]
+    values = [b"record-%02d" % number + bytes(padding) for number in range(20)]
     for value in values:
         queue.put(value, key="one shard")
     server.stop()
-    [segment] = [path for path in (server.data_dir / "log").iterdir() if b"record-10" in path.read_bytes()]
-    segment.write_bytes(segment.read_bytes().replace(b"record-10", b"rekord-10"))
+    overwrite(server, b"record-%02d" % damaged, b"rekord-%02d" % damaged)
     server.start()
-    values.remove(b"record-10")
+    del values[damaged]
     assert data(queue.take(19, **HOUR)) == values
+    queue.put(b"new", key="one shard")
+    assert data(queue.take(1, **HOUR)) == [b"new"]
 
     def is_dead_letter() -> bool:
         assert queue.receive() == []

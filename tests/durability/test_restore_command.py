@@ -12,7 +12,7 @@ from botocore.exceptions import BotoCoreError
 
 from harness import kinesis as k
 from harness.clock import Clock, needs_faketime
-from harness.damage import overwrite
+from harness.damage import flip_header, overwrite
 from harness.server import Server, binary
 
 FIRST = "shardId-000000000000"
@@ -290,14 +290,14 @@ def test_a_log_that_cannot_be_closed_costs_no_younger_stream_its_shards(server, 
     kinesis = create(server)
     put(kinesis, b"intact")
     server.stop()
-    overwrite(server, b"intact", b"broken")
+    flip_header(server, b"intact")
     backup, server.data_dir = server.data_dir, server.scratch / "restored"
     assert restore(backup, server.data_dir).returncode == 3
     younger = new_stream(server.start(), 1)
     assert len(k.shards(k.client(server.restart()), younger)) == 1
     assert (server.data_dir / "RESTORED").exists()
     server.stop()
-    overwrite(server, b"broken", b"intact")
+    flip_header(server, b"intact")
     kinesis = k.client(server.start())
     put(kinesis, b"new")
     assert follow(kinesis, k.iterator(kinesis, STREAM)) == [b"intact", b"new"]

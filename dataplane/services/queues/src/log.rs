@@ -25,7 +25,7 @@ pub(crate) enum Stored {
     },
     /// The shard now begins with the ordinal `first`.
     Expired { first: u64 },
-    /// The header of the entry is unreadable. On a volume, one damaged byte of its records is enough.
+    /// The header of the entry is unreadable.
     Damaged {
         /// Where the damage begins, if the shard can tell.
         start: Option<u64>,

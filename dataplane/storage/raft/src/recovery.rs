@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anabranch_domain::shard_state::{RecentAppends, RecentCalls, RetryWindow};
 use anabranch_domain::{InitialState, ReplicaId, ShardUid};
-use anabranch_store::entry::{Close, Entry, EntryError, EntryKind, Envelope, Tokens, tokens};
+use anabranch_store::entry::{Close, Entry, EntryKind, Envelope, Tokens, tokens};
 use anabranch_store::keys::{LogKey, RaftItem, RaftKey};
 use anabranch_store::{Family, LogError, Order, Store, StoreError};
 
@@ -55,6 +55,13 @@ pub(crate) struct RecoveredLog {
     pub orphans_from: Option<u64>,
 }
 
+/// What the state of a shard needs from its last entry.
+#[derive(Clone)]
+struct LastEntry {
+    header: Envelope,
+    close: Option<Close>,
+}
+
 pub(crate) fn load(
     store: &dyn Store,
     shard: ShardUid,
@@ -63,13 +70,14 @@ pub(crate) fn load(
     let values = StoredValues::read(store, shard)?;
     let first = values.purged.map_or(0, |purged| purged.index + 1);
     let has_peers = values.committed.is_some();
-    let last = last_entry(store, shard, None)?;
+    let last = last_entry(store, shard, None, has_peers)?;
     let (last, orphans_from) = match last {
-        Some(last) => match gap_before(store, shard, first, last.key().index, has_peers)? {
+        Some(last) => match gap_before(store, shard, first, last.header.position.index, has_peers)?
+        {
             // This replica may have acknowledged the missing entry to the leader. It must be repaired before the log
             // is used.
             Some(gap) if has_peers => return Err(missing(shard, gap).into()),
-            Some(gap) => (last_entry(store, shard, Some(gap))?, Some(gap)),
+            Some(gap) => (last_entry(store, shard, Some(gap), has_peers)?, Some(gap)),
             None => (Some(last), None),
         },
         None => (None, None),
@@ -87,17 +95,17 @@ pub(crate) fn load(
     if has_peers {
         state.divergence = Divergence::read(store, shard)?;
     }
-    let is_newer = |entry: &Entry| Some(entry.envelope().position) >= state.last;
+    let is_newer = |entry: &LastEntry| Some(entry.header.position) >= state.last;
     if let Some(last) = last.filter(is_newer) {
         match values.committed {
-            None => advance_to(&mut state, &last)?,
+            None => advance_to(&mut state, last),
             Some(committed) => {
                 let committed = state.applied.max(Some(committed));
                 if let Some(applied) = applied_entry(store, shard, &last, committed)? {
-                    advance_to(&mut state, &applied)?;
+                    advance_to(&mut state, applied);
                 }
-                state.last = Some(last.envelope().position);
-                state.entry_position = entry_position_after(last.envelope());
+                state.last = Some(last.header.position);
+                state.entry_position = entry_position_after(&last.header);
             }
         }
     }
@@ -113,22 +121,22 @@ pub(crate) fn load(
 fn applied_entry(
     store: &dyn Store,
     shard: ShardUid,
-    last: &Entry,
+    last: &LastEntry,
     committed: Option<anabranch_store::entry::Position>,
-) -> Result<Option<Entry>, LogError> {
+) -> Result<Option<LastEntry>, LogError> {
     let Some(committed) = committed else {
         return Ok(None);
     };
-    if committed.index >= last.key().index {
-        return Ok(Some(last.clone()).filter(|last| last.envelope().position <= committed));
+    if committed.index >= last.header.position.index {
+        return Ok(Some(last.clone()).filter(|last| last.header.position <= committed));
     }
-    let at = last_entry(store, shard, Some(committed.index + 1))?;
-    Ok(at.filter(|entry| entry.envelope().position == committed))
+    let at = last_entry(store, shard, Some(committed.index + 1), true)?;
+    Ok(at.filter(|entry| entry.header.position == committed))
 }
 
 /// Derives the state from the last applied entry.
-fn advance_to(state: &mut LogState, last: &Entry) -> Result<(), EntryError> {
-    let envelope = last.envelope();
+fn advance_to(state: &mut LogState, last: LastEntry) {
+    let envelope = &last.header;
     state.last = Some(envelope.position);
     state.applied = state.last;
     state.entry_position = entry_position_after(envelope);
@@ -136,10 +144,9 @@ fn advance_to(state: &mut LogState, last: &Entry) -> Result<(), EntryError> {
     state.shard.last_arrival = envelope.time;
     state.shard.phase = envelope.phase;
     state.shard.epoch = envelope.epoch;
-    if envelope.kind == EntryKind::Close {
-        state.shard.children = Close::decode(last)?.children;
+    if let Some(close) = last.close {
+        state.shard.children = close.children;
     }
-    Ok(())
 }
 
 /// The last entry of the log, or the last one before index `before`.
@@ -147,17 +154,42 @@ fn last_entry(
     store: &dyn Store,
     shard: ShardUid,
     before: Option<u64>,
-) -> Result<Option<Entry>, LogError> {
+    has_peers: bool,
+) -> Result<Option<LastEntry>, LogError> {
     let range = match before {
         Some(before) => LogKey::between(shard, 0, before),
         None => LogKey::all(shard),
     };
     let mut found = Ok(None);
-    store.scan(Family::Log, &range, Order::Backward, &mut |key, value| {
+    let scanned = store.scan(Family::Log, &range, Order::Backward, &mut |key, value| {
         found = decode(key, &value).map(Some);
         ControlFlow::Break(())
-    })?;
-    found
+    });
+    match scanned.map_err(LogError::from).and(found) {
+        Ok(None) => Ok(None),
+        Ok(Some(entry)) => {
+            let header = *entry.envelope();
+            let is_close = header.kind == EntryKind::Close;
+            let close = is_close.then(|| Close::decode(&entry)).transpose()?;
+            Ok(Some(LastEntry { header, close }))
+        }
+        // The error starts a repair from another replica.
+        Err(error) if has_peers => Err(error),
+        Err(error) => {
+            let header = header_of_damaged_records(store, &error).ok_or(error)?;
+            Ok(Some(LastEntry {
+                header,
+                close: None,
+            }))
+        }
+    }
+}
+
+/// The header of the entry that `error` names, if only its records are damaged.
+fn header_of_damaged_records(store: &dyn Store, error: &LogError) -> Option<Envelope> {
+    let key = error.damaged_entry()?;
+    let header = Envelope::decode(key, &store.head(&key.encode()).ok()??).ok()?;
+    (header.kind == EntryKind::Append).then_some(header)
 }
 
 pub(crate) fn decode(key: &[u8], value: &bytes::Bytes) -> Result<Entry, LogError> {

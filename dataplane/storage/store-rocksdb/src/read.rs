@@ -2,7 +2,8 @@
 
 use std::ops::ControlFlow;
 
-use anabranch_store::entry::HEADER_LEN;
+use anabranch_store::entry::{Envelope, HEADER_LEN};
+use anabranch_store::keys::LogKey;
 use anabranch_store::{Family, KeyRange, Order, StoreError};
 use bytes::Bytes;
 use rocksdb::ReadOptions;
@@ -35,13 +36,21 @@ pub(crate) fn head(
     let Some(stored) = stored? else {
         return Ok(None);
     };
-    match decode_pointer(&stored) {
-        Some((_, header)) if !header.is_empty() => Ok(Some(Bytes::copy_from_slice(header))),
-        _ => {
-            let value = value(&segments, Family::Log, key, &stored)?;
-            Ok(Some(value.slice(..value.len().min(HEADER_LEN))))
-        }
+    let Some((pointer, header)) = decode_pointer(&stored) else {
+        return Err(damaged_value(Family::Log, key, "invalid index"));
+    };
+    if !header.is_empty() {
+        return Ok(Some(Bytes::copy_from_slice(header)));
     }
+    // The header has a checksum of its own, so it outlives damage to its records.
+    let intact_header = || {
+        let header = SegmentFiles::read(&segments, pointer.position, HEADER_LEN).ok()?;
+        Envelope::decode(LogKey::decode(key).ok()?, &header).ok()?;
+        Some(header)
+    };
+    let value = read_value(&segments, Family::Log, key, pointer)
+        .or_else(|error| intact_header().ok_or(error))?;
+    Ok(Some(value.slice(..value.len().min(HEADER_LEN))))
 }
 
 /// Reads a value. `stored` is what RocksDB has under its key.

@@ -24,9 +24,8 @@ struct Kept {
 impl Log<'_> {
     /// The rewind that `cursor` needs before it may advance.
     pub(crate) async fn check(&self, cursor: &Cursor) -> Result<Option<Rewind>, QueueError> {
-        let mut proven = self
-            .proven_by_marks(&cursor.marks, cursor.is_closed)
-            .await?;
+        let is_close_marked = cursor.is_closed && cursor.end_mark().is_some();
+        let mut proven = self.proven_by_marks(&cursor.marks, is_close_marked).await?;
         if proven == cursor.marked_end() && proven < cursor.end {
             proven = proven.max(self.proven_by_time(cursor).await?);
         }
@@ -94,10 +93,14 @@ impl Log<'_> {
     }
 
     /// The end of the newest mark that the log still has.
-    async fn proven_by_marks(&self, marks: &[Mark], is_closed: bool) -> Result<u64, QueueError> {
+    async fn proven_by_marks(
+        &self,
+        marks: &[Mark],
+        is_close_marked: bool,
+    ) -> Result<u64, QueueError> {
         for mark in marks.iter().rev() {
             // The queue has seen the close at this mark, so the records before it had their final content then.
-            let is_final = is_closed && mark.end == marks::end(marks);
+            let is_final = is_close_marked && mark.end == marks::end(marks);
             let is_kept = match with_deadline(self.stored(mark.end.saturating_sub(1))).await? {
                 Stored::Entry { checksum, .. } => {
                     mark.checksum.map_or(is_final, |seen| seen == checksum)

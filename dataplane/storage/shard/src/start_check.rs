@@ -15,7 +15,7 @@ use anabranch_store::{Family, LogError, Order, StoreError, run_blocking};
 use tokio::time::timeout;
 use tracing::warn;
 
-use crate::{ShardRegistry, StoredShard};
+use crate::{ShardHandle, ShardRegistry, StoredShard};
 
 /// How many entries at each end of a log are searched for records.
 const ENTRIES_MAX: usize = 16;
@@ -75,7 +75,7 @@ impl StartCheck {
         Ok(())
     }
 
-    /// Reads both ends of the logs of `shards`. Missing keys show in the status and in the log. On a single server, so does damage.
+    /// Reads both ends of the logs of `shards`. Missing keys show in the status and in the log. With one replica, so does damage.
     /// Returns the shards that the disk could not read for another reason. The status names them until a later call succeeds.
     pub async fn check_log_ends(&self, shards: Vec<StoredShard>) -> Vec<StoredShard> {
         let mut unchecked = Vec::new();
@@ -111,9 +111,9 @@ impl StartCheck {
             match read.await.map_err(LogError::from).flatten() {
                 Ok(()) => {}
                 Err(error) if error.is_damage() => {
-                    // On a shard pod, the scrubber first asks the other replicas for a copy.
+                    // If there are other replicas, the scrubber first asks them for a copy.
                     let shard = self.registry.shard(uid, initial_state);
-                    if shard.group().repair().is_single_server() {
+                    if shard.group().repair().is_single_server() || is_only_replica(&shard).await {
                         self.registry.faults().note_failed_read(uid, &error);
                     }
                 }
@@ -122,6 +122,12 @@ impl StartCheck {
         }
         checked
     }
+}
+
+async fn is_only_replica(shard: &ShardHandle) -> bool {
+    // If the load fails, the shard notes the fault itself.
+    let _ = shard.load().await;
+    shard.journal().with(|state| state.committed.is_none()) == Some(true)
 }
 
 /// Reads the first entry with records, in the direction `order`. Blocks.

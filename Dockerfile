@@ -16,7 +16,9 @@ RUN apt-get update \
 WORKDIR /src
 COPY . .
 COPY --from=console /ui/dist pages
-RUN ANABRANCH_CONSOLE_PAGES="$PWD/pages" \
+RUN gunzip tools/pgo/anabranch.profdata.gz \
+ && ANABRANCH_CONSOLE_PAGES="$PWD/pages" \
+    RUSTFLAGS="-Cllvm-args=-no-pgo-warn-mismatch -Cprofile-use=$PWD/tools/pgo/anabranch.profdata" \
       cargo build --release --locked --package anabranch --package anabranch-operator --package anabranch-bench \
  && mkdir -p image/etc image/usr/local/bin image/usr/share \
  && for binary in anabranch anabranch-operator anabranch-bench; do \

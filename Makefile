@@ -132,6 +132,10 @@ endif
 	@PYTHONPATH=tests "$$(tools/setup/python.sh tests/bench/requirements.txt)/bin/python" -m bench.page \
 		$(or $(REPORTS),$(PAGE_REPORTS)/*.json)
 
+.PHONY: pgo
+pgo: setup ## Record the profile data that guides release builds (root, micromamba)
+	@tools/pgo/run $(BINARIES)
+
 .PHONY: bench-pipes
 bench-pipes: binaries ## Compare pipes with applications that use the Kinesis Client Library (ARGS="--only postgres")
 	@tools/setup/packages.sh pipes

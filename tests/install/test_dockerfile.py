@@ -24,6 +24,7 @@ set -euo pipefail
 [ "$1" != metadata ] || exec {cargo} "$@"
 [ "$1 $2" = "build --release" ]
 test -f "$ANABRANCH_CONSOLE_PAGES/index.html"
+test -s "${{RUSTFLAGS#*-Cprofile-use=}}"
 mkdir -p target/release
 {cargo} tree --depth 0 --prefix none "${{@:3}}" | while read -r package _; do
   [ -z "$package" ] || ln -s {built}/"$package" target/release/

@@ -356,7 +356,7 @@ PARTS = (
         "dist",
         f"tools/setup/packages.sh cluster && {RELEASE_BINARY} tools/setup/pytest.sh 2 packages --ignore packages/test_arm64.py",
         Lane.CPU,
-        (*PACKAGED, *HARNESS, "tests/packages", "tools/dist", "tools/image"),
+        (*PACKAGED, *HARNESS, "tests/packages", "tools/dist", "tools/image", "tools/pgo"),
         ("python", "release"),
         stages=IN_RELEASE,
     ),

@@ -1,6 +1,15 @@
 # shellcheck shell=bash
-# Source this file to tell cargo where RocksDB is: `. cargo-env.sh dev|release`.
-#
+# Source this file to tell cargo where RocksDB and the profile data are: `. cargo-env.sh dev|release`.
+
+# Adds flags to those of RUSTFLAGS. Flags are separated by 0x1f here, so a path may contain spaces.
+add_rust_flags() {
+  local flags
+  read -ra flags <<<"${RUSTFLAGS:-}"
+  flags+=("$@")
+  CARGO_ENCODED_RUSTFLAGS=$(IFS=$'\x1f' && echo "${flags[*]}")
+  export CARGO_ENCODED_RUSTFLAGS
+}
+
 # The dev profile links the shared library of conda-forge, which saves compiling it. Without micromamba, and in the release
 # profile, RocksDB is compiled and linked statically, so that the binary runs on other machines.
 rocksdb_environment() {
@@ -10,15 +19,26 @@ rocksdb_environment() {
   if [ "$1" = dev ] && prefix=$("$setup/conda.sh" "rocksdb/conda-$version" "rocksdb=$version"); then
     export ROCKSDB_LIB_DIR=$prefix/lib
     unset ROCKSDB_STATIC
-    # Flags are separated by 0x1f here, so the path may contain spaces.
-    local flags
-    read -ra flags <<<"${RUSTFLAGS:-}"
-    flags+=("-Clink-arg=-Wl,-rpath,$ROCKSDB_LIB_DIR")
-    CARGO_ENCODED_RUSTFLAGS=$(IFS=$'\x1f' && echo "${flags[*]}")
-    export CARGO_ENCODED_RUSTFLAGS
+    add_rust_flags "-Clink-arg=-Wl,-rpath,$ROCKSDB_LIB_DIR"
   else
     ROCKSDB_LIB_DIR=$("$setup/rocksdb.sh")
     export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1
   fi
 }
+
+# Profile-guided optimisation (ADR 38). The path depends only on the content, so that clones share their builds.
+use_profile_data() {
+  local packed unpacked
+  packed=$(dirname "${BASH_SOURCE[0]}")/../pgo/anabranch.profdata.gz
+  unpacked=${ANABRANCH_CACHE:-$HOME/.cache/anabranch}/pgo/$(cksum <"$packed" | cut -d ' ' -f 1).profdata
+  if [ ! -e "$unpacked" ]; then
+    mkdir -p "$(dirname "$unpacked")"
+    gunzip <"$packed" >"$unpacked.$$"
+    mv "$unpacked.$$" "$unpacked"
+  fi
+  # Each function that has changed since the recording would cause a warning.
+  add_rust_flags -Cllvm-args=-no-pgo-warn-mismatch "-Cprofile-use=$unpacked"
+}
+
 rocksdb_environment "$1"
+if [ "$1" = release ] && [[ ${RUSTFLAGS:-} != *profile-generate* ]]; then use_profile_data; fi

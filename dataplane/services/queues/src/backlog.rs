@@ -234,7 +234,7 @@ impl Queues {
         let cursor = &progress.cursor;
         let log = self.log_of(stream, shard);
         if let Some(rewind) = log.check_unverified(cursor).await? {
-            self.rewind(stream, queue, rewind).await?;
+            self.rewind(stream, queue, shard, rewind).await?;
             return Ok(None);
         }
 

@@ -66,7 +66,7 @@ impl Log<'_> {
         (end.is_some() || unverified != cursor.unverified).then(|| Rewind {
             shard: self.shard.id.index(),
             epoch: cursor.epoch,
-            end: end.unwrap_or(u64::MAX),
+            end: end.unwrap_or(Rewind::KEEP_ALL),
             unverified: Some(Marks { marks: unverified }),
         })
     }

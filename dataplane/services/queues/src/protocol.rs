@@ -367,6 +367,11 @@ pub struct Rewind {
     pub unverified: Option<Marks>,
 }
 
+impl Rewind {
+    /// The `end` of a command that only replaces the unverified marks.
+    pub(crate) const KEEP_ALL: u64 = u64::MAX;
+}
+
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Marks {
     #[prost(message, repeated, tag = 1)]

@@ -92,7 +92,7 @@ impl Queues {
             return Ok(None);
         };
         let goes_back = rewind.end < cursor.end;
-        let reported = self.rewind(stream, queue, rewind).await?;
+        let reported = self.rewind(stream, queue, shard, rewind).await?;
         let reported = reported.unwrap_or_else(|| cursor.clone());
         // The state of release 0.3 ignores unverified marks.
         Ok((goes_back || reported.epoch != cursor.epoch).then_some(reported))
@@ -103,11 +103,11 @@ impl Queues {
         &self,
         stream: &Stream,
         queue: &Queue,
+        shard: &Shard,
         rewind: Rewind,
     ) -> Result<Option<Cursor>, QueueError> {
-        let Rewind { shard, end, .. } = rewind;
-        if end < u64::MAX {
-            warn!(queue = %queue.name, shard, end, "shard has lost or damaged records, rewinding the queue");
+        if rewind.end != Rewind::KEEP_ALL {
+            warn!(queue = %queue.name, shard = %shard.id, end = rewind.end, "shard has lost or damaged records, rewinding the queue");
         }
         let mut response = self.command(stream, queue, Command::Rewind(rewind)).await?;
         Ok(response.cursors.pop().map(|reported| reported.cursor))

@@ -11,6 +11,7 @@ from pathlib import Path
 from bench.comparison import selection
 from bench.comparison.generator import bench
 from bench.comparison.peers import ANABRANCH
+from bench.comparison.runs import troubles
 from bench.replicated.testbed import testbed
 from e2e.installation import CHART
 from harness.waiting import eventually
@@ -36,10 +37,16 @@ GATEWAY_VOLUME = "/var/run/anabranch"
 SHARD_VOLUME = "/tmp"
 
 
+def require_success(load: str, report: dict) -> None:
+    """A profile of failed calls would optimise the error paths."""
+    if found := troubles([report]):
+        sys.exit(f"training: {load} has failed{found}")
+
+
 def train_single_server(folder: Path) -> None:
     for load in SINGLE_SERVER_LOADS:
         with ANABRANCH.start(folder / "server") as server:
-            bench(*load.split(), "--duration", "3s", "--keep", server=server, seconds_max=150)
+            require_success(load, bench(*load.split(), "--duration", "3s", "--keep", server=server, seconds_max=150))
         shutil.move(folder / "all" / f"{server.pid}.profraw", folder)
         shutil.rmtree(folder / "server")
 
@@ -50,7 +57,7 @@ def train_cluster(folder: Path) -> None:
         bed.stream(STREAM, SHARDS)
         for load in CLUSTER_LOADS:
             workload, *flags = load.split()
-            bed.run(workload, STREAM, SHARDS, 6, *flags)
+            require_success(load, bed.run(workload, STREAM, SHARDS, 6, *flags))
         for name, pid in bed.processes(STREAM).items():
             if name != "operator":
                 collect(pid, GATEWAY_VOLUME if name == "gateway" else SHARD_VOLUME, folder / f"{name}.profraw")

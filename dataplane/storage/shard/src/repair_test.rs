@@ -1,5 +1,7 @@
 //! Tests the repair of damaged log entries, found by a read, by another replica or by the scrubber.
 
+use std::fs::{self, File};
+use std::os::unix::fs::FileExt as _;
 use std::sync::Arc;
 
 use anabranch_domain::shard_state::AppendToken;
@@ -7,6 +9,7 @@ use anabranch_domain::{InitialState, ShardUid, Timestamp};
 use anabranch_shard_api::{Append, ReadFrom};
 use anabranch_store::keys::LogKey;
 use anabranch_store::{DiskMode, Family, FaultyStore, WriteSet, commit};
+use anabranch_store_rocksdb::{RocksOptions, RocksStore};
 
 use super::{Scrubber, *};
 use crate::handle_test::{World, open, records};
@@ -365,6 +368,42 @@ fn damage_is_reported_across_restarts_until_that_entry_is_replaced() {
         }
     }
     assert_eq!(problems_of(&registry(&cluster)), []);
+}
+
+#[test]
+fn the_start_of_a_pod_reports_a_damaged_end_of_the_only_replica() {
+    const LAST: &str = "the newest record";
+    let dirs = [(); 3].map(|()| tempfile::tempdir().expect("a temporary directory"));
+    let options = RocksOptions::default();
+    let stores = dirs
+        .iter()
+        .map(|dir| Arc::new(RocksStore::open(dir.path(), &options).expect("new")) as _);
+    let mut cluster = Cluster::on_disks(stores.collect(), 1, ShardLimits::default());
+    cluster.append("first");
+    // The store writes its last block again, which must not be the damaged one.
+    cluster.append(&format!("{LAST:10000}"));
+    cluster.stop(0);
+
+    let segment = dirs[0].path().join("log/0000000000000000.segment");
+    let bytes = fs::read(&segment).expect("the log");
+    let at = bytes
+        .windows(LAST.len())
+        .position(|it| it == LAST.as_bytes())
+        .expect("the record");
+    let file = File::options().write(true).open(segment).expect("the log");
+    file.write_all_at(b"X", at as u64).expect("written");
+
+    cluster.start(0);
+    let registry = Arc::clone(&cluster.processes[0].as_ref().expect("it runs").registry);
+    let check = StartCheck::new(Arc::clone(&registry));
+    let shards = vec![StoredShard {
+        uid: SHARD,
+        initial_state: ANY_STATE,
+    }];
+    let unchecked = cluster.run(0, |_| async move { check.check_log_ends(shards).await });
+    assert!(unchecked.is_empty());
+    let named: Vec<_> = problems_of(&registry).iter().map(|it| it.shard).collect();
+    assert_eq!(named, [Some(SHARD)]);
 }
 
 #[tokio::test]

@@ -37,7 +37,7 @@ class Power:
         return {"LD_PRELOAD": str(self.library), "UNSYNCED": str(self.unsynced)}
 
     def cut(self, data_dir: Path, chance: random.Random) -> int:
-        """Takes a random part of the unsynced sectors from every file. Says how many."""
+        """Takes a random part of the unsynced sectors from every file. Says how many, except for those of `SYNCED`."""
         lost = 0
         share = chance.choice([0.1, 0.5, 0.9, 1])
         for path in data_dir.rglob("*"):
@@ -62,7 +62,7 @@ class Power:
                         if start < end:
                             file.seek(start)
                             file.write(old[start - offset : end - offset])
-                            lost += 1
+                            lost += path.name != "SYNCED"
         for notes in self.unsynced.iterdir():
             notes.unlink()
         return lost

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import random
 import struct
 import subprocess
@@ -68,12 +69,28 @@ def assert_a_true_prefix(server, stream, journal):
 @pytest.mark.core
 @pytest.mark.parametrize("cut", [1, 7, 100, 5000])
 def test_a_tail_that_was_cut_leaves_a_true_prefix(killed, journal, cut):
-    """A disk that lied about fsync. We cannot have what is not there, but must not make anything up."""
+    """A power loss on a disk that lied about fsync. We cannot have what is not there, but must not make anything up."""
     server, stream, segment = killed
+    (server.data_dir / "SYNCED").write_bytes(b"")
     overwrite(segment, max(0, end_of(segment) - cut), bytes(cut))
     server.start()
     assert_a_true_prefix(server, stream, journal)
     k.client(server).put_record(StreamName=stream, PartitionKey="a", Data=b"p0-k0:0:")
+
+
+def test_a_shortened_newest_segment_stops_the_start_until_the_loss_is_accepted(killed, journal):
+    server, stream, segment = killed
+    os.truncate(segment, end_of(segment) // 2)
+    with pytest.raises(RuntimeError, match="acknowledged writes are lost"):
+        server.start()
+
+    for flags, code in [([], 3), (["--repair"], 0)]:
+        done = subprocess.run([binary(), "check", *flags, server.data_dir], capture_output=True, text=True, timeout=60)
+        assert done.returncode == code, done
+    server.start()
+    assert_a_true_prefix(server, stream, journal)
+    new = k.client(server).put_record(StreamName=stream, PartitionKey="a", Data=b"goes on")
+    assert new["ShardId"] not in {acked.shard for acked in journal.acked.values()}
 
 
 @pytest.mark.parametrize("place", [0.1, 0.5, 0.9])

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use anabranch_client::command::{
     Failure, Outcome, Output, OutputArgs, group_digits, print_json, print_line,
 };
+use anabranch_process::SystemEntropy;
 use anabranch_store::Store;
 use anabranch_store::entry::Entry;
 use anabranch_store_rocksdb::{Finding, Inspection, RocksOptions, repair};
@@ -14,7 +15,8 @@ use anyhow::Context as _;
 use clap::Args;
 use serde_json::json;
 
-use crate::data_dir::ShardNames;
+use crate::data_dir::{ShardNames, sync_directory};
+use crate::restore::Marker;
 
 /// Verify the data directory of a stopped server
 ///
@@ -25,7 +27,7 @@ pub struct CheckArgs {
     /// The data directory, as in `--data-dir` of the server
     directory: PathBuf,
 
-    /// First build a damaged index or manifest again, accept the loss of missing segments, and migrate a directory of data format
+    /// First build a damaged index or manifest again, accept the loss of parts of the log, and migrate a directory of data format
     /// 1 that has damaged records
     #[arg(long)]
     repair: bool,
@@ -52,7 +54,11 @@ pub fn run(args: &CheckArgs) -> Result<Outcome, Failure> {
     let context = |verb| format!("{verb} {}", args.directory.display());
     let mut repairs = Vec::new();
     if args.repair {
-        let repaired = repair(&args.directory, &RocksOptions::default());
+        // With the marker, a single server continues in new shards, so that no stored position skips a new record.
+        let repaired = repair(&args.directory, &RocksOptions::default(), || {
+            Marker::new(&SystemEntropy::new()).write(&args.directory)?;
+            sync_directory(&args.directory)
+        });
         repairs = repaired
             .with_context(|| context("repair"))
             .map_err(Failure::Other)?;

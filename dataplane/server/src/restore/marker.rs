@@ -59,7 +59,7 @@ impl Marker {
     }
 
     /// The caller syncs the directory.
-    pub(super) fn write(self, directory: &Path) -> io::Result<()> {
+    pub(crate) fn write(self, directory: &Path) -> io::Result<()> {
         let path = directory.join(NEW_FILE);
         let mut file = File::create(&path)?;
         file.write_all(&serde_json::to_vec(&self)?)?;

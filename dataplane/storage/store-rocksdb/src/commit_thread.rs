@@ -13,7 +13,6 @@ use tracing::{error, info, warn};
 
 use crate::data_dir::DataDir;
 use crate::directory_scan::DirectoryScan;
-use crate::fsync_probe::FsyncProbe;
 use crate::health::{Health, Shortage, has_headroom};
 use crate::index::{Deleted, Index};
 use crate::options::RocksOptions;
@@ -25,6 +24,7 @@ use crate::segments::frame::{Frame, FrameBuilder};
 use crate::segments::sparse::Copied;
 use crate::segments::writer::LogWriter;
 use crate::shared_database::SharedDatabase;
+use crate::sync_receipt::SyncReceipt;
 use crate::tuning::INDEX_BYTES_MAX;
 
 /// With async durability, a write is synced after at most this time.
@@ -46,7 +46,7 @@ pub(crate) struct Committer {
     pub(crate) log: LogWriter,
     pub(crate) files: Arc<SegmentFiles>,
     pub(crate) index: Index,
-    pub(crate) fsync_probe: FsyncProbe,
+    pub(crate) receipt: SyncReceipt,
     pub(crate) queue: Arc<CommitQueue>,
     pub(crate) reserve: Arc<DiskReserve>,
     pub(crate) health: Arc<Health>,
@@ -238,6 +238,7 @@ impl Committer {
         let rocks = self.data_dir.rocks_path();
         let files = Arc::clone(&self.files);
         let mut scan = DirectoryScan::read(&self.data_dir, &rocks, files, &self.options)?;
+        scan.check_end()?;
         // A write that has failed may have left a whole frame behind the end of the log.
         let end = self.log.position();
         scan.replay.frames.retain(|frame| frame.end() <= end);
@@ -309,7 +310,8 @@ impl Committer {
 
     fn sync(&mut self) -> Result<(), StoreError> {
         self.log.sync()?;
-        self.fsync_probe.check()
+        let directory = self.data_dir.uid().to_bits();
+        self.receipt.confirm(directory, self.log.written())
     }
 
     /// Writes `group` and notifies its writers. Returns how many write sets were written: those that the disk has no

@@ -3,7 +3,7 @@
 //! ```text
 //! DIR/LOCK     advisory lock, shared by checks; contains the id of the last process that wrote
 //! DIR/FORMAT   "anabranch data 2\nuid <32 hexadecimal digits>\n", replaced atomically, and only by `migration`
-//! DIR/SYNCED   empty; its modification time is that of the last sync (`fsync_probe`)
+//! DIR/SYNCED   up to where the log was synced (`sync_receipt`)
 //! DIR/log/     the log
 //! DIR/filled/  what the index knew about segments that a repair has filled (`filled`)
 //! DIR/rocks/   RocksDB's own files

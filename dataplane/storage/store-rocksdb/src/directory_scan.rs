@@ -20,6 +20,7 @@ use crate::options::RocksOptions;
 use crate::segments::files::SegmentFiles;
 use crate::segments::frame::{Frame, LogPosition, StoredOperation, ValuePointer};
 use crate::segments::reader::read_value;
+use crate::sync_receipt::SyncReceipt;
 use crate::values::{SmallValues, VisitEntry};
 use crate::view::{ShortenedFile, View};
 use crate::{index_rebuild, read};
@@ -41,6 +42,8 @@ pub(crate) struct DirectoryScan {
     pub(crate) index_damage: Option<StoreError>,
     /// Segments with entries that are missing or too short.
     pub(crate) lost: BTreeSet<u64>,
+    /// Up to where the log was synced, if it now ends earlier.
+    pub(crate) lost_end: Option<LogPosition>,
     manifest: Option<Manifest>,
     /// `None` if RocksDB has stored nothing yet.
     database: Option<Database>,
@@ -89,8 +92,10 @@ impl DirectoryScan {
                 Some(database) => check_tables(database, rocks, open_error.flatten())?,
                 None => CheckedTables::default(),
             };
+            let replay = Replay::read(database.as_ref(), &files.segments(), directory)?;
             let mut scan = Self {
-                replay: Replay::read(database.as_ref(), &files.segments(), directory)?,
+                lost_end: SyncReceipt::read(data_dir)?.filter(|synced| *synced > replay.end),
+                replay,
                 files,
                 small_values: SmallValues::new(),
                 index_damage: None,
@@ -237,9 +242,29 @@ impl DirectoryScan {
         self.files.fill(segment)
     }
 
-    /// Fails if a segment with records is lost.
+    /// Fails if a segment with records or the end of the log is lost.
     pub(crate) fn check_segments(&self) -> Result<(), StoreError> {
-        self.lost_segments().next().map_or(Ok(()), Err)
+        self.losses().next().map_or(Ok(()), Err)
+    }
+
+    fn losses(&self) -> impl Iterator<Item = StoreError> {
+        self.lost_segments().chain(self.check_end().err())
+    }
+
+    /// Fails if the end of the log is lost.
+    pub(crate) fn check_end(&self) -> Result<(), StoreError> {
+        let Some(synced) = self.lost_end else {
+            return Ok(());
+        };
+        let detail = format!(
+            "was synced up to byte {}, but the log ends at byte {} of segment {}, so acknowledged writes are lost. Put the intact \
+             files back, or replace the volume if other replicas have its shards. Otherwise `anabranch check --repair` accepts the loss",
+            synced.offset, self.replay.end.offset, self.replay.end.segment
+        );
+        Err(StoreError::NeedsRepair {
+            file: self.files.path(synced.segment),
+            detail: detail.into(),
+        })
     }
 
     /// One error for each segment that is missing or too short.
@@ -270,7 +295,7 @@ impl DirectoryScan {
         let index = self.index_damage.iter().map(|damage| {
             format!("the index is damaged ({damage}). `anabranch check --repair` builds it again from the log")
         });
-        let lost = self.lost_segments().map(|lost| lost.to_string());
+        let lost = self.losses().map(|lost| lost.to_string());
         let damage = index.chain(lost).map(|text| Finding {
             text,
             is_damage: true,

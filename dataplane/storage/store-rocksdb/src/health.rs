@@ -12,10 +12,10 @@ use parking_lot::Mutex;
 use tracing::{info, warn};
 
 use crate::fault::io_error;
-use crate::fsync_probe::FsyncProbe;
 use crate::queue::CommitQueue;
 use crate::reserve::DiskReserve;
 use crate::segments::platform::allocate;
+use crate::sync_receipt::SyncReceipt;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -68,7 +68,9 @@ impl Health {
             State::Writing | State::Waiting { .. } => None,
             State::Failed(error) => Some(Unwritable {
                 // No process can start on a file system that accepts no changes.
-                needs_restart: FsyncProbe::new(dir).and_then(|probe| probe.check()).is_ok(),
+                needs_restart: SyncReceipt::open(dir)
+                    .and_then(|receipt| receipt.check_writable())
+                    .is_ok(),
                 error,
             }),
         }

@@ -40,7 +40,7 @@ const HEADER_COPY_BYTES_MIN: u32 = 8 * 1024;
 const READER_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 const POINTER_BYTES: usize = 20;
-const POSITION_BYTES: usize = 12;
+pub(crate) const POSITION_BYTES: usize = 12;
 
 /// Segments with deleted entries.
 pub(crate) struct Deleted {
@@ -321,14 +321,14 @@ fn inline_bytes(family: Family, len: u32) -> usize {
     }
 }
 
-fn encode_position(position: LogPosition) -> [u8; POSITION_BYTES] {
+pub(crate) fn encode_position(position: LogPosition) -> [u8; POSITION_BYTES] {
     let mut bytes = [0; POSITION_BYTES];
     bytes[..8].copy_from_slice(&position.segment.to_be_bytes());
     bytes[8..].copy_from_slice(&position.offset.to_be_bytes());
     bytes
 }
 
-fn decode_position(bytes: &[u8]) -> Option<LogPosition> {
+pub(crate) fn decode_position(bytes: &[u8]) -> Option<LogPosition> {
     let bytes: &[u8; POSITION_BYTES] = bytes.try_into().ok()?;
     Some(LogPosition {
         segment: u64_at(bytes, 0),

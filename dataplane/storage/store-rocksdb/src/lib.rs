@@ -12,7 +12,6 @@ mod data_dir;
 mod directory_scan;
 mod fault;
 mod filled;
-mod fsync_probe;
 #[cfg(test)]
 mod fuzz_test;
 mod health;
@@ -29,6 +28,7 @@ mod reserve;
 mod rocks_store;
 mod segments;
 mod shared_database;
+mod sync_receipt;
 mod tuning;
 mod values;
 mod view;

@@ -18,7 +18,6 @@ use crate::commit_thread::{Committer, Flushes};
 use crate::data_dir::{DataDir, DataDirUid};
 use crate::directory_scan::DirectoryScan;
 use crate::fault::io_error;
-use crate::fsync_probe::FsyncProbe;
 use crate::health::Health;
 use crate::open::Database;
 use crate::options::RocksOptions;
@@ -30,6 +29,7 @@ use crate::segments::files::SegmentFiles;
 use crate::segments::sparse::{Copied, SparseSegment};
 use crate::segments::writer::LogWriter;
 use crate::shared_database::SharedDatabase;
+use crate::sync_receipt::SyncReceipt;
 
 /// Where groups are committed.
 enum CommitsOn {
@@ -92,7 +92,7 @@ impl RocksStore {
             log: LogWriter::start(Arc::clone(&files), directory, end, epoch + 1)?,
             files: Arc::clone(&files),
             index,
-            fsync_probe: FsyncProbe::new(dir)?,
+            receipt: SyncReceipt::open(dir)?,
             queue: queue.clone(),
             reserve: reserve.clone(),
             health: Arc::clone(&health),

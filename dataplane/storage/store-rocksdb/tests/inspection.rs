@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use anabranch_domain::ShardUid;
 use anabranch_store::keys::LogKey;
 use anabranch_store::{Family, Store, StoreError, WriteSet};
-use anabranch_store_rocksdb::{Inspection, RocksStore, repair};
+use anabranch_store_rocksdb::{Inspection, RocksStore};
 use bytes::Bytes;
 use rocksdb::{DB, Options};
 use tempfile::TempDir;
@@ -126,6 +126,10 @@ fn start(dir: &Path) -> Result<RocksStore, StoreError> {
     open(dir).inspect_err(|error| assert_eq!(checksums(dir), before, "{error}"))
 }
 
+fn repair(dir: &Path) -> Result<Vec<String>, StoreError> {
+    anabranch_store_rocksdb::repair(dir, &small_segments(), || panic!("the log has its end"))
+}
+
 fn refusal(dir: &Path) -> String {
     start(dir).err().expect("refused").to_string()
 }
@@ -169,7 +173,7 @@ fn a_check_finds_what_a_start_finds() {
     assert!(refusal(used.dir.path()).ends_with("is in use by another process"));
     drop(inspection);
     let before = checksums(used.dir.path());
-    let changes = repair(used.dir.path(), &small_segments()).expect("whole");
+    let changes = repair(used.dir.path()).expect("whole");
     assert!(
         changes.is_empty() && checksums(used.dir.path()) == before,
         "{changes:?}"
@@ -199,8 +203,6 @@ fn no_damage_to_any_file_makes_a_check_or_a_refused_start_change_anything() {
             };
             let checked = checked.expect("a start has accepted it");
             match content(&store) {
-                // Nothing says that the end of the log was written.
-                Ok(_) if file == *segments(used.dir.path()).last().expect("a log") => {}
                 Ok(found) => assert!(found == used.content, "{name:?} {how}"),
                 Err(_) => assert!(
                     checked.damaged > 0 || checked.has_damaged_files,
@@ -231,7 +233,7 @@ fn a_damaged_manifest_is_named_and_a_repair_builds_it_again() {
         assert!(error.contains(&*file.to_string_lossy()), "{how}: {error}");
         assert!(error.contains("anabranch check --repair"), "{how}: {error}");
         let old: Vec<_> = checksums(&dir.join("rocks")).into_values().collect();
-        repair(dir, &small_segments()).expect("the tables are whole");
+        repair(dir).expect("the tables are whole");
         assert!(
             checksums(&dir.join("rocks.damaged-1"))
                 .into_values()
@@ -255,7 +257,7 @@ fn a_repair_that_would_lose_the_catalog_changes_nothing() {
         }
         damage(&manifest(copy.path()), "missing");
         let before = checksums(copy.path());
-        repair(copy.path(), &small_segments()).expect_err(how);
+        repair(copy.path()).expect_err(how);
         assert_eq!(checksums(copy.path()), before, "{how}");
     }
 }
@@ -271,7 +273,7 @@ fn a_check_reports_a_damaged_index_and_a_repair_builds_it_again() {
             checked.has_damaged_files && checked.whole == used.entries(),
             "{how}"
         );
-        assert_eq!(repair(copy.path(), &small_segments()).expect(how).len(), 1);
+        assert_eq!(repair(copy.path()).expect(how).len(), 1);
         let checked = check(copy.path()).expect(how);
         assert!(
             !checked.has_damaged_files && checked.whole == used.entries(),
@@ -316,7 +318,7 @@ fn a_lost_old_segment_stops_the_start_until_a_repair_accepts_the_loss() {
         assert!(refusal(dir).contains(&*name.to_string_lossy()), "{how}");
         let lost = check(dir).expect(how).damaged;
         assert!((1..=7).contains(&lost), "{lost}");
-        repair(dir, &small_segments()).expect(how);
+        repair(dir).expect(how);
         let checked = check(dir).expect(how);
         assert_eq!((checked.damaged, checked.has_damaged_files), (lost, false));
         let store = start(dir).expect("repaired");
@@ -340,7 +342,7 @@ fn an_index_is_built_again_after_a_repair_has_filled_a_segment() {
         let copy = used.copy();
         let dir = copy.path();
         damage(&dir.join(name), how);
-        repair(dir, &small_segments()).expect(how);
+        repair(dir).expect(how);
         let before = check(dir).expect(how);
         assert!(before.damaged > 0, "{how}");
         let is_unchanged = || {

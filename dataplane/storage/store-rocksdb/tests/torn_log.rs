@@ -2,14 +2,17 @@
 //! that was not written.
 
 use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anabranch_store::{Family, Store, StoreError, WriteSet};
-use anabranch_store_rocksdb::{RocksOptions, RocksStore};
+use anabranch_store_rocksdb::{Inspection, RocksOptions, RocksStore, repair};
 use tempfile::TempDir;
 
-use crate::support::{append, copy_dir, entry, log_key, segments, write, write_and_copy};
+use crate::support::{
+    append, checksums, content, copy_dir, entry, log_key, segments, write, write_and_copy,
+};
 
 const ENTRIES: u64 = 8;
 const VALUE_BYTES: usize = 60;
@@ -120,6 +123,15 @@ fn a_tail_torn_at_any_byte_loses_only_the_unacknowledged_entry() {
 }
 
 #[test]
+fn a_segment_that_ends_in_the_padding_of_its_last_frame_loses_nothing() {
+    let crashed = Crashed::new(false, false);
+    let end = crashed.values.last().expect("several entries") + VALUE_BYTES;
+    assert_ne!(end % 8, 0, "the frame has padding");
+    let count = crashed.entries_after(|bytes| bytes.truncate(end));
+    assert_eq!(count.expect("no damage"), ENTRIES);
+}
+
+#[test]
 fn a_missing_or_shortened_segment_is_refused() {
     let live = tempfile::tempdir().expect("a temporary directory");
     let dir = tempfile::tempdir().expect("a temporary directory");
@@ -140,6 +152,60 @@ fn a_missing_or_shortened_segment_is_refused() {
     refusal();
     fs::remove_file(&segments[0]).expect("removed");
     refusal();
+}
+
+#[test]
+fn a_log_without_its_acknowledged_end_is_refused_until_a_repair_accepts_the_loss() {
+    let live = tempfile::tempdir().expect("a temporary directory");
+    let store = RocksStore::open(live.path(), &options()).expect("a new store");
+    // Ten entries fill a segment.
+    for index in 0..25 {
+        append(&store, 1, index, &vec![7; 100_000]).expect("written");
+    }
+    let written = content(&store).expect("readable");
+    for (how, kept) in [
+        ("shortened", 24),
+        ("zeros", 22),
+        ("empty", 20),
+        ("missing", 20),
+        ("no log", 0),
+    ] {
+        let copy = tempfile::tempdir().expect("a temporary directory");
+        let dir = copy.path();
+        copy_dir(live.path(), dir);
+        let newest = segments(dir).pop().expect("a segment");
+        let mut bytes = fs::read(&newest).expect("the log");
+        let damaged = match how {
+            "shortened" => fs::write(&newest, &bytes[..450_000]),
+            "zeros" => {
+                bytes[250_000..].fill(0);
+                fs::write(&newest, bytes)
+            }
+            "empty" => fs::write(&newest, ""),
+            "missing" => fs::remove_file(&newest),
+            _ => fs::remove_dir_all(dir.join("log")),
+        };
+        damaged.expect(how);
+
+        let before = checksums(dir);
+        let refusal = RocksStore::open(dir, &options()).map(drop).expect_err(how);
+        let is_named = matches!(&refusal, StoreError::NeedsRepair { file, .. } if *file == newest);
+        assert!(is_named, "{how}: {refusal}");
+        let findings = Inspection::read_only(dir, &options())
+            .expect(how)
+            .findings();
+        assert!(findings.iter().any(|it| it.is_damage), "{how}");
+        repair(dir, &options(), || Err(io::Error::other("not marked"))).expect_err(how);
+        assert_eq!(checksums(dir), before, "{how}");
+
+        assert_eq!(repair(dir, &options(), || Ok(())).expect(how).len(), 1);
+        let repaired = RocksStore::open(dir, &options()).expect(how);
+        assert!(content(&repaired).expect(how) == written[..kept], "{how}");
+        append(&repaired, 1, kept as u64, &vec![7; 100_000]).expect(how);
+        drop(repaired);
+        let restarted = RocksStore::open(dir, &options()).expect(how);
+        assert!(content(&restarted).expect(how) == written[..=kept], "{how}");
+    }
 }
 
 #[test]

@@ -135,7 +135,7 @@ impl Inspection {
         }
     }
 
-    /// Fails if [`Inspection::open`] would, because a segment with records is lost.
+    /// Fails if [`Inspection::open`] would, because a segment with records or the end of the log is lost.
     pub fn check_segments(&self) -> Result<(), StoreError> {
         match &self.found {
             Found::Current(scan) => scan.check_segments(),

@@ -22,7 +22,13 @@ use crate::{manifest, tuning};
 const STAGING: &str = "rocks.repair";
 
 /// Repairs the data directory `dir`. Returns a sentence for each change.
-pub fn repair(dir: &Path, options: &RocksOptions) -> Result<Vec<String>, StoreError> {
+///
+/// Calls `mark_outdated` before it accepts a log without its end, after which the directory is like an older copy of itself.
+pub fn repair(
+    dir: &Path,
+    options: &RocksOptions,
+    mark_outdated: impl FnOnce() -> io::Result<()>,
+) -> Result<Vec<String>, StoreError> {
     existing_format(dir)?;
     let data_dir = DataDir::open(dir)?;
     let mut changes = Vec::new();
@@ -67,6 +73,12 @@ pub fn repair(dir: &Path, options: &RocksOptions) -> Result<Vec<String>, StoreEr
                     "filled the lost part of {} with zeros",
                     file.display()
                 ));
+            }
+            if current.lost_end.take().is_some() {
+                mark_outdated()
+                    .map_err(|error| io_error("mark the directory as outdated", &error))?;
+                // The store records the new end when it is closed.
+                changes.push("accepted the loss of the newest writes".to_owned());
             }
         }
     }

@@ -47,12 +47,15 @@ impl DirectWriter {
         let _ = memory.advise(memmap2::Advice::HugePage);
         let (start, used) = block_of(offset);
         let mut block = vec![0; BLOCK_BYTES];
-        reader.read_exact_at(&mut block[..used], start)?;
+        let file_bytes = file.metadata()?.len();
+        // A shortened file may lack the padding of its last frame.
+        let present = usize::try_from(file_bytes.saturating_sub(start)).unwrap_or(usize::MAX);
+        reader.read_exact_at(&mut block[..used.min(present)], start)?;
         if direct_io {
             use_direct_io(&file);
         }
         Ok(Self {
-            file_bytes: file.metadata()?.len(),
+            file_bytes,
             file,
             filled: offset.into(),
             buffer_start: memory.as_ptr().align_offset(BUFFER_BYTES),

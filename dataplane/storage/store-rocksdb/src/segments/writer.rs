@@ -65,6 +65,10 @@ impl LogWriter {
         }
     }
 
+    pub(crate) fn written(&self) -> LogPosition {
+        self.written
+    }
+
     pub(crate) fn is_synced(&self) -> bool {
         self.synced == self.position()
     }
@@ -73,11 +77,7 @@ impl LogWriter {
     pub(crate) fn append(&mut self, frame: FrameBuilder) -> Result<Frame, StoreError> {
         let size = self.files.size_of(self.segment.number);
         if self.end > 0 && self.end.saturating_add(frame.len()) > size {
-            self.sync()?;
-            let next = self.files.create(self.segment.number + 1)?;
-            self.direct = self.files.writer(&next, 0)?;
-            self.segment = next;
-            self.end = 0;
+            self.start_next_segment()?;
         }
         let frame = frame.finish(
             self.directory,
@@ -95,6 +95,15 @@ impl LogWriter {
             self.written = frame.end();
         }
         Ok(frame)
+    }
+
+    fn start_next_segment(&mut self) -> Result<(), StoreError> {
+        self.sync()?;
+        let next = self.files.create(self.segment.number + 1)?;
+        self.direct = self.files.writer(&next, 0)?;
+        self.segment = next;
+        self.end = 0;
+        Ok(())
     }
 
     /// Whether nothing in the log says yet that its last frame was synced. Damage to it then looks like an incomplete write.
@@ -115,7 +124,32 @@ impl LogWriter {
     pub(crate) fn sync(&mut self) -> Result<(), StoreError> {
         let synced = self.segment.file.sync_data();
         synced.map_err(|error| sync_error(&error))?;
-        self.synced = self.position();
+        // The first frame of a segment must say where the segment before has ended.
+        if self.end > 0 {
+            self.synced = self.position();
+        }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::data_dir::Access;
+    use crate::options::RocksOptions;
+    use crate::segments::reader::read_tail;
+
+    #[test]
+    fn a_sync_after_a_failed_first_write_to_a_segment_leaves_a_readable_log() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let files = SegmentFiles::open(dir.path(), &RocksOptions::default(), Access::Write);
+        let files = Arc::new(files.expect("an empty log"));
+        let start = LogPosition::default();
+        let mut log = LogWriter::start(Arc::clone(&files), 7, start, 1).expect("started");
+        log.start_next_segment().expect("created");
+        log.sync().expect("synced");
+        let last = log.append(FrameBuilder::new()).expect("written");
+        let tail = read_tail(&files.segments(), 7, 0, start).expect("no damage");
+        assert_eq!(tail.end, last.end());
     }
 }

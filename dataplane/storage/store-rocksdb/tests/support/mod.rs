@@ -63,8 +63,10 @@ pub(crate) fn write_and_copy(store: &RocksStore, set: WriteSet, to: &Path) {
     let (sender, receiver) = mpsc::channel();
     let from = store.path().to_owned();
     let to = to.to_owned();
+    let receipt = fs::read(from.join("SYNCED")).expect("readable");
     let done = move |result| {
         copy_dir(&from, &to);
+        fs::write(to.join("SYNCED"), receipt).expect("written");
         drop(sender.send(result));
     };
     store.submit(set, Box::new(done));
@@ -128,7 +130,7 @@ pub(crate) fn tables(dir: &Path, family: Family) -> Vec<PathBuf> {
 
 /// Copies the files of `from`, which may belong to an open store, to the empty directory `to`, as a crash would leave
 /// them. Starts again if a file changes during the copy. Otherwise the manifest might be from an earlier moment than
-/// the log.
+/// the log. `SYNCED` sorts before `log`, so its copy is never ahead of the log.
 pub(crate) fn copy_dir(from: &Path, to: &Path) {
     while !try_copy(from, to) {
         fs::remove_dir_all(to).expect("ours");

@@ -1,14 +1,20 @@
 //! Tests puts that span many shards and several pods, over real sockets.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use anabranch_domain::catalog::Shard;
 use anabranch_domain::quota::Limits;
 use anabranch_domain::{PodName, ShardId, ShardUid};
 use anabranch_shard_api::{
-    AppendError, AppendResult, Attempt, Retry, ShardClient as _, proto as pb,
+    AppendError, AppendResult, Attempt, PodAddresses, RemoteShards, RemoteState, Retry,
+    ShardClient as _, ShardPods, StateClient as _, StateRequest, proto as pb,
 };
 use anabranch_store::DiskMode;
+use anabranch_store::entry::KeyRing;
+use tokio::net::TcpListener;
+use tokio::time::timeout;
 
 use crate::serving_test::{Cluster, appended, call_attempt, connected};
 
@@ -208,6 +214,45 @@ async fn a_retry_finds_its_records_in_each_shard() {
         found,
         [Err(Retry::Later), Ok(vec![1]), Ok(vec![]), Ok(vec![0])]
     );
+}
+
+#[tokio::test]
+async fn the_retry_of_a_cancelled_call_goes_to_the_next_replica() {
+    let mut cluster = cluster(1, Limits::unlimited()).await;
+    let silent = TcpListener::bind("127.0.0.1:0").await.expect("bound");
+    let address = silent.local_addr().expect("bound").to_string();
+    let pods = ShardPods::new(PodAddresses::Listed(vec![(pod(0), address)]));
+    cluster.shards = Arc::new(RemoteShards::new(Arc::clone(&pods), KeyRing::new()));
+    let states = RemoteState::new(Arc::clone(&pods));
+    let stream = &cluster.stream;
+    tokio::time::pause();
+
+    for (index, kind) in (0..).zip(["put", "search", "read", "state"]) {
+        let shard = placed(&cluster, index, &[0, 1, 2]);
+        for (millis, leader) in [(10, pod(0)), (300, pod(1))] {
+            let request = StateRequest {
+                operation: "GetItem".into(),
+                body: "{}".into(),
+            };
+            let call = Box::pin(async {
+                match kind {
+                    "put" => drop(cluster.append(&shard, &["a"], 1).await),
+                    "search" => drop(
+                        cluster
+                            .shards
+                            .find_call(stream, &[&shard], call_attempt(1, 2))
+                            .await,
+                    ),
+                    "read" => drop(cluster.read(&shard).await),
+                    _ => drop(states.execute(stream, &shard, request).await),
+                }
+            });
+            timeout(Duration::from_millis(millis), call)
+                .await
+                .expect_err(kind);
+            assert_eq!(pods.leader_of(&shard), Some(leader), "{kind}, {millis} ms");
+        }
+    }
 }
 
 #[tokio::test]

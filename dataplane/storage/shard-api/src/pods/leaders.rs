@@ -5,10 +5,12 @@
 //! shard without assigned pods is unavailable. No pod is guessed.
 
 use std::collections::HashMap;
+use std::slice;
 use std::time::Duration;
 
 use anabranch_domain::catalog::Shard;
 use anabranch_domain::{PodName, ShardUid};
+use tokio::time::Instant;
 use tonic::{Response, Status};
 
 use super::{Client, ShardPods};
@@ -17,6 +19,8 @@ use crate::proto::refused::Reason;
 
 /// Pods that one attempt calls before it gives up, or pauses.
 pub(crate) const REDIRECTS_MAX: usize = 3;
+/// A call that is cancelled sooner says nothing about its pod.
+const CANCELLED_WAIT_MIN: Duration = Duration::from_millis(200);
 
 /// What a replica's response means for the search of the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -60,6 +64,34 @@ pub(crate) struct LeaderGroup<T> {
     /// `None` for shards without assigned pods.
     pub pod: Option<PodName>,
     pub items: Vec<T>,
+}
+
+/// A call to the presumed leader of some shards. If its caller gives up, the next replica becomes their presumed leader, as after
+/// a timeout. Otherwise each retry of a client with a shorter timeout would wait for the same silent pod.
+pub(crate) struct PendingCall<'a, T> {
+    pods: &'a ShardPods,
+    pod: &'a PodName,
+    items: &'a [T],
+    shard_of: fn(&T) -> &Shard,
+    began: Instant,
+}
+
+impl<T> PendingCall<'_, T> {
+    /// The call has a result, from which the caller learns about the leader.
+    pub(crate) fn finish(mut self) {
+        self.items = &[];
+    }
+}
+
+impl<T> Drop for PendingCall<'_, T> {
+    fn drop(&mut self) {
+        for shard in self.items.iter().map(self.shard_of) {
+            let is_presumed = self.pods.leader_of(shard).as_ref() == Some(self.pod);
+            if is_presumed && self.began.elapsed() >= CANCELLED_WAIT_MIN {
+                self.pods.note_leader(shard, self.pod, None);
+            }
+        }
+    }
 }
 
 fn presumed_leader<'a>(
@@ -110,6 +142,22 @@ impl ShardPods {
             groups[index].items.push(item);
         }
         groups
+    }
+
+    /// Marks the start of a call to `pod` for the shards of `items`.
+    pub(crate) fn begin_call<'a, T>(
+        &'a self,
+        pod: &'a PodName,
+        items: &'a [T],
+        shard_of: fn(&T) -> &Shard,
+    ) -> PendingCall<'a, T> {
+        PendingCall {
+            pods: self,
+            pod,
+            items,
+            shard_of,
+            began: Instant::now(),
+        }
     }
 
     /// Records that `previous` does not lead, and the leader that it named. If it named none, the next replica becomes
@@ -181,7 +229,9 @@ impl ShardPods {
             }
             let response = match self.client(&pod) {
                 Ok(client) => {
+                    let pending = self.begin_call(&pod, slice::from_ref(shard), |shard| shard);
                     let response = within(time_limit, call(client)).await;
+                    pending.finish();
                     response.map_err(LeaderError::NoResponse)
                 }
                 Err(status) => Err(LeaderError::NoAddress(status)),

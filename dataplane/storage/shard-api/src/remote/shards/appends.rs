@@ -105,6 +105,9 @@ impl RemoteShards {
                 responses: Err(LeaderError::Unassigned),
             };
         };
+        let call = self
+            .pods
+            .begin_call(name, &parts, |pending| &pending.part.shard);
         let responses = match self.pods.connection(name) {
             Ok(connection) => {
                 let limits = parts
@@ -116,6 +119,7 @@ impl RemoteShards {
             }
             Err(no_address) => Err(LeaderError::NoAddress(no_address)),
         };
+        call.finish();
         // The pod may be down for long while other replicas lead.
         if responses.is_err() {
             for pending in &parts {

@@ -99,7 +99,10 @@ impl RemoteShards {
             runs: Vec::new(),
         };
         let count = asked.len();
-        let responses = match within(time_limit, call).await {
+        let pending = self.pods.begin_call(&pod, &asked, |asked| asked.shard);
+        let result = within(time_limit, call).await;
+        pending.finish();
+        let responses = match result {
             Ok(response) if response.results.len() == count => response.results,
             Ok(_) => {
                 let text = "the number of results is not that of the shards";

@@ -1,5 +1,6 @@
 //! Retries a read across the replicas of a shard, until one responds or a time limit passes.
 
+use std::slice;
 use std::time::Duration;
 
 use anabranch_domain::catalog::Shard;
@@ -106,7 +107,12 @@ impl RemoteShards {
                 None
             };
 
-            let failure = match timeout(time_limit, attempt).await {
+            let pending = self
+                .pods
+                .begin_call(&pod, slice::from_ref(shard), |shard| shard);
+            let result = timeout(time_limit, attempt).await;
+            pending.finish();
+            let failure = match result {
                 Ok(Ok(response)) => {
                     let response = response.into_inner();
                     if let Some(Redirect { leader }) = response.redirect() {

@@ -81,7 +81,7 @@ def test_a_tail_that_was_cut_leaves_a_true_prefix(killed, journal, cut):
 def test_a_shortened_newest_segment_stops_the_start_until_the_loss_is_accepted(killed, journal):
     server, stream, segment = killed
     os.truncate(segment, end_of(segment) // 2)
-    with pytest.raises(RuntimeError, match="acknowledged writes are lost"):
+    with pytest.raises(RuntimeError, match="has lost acknowledged writes"):
         server.start()
 
     for flags, code in [([], 3), (["--repair"], 0)]:

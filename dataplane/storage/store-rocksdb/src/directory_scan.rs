@@ -257,8 +257,9 @@ impl DirectoryScan {
             return Ok(());
         };
         let detail = format!(
-            "was synced up to byte {}, but the log ends at byte {} of segment {}, so acknowledged writes are lost. Put the intact \
-             files back, or replace the volume if other replicas have its shards. Otherwise `anabranch check --repair` accepts the loss",
+            "was synced up to byte {}, but the log ends at byte {} of segment {}, so this volume has lost acknowledged writes. \
+             Put the intact files back, or replace the volume if other replicas have its shards. Otherwise \
+             `anabranch check --repair` accepts the loss",
             synced.offset, self.replay.end.offset, self.replay.end.segment
         );
         Err(StoreError::NeedsRepair {

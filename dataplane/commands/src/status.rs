@@ -11,8 +11,8 @@ use anabranch_client::command::{
 };
 use anabranch_client::{Kinesis, Operation, rfc3339};
 use anabranch_status::shapes::{
-    Autoscaling, Backup, Consumer, Lag, Level, Pipe, PodList, Problem, Rates, ScheduledWindow,
-    ShardStatus, StreamDetails, StreamList, StreamStatus,
+    Autoscaling, Backup, Consumer, ConsumerKind, Lag, Level, Pipe, PodList, Problem, Rates,
+    ScheduledWindow, ShardStatus, StreamDetails, StreamList, StreamStatus,
 };
 use anabranch_wire::Timestamp;
 use clap::Args;
@@ -288,12 +288,12 @@ fn consumers(consumers: &[Consumer]) -> String {
         let LagCells { behind, records } = LagCells::of_consumer(consumer);
         let unfinished = consumer.shards.len();
         let owned = consumer.shards.iter().filter(|shard| shard.owner.is_some());
-        vec![
-            consumer.consumer_name.clone(),
-            behind,
-            records,
-            format!("{} of {unfinished}", owned.count()),
-        ]
+        let workers = match consumer.kind {
+            // Subscriptions have no leases that would name their workers.
+            ConsumerKind::FanOut => "-".to_owned(),
+            _ => format!("{} of {unfinished}", owned.count()),
+        };
+        vec![consumer.consumer_name.clone(), behind, records, workers]
     });
     table(
         &["CONSUMER", "BEHIND", "RECORDS", "SHARDS WITH A WORKER"],
@@ -405,6 +405,18 @@ mod tests {
     use anabranch_status::shapes::Health;
 
     use super::*;
+
+    #[test]
+    fn only_consumers_with_leases_have_a_count_of_workers() {
+        for (kind, cell) in [
+            (ConsumerKind::Application, " 0 of 1"),
+            (ConsumerKind::FanOut, " -"),
+        ] {
+            let consumer = json!({"ConsumerName": "billing", "Kind": kind, "Shards": [{"ShardId": "shardId-000000000000"}]});
+            let table = consumers(&[serde_json::from_value(consumer).expect("a consumer")]);
+            assert!(table.trim_end().ends_with(cell), "{table}");
+        }
+    }
 
     #[test]
     fn the_worst_stream_comes_first() {

@@ -218,13 +218,12 @@ async fn shard_lags(
         .into_iter()
         .filter(|(_, position)| position.next != Next::Finished);
     let measurements = unfinished.map(|(id, Position { shard, next })| {
-        let next = if health.is_down(shard.uid) {
-            Next::Unknown
-        } else {
-            next
-        };
         let shard_lag = async move {
-            let lag = lag(stream, shard, next, shards, now).await;
+            let lag = if health.is_down(shard.uid) {
+                None
+            } else {
+                lag(stream, shard, next, shards, now).await
+            };
             let lease = application.leases.get(&id);
             ShardLag {
                 shard: id,
@@ -303,3 +302,7 @@ async fn lag(
         seconds: age.unwrap_or(Duration::ZERO).as_secs(),
     })
 }
+
+#[cfg(test)]
+#[path = "lag_test.rs"]
+mod lag_test;

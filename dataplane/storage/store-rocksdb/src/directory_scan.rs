@@ -20,7 +20,7 @@ use crate::options::RocksOptions;
 use crate::segments::files::SegmentFiles;
 use crate::segments::frame::{Frame, LogPosition, StoredOperation, ValuePointer};
 use crate::segments::reader::read_value;
-use crate::sync_receipt::SyncReceipt;
+use crate::sync_receipt::{SyncReceipt, Synced};
 use crate::values::{SmallValues, VisitEntry};
 use crate::view::{ShortenedFile, View};
 use crate::{index_rebuild, read};
@@ -42,8 +42,7 @@ pub(crate) struct DirectoryScan {
     pub(crate) index_damage: Option<StoreError>,
     /// Segments with entries that are missing or too short.
     pub(crate) lost: BTreeSet<u64>,
-    /// Up to where the log was synced, if it now ends earlier.
-    pub(crate) lost_end: Option<LogPosition>,
+    pub(crate) synced: Synced,
     manifest: Option<Manifest>,
     /// `None` if RocksDB has stored nothing yet.
     database: Option<Database>,
@@ -94,7 +93,7 @@ impl DirectoryScan {
             };
             let replay = Replay::read(database.as_ref(), &files.segments(), directory)?;
             let mut scan = Self {
-                lost_end: SyncReceipt::read(data_dir)?.filter(|synced| *synced > replay.end),
+                synced: SyncReceipt::read(data_dir)?,
                 replay,
                 files,
                 small_values: SmallValues::new(),
@@ -253,8 +252,9 @@ impl DirectoryScan {
 
     /// Fails if the end of the log is lost.
     pub(crate) fn check_end(&self) -> Result<(), StoreError> {
-        let Some(synced) = self.lost_end else {
-            return Ok(());
+        let synced = match self.synced {
+            Synced::AtLeast(synced) if synced > self.replay.end => synced,
+            _ => return Ok(()),
         };
         let detail = format!(
             "was synced up to byte {}, but the log ends at byte {} of segment {}, so this volume has lost acknowledged writes. \
@@ -297,7 +297,14 @@ impl DirectoryScan {
             format!("the index is damaged ({damage}). `anabranch check --repair` builds it again from the log")
         });
         let lost = self.losses().map(|lost| lost.to_string());
-        let damage = index.chain(lost).map(|text| Finding {
+        let receipt = match &self.synced {
+            Synced::Damaged(file) => Some(format!(
+                "{} is damaged, so the end of the log is not verified. A start or a repair writes the file again",
+                file.display()
+            )),
+            _ => None,
+        };
+        let damage = index.chain(lost).chain(receipt).map(|text| Finding {
             text,
             is_damage: true,
         });

@@ -88,11 +88,15 @@ impl RocksStore {
             group_bytes: options.group_bytes,
         }));
         let health = Arc::new(Health::default());
+        let log = LogWriter::start(Arc::clone(&files), directory, end, epoch + 1)?;
+        let receipt = SyncReceipt::open(dir)?;
+        // Readers see the replayed frames from now on.
+        receipt.confirm(directory, log.written())?;
         let committer = Committer {
-            log: LogWriter::start(Arc::clone(&files), directory, end, epoch + 1)?,
+            log,
             files: Arc::clone(&files),
             index,
-            receipt: SyncReceipt::open(dir)?,
+            receipt,
             queue: queue.clone(),
             reserve: reserve.clone(),
             health: Arc::clone(&health),

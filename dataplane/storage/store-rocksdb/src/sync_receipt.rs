@@ -15,7 +15,7 @@
 use std::fs::File;
 use std::io::{self, Read as _};
 use std::os::unix::fs::FileExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use anabranch_store::StoreError;
@@ -28,6 +28,15 @@ use crate::segments::frame::LogPosition;
 
 const FILE: &str = "SYNCED";
 const FILE_BYTES: usize = POSITION_BYTES + 4;
+
+/// What the file says about the log.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Synced {
+    AtLeast(LogPosition),
+    /// The file is missing, or its first write has not reached the disk.
+    Unknown,
+    Damaged(PathBuf),
+}
 
 #[derive(Debug)]
 pub(crate) struct SyncReceipt {
@@ -45,15 +54,14 @@ impl SyncReceipt {
         Ok(Self { file })
     }
 
-    /// Up to where the log was synced at least. `None` if the file is missing, empty or damaged.
-    pub(crate) fn read(data_dir: &DataDir) -> Result<Option<LogPosition>, StoreError> {
+    pub(crate) fn read(data_dir: &DataDir) -> Result<Synced, StoreError> {
         let path = data_dir.path().join(FILE);
         let mut bytes = Vec::new();
         let read =
             File::open(&path).and_then(|file| file.take(FILE_BYTES as u64).read_to_end(&mut bytes));
         match read {
-            Ok(0) => return Ok(None),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            Ok(_) if bytes.iter().all(|byte| *byte == 0) => return Ok(Synced::Unknown),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Synced::Unknown),
             read => {
                 read.map_err(|error| io_error("read SYNCED, which a start can do without", &error))?
             }
@@ -64,15 +72,18 @@ impl SyncReceipt {
         if position.is_none() {
             warn!(file = %path.display(), "damaged file ignored, so the end of the log is not verified");
         }
-        Ok(position)
+        Ok(position.map_or(Synced::Damaged(path), Synced::AtLeast))
     }
 
     /// Verifies a sync of the log up to `end`, and records it.
     pub(crate) fn confirm(&self, directory: u128, end: LogPosition) -> Result<(), StoreError> {
         self.check_writable()?;
-        // A full disk may reject the write. The earlier position is still true then.
-        let _ = self.file.write_all_at(&encode(directory, end), 0);
-        Ok(())
+        let written = self.file.write_all_at(&encode(directory, end), 0);
+        match written.map_err(|error| io_error("write SYNCED", &error)) {
+            // Deletions must succeed on a full disk, and the earlier position is still true.
+            Err(shortage) if shortage.is_retryable() => Ok(()),
+            written => written,
+        }
     }
 
     /// Fails if the file system accepts no changes. Takes about 5 µs.
@@ -119,12 +130,24 @@ mod tests {
             SyncReceipt::read(&data_dir).expect("readable")
         };
         let intact = encode(data_dir.uid().to_bits(), END);
-        assert_eq!(read(&intact), Some(END));
-        assert_eq!(read(&encode(data_dir.uid().to_bits() ^ 1, END)), None);
+        assert_eq!(read(&intact), Synced::AtLeast(END));
+        let rejected = Synced::Damaged(data_dir.path().join(FILE));
+        assert_eq!(read(&encode(data_dir.uid().to_bits() ^ 1, END)), rejected);
+        assert_eq!(read(&intact[..FILE_BYTES - 1]), rejected);
         for at in 0..FILE_BYTES {
             let mut damaged = intact;
             damaged[at] ^= 1;
-            assert_eq!((read(&damaged), read(&intact[..at])), (None, None));
+            assert_eq!(read(&damaged), rejected);
         }
+        assert_eq!(read(&[]), Synced::Unknown);
+        assert_eq!(read(&[0; FILE_BYTES]), Synced::Unknown);
+    }
+
+    #[test]
+    fn a_failed_write_fails_the_sync() {
+        let stored = tempfile::NamedTempFile::new().expect("a temporary file");
+        let file = File::open(stored.path()).expect("opened only for reading");
+        let error = SyncReceipt { file }.confirm(7, END).expect_err("rejected");
+        assert!(error.to_string().contains("write SYNCED"), "{error}");
     }
 }

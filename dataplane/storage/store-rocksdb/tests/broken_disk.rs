@@ -11,7 +11,7 @@ use anabranch_store_rocksdb::{RocksOptions, RocksStore};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 mod support;
-use support::{append, content, log_key, open, segments, try_write, write};
+use support::{append, content, log_key, open, segments, small_segments, try_write, write};
 
 fn assert_whole(store: &RocksStore, end: u64) {
     for index in 0..end {
@@ -31,6 +31,7 @@ fn assert_whole(store: &RocksStore, end: u64) {
 fn only_a_shortage_is_temporary() {
     a_segment_is_created_when_there_are_file_descriptors_again();
     a_flush_without_file_descriptors_is_repeated();
+    a_log_that_loses_its_end_during_a_shortage_stops_all_writes();
     a_release_that_has_failed_is_repeated();
     a_flush_that_cannot_start_on_a_full_disk_starts_later();
     after_an_io_error_writes_fail_and_reads_work();
@@ -67,6 +68,27 @@ fn a_segment_is_created_when_there_are_file_descriptors_again() {
     let expected = content(&store).expect("readable");
     drop(store);
     assert!(content(&open(dir.path()).expect("the same store")).expect("readable") == expected);
+}
+
+fn a_log_that_loses_its_end_during_a_shortage_stops_all_writes() {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    let options = RocksOptions {
+        writes_on_caller: true,
+        ..small_segments()
+    };
+    let store = RocksStore::open(dir.path(), &options).expect("a new store");
+    append(&store, 2, 0, &vec![0; 64 << 10]).expect("written");
+    append(&store, 1, 0, b"value").expect("written");
+    let mut trim = WriteSet::new();
+    trim.delete(Family::Log, log_key(2, 0));
+    write(&store, trim);
+    fs::write(segments(dir.path()).pop().expect("a segment"), "").expect("emptied");
+    let release = || {
+        let error = store.release().expect_err("the replay fails");
+        assert!(matches!(error, StoreError::NeedsRepair { .. }), "{error}");
+    };
+    without_descriptors(release, || ());
+    append(&store, 1, 1, b"value").expect_err("rejected");
 }
 
 /// RocksDB takes this for a fatal error.

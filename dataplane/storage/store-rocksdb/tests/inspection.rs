@@ -215,6 +215,17 @@ fn no_damage_to_any_file_makes_a_check_or_a_refused_start_change_anything() {
 }
 
 #[test]
+fn a_check_reports_a_damaged_sync_receipt_and_a_repair_writes_it_again() {
+    let used = Used::new();
+    let dir = used.dir.path();
+    damage(&dir.join("SYNCED"), "a wrong bit");
+    assert!(check(dir).expect("readable").has_damaged_files);
+    assert_eq!(repair(dir).expect("repaired").len(), 1);
+    let checked = check(dir).expect("readable");
+    assert!(!checked.has_damaged_files && checked.whole == used.entries());
+}
+
+#[test]
 fn a_damaged_manifest_is_named_and_a_repair_builds_it_again() {
     let used = Used::new();
     for (is_current, how) in [false, true]

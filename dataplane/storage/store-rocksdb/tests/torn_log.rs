@@ -209,6 +209,24 @@ fn a_log_without_its_acknowledged_end_is_refused_until_a_repair_accepts_the_loss
 }
 
 #[test]
+fn the_loss_of_frames_that_a_start_has_replayed_is_noticed() {
+    let [first, second, third] = [(); 3].map(|()| TempDir::new().expect("a temporary directory"));
+    let store = RocksStore::open(first.path(), &options()).expect("a new store");
+    append(&store, 1, 0, &vec![7; 100_000]).expect("written");
+    copy_dir(first.path(), second.path());
+    fs::write(second.path().join("SYNCED"), "").expect("written");
+
+    let _restarted = RocksStore::open(second.path(), &options()).expect("whole");
+    copy_dir(second.path(), third.path());
+    fs::write(&segments(third.path())[0], "").expect("written");
+    let opened = RocksStore::open(third.path(), &options()).map(drop);
+    assert!(
+        matches!(opened, Err(StoreError::NeedsRepair { .. })),
+        "{opened:?}"
+    );
+}
+
+#[test]
 fn damage_to_acknowledged_entries_is_refused_or_found_by_reads() {
     let crashed = Crashed::new(false, true);
     let end = crashed.values.last().expect("several entries") + VALUE_BYTES;

@@ -66,7 +66,7 @@ pub(crate) struct LeaderGroup<T> {
     pub items: Vec<T>,
 }
 
-/// A call to the presumed leader of some shards. If its caller gives up, the next replica becomes their presumed leader, as after
+/// A call to the presumed leader of some shards. If the call is cancelled, the next replica becomes their presumed leader, as after
 /// a timeout. Otherwise each retry of a client with a shorter timeout would wait for the same silent pod.
 pub(crate) struct PendingCall<'a, T> {
     pods: &'a ShardPods,

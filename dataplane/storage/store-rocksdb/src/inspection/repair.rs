@@ -1,6 +1,6 @@
 //! Implements `anabranch check --repair`: repairs the damage that makes a start reject a data directory.
 //!
-//! A repair that fails changes nothing. No repair deletes a file that it cannot build again.
+//! A repair that fails keeps its finished steps, and can be repeated. No repair deletes a file that it cannot build again.
 
 use std::fs;
 use std::io;
@@ -16,6 +16,7 @@ use crate::data_dir::{DataDir, existing_format, sync_directory};
 use crate::fault::{io_error, rocks_error};
 use crate::open::Database;
 use crate::options::RocksOptions;
+use crate::sync_receipt::Synced;
 use crate::{manifest, tuning};
 
 /// In the data directory: a `rocks/` with a new manifest.
@@ -74,10 +75,14 @@ pub fn repair(
                     file.display()
                 ));
             }
-            if current.lost_end.take().is_some() {
+            if let Synced::Damaged(file) = &current.synced {
+                changes.push(format!("wrote {} again", file.display()));
+            }
+            if current.check_end().is_err() {
                 mark_outdated()
                     .map_err(|error| io_error("mark the directory as outdated", &error))?;
-                // The store records the new end when it is closed.
+                // The start below records the new end.
+                current.synced = Synced::Unknown;
                 changes.push("accepted the loss of the newest writes".to_owned());
             }
         }

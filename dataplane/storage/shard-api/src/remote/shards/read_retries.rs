@@ -65,7 +65,8 @@ impl RemoteShards {
     /// Calls the presumed leader, and retries until the time limit. Returns a refusal only after all replicas refused,
     /// or after no leader was found for [`LEADER_WAIT_MAX`].
     ///
-    /// A read that fails or is late may only wait for the bucket. It tries the other replicas, but puts keep their leader.
+    /// A read that fails or is late may only wait for the bucket. It tries the other replicas, but puts keep their leader
+    /// unless the read is cancelled.
     pub(super) async fn call_with_retries<T, F>(
         &self,
         shard: &Shard,

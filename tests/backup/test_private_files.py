@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 from pathlib import Path
+
+import pytest
 
 from harness import kinesis as k
 from harness.server import Server, binary
@@ -38,3 +41,21 @@ def test_new_and_existing_files_are_private(tmp_path: Path):
         assert server.stop() == 0
         assert open_to_others(it for it in data.iterdir() if it.name not in HARMLESS) == [str(data / "notes")]
         assert open_to_others(bucket.iterdir()) == []
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give files to another user")
+def test_a_server_uses_the_files_of_another_user_through_their_group():
+    """When the user of a pod changes, Kubernetes changes the group of its files, but not their owner."""
+    with Server(wrapper=("setpriv", "--bounding-set=-all", "--inh-caps=-all")) as server:
+        kinesis = k.client(server)
+        kinesis.create_stream(StreamName="orders", ShardCount=1)
+        k.wait_active(kinesis, "orders")
+        kinesis.put_record(StreamName="orders", PartitionKey="k", Data=b"before")
+        assert server.stop() == 0
+
+        subprocess.run(["chown", "-R", "12345", server.data_dir], check=True)
+        subprocess.run(["chmod", "-R", "g+rwX", server.data_dir], check=True)
+        server.start()
+        kinesis.put_record(StreamName="orders", PartitionKey="k", Data=b"after")
+        [records] = k.read_stream(kinesis, "orders").values()
+        assert [it["Data"] for it in records] == [b"before", b"after"]

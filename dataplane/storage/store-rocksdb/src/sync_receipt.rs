@@ -16,9 +16,9 @@ use std::fs::File;
 use std::io::{self, Read as _};
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
 use anabranch_store::StoreError;
+use rustix::fs::{Timespec, Timestamps, UTIME_NOW, futimens};
 use tracing::warn;
 
 use crate::data_dir::DataDir;
@@ -88,12 +88,19 @@ impl SyncReceipt {
 
     /// Fails if the file system accepts no changes. Takes about 5 µs.
     pub(crate) fn check_writable(&self) -> Result<(), StoreError> {
+        // Only the owner may set any other time, and a volume keeps its owner when the user of its pod changes.
+        let now = Timespec {
+            tv_sec: 0,
+            tv_nsec: UTIME_NOW,
+        };
+        let times = Timestamps {
+            last_access: now,
+            last_modification: now,
+        };
         // Twice: ext4 detects a stopped journal during the first change, and reports it from the second one on.
-        let now = SystemTime::now();
-        self.file
-            .set_modified(now)
-            .and_then(|()| self.file.set_modified(now))
-            .map_err(|error| sync_error(&error))
+        futimens(&self.file, &times)
+            .and_then(|()| futimens(&self.file, &times))
+            .map_err(|error| sync_error(&error.into()))
     }
 }
 

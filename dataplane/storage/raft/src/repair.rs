@@ -120,17 +120,25 @@ impl LogRepair {
 
     /// Reads entry `index` from disk, and repairs nothing. `None` if it is known to be outside of the log.
     pub async fn read_entry(&self, index: u64) -> Result<Option<Entry>, LogError> {
-        let indexes = self
-            .journal
-            .with(|state| state.first_index()..state.next_index());
-        if indexes.is_some_and(|indexes| !indexes.contains(&index)) {
+        let is_outside = || {
+            let indexes = self
+                .journal
+                .with(|state| state.first_index()..state.next_index());
+            indexes.is_some_and(|indexes| !indexes.contains(&index))
+        };
+        if is_outside() {
             return Ok(None);
         }
         let journal = self.journal.clone();
         let read = self
             .journal
-            .read_blocking(move || read_from_disk(&journal, index));
-        read.await.map(Some)
+            .read_blocking(move || read_from_disk(&journal, index))
+            .await;
+        // A trim may have deleted the entry during the read.
+        if is_outside() {
+            return Ok(None);
+        }
+        read.map(Some)
     }
 
     /// Repairs the damaged entry that caused `error`. Returns whether the caller should retry the failed read.
@@ -154,13 +162,9 @@ impl LogRepair {
         if !self.is_committed(index) {
             return Ok(RepairOutcome::NoEntry);
         }
-        let journal = self.journal.clone();
-        let read = self
-            .journal
-            .read_blocking(move || read_from_disk(&journal, index))
-            .await;
-        let damage = match read {
-            Ok(_) => return Ok(RepairOutcome::Intact),
+        let damage = match self.read_entry(index).await {
+            Ok(Some(_)) => return Ok(RepairOutcome::Intact),
+            Ok(None) => return Ok(RepairOutcome::NoEntry),
             Err(error) if error.is_damage() => error,
             Err(error) => return Err(error),
         };

@@ -50,16 +50,9 @@ pub(crate) async fn trim_through(
         history.add_to(&mut set, journal.shard());
     }
     journal.add_purge(&mut set, purged, trim);
-    let purge = || journal.with_mut(|state| state.trim(purged, trim));
-    if trim == Trim::Expired {
-        commit(&**journal.store(), set).await?;
-        purge();
-    } else {
-        // Readers turn to the bucket before the entries are gone.
-        purge();
-        commit(&**journal.store(), set).await?;
-    }
-    Ok(())
+    // The state changes first, because a reader takes an absent entry for damage unless the state says that it is trimmed.
+    journal.with_mut(|state| state.trim(purged, trim));
+    Ok(commit(&**journal.store(), set).await?)
 }
 
 /// The history after a trim through `purged`. `None` if the trim passes no change of leader, or damage hides where that is.

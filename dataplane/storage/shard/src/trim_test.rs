@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use anabranch_domain::{InitialState, Timestamp};
 use anabranch_process::Clock;
+use anabranch_raft::RepairOutcome;
 use anabranch_shard_api::ReadFrom;
 use anabranch_store::keys::LogKey;
-use anabranch_store::{Family, WriteSet, commit};
+use anabranch_store::{DiskMode, Family, FaultyStore, WriteSet, commit};
+use tokio::time::{sleep, timeout};
 
 use crate::handle_test::{World, everything, open, records, texts};
 use crate::{RetentionTarget, ShardHandle, ShardRegistry, Sweeper};
@@ -38,7 +40,12 @@ struct Log {
 impl Log {
     /// One entry for each time. Its record is the time as text.
     async fn with(times: &[u64]) -> Self {
+        Self::on_disk(FaultyStore::new(), times).await
+    }
+
+    async fn on_disk(disk: Arc<FaultyStore>, times: &[u64]) -> Self {
         let mut world = World::new();
+        world.store = disk;
         world.limits.tail_cache_bytes_max = 0;
         let log = Self::open(world, Arc::new(ConfirmedClock(AtomicU64::new(0))));
         for time in times {
@@ -271,4 +278,44 @@ async fn the_last_entries_of_an_idle_log_expire_from_when_their_time_was_seen_to
     assert_eq!(sweep(350, 200).await, [100, YEAR]);
     log.put(350).await;
     assert_eq!(sweep(360, 210).await, [350]);
+}
+
+#[tokio::test]
+async fn a_read_during_the_trim_of_an_idle_shard_finds_no_damage() {
+    let disk = FaultyStore::new();
+    let log = Log::on_disk(disk.clone(), &[100, 200]).await.reopen().await;
+    assert_eq!(log.read(ReadFrom::TrimHorizon).await, [100, 200]);
+    disk.set(DiskMode::Blocks);
+    let read = async {
+        while disk.blocked_count() == 0 {
+            sleep(Duration::from_millis(1)).await;
+        }
+        disk.set(DiskMode::Normal);
+        let (deletion, done) = disk.take_blocked().remove(0);
+        let written = commit(&*disk, deletion).await;
+        assert_eq!(log.read(ReadFrom::TrimHorizon).await, [200]);
+        done(written);
+    };
+    let both =
+        Box::pin(async { tokio::join!(log.shard.trim(Timestamp::from_secs(150), 100), read) });
+    let (trimmed, ()) = timeout(Duration::from_secs(30), both)
+        .await
+        .expect("in time");
+    trimmed.expect("it trims");
+}
+
+#[tokio::test]
+async fn an_entry_that_expires_during_its_check_is_not_damaged() {
+    let disk = FaultyStore::new();
+    let log = Log::on_disk(disk.clone(), &[100, 200]).await;
+    let repair = log.shard.group().repair();
+    disk.set(DiskMode::HangsInGets);
+    let trim = async {
+        let trimmed = timeout(Duration::from_secs(30), log.shard.group().trim_through(0)).await;
+        disk.set(DiskMode::Normal);
+        trimmed.expect("in time").expect("it trims");
+    };
+    let (read, repaired, ()) = tokio::join!(repair.read_entry(0), repair.repair_entry(0), trim);
+    assert_eq!(repaired.expect("it checks"), RepairOutcome::NoEntry);
+    assert!(read.expect("it reads").is_none());
 }

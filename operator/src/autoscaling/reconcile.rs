@@ -86,7 +86,7 @@ impl Autoscaling {
 
         let mut free = SharedCapacity {
             account_shards: self.context.catalog.snapshot().shards_left(),
-            pool_replicas: self.capacities.all(),
+            pool_replicas: self.capacities.all(&self.context.catalog.snapshot()),
         };
         let observations = self.observe(&scaled, &free);
 

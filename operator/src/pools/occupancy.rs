@@ -46,6 +46,11 @@ pub(super) fn occupancy(stream: &Stream) -> StreamOccupancy {
     }
 }
 
+/// The places that `stream` needs for one replica of each shard.
+pub(super) fn needed_places(stream: &Stream) -> u32 {
+    shard_count_after_reshard(stream).unwrap_or_else(|| stream.open_shard_count())
+}
+
 /// The number of open shards when the running reshard has finished. `None` if no reshard is running.
 fn shard_count_after_reshard(stream: &Stream) -> Option<u32> {
     let reshard = stream.running_reshard().filter(|_| stream.is_serving())?;
@@ -76,6 +81,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::pools::free_capacity::{CountedCapacity, FreeCapacity};
+    use crate::streams::PlacementSpec;
 
     const UID: StreamUid = StreamUid::from_bits(1);
 
@@ -155,6 +162,36 @@ mod tests {
             );
         }
         true
+    }
+
+    #[test]
+    fn a_reshard_takes_its_places_before_the_next_reconcile() {
+        let mut snapshot = with_shards(1);
+        let placement = PlacementSpec {
+            pool: "shared".to_owned(),
+            factor: 3,
+        };
+        let capacity = FreeCapacity::default();
+        capacity.set(CountedCapacity {
+            free_replicas: [(placement.pool.clone(), 10)].into(),
+            snapshot: snapshot.clone().into(),
+            placements: [(name().to_string(), placement)].into(),
+        });
+        assert_eq!(capacity.all(&snapshot)["shared"], 10);
+
+        let split = SetShardBoundaries {
+            stream: name(),
+            added: vec![HashKey::new(100), HashKey::new(200)],
+            removed: Vec::new(),
+            decided_on: None,
+            reason: "a test".to_owned(),
+        };
+        apply(&mut snapshot, split);
+        assert_eq!(capacity.all(&snapshot)["shared"], 4);
+        let mut uids = (1_000..).map(ShardUid::from_bits);
+        while step(&mut snapshot, &mut uids) {
+            assert_eq!(capacity.all(&snapshot)["shared"], 4);
+        }
     }
 
     proptest! {

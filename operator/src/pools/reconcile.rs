@@ -23,6 +23,7 @@ use super::children::ReconciledPools;
 use super::claim_writes::LISTING_STREAMS;
 use super::conditions::Conditions;
 use super::controller::PoolController;
+use super::free_capacity::CountedCapacity;
 use super::observe::{ObservedPool, observe};
 use super::overload::{GROW_AFTER, LoadPlan, PoolLoad, plan_for_load};
 use super::placement::{Occupancy, PodHealth};
@@ -158,6 +159,12 @@ pub async fn reconcile(
             return None;
         }
     };
+    let mut capacity = CountedCapacity {
+        free_replicas: BTreeMap::new(),
+        // `observe` has just read the catalog, which may have changed since the start.
+        snapshot: context.catalog.snapshot(),
+        placements: placements.clone(),
+    };
     context.failures.end(None, LISTING_POOLS);
     observed.retain(|observed| observed.pool.metadata.deletion_timestamp.is_none());
     let all_pods: Vec<_> = observed
@@ -166,7 +173,6 @@ pub async fn reconcile(
         .collect();
 
     let mut all_conditions = Conditions::new();
-    let mut free_capacity = BTreeMap::new();
     let mut reconciled = ReconciledPools::new(&snapshot, placements);
     for (observed, own_pods) in observed.into_iter().zip(&all_pods) {
         let name = observed.pool.name_any();
@@ -176,10 +182,12 @@ pub async fn reconcile(
             .await;
         let outcome = reconcile_pool(pools, &observed, &plan, &snapshot).await;
         if outcome == Outcome::Paused {
-            free_capacity.insert(name.clone(), 0);
+            capacity.free_replicas.insert(name.clone(), 0);
         } else {
             pools.metrics.count(&name, &plan.moves);
-            free_capacity.insert(name.clone(), plan.free_replicas);
+            capacity
+                .free_replicas
+                .insert(name.clone(), plan.free_replicas);
         }
 
         let for_load = load_plan(&observed, &plan, own_pods, disk_report.as_deref());
@@ -214,7 +222,7 @@ pub async fn reconcile(
     for work in [READING, LISTING_STREAMS, PLACING_CHILDREN, WRITING_STATUS] {
         pools.context.failures.end_round(work, start);
     }
-    pools.free_capacity.set(free_capacity);
+    pools.free_capacity.set(capacity);
     pools.forget_deleted_pools(&all_conditions);
     Some(all_conditions)
 }

@@ -10,6 +10,8 @@ from e2e.installation import Installation
 from harness.traffic import THROTTLED, spread
 
 
+# An overload ends after five seconds without a throttled put. Beside other stories, one of these calls can take longer.
+@pytest.mark.exclusive
 @pytest.mark.nightly
 def test_a_pool_grows_for_an_overloaded_pod(installation: Installation) -> None:
     """A pod of 160 MiB has room for 8 MiB of appends. A call has more, but only a third of what its 16 shards take."""

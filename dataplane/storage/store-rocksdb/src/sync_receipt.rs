@@ -60,7 +60,7 @@ impl SyncReceipt {
         let read =
             File::open(&path).and_then(|file| file.take(FILE_BYTES as u64).read_to_end(&mut bytes));
         match read {
-            Ok(_) if bytes.iter().all(|byte| *byte == 0) => return Ok(Synced::Unknown),
+            Ok(_) if bytes.is_empty() || bytes == [0; FILE_BYTES] => return Ok(Synced::Unknown),
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Synced::Unknown),
             read => {
                 read.map_err(|error| io_error("read SYNCED, which a start can do without", &error))?
@@ -140,7 +140,9 @@ mod tests {
         assert_eq!(read(&intact), Synced::AtLeast(END));
         let rejected = Synced::Damaged(data_dir.path().join(FILE));
         assert_eq!(read(&encode(data_dir.uid().to_bits() ^ 1, END)), rejected);
-        assert_eq!(read(&intact[..FILE_BYTES - 1]), rejected);
+        for length in 1..FILE_BYTES {
+            assert_eq!(read(&intact[..length]), rejected);
+        }
         for at in 0..FILE_BYTES {
             let mut damaged = intact;
             damaged[at] ^= 1;

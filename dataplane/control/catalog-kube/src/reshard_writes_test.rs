@@ -185,6 +185,18 @@ async fn doubling_a_stream_takes_at_most_three_writes_for_each_new_shard() {
 }
 
 #[tokio::test]
+async fn a_reshard_begins_once_although_another_client_changes_its_stream() {
+    // A reshard to the current count is complete at once.
+    for target in [4, 2] {
+        let operator = Operator::with_shards(2).await;
+        let stream = format!("{STREAMS}/clicks");
+        operator.server.0.lock().expect("not poisoned").contended = Some(stream);
+        operator.scale(target).await;
+        assert_eq!(operator.stream().reshards.len(), 1);
+    }
+}
+
+#[tokio::test]
 async fn a_parent_shows_that_it_is_sealing_once_its_split_lasts() {
     let operator = Operator::with_shards(1).await;
     operator.scale(2).await;

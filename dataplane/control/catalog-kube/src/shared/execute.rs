@@ -80,10 +80,21 @@ impl Shared {
     }
 
     /// Executes writes in their [`stages`].
+    ///
+    /// A reshard runs once its object exists. A later conflict is not reported, because the change must not be planned again.
+    /// The operator completes the statuses when it reconciles.
     pub(crate) async fn execute_in_stages(&self, mut planned: Planned) -> Result<(), WriteError> {
+        let mut has_created_reshard = false;
         for stage in stages(planned.writes) {
-            self.execute_stage(stage, &mut planned.versions, CONCURRENT_WRITES_MAX)
-                .await?;
+            let first = &stage[0][0];
+            let creates_reshard =
+                first.kind == Kind::Reshard && matches!(first.verb, Verb::Create(_));
+            let written = self.execute_stage(stage, &mut planned.versions, CONCURRENT_WRITES_MAX);
+            match written.await {
+                Err(WriteError::Conflict) if has_created_reshard => break,
+                outcome => outcome?,
+            }
+            has_created_reshard |= creates_reshard;
         }
         Ok(())
     }

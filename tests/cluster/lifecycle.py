@@ -13,6 +13,8 @@ from cluster.kubectl import Kubectl
 from cluster.state import State
 
 PACKAGES = Path(__file__).resolve().parents[2] / "tools" / "setup" / "packages.sh"
+#: How long a kubelet may need for a pod. After an outage of the API server, its watch waits up to two backoffs of a minute.
+KUBELET_SECONDS = 180
 
 
 def up(state: State, nodes: int) -> None:
@@ -78,7 +80,7 @@ def wait_for_node(state: State, kubectl: Kubectl, *nodes: node.Node, ready: bool
 
 
 def wait_for_kubelets(state: State, kubectl: Kubectl) -> None:
-    """Until each kubelet sees a new pod. After an outage of the API server, its watch waits up to two backoffs of a minute."""
+    """Until each kubelet sees a new pod."""
     pods = []
     for each in state.nodes:
         container = {"name": "pause", "image": images.PAUSE, "imagePullPolicy": "Never"}
@@ -86,7 +88,7 @@ def wait_for_kubelets(state: State, kubectl: Kubectl) -> None:
         pods.append({"apiVersion": "v1", "kind": "Pod", "metadata": {"generateName": "canary-"}, "spec": spec})
     manifest = json.dumps({"apiVersion": "v1", "kind": "List", "items": pods})
     names = kubectl("create", "--namespace", "kube-system", "--filename", "-", "--output", "name", stdin=manifest).split()
-    kubectl("wait", "--namespace", "kube-system", "--for=jsonpath={.status.startTime}", "--timeout=180s", *names)
+    kubectl("wait", "--namespace", "kube-system", "--for=jsonpath={.status.startTime}", f"--timeout={KUBELET_SECONDS}s", *names)
     kubectl("delete", "--namespace", "kube-system", "--wait=false", *names)
 
 

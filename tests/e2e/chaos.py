@@ -19,6 +19,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from cluster.lifecycle import KUBELET_SECONDS
 from e2e.installation import Installation, install, process_of
 from e2e.node_loss import node_of, node_to_lose, operators_node, shard_names
 from harness.cluster import Cluster
@@ -237,7 +238,7 @@ class Faults:
         os.kill(process, signal.SIGCONT)
 
     def delete(self) -> None:
-        self.kubectl("delete", "pod", self._pod(), "--wait=true")
+        self.kubectl("delete", "pod", self._pod(), "--wait=true", f"--timeout={KUBELET_SECONDS}s")
 
     def partition(self) -> None:
         node = self.installation.get("pod", self._pod())["spec"]["nodeName"]
@@ -250,7 +251,7 @@ class Faults:
         self.kubectl("delete", "pvc", f"data-{pod}", "--wait=false")
         self.kubectl("delete", "pod", pod, "--grace-period=0", "--force")
         # Two disks of three at once lose records, and until the operator has looked at the new one it is not known for one.
-        self.installation.until("it runs", lambda: process_of(pod), 90)
+        self.installation.until("it runs", lambda: process_of(pod), KUBELET_SECONDS)
         self.installation.until_the_operator_looked()
 
     def stop_api(self) -> None:

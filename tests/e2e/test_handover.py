@@ -7,11 +7,12 @@ from pathlib import Path
 
 import pytest
 
+from cluster.lifecycle import KUBELET_SECONDS
 from e2e.installation import Installation, Load
 from e2e.node_loss import node_of, node_to_lose, operators_node, shard_names
 from upgrade.consumer import Consumer
 
-pytestmark = [pytest.mark.nightly, pytest.mark.exclusive, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.nightly, pytest.mark.exclusive, pytest.mark.timeout(1500)]
 
 #: The time in which the test takes the API server or a node away, before the operator closes a parent.
 CLOSE_LATE = "reshard-before-close=1*sleep(4000)"
@@ -28,8 +29,10 @@ def restart_operator(installation: Installation, failpoints: str) -> None:
     variables = ("ANABRANCH_FAILPOINTS=1", f"FAILPOINTS={failpoints}") if failpoints else ("ANABRANCH_FAILPOINTS-", "FAILPOINTS-")
     selector = ("--selector", "app.kubernetes.io/component=operator")
     installation.kubectl("set", "env", "deployment/anabranch-operator", *variables)
-    installation.kubectl("rollout", "status", "deployment/anabranch-operator", "--timeout=90s")
-    installation.until("the previous operator has ended", lambda: len(installation.get("pods", *selector)["items"]) == 1)
+    installation.kubectl("rollout", "status", "deployment/anabranch-operator", f"--timeout={KUBELET_SECONDS}s")
+    installation.until(
+        "the previous operator has ended", lambda: len(installation.get("pods", *selector)["items"]) == 1, KUBELET_SECONDS
+    )
 
 
 def begin_reshard(installation: Installation, stream: str, shards: int) -> None:

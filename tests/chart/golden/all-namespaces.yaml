@@ -6,8 +6,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -45,8 +45,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -93,8 +93,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -115,8 +115,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -130,8 +130,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -148,8 +148,8 @@ metadata:
   name: anabranch-shard
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -165,8 +165,8 @@ metadata:
   name: anabranch-token-key
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -183,8 +183,8 @@ metadata:
   name: anabranch-internal-tls
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -202,8 +202,8 @@ metadata:
   name: anabranch-installation
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -220,8 +220,8 @@ metadata:
   name: anabranch-internal-tls
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -234,8 +234,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-view
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -253,8 +253,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-edit
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -281,8 +281,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-operator
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -300,8 +300,8 @@ kind: ClusterRoleBinding
 metadata:
   name: kinesis-anabranch-operator
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -323,8 +323,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -381,8 +381,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -456,8 +456,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -476,8 +476,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -501,8 +501,8 @@ metadata:
   name: anabranch-operator-removal
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -534,8 +534,8 @@ metadata:
   name: anabranch-shard
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -559,8 +559,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -582,8 +582,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -605,8 +605,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -628,8 +628,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -651,8 +651,8 @@ metadata:
   name: anabranch-operator-removal
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -676,8 +676,8 @@ metadata:
   name: anabranch-shard
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -701,8 +701,8 @@ metadata:
   name: anabranch
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -730,8 +730,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -784,7 +784,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: localhost/anabranch:0.4.0
+          image: localhost/anabranch:0.5.0
           imagePullPolicy: IfNotPresent
           command: [anabranch]
           args:
@@ -870,8 +870,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -902,7 +902,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: localhost/anabranch:0.4.0
+          image: localhost/anabranch:0.5.0
           imagePullPolicy: IfNotPresent
           command: [anabranch-operator]
           args:
@@ -927,7 +927,7 @@ spec:
             - {name: ANABRANCH_REBALANCE_AFTER, value: "60"}
             - {name: ANABRANCH_REGION, value: "us-east-1"}
             - {name: ANABRANCH_REPLACE_AFTER, value: "600"}
-            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.4.0"}
+            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.5.0"}
             - {name: ANABRANCH_SHARD_SERVICE_ACCOUNT, value: "anabranch-shard"}
             - {name: ANABRANCH_CERTIFICATES_DIR, value: /run/anabranch/certificates}
             - {name: ANABRANCH_PROMETHEUS_URL, value: "http://prometheus.monitoring:9090"}
@@ -964,7 +964,7 @@ spec:
         - {name: certificates, emptyDir: {medium: Memory, sizeLimit: 16Mi}}
 ---
 # Source: anabranch/templates/zz-notes.yaml
-# anabranch 0.4.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
+# anabranch 0.5.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
 #
 # 1. Create a stream:
 #
@@ -1019,8 +1019,8 @@ metadata:
   name: shared
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1049,8 +1049,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1086,8 +1086,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1324,8 +1324,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1345,8 +1345,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1363,8 +1363,8 @@ metadata:
   name: anabranch-upgrade-crds
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1381,8 +1381,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-upgrade-crds
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1414,8 +1414,8 @@ kind: ClusterRoleBinding
 metadata:
   name: kinesis-anabranch-upgrade-crds
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1441,8 +1441,8 @@ metadata:
   name: anabranch-upgrade-crds
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1475,7 +1475,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: upgrade-crds
-          image: localhost/anabranch:0.4.0
+          image: localhost/anabranch:0.5.0
           imagePullPolicy: IfNotPresent
           command: [anabranch-operator]
           args: [apply-crds]

@@ -6,8 +6,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -45,8 +45,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -83,8 +83,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -109,8 +109,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -131,8 +131,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -146,8 +146,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -164,8 +164,8 @@ metadata:
   name: anabranch-shard
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -181,8 +181,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -196,8 +196,8 @@ metadata:
   name: anabranch-credentials
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -220,8 +220,8 @@ metadata:
   name: anabranch-token-key
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -238,8 +238,8 @@ metadata:
   name: anabranch-internal-tls
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -257,8 +257,8 @@ metadata:
   name: anabranch-installation
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -275,8 +275,8 @@ metadata:
   name: anabranch-internal-tls
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -290,8 +290,8 @@ metadata:
   name: anabranch-function-defaults
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -306,8 +306,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-view
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -325,8 +325,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-edit
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -353,8 +353,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -411,8 +411,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -486,8 +486,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -506,8 +506,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -531,8 +531,8 @@ metadata:
   name: anabranch-operator-removal
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -564,8 +564,8 @@ metadata:
   name: anabranch-shard
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -589,8 +589,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -620,8 +620,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -643,8 +643,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -666,8 +666,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -689,8 +689,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -712,8 +712,8 @@ metadata:
   name: anabranch-operator-removal
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -737,8 +737,8 @@ metadata:
   name: anabranch-shard
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -762,8 +762,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -785,8 +785,8 @@ metadata:
   name: anabranch
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -814,8 +814,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -868,7 +868,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: localhost/anabranch:0.4.0
+          image: localhost/anabranch:0.5.0
           imagePullPolicy: IfNotPresent
           command: [anabranch]
           args:
@@ -955,8 +955,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -987,7 +987,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: localhost/anabranch:0.4.0
+          image: localhost/anabranch:0.5.0
           imagePullPolicy: IfNotPresent
           command: [anabranch-operator]
           args:
@@ -1012,7 +1012,7 @@ spec:
             - {name: ANABRANCH_REBALANCE_AFTER, value: "60"}
             - {name: ANABRANCH_REGION, value: "us-east-1"}
             - {name: ANABRANCH_REPLACE_AFTER, value: "600"}
-            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.4.0"}
+            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.5.0"}
             - {name: ANABRANCH_SHARD_SERVICE_ACCOUNT, value: "anabranch-shard"}
             - {name: ANABRANCH_CERTIFICATES_DIR, value: /run/anabranch/certificates}
             - {name: ANABRANCH_PROMETHEUS_URL, value: ""}
@@ -1055,8 +1055,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1088,7 +1088,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: worker
-          image: localhost/anabranch:0.4.0
+          image: localhost/anabranch:0.5.0
           imagePullPolicy: IfNotPresent
           command: [anabranch]
           args:
@@ -1137,7 +1137,7 @@ spec:
               drop: [ALL]
 ---
 # Source: anabranch/templates/zz-notes.yaml
-# anabranch 0.4.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
+# anabranch 0.5.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
 #
 # 1. Create a stream:
 #
@@ -1182,8 +1182,8 @@ metadata:
   name: shared
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1212,8 +1212,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1249,8 +1249,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1487,8 +1487,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1508,8 +1508,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1526,8 +1526,8 @@ metadata:
   name: anabranch-upgrade-crds
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1544,8 +1544,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-upgrade-crds
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1577,8 +1577,8 @@ kind: ClusterRoleBinding
 metadata:
   name: kinesis-anabranch-upgrade-crds
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1604,8 +1604,8 @@ metadata:
   name: anabranch-test
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1628,7 +1628,7 @@ spec:
       type: RuntimeDefault
   initContainers:
     - name: put
-      image: localhost/anabranch:0.4.0
+      image: localhost/anabranch:0.5.0
       imagePullPolicy: IfNotPresent
       command: [anabranch]
       env:
@@ -1650,7 +1650,7 @@ spec:
   containers:
     # Exits after it has received a record.
     - name: get
-      image: localhost/anabranch:0.4.0
+      image: localhost/anabranch:0.5.0
       imagePullPolicy: IfNotPresent
       command: [anabranch]
       env:
@@ -1677,8 +1677,8 @@ metadata:
   name: anabranch-upgrade-crds
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1711,7 +1711,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: upgrade-crds
-          image: localhost/anabranch:0.4.0
+          image: localhost/anabranch:0.5.0
           imagePullPolicy: IfNotPresent
           command: [anabranch-operator]
           args: [apply-crds]
@@ -1731,8 +1731,8 @@ metadata:
   name: anabranch-test
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch

@@ -6,8 +6,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -21,8 +21,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -39,8 +39,8 @@ metadata:
   name: anabranch-shard
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -56,8 +56,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -71,8 +71,8 @@ metadata:
   name: anabranch-token-key
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -89,8 +89,8 @@ metadata:
   name: anabranch-internal-tls
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -108,8 +108,8 @@ metadata:
   name: anabranch-installation
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -126,8 +126,8 @@ metadata:
   name: anabranch-internal-tls
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -141,8 +141,8 @@ metadata:
   name: anabranch-autoscaler
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -159,8 +159,8 @@ metadata:
   name: anabranch-cluster
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -177,8 +177,8 @@ metadata:
   name: anabranch-consumers
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -195,8 +195,8 @@ metadata:
   name: anabranch-shards
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -213,8 +213,8 @@ metadata:
   name: anabranch-stream
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -231,8 +231,8 @@ metadata:
   name: anabranch-prometheus
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -578,8 +578,8 @@ metadata:
   name: anabranch-function-defaults
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -595,8 +595,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -653,8 +653,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -728,8 +728,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -748,8 +748,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -773,8 +773,8 @@ metadata:
   name: anabranch-operator-removal
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -806,8 +806,8 @@ metadata:
   name: anabranch-shard
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -831,8 +831,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -857,8 +857,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -880,8 +880,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -903,8 +903,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -926,8 +926,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -949,8 +949,8 @@ metadata:
   name: anabranch-operator-removal
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -974,8 +974,8 @@ metadata:
   name: anabranch-shard
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -999,8 +999,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1022,8 +1022,8 @@ metadata:
   name: kinesis
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1051,8 +1051,8 @@ metadata:
   name: anabranch-gateway-metrics
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1076,8 +1076,8 @@ metadata:
   name: anabranch-shard-metrics
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1100,8 +1100,8 @@ metadata:
   name: anabranch-worker-metrics
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1125,8 +1125,8 @@ metadata:
   name: anabranch-operator-metrics
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1150,8 +1150,8 @@ metadata:
   name: anabranch-prometheus
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1172,8 +1172,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1226,7 +1226,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: localhost/anabranch:0.4.0
+          image: localhost/anabranch:0.5.0
           imagePullPolicy: IfNotPresent
           command: [anabranch]
           args:
@@ -1313,8 +1313,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1345,7 +1345,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: localhost/anabranch:0.4.0
+          image: localhost/anabranch:0.5.0
           imagePullPolicy: IfNotPresent
           command: [anabranch-operator]
           args:
@@ -1371,7 +1371,7 @@ spec:
             - {name: ANABRANCH_REBALANCE_AFTER, value: "60"}
             - {name: ANABRANCH_REGION, value: "us-east-1"}
             - {name: ANABRANCH_REPLACE_AFTER, value: "600"}
-            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.4.0"}
+            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.5.0"}
             - {name: ANABRANCH_SHARD_SERVICE_ACCOUNT, value: "anabranch-shard"}
             - {name: ANABRANCH_CERTIFICATES_DIR, value: /run/anabranch/certificates}
             - {name: ANABRANCH_PROMETHEUS_URL, value: ""}
@@ -1414,8 +1414,8 @@ metadata:
   name: anabranch-prometheus
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1489,8 +1489,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1522,7 +1522,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: worker
-          image: localhost/anabranch:0.4.0
+          image: localhost/anabranch:0.5.0
           imagePullPolicy: IfNotPresent
           command: [anabranch]
           args:
@@ -1569,7 +1569,7 @@ spec:
               drop: [ALL]
 ---
 # Source: anabranch/templates/zz-notes.yaml
-# anabranch 0.4.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
+# anabranch 0.5.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
 #
 # 1. Create a stream:
 #
@@ -1617,8 +1617,8 @@ metadata:
   name: shared
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch

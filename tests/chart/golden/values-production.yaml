@@ -6,8 +6,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -66,8 +66,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -108,8 +108,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -138,8 +138,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -160,8 +160,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -182,8 +182,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -197,8 +197,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -215,8 +215,8 @@ metadata:
   name: anabranch-shard
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -232,8 +232,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -247,8 +247,8 @@ metadata:
   name: anabranch-credentials
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -269,8 +269,8 @@ metadata:
   name: anabranch-token-key
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -285,8 +285,8 @@ metadata:
   name: anabranch-internal-tls
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -304,8 +304,8 @@ metadata:
   name: anabranch-installation
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -322,8 +322,8 @@ metadata:
   name: anabranch-internal-tls
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -337,8 +337,8 @@ metadata:
   name: anabranch-function-defaults
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -353,8 +353,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-view
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -372,8 +372,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-edit
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -400,8 +400,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -458,8 +458,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -533,8 +533,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -553,8 +553,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -578,8 +578,8 @@ metadata:
   name: anabranch-operator-removal
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -611,8 +611,8 @@ metadata:
   name: anabranch-shard
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -636,8 +636,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -667,8 +667,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -690,8 +690,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -713,8 +713,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -736,8 +736,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -759,8 +759,8 @@ metadata:
   name: anabranch-operator-removal
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -784,8 +784,8 @@ metadata:
   name: anabranch-shard
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -809,8 +809,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -832,8 +832,8 @@ metadata:
   name: anabranch
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -861,8 +861,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -915,7 +915,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: localhost/anabranch:0.4.0
+          image: localhost/anabranch:0.5.0
           imagePullPolicy: IfNotPresent
           command: [anabranch]
           args:
@@ -1011,8 +1011,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1043,7 +1043,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: localhost/anabranch:0.4.0
+          image: localhost/anabranch:0.5.0
           imagePullPolicy: IfNotPresent
           command: [anabranch-operator]
           args:
@@ -1070,7 +1070,7 @@ spec:
             - {name: ANABRANCH_REBALANCE_AFTER, value: "60"}
             - {name: ANABRANCH_REGION, value: "us-east-1"}
             - {name: ANABRANCH_REPLACE_AFTER, value: "600"}
-            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.4.0"}
+            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.5.0"}
             - {name: ANABRANCH_SHARD_RESOURCES, value: "{\"limits\":{\"memory\":\"2Gi\"},\"requests\":{\"cpu\":1,\"memory\":\"2Gi\"}}"}
             - {name: ANABRANCH_SHARD_SERVICE_ACCOUNT, value: "anabranch-shard"}
             - {name: ANABRANCH_CERTIFICATES_DIR, value: /run/anabranch/certificates}
@@ -1114,8 +1114,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1147,7 +1147,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: worker
-          image: localhost/anabranch:0.4.0
+          image: localhost/anabranch:0.5.0
           imagePullPolicy: IfNotPresent
           command: [anabranch]
           args:
@@ -1204,7 +1204,7 @@ spec:
             items: [{key: "ca.crt", path: ca.crt}]
 ---
 # Source: anabranch/templates/zz-notes.yaml
-# anabranch 0.4.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
+# anabranch 0.5.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
 #
 # 1. Create a stream:
 #
@@ -1245,8 +1245,8 @@ metadata:
   name: shared
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1277,8 +1277,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1314,8 +1314,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1552,8 +1552,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1573,8 +1573,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1591,8 +1591,8 @@ metadata:
   name: anabranch-upgrade-crds
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1609,8 +1609,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-upgrade-crds
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1642,8 +1642,8 @@ kind: ClusterRoleBinding
 metadata:
   name: kinesis-anabranch-upgrade-crds
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1669,8 +1669,8 @@ metadata:
   name: anabranch-test
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1698,7 +1698,7 @@ spec:
         items: [{key: "ca.crt", path: ca.crt}]
   initContainers:
     - name: put
-      image: localhost/anabranch:0.4.0
+      image: localhost/anabranch:0.5.0
       imagePullPolicy: IfNotPresent
       command: [anabranch]
       env:
@@ -1723,7 +1723,7 @@ spec:
   containers:
     # Exits after it has received a record.
     - name: get
-      image: localhost/anabranch:0.4.0
+      image: localhost/anabranch:0.5.0
       imagePullPolicy: IfNotPresent
       command: [anabranch]
       env:
@@ -1753,8 +1753,8 @@ metadata:
   name: anabranch-upgrade-crds
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1787,7 +1787,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: upgrade-crds
-          image: localhost/anabranch:0.4.0
+          image: localhost/anabranch:0.5.0
           imagePullPolicy: IfNotPresent
           command: [anabranch-operator]
           args: [apply-crds]
@@ -1807,8 +1807,8 @@ metadata:
   name: anabranch-test
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.4.0
-    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch

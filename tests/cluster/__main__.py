@@ -66,9 +66,15 @@ def _kill_node(state: State, arguments: argparse.Namespace) -> None:
 
 
 def _start_node(state: State, arguments: argparse.Namespace) -> None:
-    each = state.node(arguments.node)
-    node.start(state, binaries.ensure(), each)
-    network.plug_cable(state, each)
+    node.power_on(state, binaries.ensure(), state.node(arguments.node))
+
+
+def _kill_zone(state: State, arguments: argparse.Namespace) -> None:
+    node.kill(state, *state.nodes_in(arguments.zone))
+
+
+def _start_zone(state: State, arguments: argparse.Namespace) -> None:
+    node.power_on(state, binaries.ensure(), *state.nodes_in(arguments.zone))
 
 
 def _stop_api(state: State, arguments: argparse.Namespace) -> None:
@@ -94,6 +100,8 @@ COMMANDS = {
     "heal": _heal,
     "kill-node": _kill_node,
     "start-node": _start_node,
+    "kill-zone": _kill_zone,
+    "start-zone": _start_zone,
     "stop-api": _stop_api,
     "start-api": _start_api,
 }
@@ -118,6 +126,8 @@ def _parser() -> argparse.ArgumentParser:
         ("start-node", "switch it on again"),
     ):
         commands.add_parser(name, help=text).add_argument("node", metavar="NODE")
+    for name, text in (("kill-zone", "kill all nodes of a zone at once"), ("start-zone", "switch them on again")):
+        commands.add_parser(name, help=text).add_argument("zone", metavar="ZONE")
     commands.add_parser("stop-api", help="end the control plane, except etcd; the nodes go on")
     commands.add_parser("start-api", help="start them again")
     return parser

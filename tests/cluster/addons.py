@@ -1,4 +1,4 @@
-"""What a cluster has besides its own parts: a default StorageClass and DNS."""
+"""What a cluster has besides its own parts: StorageClasses and DNS."""
 
 from __future__ import annotations
 

@@ -60,8 +60,6 @@ def start_api(state: State, binaries: Path) -> None:
         f"--service-cluster-ip-range={addresses.services}",
         "--authorization-mode=Node,RBAC",
         "--enable-admission-plugins=NodeRestriction",
-        # Copies the zone of a node to its pods. The default since Kubernetes 1.35.
-        "--feature-gates=PodTopologyLabelsAdmission=true",
         "--allow-privileged",
         f"--default-not-ready-toleration-seconds={EVICTION_SECONDS}",
         f"--default-unreachable-toleration-seconds={EVICTION_SECONDS}",

@@ -82,16 +82,17 @@ def _connect(state: State, node: Node) -> None:
     _in(switch, "route", "add", addresses.pods_of(node.index), "via", addresses.node(node.index))
 
 
-def pull_cable(state: State, node: Node) -> None:
+def pull_cable(state: State, *nodes: Node) -> None:
     # A move of the Services resets all connections from the host, which no real partition does. Clients recover from that first.
-    # Otherwise it costs them one of their three attempts, and the other two may both go to a pod on this node.
+    # Otherwise it costs them one of their three attempts, and the other two may both go to a pod on these nodes.
     before = _services_via(state)
-    route_services(state, avoid=node)
+    route_services(state, avoid=nodes)
     if _services_via(state) != before:
         time.sleep(RECONNECT_SECONDS)
     # The link stays up. Without a carrier the node would forget its neighbours, and stay cut off until its next ARP request:
     # a second longer than the test asked for, and longer than an SDK retries.
-    _in(switch_namespace(state), "link", "set", node.name, "nomaster")
+    for node in nodes:
+        _in(switch_namespace(state), "link", "set", node.name, "nomaster")
 
 
 def plug_cable(state: State, node: Node) -> None:
@@ -104,12 +105,12 @@ def plugged(state: State, node: Node) -> bool:
     return json.loads(shown)[0].get("master") == BRIDGE
 
 
-def route_services(state: State, avoid: Node | None = None) -> None:
+def route_services(state: State, avoid: tuple[Node, ...] = ()) -> None:
     """Services stay with their node while it can be reached: a move ends all connections, and a node that was just plugged in
     does not pass packets yet."""
     current = _services_via(state)
     for node in sorted(state.nodes, key=lambda it: state.addresses.node(it.index) not in current):
-        if (avoid is None or node.name != avoid.name) and plugged(state, node):
+        if node not in avoid and plugged(state, node):
             via = state.addresses.node(node.index)
             _in(switch_namespace(state), "route", "replace", state.addresses.services, "via", via)
             return

@@ -37,10 +37,18 @@ def start(state: State, binaries: Path, node: Node) -> None:
     processes.start(state, node.name, command, environment)
 
 
-def kill(state: State, node: Node) -> None:
-    """The machine loses power: its processes and containers, its memory and its network at once. Its disk stays."""
-    network.pull_cable(state, node)
-    halt(state, node)
+def kill(state: State, *nodes: Node) -> None:
+    """The machines lose power: their processes and containers, their memory and their network at once. Their disks stay."""
+    network.pull_cable(state, *nodes)
+    for node in nodes:
+        halt(state, node)
+
+
+def power_on(state: State, binaries: Path, *nodes: Node) -> None:
+    """Undoes `kill`."""
+    for node in nodes:
+        start(state, binaries, node)
+        network.plug_cable(state, node)
 
 
 def halt(state: State, node: Node) -> None:

@@ -1,7 +1,7 @@
 """The storage of the test cluster: `provisioner.py KUBECONFIG DIRECTORY`. Each volume is a folder that all nodes see.
 
 Kubernetes' own host-path provisioner makes folders that only root may write to and that cannot grow. These volumes have the
-type `local`, so the kubelet applies `fsGroup` as it does for a disk, and every node can mount them, as it could a network disk.
+type `local`, so the kubelet applies `fsGroup` as it does for a disk. Their node affinity ties them to a zone.
 """
 
 from __future__ import annotations
@@ -18,6 +18,9 @@ import urllib.request
 from pathlib import Path
 
 NAME = "anabranch.dev/test-volumes"
+ZONE = "topology.kubernetes.io/zone"
+#: The scheduler sets this annotation on a claim whose class waits for the first consumer.
+SELECTED_NODE = "volume.kubernetes.io/selected-node"
 #: Where node.sh mounts the folder of the volumes.
 ON_NODES = "/var/lib/volumes"
 CLAIMS, VOLUMES = "/api/v1/persistentvolumeclaims", "/api/v1/persistentvolumes"
@@ -95,7 +98,6 @@ def reconcile(api: Api, directory: Path) -> None:
 def provision(api: Api, claim: dict, name: str) -> None:
     wanted = claim["spec"]
     storage_class = api.call("GET", f"/apis/storage.k8s.io/v1/storageclasses/{wanted['storageClassName']}")
-    any_node = {"matchExpressions": [{"key": "kubernetes.io/os", "operator": "In", "values": ["linux"]}]}
     spec = {
         "claimRef": {key: claim["metadata"][key] for key in ("namespace", "name", "uid")},
         "storageClassName": wanted["storageClassName"],
@@ -103,10 +105,19 @@ def provision(api: Api, claim: dict, name: str) -> None:
         "accessModes": wanted["accessModes"],
         "capacity": wanted["resources"]["requests"],
         "local": {"path": f"{ON_NODES}/{name}"},
-        "nodeAffinity": {"required": {"nodeSelectorTerms": [any_node]}},
+        "nodeAffinity": {"required": {"nodeSelectorTerms": [{"matchExpressions": [allowed_nodes(api, claim)]}]}},
     }
     metadata = {"name": name, "annotations": {"pv.kubernetes.io/provisioned-by": NAME}}
     api.call("POST", VOLUMES, {"metadata": metadata, "spec": spec})
+
+
+def allowed_nodes(api: Api, claim: dict) -> dict:
+    """The zone of the claim's first pod, or all zones if the claim has not waited for a pod."""
+    selected = claim["metadata"]["annotations"].get(SELECTED_NODE)
+    if selected is None:
+        return {"key": "kubernetes.io/os", "operator": "In", "values": ["linux"]}
+    labels = api.call("GET", f"/api/v1/nodes/{selected}")["metadata"]["labels"]
+    return {"key": ZONE, "operator": "In", "values": [labels[ZONE]]}
 
 
 def grow(api: Api, claim: dict) -> None:

@@ -80,6 +80,12 @@ class State:
                 return node
         raise SystemExit(f"cluster: no node is called {name}; there are {', '.join(node.name for node in self.nodes)}")
 
+    def nodes_in(self, zone: str) -> list[Node]:
+        if found := [node for node in self.nodes if node.zone == zone]:
+            return found
+        zones = sorted({node.zone for node in self.nodes})
+        raise SystemExit(f"cluster: no zone is called {zone}; there are {', '.join(zones)}")
+
     @property
     def kubeconfig(self) -> Path:
         return self.directory / "kubeconfig"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import socket
 import subprocess
 import time
 import urllib.request
@@ -13,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from cluster import cgroups, lifecycle, processes
+from cluster.kubectl import Kubectl
 from cluster.state import State
 from harness.cluster import Cluster
 from harness.manifests import POD_SECURITY, claim, manifest, pod_spec
@@ -99,13 +101,18 @@ def test_nodes_are_ready_and_each_in_a_zone(cluster: Cluster):
     assert len({node["metadata"]["labels"]["topology.kubernetes.io/zone"] for node in nodes}) == 3
 
 
-def test_restricted_pod_finds_on_another_node_what_it_wrote(cluster: Cluster, namespace: str):
-    cluster.kubectl.apply(manifest("PersistentVolumeClaim", "data", claim("1Gi")), "-n", namespace)
-    write = pod_spec("echo kept >/data/file && id -u && cat /data/file", claim="data", nodeName="node-1")
+def on_node(node: str, script: str) -> dict:
+    """A pod with the claim `data`. With `nodeName` it would bypass the scheduler, which chooses the zone of a volume."""
+    return pod_spec(script, claim="data", nodeSelector={"kubernetes.io/hostname": node})
+
+
+def test_restricted_pod_finds_a_regional_volume_in_another_zone(cluster: Cluster, namespace: str):
+    regional = claim("1Gi") | {"storageClassName": "regional"}
+    cluster.kubectl.apply(manifest("PersistentVolumeClaim", "data", regional), "-n", namespace)
+    write = on_node("node-1", "echo kept >/data/file && id -u && cat /data/file")
     write["securityContext"] = {**POD_SECURITY, "runAsUser": 65532}
     assert run_to_end(cluster, namespace, "writer", write).split() == ["65532", "kept"]
-    read = pod_spec("cat /data/file", claim="data", nodeName="node-2")
-    assert run_to_end(cluster, namespace, "reader", read).split() == ["kept"]
+    assert run_to_end(cluster, namespace, "reader", on_node("node-2", "cat /data/file")).split() == ["kept"]
 
 
 def test_pod_that_wants_to_be_root_is_refused(cluster: Cluster, namespace: str):
@@ -121,6 +128,7 @@ def test_volume_grows_with_its_claim(cluster: Cluster, namespace: str):
     def capacity() -> str:
         return cluster.kubectl.get("pvc", "data", "-n", namespace)["status"]["capacity"]["storage"]
 
+    run_to_end(cluster, namespace, "first-consumer", pod_spec("true", claim="data"))
     cluster.kubectl.until("the claim is bound", lambda: capacity() == "1Gi")
     cluster.kubectl.apply(manifest("PersistentVolumeClaim", "data", claim("3Gi")), "-n", namespace)
     cluster.kubectl.until("the claim has grown", lambda: capacity() == "3Gi")
@@ -240,6 +248,42 @@ def test_an_outage_of_the_api_server_makes_no_healthy_node_lost(whole: Cluster):
         whole.start_api()
         time.sleep(longer_than_the_grace_period)
     assert whole.nodes_lost() == before
+
+
+@pytest.fixture
+def six_nodes(cluster: Cluster, tmp_path_factory) -> Iterator[Cluster]:
+    state = State(tmp_path_factory.mktemp("six") / "cluster")
+    try:
+        lifecycle.up(state, nodes=6)
+        yield Cluster(Kubectl(cluster.kubectl.program, state.kubeconfig, is_own=True), cluster.programs, state)
+    finally:
+        lifecycle.down(state)
+
+
+@pytest.mark.exclusive
+@pytest.mark.nightly
+@pytest.mark.timeout(600)
+def test_a_volume_stays_in_its_zone_and_outlasts_the_outage_of_that_zone(six_nodes: Cluster):
+    kubectl = six_nodes.kubectl
+    assert list(six_nodes.zones().values()) == ["zone-a", "zone-b", "zone-c"] * 2
+    kubectl.apply(manifest("PersistentVolumeClaim", "data", claim("1Gi")))
+    run_to_end(six_nodes, "default", "writer", on_node("node-1", "echo kept >/data/file"))
+    kubectl.apply(manifest("Pod", "elsewhere", on_node("node-2", "true")))
+    reason = ("get", "pod", "elsewhere", "--output", "jsonpath={.status.conditions[0].message}")
+    kubectl.until("another zone cannot mount it", lambda: "PersistentVolume's node affinity" in kubectl(*reason))
+
+    six_nodes.kill_zone("zone-a")
+    for node in ("node-1", "node-4"):
+        six_nodes.wait_until_lost(node)
+    addresses = six_nodes.state.addresses
+    look_up = pod_spec("until nslookup -type=a kubernetes.default.svc.cluster.local; do sleep 1; done")
+    assert addresses.api_service in run_to_end(six_nodes, "default", "resolver", look_up)
+    # This machine has reached the Services through node-1.
+    socket.create_connection((addresses.dns, 53), timeout=30).close()
+
+    six_nodes.start_zone("zone-a")
+    six_nodes.wait_until_ready("node-1")
+    assert run_to_end(six_nodes, "default", "reader", on_node("node-4", "cat /data/file")) == "kept\n"
 
 
 @pytest.mark.exclusive

@@ -19,6 +19,7 @@ import pytest
 
 from cluster import binaries, control_plane, images, lifecycle, network, node
 from cluster.kubectl import Kubectl
+from cluster.provisioner import ZONE
 from cluster.state import State
 
 FAILURES = binaries.TESTS.parent / "target" / "cluster-failure"
@@ -38,7 +39,7 @@ class Cluster:
         return cls(Kubectl(programs / "kubectl", kubeconfig), programs, None)
 
     @classmethod
-    def made(cls) -> Cluster:
+    def made(cls, nodes: int = NODES) -> Cluster:
         """The one of this run, made by its first worker. Two runs on one machine have two."""
         state = _state_of_run()
         programs = binaries.ensure()
@@ -48,7 +49,7 @@ class Cluster:
                 return cluster
             _sweep()
             try:
-                lifecycle.up(state, NODES)
+                lifecycle.up(state, nodes)
             except BaseException:
                 cluster.keep("up")
                 lifecycle.down(state)
@@ -101,8 +102,17 @@ class Cluster:
         node.kill(self.state, self.state.node(name))
 
     def start_node(self, name: str) -> None:
-        node.start(self.state, self.programs, self.state.node(name))
-        network.plug_cable(self.state, self.state.node(name))
+        node.power_on(self.state, self.programs, self.state.node(name))
+
+    def zones(self) -> dict[str, str]:
+        """The zone of each node."""
+        return {it["metadata"]["name"]: it["metadata"]["labels"][ZONE] for it in self.kubectl.get("nodes")["items"]}
+
+    def kill_zone(self, zone: str) -> None:
+        node.kill(self.state, *self.state.nodes_in(zone))
+
+    def start_zone(self, zone: str) -> None:
+        node.power_on(self.state, self.programs, *self.state.nodes_in(zone))
 
     def stop_api(self) -> None:
         control_plane.stop_api(self.state)

@@ -58,7 +58,7 @@ metadata:
   labels:
     k8s-app: kube-dns
 spec:
-  # Two, on two nodes: names are still answered when a test kills one.
+  # Two, in two zones: names are still answered when a test kills one.
   replicas: 2
   selector:
     matchLabels:
@@ -72,8 +72,8 @@ spec:
       priorityClassName: system-cluster-critical
       topologySpreadConstraints:
         - maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: DoNotSchedule
           labelSelector:
             matchLabels:
               k8s-app: kube-dns

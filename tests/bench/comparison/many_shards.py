@@ -1,21 +1,25 @@
 """A single server beside ferrokinesis, in repeated runs: the measurements and their aims.
 
-Each run has a new server process, so that its peak memory is that of one load, and no other stream exists.
+Each load has a server process of its own, so that its peak memory is that of one load, and no other stream exists.
 """
 
 from __future__ import annotations
 
 import argparse
+import contextlib
 import functools
 import os
+import tempfile
 from pathlib import Path
 
 from bench.comparison import runs, shard_aims, workloads
 from bench.comparison.aims import Row
 from bench.comparison.generator import bench
 from bench.comparison.peers import ANABRANCH, FERROKINESIS, Peer
+from bench.comparison.processes import Process
 from bench.comparison.runs import ONLY
 from bench.comparison.shard_aims import RATE, Aim
+from bench.comparison.warm_up import Timing, WarmLoad
 
 PEERS = (ANABRANCH, FERROKINESIS)
 #: The rows, and the shard counts that their aims name.
@@ -30,47 +34,54 @@ def measure(peers: list[Peer], rows: list[str], chosen: argparse.Namespace, scra
     found: dict = {}
     for row in (it for it in ROWS if it in rows):
         for shards in chosen.shards or ROWS[row]:
-            loads = {
-                (peer.name, name): functools.partial(attempt, peer, scratch, shards, chosen.seconds, *flags)
-                for name, flags in loads_of(row, chosen.producers).items()
-                for peer in PEERS
-                if peer in peers
-            }
-            for (system, name), reports in runs.take_turns(loads, chosen.repetitions).items():
+            with contextlib.ExitStack() as running:
+                loads = {}
+                for name, flags in loads_of(row, chosen.producers).items():
+                    for peer in (it for it in PEERS if it in peers):
+                        load = WarmLoad(OwnServer(peer, scratch, running, shards, flags), chosen.seconds)
+                        what = f"{peer.name}: {' '.join(flags)}, {shards} shards"
+                        loads[peer.name, name] = functools.partial(workloads.attempt, what, load)
+                results = runs.take_turns(loads, chosen.repetitions)
+            for (system, name), reports in results.items():
                 result = found.setdefault(system, {}).setdefault(row, {}).setdefault(str(shards), {})
                 result |= next((it for it in reports if "failed" in it), {name: reports})
     return found
 
 
 def loads_of(row: str, producers: list[int]) -> dict[str, tuple[str, ...]]:
-    """The arguments of the generator for each load of a row."""
-    one_second = ("--warmup", "1s")
-    with_consumers = {how: ("put-records", "--consumers", how) for how in ("poll", "subscribe")}
+    """The arguments of the generator for each load of a row. Each run of reads has a new stream, with the same records."""
+    one_stream = ("--stream", "puts", "--keep")
+    with_consumers = {how: ("put-records", "--consumers", how, *one_stream) for how in ("poll", "subscribe")}
     return {
-        "shards": {ONLY: ("put-records", *one_second)},
-        "put-record": {str(count): ("put-record", "--producers", str(count), *one_second) for count in producers},
-        "get-records": {ONLY: ("get-records", "--fill", "32MiB", *one_second)},
-        "subscribe": {ONLY: ("subscribe", *one_second)},
-        "consumers": {"alone": ("put-records",), **with_consumers},
+        "shards": {ONLY: ("put-records", *one_stream)},
+        "put-record": {str(count): ("put-record", "--producers", str(count), *one_stream) for count in producers},
+        "get-records": {ONLY: ("get-records", "--fill", "32MiB")},
+        "subscribe": {ONLY: ("subscribe",)},
+        "consumers": {"alone": ("put-records", *one_stream), **with_consumers},
     }[row]
 
 
-def attempt(peer: Peer, scratch: Path, shards: int, seconds: int, *load: str) -> dict:
-    what = f"{peer.name}: {' '.join(load)}, {shards} shards"
-    return workloads.attempt(what, lambda: on_new_server(peer, scratch, shards, seconds, *load))
+class OwnServer:
+    """A load whose server starts with its first run, and ends with the stack."""
 
+    def __init__(self, peer: Peer, scratch: Path, running: contextlib.ExitStack, shards: int, flags: tuple[str, ...]) -> None:
+        self._peer = peer
+        self._scratch = scratch
+        self._running = running
+        self._flags = (*flags, "--shards", str(shards))
 
-def on_new_server(peer: Peer, scratch: Path, shards: int, seconds: int, *load: str) -> dict:
-    flags = ("--shards", str(shards), "--duration", f"{seconds}s", "--keep")
-    try:
-        with peer.start(scratch) as server:
-            report = bench(*load, *flags, server=server, seconds_max=seconds + 150)
-            used = {"cores": report["server"]["cpuSeconds"] / report["seconds"], "peakMib": server.peak_mib()}
+    @functools.cached_property
+    def _server(self) -> Process:
+        # The next row does not pay for the deletion.
+        self._running.callback(os.sync)
+        self._scratch.mkdir(parents=True, exist_ok=True)
+        folder = self._running.enter_context(tempfile.TemporaryDirectory(dir=self._scratch))
+        return self._running.enter_context(self._peer.start(Path(folder)))
+
+    def __call__(self, timing: Timing) -> dict:
+        report = bench(*self._flags, *timing.flags(), server=self._server, seconds_max=timing.seconds + 150)
+        used = {"cores": report["server"]["cpuSeconds"] / report["seconds"], "peakMib": self._server.peak_mib()}
         return report | {"processes": {"server": used}}
-    finally:
-        workloads.clear(scratch)
-        # The next run does not pay for the deletion.
-        os.sync()
 
 
 def markdown(results: dict) -> str:

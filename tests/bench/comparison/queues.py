@@ -15,7 +15,8 @@ from bench.comparison import sqs_peers, workloads
 from bench.comparison.generator import bench, client_environment
 from bench.comparison.peers import ANABRANCH, Peer
 from bench.comparison.processes import Process
-from bench.comparison.sqs_peers import ElasticMq, SqsPeer
+from bench.comparison.sqs_peers import SqsPeer
+from bench.comparison.warm_up import Timing, WarmLoad
 
 PEERS = (ANABRANCH, *sqs_peers.ALL)
 ROWS = ("queues", "queue-shards", "queue-memory")
@@ -28,8 +29,6 @@ SHARDS = (4, 400)
 IN_FLIGHT = 100_000
 DEAD_LETTERS = 10_000_000
 DEAD_LETTERS_SECONDS_MAX = 3600
-#: Of a new JVM, before its first measurement.
-JVM_WARMUP_SECONDS = 10
 SECONDS_MAX = 240
 
 
@@ -80,12 +79,14 @@ def by_workers(peer: Peer, seconds: int, scratch: Path) -> dict:
     """One server process for all numbers of workers, each with a new queue."""
     protocol = peer.protocol if isinstance(peer, SqsPeer) else "kinesis"
 
+    def drain(server: Process, workers: int, timing: Timing) -> dict:
+        return queue(("--protocol", protocol, "--workers", str(workers), *timing.flags()), server)
+
     def run(server: Process) -> dict:
         found = {}
         for workers in WORKERS:
-            warmup = JVM_WARMUP_SECONDS if isinstance(peer, ElasticMq) and not found else 1
-            flags = ("--protocol", protocol, "--workers", str(workers), "--duration", f"{seconds}s", "--warmup", f"{warmup}s")
-            found[str(workers)] = workloads.attempt(f"{peer.name}: queue, {workers} workers", partial(queue, flags, server))
+            load = WarmLoad(partial(drain, server, workers), seconds)
+            found[str(workers)] = workloads.attempt(f"{peer.name}: queue, {workers} workers", load)
         return found
 
     try:

@@ -86,6 +86,8 @@ def cell(result: dict | None, member: str, unit: str, ours: float | None) -> str
         text += f" ({ours / value:.1f} ×)"
     if result["errors"]:
         text += f", {sum(result['errors'].values()):,} errors"
+    if not result.get("isWarm", True):
+        text += ", not warm"
     return text
 
 

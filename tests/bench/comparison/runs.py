@@ -88,4 +88,5 @@ def troubles(reports: Iterable[dict]) -> str:
             found.update(report["consumers"]["errors"])
         found["restart"] += report.get("restarts", 0)
         found["run without records"] += not rate(report)
+        found["run before it was warm"] += not report.get("isWarm", True)
     return "".join(f"; {count:,} × {kind}" for kind, count in found.items() if count)

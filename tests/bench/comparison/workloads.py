@@ -13,6 +13,7 @@ from pathlib import Path
 from bench.comparison.generator import bench
 from bench.comparison.peers import ANABRANCH, Peer
 from bench.comparison.processes import Process
+from bench.comparison.warm_up import Timing, WarmLoad
 
 MIB = 1 << 20
 
@@ -36,9 +37,6 @@ class Scale:
     cold_mib: int
     idle_streams: int
 
-    def time(self, brief: bool) -> tuple[str, ...]:
-        return ("--duration", f"{BRIEF_SECONDS if brief else self.seconds}s", "--warmup", "1s")
-
 
 QUICK = Scale(seconds=4, fill_mib=32, cold_mib=512, idle_streams=10_000)
 FULL = Scale(seconds=15, fill_mib=64, cold_mib=4096, idle_streams=10_000)
@@ -50,7 +48,10 @@ def shared(peer: Peer, server: Process, scale: Scale, brief: bool) -> dict[str, 
     seconds_max = BRIEF_SECONDS_MAX if brief else RUN_SECONDS_MAX
 
     def run(workload: str, *flags: str) -> Callable[[], dict]:
-        return lambda: bench(workload, *scale.time(brief), *flags, server=server, seconds_max=seconds_max)
+        def load(timing: Timing) -> dict:
+            return bench(workload, *timing.flags(), *flags, server=server, seconds_max=seconds_max)
+
+        return WarmLoad(load, BRIEF_SECONDS if brief else scale.seconds)
 
     runs = {
         "put-records": run("put-records"),

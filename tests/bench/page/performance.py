@@ -6,7 +6,7 @@ import string
 import textwrap
 from dataclasses import dataclass
 
-from bench.comparison import runs, shard_aims
+from bench.comparison import runs, shard_aims, warm_up
 from bench.comparison.runs import ONLY, Runs, Spread, number, troubles
 from bench.comparison.shard_aims import CPU, P50, P99, RATE, Quantity
 from bench.page.run import FERROKINESIS, SHARD_COUNTS, Report, Run
@@ -71,6 +71,7 @@ def page(template: str, run: Run) -> str:
     return string.Template(template).substitute(
         machine=machine(single.at("machine")),
         method=method(run),
+        warm_up=warm_ups(run),
         single=beside(single, FERROKINESIS, (*PUT_RECORDS, *PUT_RECORD, *SINGLE_READS)),
         resources=resources(single),
         put_record=beside(replicated, NATS, PUT_RECORD),
@@ -103,7 +104,17 @@ def method(run: Run) -> str:
     all_runs = [put_records(4).runs(report) for report in (run.single, run.replicated)]
     count = min(map(len, all_runs))
     seconds = min(reports[0]["seconds"] for reports in all_runs)
-    return f"A figure in a table is the median of {count} runs of {seconds:.0f} s, each after a warm-up"
+    return f"A figure in a table is the median of {count} runs of {seconds:.0f} s"
+
+
+def warm_ups(run: Run) -> str:
+    longest = {
+        "Anabranch": max(report.longest_warm_up(shard_aims.OURS) for report in (run.single, run.replicated)),
+        FERROKINESIS: run.single.longest_warm_up(FERROKINESIS),
+        NATS: run.replicated.longest_warm_up(NATS),
+        KAFKA: run.replicated.longest_warm_up(KAFKA),
+    }
+    return f"{warm_up.RULE}. The longest took {', '.join(f'{seconds:.0f} s for {name}' for name, seconds in longest.items())}"
 
 
 def beside(report: Report, peer: str, lines: tuple[Line, ...]) -> str:

@@ -38,8 +38,9 @@ def readme(text: str, run: Run) -> str:
 
 def headline(title: str, line: Line, report: Report, peer: str) -> list[str]:
     def figure(system: str) -> str:
-        median = runs.median(line.runs(report, system), line.quantity.metric)
-        return f"{'p50 ' if line.quantity is P50 else ''}{runs.number(median)} {line.quantity.unit}"
+        reports = line.runs(report, system)
+        median = runs.median(reports, line.quantity.metric)
+        return f"{'p50 ' if line.quantity is P50 else ''}{runs.number(median)} {line.quantity.unit}{runs.troubles(reports)}"
 
     return [title, figure(OURS), f"{PEERS[peer]}: {figure(peer)}"]
 

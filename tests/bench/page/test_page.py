@@ -23,6 +23,7 @@ def runs(rate=RATE, latency=2.0, **more):
             "processes": {name: {"cores": cores, "peakMib": 100} for name, cores in processes.items()},
             "consumers": 4,
             "warnings": 0,
+            "warmUpSeconds": 8.0,
             **more,
         }
         for share in (2, 0.9, 1)
@@ -108,6 +109,14 @@ def test_errors_and_a_missed_rate_stand_beside_their_figure(single, replicated):
     assert "p99 | 10.0 ms (9.00 to 20.0); reached only 12,000 records/s; 6 × not delivered |" in page
 
 
+def test_the_pages_state_the_warm_up_and_mark_a_peer_that_was_not_warm(single, replicated):
+    replicated["manyShards"]["Kafka"]["shards"]["4"]["runs"] = runs(warmUpSeconds=301.0, isWarm=False)
+    texts = pages.texts(Run.of([single, replicated]))
+    assert "8 s for NATS, 301 s for Kafka |" in texts[pages.PERFORMANCE]
+    for page in (pages.PERFORMANCE, pages.README):
+        assert "; 3 × run before it was warm |" in texts[page]
+
+
 def test_a_failed_row_writes_no_page_until_it_is_repeated(single, replicated):
     replicated["manyShards"]["Kafka"]["backlog"]["80"] = {"failed": "the client ended"}
     with pytest.raises(IncompleteRunError, match="Kafka/backlog/80/runs failed: the client ended"):
@@ -129,6 +138,15 @@ def test_the_aims_compare_medians(replicated):
     assert verdicts(replicated, "Read a backlog") == [True]
     assert verdicts(replicated, "From put to consumer") == [None, True]
     assert verdicts(replicated, "800 shards, each") == [True, False]
+
+
+def test_growth_is_judged_after_two_minutes(replicated):
+    shares = ((110.1, 0.1, 0.3), (120.1, 0.3, 0.4), (130.1, 0.5, 0.5))
+    samples = [{"seconds": seconds, "led": led, "stored": stored} for seconds, led, stored in shares]
+    result = {"retainedBytes": 1 << 30, "samples": samples, "load": runs(latencyMs={"max": 2100})[0]}
+    replicated["manyShards"]["anabranch"]["growth"] = {"24": result}
+    assert verdicts(replicated, "3 pods become 6, 1.00 GiB") == [False, True, False]
+    assert "| 30%; reached after 130 s |" in aims.markdown(replicated["manyShards"])
 
 
 def test_no_aim_is_met_with_errors_on_either_side(replicated):

@@ -6,17 +6,22 @@ Both read the same stream. Only the processor time of the reading process counts
 from __future__ import annotations
 
 import argparse
+import base64
+import functools
 import json
 import random
 import statistics
 import sys
 import tempfile
 import time
+import urllib.request
+from collections.abc import Callable
 from pathlib import Path
 from pipes.programs import Postgres, Store
 
+from bench.comparison.warm_up import RULE
 from bench.pipes import mirror
-from bench.pipes.consumers import LIMIT_MIB, STREAM, Cost, Kcl, run_pipe, start_pipe
+from bench.pipes.consumers import LIMIT_MIB, STREAM, Cost, Kcl, run_pipe, start_pipe, warm_cost
 from bench.pipes.targets import FunctionTarget, ParquetTarget, PostgresTarget
 from e2e.installation import target_dir
 from harness import kinesis
@@ -37,8 +42,9 @@ MIRROR_RATIO_AIM = 3
 LOAD_SHARE_MIN = 0.8
 
 
-def fill(client, stream: str, count: int) -> None:
-    """Writes JSON records of about 1 KiB."""
+@functools.cache
+def batches(count: int) -> list[str]:
+    """JSON records of about 1 KiB, as the member `Records` of each call."""
     chance = random.Random(1)
     words = ["".join(chance.choices("abcdefghijklmnopqrstuvwxyz", k=chance.randint(2, 10))) for _ in range(5_000)]
     text = " ".join(chance.choices(words, k=500_000))
@@ -53,11 +59,19 @@ def fill(client, stream: str, count: int) -> None:
             "at": f"2026-01-31T12:00:{number % 60:02}Z",
             "text": text[start : start + 900],
         }
-        return {"Data": json.dumps(fields), "PartitionKey": str(number)}
+        return {"Data": base64.b64encode(json.dumps(fields).encode()).decode(), "PartitionKey": str(number)}
 
-    for start in range(0, count, PUT_MAX):
-        records = [record(number) for number in range(start, min(start + PUT_MAX, count))]
-        assert client.put_records(StreamName=stream, Records=records)["FailedRecordCount"] == 0
+    numbers = range(count)
+    return [json.dumps([record(number) for number in numbers[start : start + PUT_MAX]]) for start in numbers[::PUT_MAX]]
+
+
+def fill(server: Server, stream: str, count: int) -> None:
+    """An SDK would write more slowly than the readers read, so that they would get only small batches."""
+    headers = {"content-type": "application/x-amz-json-1.1", "x-amz-target": "Kinesis_20131202.PutRecords"}
+    for records in batches(count):
+        body = f'{{"StreamName": "{stream}", "Records": {records}}}'.encode()
+        with urllib.request.urlopen(urllib.request.Request(server.endpoint, body, headers), timeout=60) as response:
+            assert json.load(response)["FailedRecordCount"] == 0
 
 
 def latencies(server: Server, client, function: FunctionTarget, scratch: Path) -> list[float]:
@@ -100,13 +114,26 @@ class Bench:
             print(f"bench: writing {records:,} records to {shards} shards", file=sys.stderr)
             self.client.create_stream(StreamName=stream, ShardCount=shards)
             kinesis.wait_active(self.client, stream)
-            fill(self.client, stream, records)
+            fill(self.server, stream, records)
             self.filled.add(stream)
         key = (target.name, stream, copies)
         if key not in self.costs:
             self.costs[key] = run_pipe(self.server, stream, target, records, self.scratch, copies)
             print(f"bench: {copies} x {target.name}, {shards} shards: {self.costs[key]}", file=sys.stderr)
         return self.costs[key]
+
+    def warm(self, target, start: Callable) -> Cost:
+        """The cost of the reader that `start` starts on a new stream."""
+        stream, records = kinesis.unique_name("rounds"), self.chosen.records
+        self.client.create_stream(StreamName=stream, ShardCount=SHARDS)
+        kinesis.wait_active(self.client, stream)
+        target.clear()
+        reader = start(stream)
+        try:
+            return warm_cost(reader, target, records, lambda: fill(self.server, stream, records))
+        finally:
+            reader.kill()
+            self.client.delete_stream(StreamName=stream, EnforceConsumerDeletion=True)
 
     def latency(self) -> str:
         idle = latencies(self.server, self.client, self.by_name["function"], self.scratch)
@@ -120,18 +147,19 @@ class Bench:
         kcl, records = Kcl(self.scratch, self.chosen.retrieval), self.chosen.records
         lines = [
             f"| Target | Pipe: µs per record | Pipe: records/s per core | KCL: records/s per core | Ratio | Aim: {RATIO_AIM} "
-            "| Memory: pipe / KCL |",
-            "|---|--:|--:|--:|--:|---|--:|",
+            "| Memory: pipe / KCL | Warm-up: pipe / KCL |",
+            "|---|--:|--:|--:|--:|---|--:|---|",
         ]
         for target in self.targets:
-            pipe, application = self.pipe(target, STREAM, SHARDS, records), kcl.run(self.server, target, records)
+            pipe = self.warm(target, functools.partial(start_pipe, self.server, target=target, scratch=self.scratch))
+            application = self.warm(target, functools.partial(kcl.start, self.server, sink=target.name, url=target.url))
             ratio = pipe.records_per_core_second / application.records_per_core_second
             lines.append(
                 f"| {target.title} | {pipe.microseconds:.1f} | {pipe.records_per_core_second:,.0f} "
                 f"| {application.records_per_core_second:,.0f} | {ratio:.1f} | {verdict(ratio >= RATIO_AIM)} "
-                f"| {pipe.peak_mib:,} / {application.peak_mib:,} MiB |"
+                f"| {pipe.peak_mib:,} / {application.peak_mib:,} MiB | {pipe.warm_up} / {application.warm_up} |"
             )
-        note = f"{records:,} records in {SHARDS} shards. The KCL's CPU time counts after a third of them, when the JVM is warm."
+        note = f"{records:,} records in {SHARDS} shards. {RULE}."
         return "\n".join([*lines, "", note])
 
     def shards(self) -> str:
@@ -167,13 +195,13 @@ class Bench:
         is_comparable = application.records_per_second >= rate_min
         ratio_verdict = verdict(ratio >= MIRROR_RATIO_AIM) if is_comparable else "unknown, because the KCL has not kept up"
         lines = [
-            "| Copy by fan-out | Records/s | Lag: p50 | Lag: maximum | Records/s per core | Memory |",
-            "|---|--:|--:|--:|--:|--:|",
+            "| Copy by fan-out | Records/s | Lag: p50 | Lag: maximum | Records/s per core | Memory | Warm-up |",
+            "|---|--:|--:|--:|--:|--:|---|",
             pipe.row("Mirror"),
             application.row("KCL"),
             "",
             f"{mirror.SHARDS} shards are written at a limit of {load.shard_rate} records/s each, with records of 1 KiB. "
-            f"The measurement takes {load.seconds:g} s, after as long a warm-up. "
+            f"The measurement takes {load.seconds:g} s, after a warm-up. "
             f"Aim for the mirror's lag: below {MIRROR_LAG_AIM} s with at least {LOAD_SHARE_MIN:.0%} of that load, "
             f"{verdict(is_current)}. "
             f"It copies {ratio:.1f} times as many records per core. "
@@ -192,7 +220,7 @@ def main() -> int:
     arguments.add_argument(
         "--shard-rate", type=int, default=10, help="the limit of each shard of the mirror's source, in records/s"
     )
-    arguments.add_argument("--seconds", type=float, default=60, help="how long the case `mirror` warms up, and measures")
+    arguments.add_argument("--seconds", type=float, default=60, help="how long the case `mirror` measures")
     chosen = arguments.parse_args()
     if unknown := set(chosen.cases.split(",")) - set(CASES):
         arguments.error(f"no such case: {', '.join(unknown)}")

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import json
 import os
-import re
 import subprocess
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from pipes.programs import PipeProcess, peak_mib
 
+from bench.comparison.warm_up import Speed, WarmUp, until_warm
 from harness.kinesis import eventually
 from harness.process import Process
 from harness.server import REGION, Server
@@ -19,14 +20,14 @@ TIMEOUT = 900.0
 # That of the chart's workers.
 LIMIT_MIB = 1024
 PIPE_MEMORY = {"ANABRANCH_PIPE_MEMORY_LIMIT": f"{LIMIT_MIB}Mi", "MALLOC_ARENA_MAX": "2"}
-# The share of the records after which the KCL's time counts: by then, the JVM has compiled the code.
-WARM_UP = 1 / 3
 
 
 @dataclass
 class Cost:
     records_per_core_second: float
     peak_mib: int
+    #: None if the start of the process counts.
+    warm_up: WarmUp | None = None
 
     @property
     def microseconds(self) -> float:
@@ -86,6 +87,22 @@ def run_pipe(server: Server, stream: str, target, records: int, scratch: Path, c
         pipe.kill()
 
 
+def warm_cost(reader: Process, target, records: int, write: Callable[[], None]) -> Cost:
+    """Each round writes the same records, and waits until the reader has stored them. The round after the warm-up counts."""
+    pid = reader.process.pid
+
+    def run_round() -> Speed:
+        before = processor_seconds(pid)
+        write()
+        wait_for(target, records, reader.process, reader.log_path)
+        used = processor_seconds(pid) - before
+        target.clear()
+        return Speed(records / used)
+
+    warm_up = until_warm(run_round)
+    return Cost(run_round().rate, peak_mib(pid), warm_up)
+
+
 class Kcl:
     """The application in `kcl/`."""
 
@@ -111,28 +128,3 @@ class Kcl:
             "AWS_EC2_METADATA_DISABLED": "true",
         }
         return Process([*command, stream, self.retrieval, sink, url], self.scratch / f"kcl-{sink}.log", env=environment).spawn()
-
-    def run(self, server: Server, target, count: int) -> Cost:
-        target.clear()
-        application = self.start(server, STREAM, target.name, target.url)
-        progress = application.log_path
-        try:
-            wait_for(target, count, application.process, progress)
-            # The last position is stored after the records.
-            eventually(lambda: any(step[1] >= count for step in read_steps(progress)), what="the last position")
-            peak = peak_mib(application.process.pid)
-        finally:
-            application.kill()
-        # The threads print in any order.
-        steps = sorted(read_steps(progress))
-        first = next(step for step in steps if step[0] >= count * WARM_UP)
-        last = next(step for step in steps if step[1] >= count)
-        if first[0] >= count or last[2] <= first[2]:
-            raise RuntimeError("the KCL has read everything while it warmed up: raise --records")
-        return Cost((count - first[0]) / (last[2] - first[2]) * 1000, peak)
-
-
-def read_steps(progress: Path) -> list[list[int]]:
-    """For each call: the records processed and stored so far, and the processor time in ms."""
-    steps = re.findall(r"(?m)^(\d+) (\d+) (\d+)\n", progress.read_text())
-    return [[int(number) for number in step] for step in steps]

@@ -20,6 +20,7 @@ from pipes.programs import PipeProcess, peak_mib
 
 from botocore.exceptions import ClientError
 
+from bench.comparison.warm_up import Speed, until_warm
 from bench.pipes.consumers import PIPE_MEMORY, TIMEOUT, Cost, Kcl, processor_seconds
 from harness import kinesis
 from harness.process import Process
@@ -30,13 +31,14 @@ from harness.waiting import eventually
 SHARDS = 100
 PROBE = "probe"
 PROBE_SECONDS = 0.05
+WARM_UP_STEP_SECONDS = 5
 
 
 @dataclass(frozen=True)
 class Load:
     #: The limit of a shard at the source, in records per second.
     shard_rate: int
-    #: The duration of the measurement, and of the warm-up before it.
+    #: The duration of the measurement.
     seconds: float
 
 
@@ -50,7 +52,7 @@ class Copy:
     def row(self, title: str) -> str:
         return (
             f"| {title} | {self.records_per_second:,.0f} | {statistics.median(self.lags):.2f} s | {max(self.lags):.2f} s "
-            f"| {self.cost.records_per_core_second:,.0f} | {self.cost.peak_mib:,} MiB |"
+            f"| {self.cost.records_per_core_second:,.0f} | {self.cost.peak_mib:,} MiB | {self.cost.warm_up} |"
         )
 
 
@@ -104,6 +106,12 @@ class Sites:
             assert generator.poll() is None, "the load generator has ended"
 
 
+def copies_per_core_second(sites: Sites, pid: int) -> Speed:
+    copied_before, used_before = sites.copied(), processor_seconds(pid)
+    time.sleep(WARM_UP_STEP_SECONDS)
+    return Speed((sites.copied() - copied_before) / max(processor_seconds(pid) - used_before, 0.01))
+
+
 def measure(load: Load, start: Callable[[Sites], Process]) -> Copy:
     limit = ("--shard-write-records-per-second", str(load.shard_rate))
     with Server(*limit, limits=True) as source, Server() as target:
@@ -121,14 +129,14 @@ def measure(load: Load, start: Callable[[Sites], Process]) -> Copy:
             until("a copy from each shard", lambda: sites.arrivals().keys() >= set(first))
             pid = reader.process.pid
             with sites.written(load):
-                time.sleep(load.seconds)
+                warm_up = until_warm(lambda: copies_per_core_second(sites, pid))
                 began, copied_before, used_before = time.monotonic(), sites.copied(), processor_seconds(pid)
                 sent = sites.probe_for(load.seconds)
                 copied, used = sites.copied() - copied_before, processor_seconds(pid) - used_before
                 seconds = time.monotonic() - began
             until("a copy of each probe", lambda: sites.arrivals().keys() >= set(sent))
             arrivals = sites.arrivals()
-            return Copy(Cost(copied / used, peak_mib(pid)), copied / seconds, [arrivals[it] - it for it in sent])
+            return Copy(Cost(copied / used, peak_mib(pid), warm_up), copied / seconds, [arrivals[it] - it for it in sent])
         finally:
             reader.kill()
 

@@ -22,8 +22,9 @@ class PostgresTarget:
         self.url = f"jdbc:postgresql://127.0.0.1:{postgres.port}/postgres?user=postgres"
 
     def clear(self) -> None:
-        self.postgres.query("DROP TABLE IF EXISTS rows")
-        self.postgres.query('CREATE TABLE rows (id int, "user" text, country text, price real, at timestamptz, text text)')
+        columns = 'id int, "user" text, country text, price real, at timestamptz, text text'
+        self.postgres.query(f"CREATE TABLE IF NOT EXISTS rows ({columns})")
+        self.postgres.query("TRUNCATE rows")
 
     def stored(self) -> int:
         return self.postgres.query("SELECT count(*) FROM rows")[0][0]

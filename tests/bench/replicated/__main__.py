@@ -23,8 +23,8 @@ from pathlib import Path
 from botocore.exceptions import ClientError
 
 from bench.comparison import selection
-from bench.replicated import aims, anabranch, kafka, many_shards, nats, resharding, single, testbed
-from bench.replicated.work import KAFKA, NATS, ROWS, SINGLE, Figure, Plan, table
+from bench.replicated import aims, anabranch, growth, kafka, many_shards, nats, resharding, single, testbed
+from bench.replicated.work import KAFKA, LONG_ROWS, NATS, ROWS, SINGLE, Figure, Plan, table
 from e2e.installation import CHART, target_dir
 
 SUBJECTS = (*anabranch.SUBJECTS, "single", "nats", "kafka")
@@ -44,6 +44,8 @@ MEASUREMENTS: dict[str, Callable[[testbed.Testbed, int, Plan], dict]] = {
     "burst-node-off": resharding.burst_with_node_off,
     "memory": many_shards.memory,
     "failover": many_shards.failover,
+    "growth": growth.without_bucket,
+    "growth-bucket": growth.with_bucket,
 }
 
 
@@ -51,6 +53,7 @@ def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     selection.add_flags(parser, SUBJECTS, (BASIC, *ROWS))
     parser.add_argument("--full", action="store_true", help="30 minutes for the row memory")
+    parser.add_argument("--scale", type=float, default=1, help="multiplies the data of the rows growth and growth-bucket")
     parser.add_argument("--idle-shards", type=int, default=0, help="of ours at rest, with three copies; 0: none")
     parser.add_argument("--out", type=Path, default=CHART.parents[1] / "target" / "bench", help="folder of the report")
     parser.add_argument("--chart", type=Path, default=CHART, help="the chart that fits the binaries")
@@ -73,7 +76,7 @@ def main() -> int:
         return 0
     selection.allow_many_connections()
     systems = [it for it in SUBJECTS if it in chosen.only] or SUBJECTS
-    rows = [it for it in (BASIC, *ROWS) if it in chosen.only] or [BASIC, *ROWS]
+    rows = [it for it in (BASIC, *ROWS) if it in chosen.only] or [it for it in (BASIC, *ROWS) if it not in LONG_ROWS]
     plan = Plan.of(rows, chosen)
     print(f"bench: load of the machine before: {os.getloadavg()[0]:.2f}", file=sys.stderr)
     report = Report(chosen.out)

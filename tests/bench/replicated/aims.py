@@ -8,7 +8,7 @@ from bench.comparison import runs, shard_aims
 from bench.comparison.aims import Row
 from bench.comparison.runs import ONLY, troubles
 from bench.comparison.shard_aims import CPU, P50, P99, RATE, Aim
-from bench.replicated.work import KAFKA, NATS, PACE, SINGLE
+from bench.replicated.work import GROWTH_SECONDS, GROWTH_SHARE, KAFKA, NATS, PACE, SINGLE
 
 KAFKA_TITLE = "Kafka without fsync"
 NATS_TITLE = "NATS JetStream with fsync"
@@ -151,6 +151,27 @@ def overload(shards: int, ours: dict, _: dict[str, dict]) -> list[Row]:
     return [Row(f"Ten times the capacity, {shards:,} shards", "keeps 80 %, throttles the rest", text, verdict)]
 
 
+def growth(_: int, ours: dict, __: dict[str, dict]) -> list[Row]:
+    return new_pods(f"3 pods become 6, {ours['retainedBytes'] / 2**30:.2f} GiB on each", ours)
+
+
+def growth_with_bucket(_: int, ours: dict, __: dict[str, dict]) -> list[Row]:
+    bucket = f"a bucket that lacks {ours['notUploadedBytes'] / 2**30:.2f} GiB"
+    return new_pods(f"3 pods become 6, {ours['retainedBytes'] / 2**30:.2f} GiB on each, {bucket}", ours)
+
+
+def new_pods(work: str, ours: dict) -> list[Row]:
+    samples, load = ours["samples"], ours["load"]
+    judged = min(samples, key=lambda sample: abs(sample["seconds"] - GROWTH_SECONDS))
+    found = []
+    for share, verb in (("led", "lead"), ("stored", "store")):
+        reached = next((it for it in samples if it[share] >= GROWTH_SHARE), None)
+        when = f"reached after {reached['seconds']:.0f} s" if reached else f"not reached in {samples[-1]['seconds']:.0f} s"
+        aim = f"the new pods {verb} {GROWTH_SHARE:.0%} of the writes after {GROWTH_SECONDS} s"
+        found.append(Row(work, aim, f"{judged[share]:.0%}; {when}", judged[share] >= GROWTH_SHARE))
+    return [*found, slowest_put(work, load["latencyMs"]["max"] / 1000, troubles([load]))]
+
+
 JUDGES: dict[str, shard_aims.Judge] = {
     "put-record": put_record,
     "shards": throughput,
@@ -165,4 +186,6 @@ JUDGES: dict[str, shard_aims.Judge] = {
     "burst-node-off": burst_with_node_off,
     "failover": failover,
     "overload": overload,
+    "growth": growth,
+    "growth-bucket": growth_with_bucket,
 }

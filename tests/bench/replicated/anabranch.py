@@ -5,6 +5,7 @@ Every stream has four shards, AWS's limits lifted, signatures verified; the gene
 
 from __future__ import annotations
 
+import functools
 import json
 import os
 import subprocess
@@ -12,6 +13,7 @@ import sys
 import time
 from pathlib import Path
 
+from bench.comparison.warm_up import Timing, WarmLoad
 from bench.replicated.testbed import UNLIMITED, VALUES
 from bench.replicated.work import GROUPS, MANY, ONE, PACE, PACED, SATURATED, Figure
 from e2e.installation import Installation, make_namespace, release
@@ -35,15 +37,15 @@ WORK = {
 }
 
 
-def load(installation: Installation, stream: str, *work: str, seconds: int) -> Figure:
+def load(installation: Installation, stream: str, work: tuple[str, ...], timing: Timing) -> dict:
     url, access_key, secret_key = installation.access()
     env = {**os.environ, "AWS_ACCESS_KEY_ID": access_key, "AWS_SECRET_ACCESS_KEY": secret_key, "AWS_REGION": "us-east-1"}
     command = [f"{binary()}-bench", *work, "--output", "json", "--stream", stream]
-    command += ["--endpoint-url", url, "--duration", f"{seconds}s", "--keep"]
-    done = subprocess.run(command, env=env, capture_output=True, text=True, timeout=120)
+    command += ["--endpoint-url", url, *timing.flags(), "--keep"]
+    done = subprocess.run(command, env=env, capture_output=True, text=True, timeout=timing.seconds + 120)
     if not done.stdout.strip():
         raise RuntimeError(done.stderr)
-    return Figure.of(json.loads(done.stdout))
+    return json.loads(done.stdout)
 
 
 def processor_seconds(stream: str) -> float:
@@ -83,7 +85,7 @@ def measure(
         name, installation = f"bench-{number}", installations[title]
         installation.stream(name, GROUPS, shardLimits=UNLIMITED, deletionPolicy="Delete", **STREAMS[title])
         for work, flags in WORK.items():
-            found[title][work] = load(installation, name, *flags, seconds=seconds)
+            found[title][work] = Figure.of(WarmLoad(functools.partial(load, installation, name, flags), seconds)())
             print(f"bench: {title}, {work}: {found[title][work]}", file=sys.stderr)
         installation.kubectl("delete", "datastream", name, "--wait=true", "--timeout=120s")
     at_rest = ""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import functools
-import itertools
 import json
 import re
 import shutil
@@ -15,27 +14,33 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from bench.comparison.processes import Process, free_port
-from bench.comparison.runs import ONLY, median, p99, take_turns, troubles
-from bench.replicated.usage import Usage, told
+from bench.comparison.runs import ONLY, median, p99, rate
+from bench.comparison.warm_up import STEP, Timing, WarmLoad
+from bench.replicated.usage import Usage, repeat, told
 from bench.replicated.work import BACKLOG_RECORDS, BATCH, GROUPS, MANY, ONE, PACE, PACED, RECORD_BYTES, SATURATED, Figure, Plan
 
 LOAD = Path(__file__).resolve().parent / "load-kafka"
 VERSION = re.search(r"<kafka.version>(.*)</kafka.version>", (LOAD / "pom.xml").read_text()).group(1)
-TITLE = f"Kafka {VERSION}, 3 brokers, `acks=all`, `flush.messages=1`, batches of 512 KiB"
-BATCH_BYTES = 512 << 10
-TOPIC = "bench"
-#: As its own scripts start it, but for half the memory: three share this machine.
-SERVER_MEMORY = "-Xmx512m"
-#: Longer than the others': its compiler works while it runs.
-WARM_UP_SECONDS = 5
-#: Of new servers and a new client, before the first measurement with many partitions.
-FIRST_WARM_UP_SECONDS = 20
-#: Of a run that follows another one of the same load.
-NEXT_WARM_UP_SECONDS = 2
+TITLE = f"Kafka {VERSION}, 3 brokers, `acks=all`, `flush.messages=1`"
+#: As kafka-run-class.sh and kafka-server-start.sh start a broker.
+BROKER_JVM = (
+    "-Xmx1G",
+    "-Xms1G",
+    "-XX:+UseG1GC",
+    "-XX:MaxGCPauseMillis=20",
+    "-XX:InitiatingHeapOccupancyPercent=35",
+    "-XX:+ExplicitGCInvokesConcurrent",
+    "-XX:MaxInlineLevel=15",
+)
+FSYNC = "log.flush.interval.messages=1\n"
+#: A warm-up replaces a topic with more records, which take 9 GB with their replicas. Otherwise it could fill the disk.
+TOPIC_RECORDS_MAX = 3_000_000
+#: The loads in `Keyed.java` for the row with fsync.
+WORK = {SATURATED: "batches", PACED: f"paced {PACE} 5", ONE: "singles 1", MANY: "singles 32"}
 #: The rows that Kafka has too, and their loads in `Keyed.java`. Of two values of `linger.ms`, the one with the lower p99 counts.
 ROWS = {
     "shards": ("batches",),
-    "paced": (f"paced {PACE} 5",),
+    "paced": (f"paced {PACE} 5", f"paced {PACE} 0"),
     "fan-out": (f"fan-out {PACE} 5", f"fan-out {PACE} 0"),
     "backlog": (f"backlog {BACKLOG_RECORDS}",),
 }
@@ -75,115 +80,112 @@ log.segment.delete.delay.ms=0
 class Servers:
     """Three of them, for as long as the stack is open."""
 
-    def __init__(self, class_path: str, scratch: Path, running: contextlib.ExitStack):
-        self._java = ["java", "-cp", class_path]
+    def __init__(self, class_path: str, scratch: Path, running: contextlib.ExitStack, more_settings: str):
         ports, controllers = [free_port() for _ in range(3)], [free_port() for _ in range(3)]
 
         def start(number: int) -> Process:
             folder = scratch / f"kafka-{number}"
             folder.mkdir(parents=True)
-            (folder / "server.properties").write_text(settings(number, ports[number], controllers, folder / "data"))
-            self.run("kafka.tools.StorageTool", "format", "-t", "AnabranchBenchmarkAAAA", "-c", folder / "server.properties")
-            command = ["java", SERVER_MEMORY, "-cp", class_path, "kafka.Kafka", str(folder / "server.properties")]
+            (folder / "server.properties").write_text(
+                settings(number, ports[number], controllers, folder / "data") + more_settings
+            )
+            run_tool(
+                class_path,
+                "kafka.tools.StorageTool",
+                "format",
+                "-t",
+                "AnabranchBenchmarkAAAA",
+                "-c",
+                folder / "server.properties",
+            )
+            command = ["java", *BROKER_JVM, "-cp", class_path, "kafka.Kafka", str(folder / "server.properties")]
             return running.enter_context(Process(command, controllers[number], folder / "server.log"))
 
         with ThreadPoolExecutor(3) as pool:
             self.pids = {f"broker-{number}": server.pid for number, server in enumerate(pool.map(start, range(3)))}
         self.addresses = ",".join(f"127.0.0.1:{port}" for port in ports)
 
-    def run(self, main: str | Path, *arguments: object, timeout: int = 120) -> str:
-        command = [*self._java, str(main), *map(str, arguments)]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=timeout)
-        if done.returncode != 0:
-            raise RuntimeError(f"{main}: {done.stdout[-2000:]}{done.stderr[-2000:]}")
-        return done.stdout
 
-    def make_topic(self) -> None:
-        arguments = ["--bootstrap-server", self.addresses, "--create", "--topic", TOPIC, "--partitions", GROUPS]
-        arguments += ["--replication-factor", 3, "--config", "flush.messages=1", "--config", "min.insync.replicas=2"]
-        self.run("org.apache.kafka.tools.TopicCommand", *arguments)
+def run_tool(class_path: str, main: str, *arguments: object) -> None:
+    done = subprocess.run(["java", "-cp", class_path, main, *map(str, arguments)], capture_output=True, text=True, timeout=600)
+    if done.returncode != 0:
+        raise RuntimeError(f"{main}: {done.stdout[-2000:]}{done.stderr[-2000:]}")
 
-    def perform(self, rate: int, seconds: int, expected_rate: int) -> Figure:
-        """By Kafka's own measure: one client, which fills batches and waits five milliseconds for more records."""
-        count = expected_rate * (WARM_UP_SECONDS + seconds)
-        arguments = ["--topic", TOPIC, "--num-records", count, "--record-size", RECORD_BYTES, "--throughput", rate]
-        arguments += ["--warmup-records", expected_rate * WARM_UP_SECONDS, "--bootstrap-server", self.addresses]
-        arguments += ["--command-property", "acks=all", f"batch.size={BATCH_BYTES}"]
-        last = self.run("org.apache.kafka.tools.ProducerPerformance", *arguments).strip().splitlines()[-1]
-        number = r"([0-9.]+)"
-        rate_found = re.search(number + " records/sec", last)
-        quantiles = re.search(number + " ms 50th, .*?" + number + " ms 99th", last)
-        return Figure(float(rate_found[1]), float(quantiles[1]), float(quantiles[2]))
 
-    def at_a_time(self, callers: int, seconds: int) -> Figure:
-        arguments = [self.addresses, TOPIC, callers, RECORD_BYTES, WARM_UP_SECONDS, seconds]
-        return Figure.of(json.loads(self.run(LOAD / "AtATime.java", *arguments).strip().splitlines()[-1]))
+class Generator:
+    """A Java program that makes one run for each line of its input, and then prints `done`. So its JVM stays warm."""
+
+    def __init__(self, class_path: str, source: Path, scratch: Path, running: contextlib.ExitStack, *arguments: object) -> None:
+        subprocess.run(["javac", "-proc:none", "-cp", class_path, "-d", scratch / "classes", source], check=True, timeout=300)
+        command = ["java", "-cp", f"{scratch / 'classes'}:{class_path}", source.stem, *map(str, arguments)]
+        self._log = scratch / "client.log"
+        with self._log.open("w") as log:
+            self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True)
+        running.callback(self.process.wait)
+        running.callback(self.process.kill)
+
+    def run(self, *words: object, seconds_max: int) -> list[str]:
+        """Returns the lines that the run has printed."""
+        deadline = threading.Timer(seconds_max, self.process.kill)
+        deadline.start()
+        try:
+            print(*words, file=self.process.stdin, flush=True)
+            lines = []
+            for line in self.process.stdout:
+                if line == "done\n":
+                    return lines
+                lines.append(line.strip())
+        finally:
+            deadline.cancel()
+        raise RuntimeError(f"the client of Kafka ended\n{self._log.read_text()[-2000:]}")
 
 
 def measure(cache: Path, scratch: Path, seconds: int) -> dict[str, Figure]:
-    class_path = install(cache)
-    found = {}
-    with contextlib.ExitStack() as running:
-        servers = Servers(class_path, scratch, running)
-        servers.make_topic()
-        measurements = {
-            SATURATED: lambda: servers.perform(-1, seconds, 50_000),
-            PACED: lambda: servers.perform(PACE, seconds, PACE),
-            ONE: lambda: servers.at_a_time(1, seconds),
-            MANY: lambda: servers.at_a_time(32, seconds),
-        }
-        for name, work in measurements.items():
-            found[name] = work()
-            print(f"bench: Kafka, {name}: {found[name]}", file=sys.stderr)
-    return found
+    with contextlib.closing(Client(cache, scratch, FSYNC)) as client:
+        loads = {name: WarmLoad(functools.partial(client.run, load, GROUPS), seconds) for name, load in WORK.items()}
+        return {name: Figure.of(told(load())) for name, load in loads.items()}
 
 
 class Client:
-    """Measures without fsync, which is Kafka's default. One process runs all loads, so that its code is compiled only once."""
+    """Three brokers and one generator, which start with the first run and serve all loads."""
 
-    def __init__(self, cache: Path, scratch: Path) -> None:
+    def __init__(self, cache: Path, scratch: Path, more_settings: str = "") -> None:
         self._cache = cache
         self._scratch = scratch
+        self._more_settings = more_settings
         self._running = contextlib.ExitStack()
-        self._process: subprocess.Popen[str] | None = None
+        self._generator: Generator | None = None
         self._pids: dict[str, int] = {}
+        self._topic_number = 0
+        self._topic_records = 0.0
 
     def close(self) -> None:
         self._running.close()
 
     def measure(self, row: str, partitions: int, plan: Plan) -> dict:
-        warm_ups = itertools.chain(
-            [WARM_UP_SECONDS if self._process else FIRST_WARM_UP_SECONDS], itertools.repeat(NEXT_WARM_UP_SECONDS)
-        )
+        found = repeat({load: functools.partial(self.run, load, partitions) for load in ROWS[row]}, plan)
+        sound = [reports for reports in found.values() if all(rate(it) and not it["errors"] for it in reports)]
+        return {ONLY: min(sound or found.values(), key=lambda reports: median(reports, p99))}
 
-        def run(load: str) -> dict:
-            return self._run(load, partitions, next(warm_ups), plan.seconds)
+    def run(self, load: str, partitions: int, timing: Timing) -> dict:
+        self._generator = self._generator or self._start()
+        if timing == STEP and self._topic_records > TOPIC_RECORDS_MAX:
+            self._topic_number += 1
+            self._topic_records = 0
+        is_backlog = load in ROWS["backlog"]
+        topic = f"backlog-{partitions}" if is_backlog else f"keyed-{partitions}-{self._topic_number}"
+        with Usage(self._pids) as usage:
+            words = (topic, partitions, timing.lead_seconds, timing.seconds, load)
+            lines = self._generator.run(*words, seconds_max=timing.seconds + 180)
+        report = json.loads(next(line for line in lines if line.startswith("{")))
+        if not is_backlog:
+            self._topic_records += rate(report) * (timing.lead_seconds + timing.seconds)
+        return report | {"load": load, "processes": usage.of_last(timing.seconds)}
 
-        found = take_turns({load: functools.partial(run, load) for load in ROWS[row]}, plan.repetitions)
-        return {ONLY: min(found.values(), key=lambda reports: (bool(troubles(reports)), median(reports, p99)))}
-
-    def _start(self) -> subprocess.Popen[str]:
+    def _start(self) -> Generator:
         class_path = install(self._cache)
-        servers = Servers(class_path, self._scratch, self._running)
-        command = ["java", "-cp", class_path, str(LOAD / "Keyed.java"), servers.addresses, str(RECORD_BYTES), str(BATCH)]
-        log = self._running.enter_context((self._scratch / "client.log").open("w"))
-        process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log, text=True)
-        self._running.callback(process.wait)
-        self._running.callback(process.kill)
-        self._pids = servers.pids | {"client": process.pid}
-        return process
-
-    def _run(self, load: str, partitions: int, warm_up: int, seconds: int) -> dict:
-        process = self._process = self._process or self._start()
-        deadline = threading.Timer(seconds + 180, process.kill)
-        deadline.start()
-        try:
-            with Usage(self._pids) as usage:
-                print(partitions, warm_up, seconds, load, file=process.stdin, flush=True)
-                line = next((line for line in process.stdout if line.startswith("{")), None)
-        finally:
-            deadline.cancel()
-        if line is None:
-            log = (self._scratch / "client.log").read_text()[-2000:]
-            raise RuntimeError(f"the client of Kafka ended\n{log}")
-        return told(json.loads(line) | {"load": load, "processes": usage.of_last(seconds)})
+        servers = Servers(class_path, self._scratch, self._running, self._more_settings)
+        arguments = (servers.addresses, RECORD_BYTES, BATCH)
+        generator = Generator(class_path, LOAD / "Keyed.java", self._scratch, self._running, *arguments)
+        self._pids = servers.pids | {"client": generator.process.pid}
+        return generator

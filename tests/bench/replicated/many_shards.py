@@ -7,14 +7,14 @@ import functools
 import os
 import signal
 import time
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
 from botocore.exceptions import BotoCoreError, ClientError
 
-from bench.comparison.runs import ONLY, take_turns, troubles
+from bench.comparison.runs import ONLY, troubles
+from bench.comparison.warm_up import Load
 from bench.replicated.testbed import CHANGE_SECONDS_MAX, Testbed
-from bench.replicated.usage import told
+from bench.replicated.usage import repeat, told
 from bench.replicated.work import BACKLOG_RECORDS, BATCH, PACE, Plan
 from harness import kinesis as k
 
@@ -22,7 +22,6 @@ from harness import kinesis as k
 STEADY = ("--rate", "2000")
 #: Calls that fill the caches of a pod: 100 MB.
 FILL_CALLS = 200
-WARM_UP_CALLS = 100
 FILL_SECONDS_MAX = 180
 SMALL_POD = "512Mi"
 FEW_SHARDS = 4
@@ -33,25 +32,22 @@ FAILOVER_SECONDS_MAX = 60
 
 
 def put_record(bed: Testbed, shards: int, plan: Plan) -> dict:
-    name = f"puts-{shards}"
-    bed.stream(name, shards)
-    run = functools.partial(bed.run, "put-record", name, shards, plan.seconds, warm_up=1)
-    return repeat({str(count): functools.partial(run, "--producers", str(count)) for count in plan.producers}, plan)
+    load = functools.partial(load_on, bed, stream_for_puts(bed, shards), shards, "put-record")
+    return repeat({str(count): load("--producers", str(count)) for count in plan.producers}, plan)
 
 
 def puts(bed: Testbed, shards: int, plan: Plan) -> dict:
-    return repeat({ONLY: put_records(bed, shards, plan)}, plan)
+    return repeat({ONLY: load_on(bed, stream_for_puts(bed, shards), shards, "put-records")}, plan)
 
 
 def paced(bed: Testbed, shards: int, plan: Plan) -> dict:
-    return repeat({ONLY: functools.partial(put_records(bed, shards, plan), "--rate", str(PACE))}, plan)
+    return repeat({ONLY: load_on(bed, stream_for_puts(bed, shards), shards, "put-records", "--rate", str(PACE))}, plan)
 
 
 def fan_out(bed: Testbed, shards: int, plan: Plan) -> dict:
     """From the time when a record is due at its producer to its delivery, with one subscription to each shard."""
-    name = warm_stream(bed, shards)
     flags = ("--all-shards", "--consumers", "1", "--rate", str(PACE))
-    return repeat({ONLY: functools.partial(bed.run, "subscribe", name, shards, plan.seconds, *flags)}, plan)
+    return repeat({ONLY: load_on(bed, stream_for_puts(bed, shards), shards, "subscribe", *flags)}, plan)
 
 
 def backlog(bed: Testbed, shards: int, plan: Plan) -> dict:
@@ -64,29 +60,22 @@ def backlog(bed: Testbed, shards: int, plan: Plan) -> dict:
         raise RuntimeError(f"the backlog is incomplete{problems}")
     # Like the consumers of Kafka, each has a thread and decodes its records.
     flags = ("--fill", "0", "--divide", "--decode", "--threads", "4")
-    return repeat({ONLY: functools.partial(bed.run, "get-records", name, shards, plan.seconds, *flags)}, plan)
+    return repeat({ONLY: load_on(bed, name, shards, "get-records", *flags)}, plan)
 
 
 def consumers(bed: Testbed, shards: int, plan: Plan) -> dict:
-    put = put_records(bed, shards, plan)
-    return repeat({"alone": put} | {how: functools.partial(put, "--consumers", how) for how in ("poll", "subscribe")}, plan)
+    load = functools.partial(load_on, bed, stream_for_puts(bed, shards), shards, "put-records")
+    return repeat({"alone": load()} | {how: load("--consumers", how) for how in ("poll", "subscribe")}, plan)
 
 
-def put_records(bed: Testbed, shards: int, plan: Plan) -> Callable[..., dict]:
-    """A load, which takes further flags of the generator."""
-    return functools.partial(bed.put, warm_stream(bed, shards), shards, plan.seconds)
+def load_on(bed: Testbed, stream: str, shards: int, workload: str, *flags: str) -> Load:
+    return lambda timing: bed.run(workload, stream, shards, timing.seconds, *flags, warm_up=timing.lead_seconds)
 
 
-def warm_stream(bed: Testbed, shards: int) -> str:
-    """Returns its name. A new stream is slower until all its shards have leaders and records."""
+def stream_for_puts(bed: Testbed, shards: int) -> str:
     name = f"puts-{shards}"
     bed.stream(name, shards)
-    bed.put(name, shards, FILL_SECONDS_MAX, "--count", str(WARM_UP_CALLS))
     return name
-
-
-def repeat(loads: dict[str, Callable[[], dict]], plan: Plan) -> dict:
-    return take_turns({name: lambda load=load: told(load()) for name, load in loads.items()}, plan.repetitions)
 
 
 def create(bed: Testbed, shards: int, _: Plan) -> dict:

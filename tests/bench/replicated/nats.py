@@ -11,8 +11,8 @@ import sys
 from pathlib import Path
 
 from bench.comparison.processes import Process, free_port
-from bench.comparison.runs import take_turns
-from bench.replicated.usage import Usage, told
+from bench.comparison.warm_up import Timing, WarmLoad
+from bench.replicated.usage import Usage, repeat, told
 from bench.replicated.work import GROUPS, MANY, ONE, PACE, PACED, RECORD_BYTES, SATURATED, Figure, Plan
 
 SERVER = "github.com/nats-io/nats-server/v2"
@@ -67,24 +67,24 @@ class Servers:
         addresses = ",".join(f"nats://127.0.0.1:{port}" for port in ports)
         self._load = [str(programs / "load-nats"), "-servers", addresses, "-size", str(RECORD_BYTES)]
 
-    def publish(self, streams: int, seconds: int, *flags: str) -> dict:
-        command = [*self._load, "-streams", str(streams), "-duration", f"{seconds}s", *flags]
+    def publish(self, streams: int, flags: tuple[str, ...], timing: Timing) -> dict:
+        command = [*self._load, "-streams", str(streams), *timing.flags(), *flags]
         with Usage(self._pids) as usage:
-            done = subprocess.run(command, capture_output=True, text=True, timeout=seconds + 120)
+            done = subprocess.run(command, capture_output=True, text=True, timeout=timing.seconds + 120)
         if done.returncode != 0:
             raise RuntimeError(f"the client of NATS failed: {done.stderr.strip()}")
-        return told(json.loads(done.stdout) | {"processes": usage.of_last(seconds)})
+        return json.loads(done.stdout) | {"processes": usage.of_last(timing.seconds)}
 
 
 def measure(cache: Path, scratch: Path, seconds: int) -> dict[str, Figure]:
     with contextlib.ExitStack() as running:
         servers = Servers(install(cache), scratch, running)
-        return {name: Figure.of(servers.publish(GROUPS, seconds, *flags)) for name, flags in WORK.items()}
+        loads = {name: WarmLoad(functools.partial(servers.publish, GROUPS, flags), seconds) for name, flags in WORK.items()}
+        return {name: Figure.of(told(load())) for name, load in loads.items()}
 
 
 def put_record(cache: Path, scratch: Path, streams: int, plan: Plan) -> dict:
     """Each producer publishes one message and waits for its acknowledgement."""
     with contextlib.ExitStack() as running:
-        publish = functools.partial(Servers(install(cache), scratch, running).publish, streams, plan.seconds, "-warmup", "1s")
-        loads = {str(count): functools.partial(publish, "-producers", str(count)) for count in plan.producers}
-        return take_turns(loads, plan.repetitions)
+        publish = functools.partial(Servers(install(cache), scratch, running).publish, streams)
+        return repeat({str(count): functools.partial(publish, ("-producers", str(count))) for count in plan.producers}, plan)

@@ -14,14 +14,14 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from bench.replicated.usage import Usage
 from cluster import binaries, images, lifecycle
 from cluster.kubectl import Kubectl
 from cluster.state import State
-from e2e.installation import Installation, make_namespace, release
+from e2e.installation import CHART, Installation, make_namespace, release
 from harness.cluster import NODES, Cluster, locked
 from harness.server import binary
 from image import anabranch as image
@@ -42,10 +42,16 @@ FREE_BYTES_MIN = 12 << 30
 
 
 class Testbed:
-    def __init__(self, installation: Installation) -> None:
+    def __init__(self, installation: Installation, chart: Path = CHART, values: Sequence[str] = ()) -> None:
         self.installation = installation
+        self._chart = chart
+        self._values = values
         self.url, access_key, secret_key = installation.access()
         self._env = {"AWS_ACCESS_KEY_ID": access_key, "AWS_SECRET_ACCESS_KEY": secret_key, "AWS_REGION": "us-east-1"}
+
+    def install_in(self, namespace: str, *values: str) -> Testbed:
+        """Another installation of the same chart, with further values."""
+        return Testbed(_release(self.installation.cluster, namespace, self._chart, [*self._values, *values]))
 
     def streams(self) -> list[str]:
         """Without the internal streams, which a gateway creates again when they are deleted."""
@@ -67,12 +73,15 @@ class Testbed:
             spec = {"shards": shards, "replication": {"factor": 3}, "shardLimits": UNLIMITED, "deletionPolicy": "Delete"}
             spec["podTemplate"] = {"shardsPerPod": min(1000, max(100, 2 * shards, room)), "resources": resources}
             self.installation.apply("DataStream", name, spec)
-        self.installation.until(f"{name} is Ready", lambda: self._is_ready(name), CHANGE_SECONDS_MAX)
+        self.until_ready(name)
         if name in existing:
             return None
         seconds = time.monotonic() - begun
         print(f"bench: created {name} in {seconds:.1f} s", file=sys.stderr)
         return seconds
+
+    def until_ready(self, name: str) -> None:
+        self.installation.until(f"{name} is Ready", lambda: self._is_ready(name), CHANGE_SECONDS_MAX)
 
     def _is_ready(self, name: str) -> bool:
         try:
@@ -169,7 +178,7 @@ class Testbed:
 def testbed(chart: Path, values: list[str], keep: bool) -> Iterator[Testbed]:
     try:
         cluster = _kept_cluster() if keep else Cluster.made()
-        yield Testbed(_installation(cluster, chart, values))
+        yield Testbed(_installation(cluster, chart, values), chart, values)
     finally:
         if keep:
             print(f"bench: the cluster keeps running until --down. KUBECONFIG={KEPT.kubeconfig}", file=sys.stderr)
@@ -209,14 +218,17 @@ def _installation(cluster: Cluster, chart: Path, values: list[str]) -> Installat
         file.unlink()
     if installed is None:
         make_namespace(cluster, NAMESPACE)
-        settings = [part for value in (VALUES, *values) for part in ("--set", value)]
-        installation = release(cluster, NAMESPACE, *settings, chart=chart)
+        installation = _release(cluster, NAMESPACE, chart, values)
     else:
         installation = Installation(cluster, NAMESPACE, [])
         if installed != version:
             _restart(installation)
     record.write_text(version)
     return installation
+
+
+def _release(cluster: Cluster, namespace: str, chart: Path, values: list[str]) -> Installation:
+    return release(cluster, namespace, *(f"--set={value}" for value in (VALUES, *values)), chart=chart)
 
 
 def _restart(installation: Installation) -> None:

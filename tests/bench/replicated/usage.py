@@ -6,7 +6,12 @@ import os
 import sys
 import threading
 import time
+from collections.abc import Mapping
 from pathlib import Path
+
+from bench.comparison.runs import Runs, take_turns
+from bench.comparison.warm_up import Load, WarmLoad
+from bench.replicated.work import Plan
 
 TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 INTERVAL_SECONDS = 0.2
@@ -58,6 +63,12 @@ class Usage:
 def told(report: dict) -> dict:
     print(f"bench: {describe(report)}", file=sys.stderr)
     return report
+
+
+def repeat(loads: Mapping[str, Load], plan: Plan) -> dict[str, Runs]:
+    """Warms each load up, and prints and returns its measured runs."""
+    warm = {name: WarmLoad(load, plan.seconds) for name, load in loads.items()}
+    return take_turns({name: lambda run=run: told(run()) for name, run in warm.items()}, plan.repetitions)
 
 
 def describe(report: dict) -> str:

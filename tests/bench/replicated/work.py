@@ -45,7 +45,14 @@ ROWS = {
     "memory": (1000,),
     "failover": (1000,),
     "overload": (80,),
+    "growth": (24,),
+    "growth-bucket": (24,),
 }
+#: They run only if they are named, because they need minutes and up to 50 GiB of disk space.
+LONG_ROWS = ("growth", "growth-bucket")
+#: The aim for a pool that doubles: the new pods take this share of the writes after this time.
+GROWTH_SHARE = 0.4
+GROWTH_SECONDS = 120
 
 
 @dataclass(frozen=True)
@@ -59,6 +66,8 @@ class Plan:
     repetitions: int
     #: The loads of the row put-record.
     producers: list[int]
+    #: Multiplies the retained data of the rows of growth.
+    scale: float
 
     @classmethod
     def of(cls, rows: list[str], chosen: argparse.Namespace) -> Plan:
@@ -66,7 +75,7 @@ class Plan:
         # An overload comes last, because it leaves the gateway with more memory than other loads do.
         steps.sort(key=lambda step: (step[0] == "overload", step[1]))
         memory_seconds = FULL_MEMORY_SECONDS if chosen.full else 3 * chosen.seconds
-        return cls(steps, chosen.seconds, memory_seconds, chosen.repetitions, chosen.producers)
+        return cls(steps, chosen.seconds, memory_seconds, chosen.repetitions, chosen.producers, chosen.scale)
 
     def shard_counts(self, row: str) -> list[int]:
         return [shards for name, shards in self.steps if name == row]
@@ -79,14 +88,15 @@ class Figure:
     rate: float
     p50: float
     p99: float
+    is_warm: bool
 
     @classmethod
     def of(cls, report: dict) -> Figure:
         """From the JSON of `anabranch-bench` and of the loads here."""
-        return cls(report["recordsPerSecond"], report["latencyMs"]["p50"], report["latencyMs"]["p99"])
+        return cls(report["recordsPerSecond"], report["latencyMs"]["p50"], report["latencyMs"]["p99"], report["isWarm"])
 
     def __str__(self) -> str:
-        return f"{self.rate:,.0f}/s, p50 {self.p50:.2f} ms, p99 {self.p99:.2f} ms"
+        return f"{self.rate:,.0f}/s, p50 {self.p50:.2f} ms, p99 {self.p99:.2f} ms" + ("" if self.is_warm else ", not warm")
 
 
 def table(found: dict[str, dict[str, Figure]], base: str | None) -> str:

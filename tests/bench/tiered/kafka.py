@@ -3,19 +3,21 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import subprocess
 import sys
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 from bench.comparison.processes import Process, free_port
-from bench.replicated.kafka import BATCH_BYTES, LOAD, TOPIC, VERSION, install, settings
+from bench.replicated.kafka import BROKER_JVM, LOAD, VERSION, Generator, install, run_tool, settings
 from bench.tiered.testbed import MIB, scratch
 from harness import kinesis as k
 
 TITLE = f"Kafka {VERSION} and `LocalTieredStorage`"
-#: The first readers warm up the compiler of the broker.
-READS = 3
+TOPIC = "bench"
+BATCH_BYTES = 512 << 10
 TIERED = """
 min.insync.replicas=1
 offsets.topic.replication.factor=1
@@ -51,31 +53,30 @@ def local_bytes(data: Path) -> int | None:
     return None
 
 
-def cold_read(records: int) -> float:
-    """The best MB/s of one consumer with fetches of 10 MiB, like those of `GetRecords`. Joining its group does not count."""
-    java = ["java", "-Xmx1g", "-cp", class_path()]
-
-    def tool(main: str, *arguments: object) -> str:
-        done = subprocess.run([*java, main, *map(str, arguments)], capture_output=True, text=True, timeout=600, check=False)
-        assert done.returncode == 0, f"{main}: {done.stdout[-2000:]}{done.stderr[-2000:]}"
-        return done.stdout
-
+@contextlib.contextmanager
+def cold_reader(records: int) -> Iterator[Callable[[], float]]:
+    """Yields a read of all records, which returns its MB/s. Joining the consumer group does not count."""
+    jars = class_path()
+    tool = functools.partial(run_tool, jars)
     with scratch(3 * records * 1_024) as folder:
         port, controller, file = free_port(), free_port(), folder / "server.properties"
         file.write_text(f"{settings(0, port, [controller], folder / 'data')}{TIERED}rsm.config.dir={folder}\n")
         tool("kafka.tools.StorageTool", "format", "-t", "AnabranchBenchmarkAAAA", "-c", file)
         topic = ("--bootstrap-server", f"127.0.0.1:{port}", "--topic", TOPIC)
-        with Process([*java, "kafka.Kafka", str(file)], port, folder / "server.log"):
+        broker = ["java", *BROKER_JVM, "-cp", jars, "kafka.Kafka", str(file)]
+        with Process(broker, port, folder / "server.log"), contextlib.ExitStack() as running:
             tool("org.apache.kafka.tools.TopicCommand", *topic, "--create", *(f"--config={it}" for it in TOPIC_SETTINGS))
             load = ("--num-records", records, "--record-size=1024", "--throughput=-1")
             tool("org.apache.kafka.tools.ProducerPerformance", *topic, *load, "--command-property", f"batch.size={BATCH_BYTES}")
             k.eventually(lambda: local_bytes(folder / "data") == 0, seconds=600, what="the local trim of Kafka")
-            rates = []
-            for _ in range(READS):
-                output = tool(
-                    "org.apache.kafka.tools.ConsumerPerformance", *topic, "--num-records", records, "--fetch-size", 10 * MIB
-                )
-                report = dict(zip(*(line.split(", ") for line in output.splitlines()[-2:]), strict=True))
-                assert int(report["data.consumed.in.nMsg"]) == records, output
-                rates.append(records * 1_024 / float(report["fetch.time.ms"]) / 1e3)
-    return max(rates)
+            consumer = Generator(jars, Path(__file__).with_name("Reread.java"), folder, running)
+
+            def read() -> float:
+                # The fetches are as large as those of `GetRecords`.
+                flags = ("--num-records", records, "--fetch-size", 10 * MIB, "--group", k.unique_name("group"))
+                lines = consumer.run(*topic, *flags, seconds_max=600)
+                report = dict(zip(*(line.split(", ") for line in lines[-2:]), strict=True))
+                assert int(report["data.consumed.in.nMsg"]) == records, lines
+                return records * 1_024 / float(report["fetch.time.ms"]) / 1e3
+
+            yield read

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import functools
 import os
+import statistics
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
+from bench.comparison.warm_up import Speed, until_warm
 from bench.tiered import kafka
 from bench.tiered.testbed import CALL_BYTES, GIB, STREAM, Row, Testbed, generate, scaled
 from harness import kinesis as k
@@ -16,12 +19,20 @@ from harness.server import Server, binary
 
 #: About 1 GB: thirty times the memory for downloads.
 CALLS = 2_000
+CODECS = ("json", "cbor")
+READS = 3
 
 
-def read_shard(server: Server, records: int, codec: str) -> str:
+def read_shard(server: Server, records: int, codec: str) -> float:
+    """In MB/s."""
     report = generate(server, "get-records", "--shards=1", "--fill=0", "--consumers=1", "--rounds=1", "--codec", codec)
     assert report["records"] == records, report
-    return f"{report['megabytesPerSecond']:.0f} MB/s with {codec.upper()}"
+    return report["megabytesPerSecond"]
+
+
+def warm_rate(read: Callable[[], float]) -> str:
+    warm_up = until_warm(lambda: Speed(read()))
+    return f"{statistics.median(read() for _ in range(READS)):.0f} MB/s (warm-up: {warm_up})"
 
 
 def cold(scale: float) -> Iterator[Row]:
@@ -34,7 +45,8 @@ def cold(scale: float) -> Iterator[Row]:
         k.eventually(lambda: kinesis.get_records(ShardIterator=position, Limit=1)["Records"])
         result = f"{bed.proxy.counts('/shards/').total()} requests, {(time.monotonic() - started) * 1e3:.0f} ms"
         yield "First cold record after a start", result, "3 requests"
-        yield "Cold read of one shard", ", ".join(read_shard(server, records, it) for it in ("json", "cbor")), "100 MB/s"
+        rates = ", ".join(f"{read_shard(server, records, it):.0f} MB/s with {it.upper()}" for it in CODECS)
+        yield "Cold read of one shard", rates, "100 MB/s"
 
 
 def directory(scale: float) -> Iterator[Row]:
@@ -43,9 +55,10 @@ def directory(scale: float) -> Iterator[Row]:
     with Testbed.open(3 * calls * CALL_BYTES) as bed:
         (bed.folder / "bucket").mkdir()
         with bed.with_cold_shard(calls, f"file://{bed.folder}/bucket") as (server, records):
-            own = ", ".join(read_shard(server, records, it) for it in ("json", "cbor"))
+            own = ", ".join(f"{it.upper()}: {warm_rate(functools.partial(read_shard, server, records, it))}" for it in CODECS)
     yield "Cold read of one shard from a directory", own, "ahead of Kafka"
-    yield f"The same with {kafka.TITLE}", f"{kafka.cold_read(records):.0f} MB/s", ""
+    with kafka.cold_reader(records) as read:
+        yield f"The same with {kafka.TITLE}", warm_rate(read), ""
 
 
 def listing(scale: float) -> Iterator[Row]:

@@ -1,7 +1,4 @@
-import com.sun.management.OperatingSystemMXBean;
-import java.lang.management.ManagementFactory;
 import java.time.Duration;
-import java.util.concurrent.atomic.AtomicLong;
 import software.amazon.awssdk.services.cloudwatch.CloudWatchAsyncClient;
 import software.amazon.awssdk.services.dynamodb.DynamoDbAsyncClient;
 import software.amazon.awssdk.services.kinesis.KinesisAsyncClient;
@@ -23,17 +20,8 @@ import software.amazon.kinesis.retrieval.RetrievalSpecificConfig;
 import software.amazon.kinesis.retrieval.fanout.FanOutConfig;
 import software.amazon.kinesis.retrieval.polling.PollingConfig;
 
-/**
- * Reads a stream from its start: Application STREAM polling|fan-out postgres|parquet|stream|function URL.
- *
- * <p>After each call, it prints how many records it has processed and stored, and the processor time in ms.
- */
+/** Reads a stream from its start: Application STREAM polling|fan-out postgres|parquet|stream|function URL. */
 public final class Application implements ShardRecordProcessor {
-    private static final OperatingSystemMXBean SYSTEM =
-            (OperatingSystemMXBean) ManagementFactory.getOperatingSystemMXBean();
-    private static final AtomicLong PROCESSED = new AtomicLong();
-    private static final AtomicLong STORED = new AtomicLong();
-
     private final String target;
     private final String url;
     private Sink sink;
@@ -102,11 +90,8 @@ public final class Application implements ShardRecordProcessor {
             boolean isStored = sink.write(input.records(), input.millisBehindLatest() == 0);
             if (isStored) {
                 input.checkpointer().checkpoint();
-                STORED.addAndGet(pending);
                 pending = 0;
             }
-            long processed = PROCESSED.addAndGet(count);
-            System.out.println(processed + " " + STORED.get() + " " + SYSTEM.getProcessCpuTime() / 1_000_000);
         });
     }
 

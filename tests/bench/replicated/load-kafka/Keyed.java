@@ -9,6 +9,7 @@ import java.util.HexFormat;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.Callable;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Executors;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.ThreadLocalRandom;
@@ -30,9 +31,11 @@ import org.apache.kafka.common.serialization.ByteBufferDeserializer;
  * The loads of `anabranch-bench` on Kafka: records with random keys, acknowledged by all replicas in sync.
  * Arguments: servers, bytes of a record, records of a batch.
  *
- * Each line of the input is one run: partitions, seconds of warm-up, seconds, and one of these loads. Each result is a line of JSON.
+ * Each line of the input is one run: topic, partitions, seconds before the measurement, seconds, and one of these loads.
+ * Each result is a line of JSON, and the line `done`.
  *
  *   batches               as many records as are taken
+ *   singles CALLERS       each caller waits for the acknowledgement of one record
  *   paced RATE LINGER     so many records a second; a latency ends with the acknowledgement
  *   fan-out RATE LINGER   the same; a latency ends when a consumer has the record
  *   backlog RECORDS       a consumer group reads so many records again and again
@@ -44,6 +47,10 @@ public final class Keyed {
     private static final Duration POLL = Duration.ofMillis(100);
     /** How long a consumer waits for the last records. */
     private static final long DELIVERY_WAIT = 5 * SECOND;
+    /** Producers last as long as their topic, so that no run pays for new connections and buffers. */
+    private static final Map<ProducerKey, KafkaProducer<byte[], byte[]>> CLIENTS = new ConcurrentHashMap<>();
+
+    private record ProducerKey(int number, int lingerMs, int batchBytes) {}
 
     private final String servers;
     private final String topic;
@@ -59,10 +66,10 @@ public final class Keyed {
 
     private Keyed(String servers, int recordBytes, String[] words) {
         this.servers = servers;
-        partitions = Integer.parseInt(words[0]);
-        warmUp = Long.parseLong(words[1]);
-        seconds = Long.parseLong(words[2]);
-        topic = (words[3].equals("backlog") ? "backlog-" : "keyed-") + partitions;
+        topic = words[0];
+        partitions = Integer.parseInt(words[1]);
+        warmUp = Long.parseLong(words[2]);
+        seconds = Long.parseLong(words[3]);
         data = new byte[recordBytes];
         ThreadLocalRandom.current().nextBytes(data);
     }
@@ -79,22 +86,24 @@ public final class Keyed {
                 run.replaceTopic(existing);
                 existing = run.topic;
             }
-            switch (words[3]) {
+            switch (words[4]) {
                 case "batches" -> {
                     run.startClock();
                     run.sendBatches(batch, Long.MAX_VALUE);
                 }
-                case "paced" -> run.sendAtRate(Integer.parseInt(words[4]), Integer.parseInt(words[5]), due -> run.count(due, 1));
-                case "fan-out" -> run.sendToConsumer(Integer.parseInt(words[4]), Integer.parseInt(words[5]));
+                case "singles" -> run.sendSingles(Integer.parseInt(words[5]));
+                case "paced" -> run.sendAtRate(Integer.parseInt(words[5]), Integer.parseInt(words[6]), due -> run.count(due, 1));
+                case "fan-out" -> run.sendToConsumer(Integer.parseInt(words[5]), Integer.parseInt(words[6]));
                 case "backlog" -> {
                     if (isNew) {
-                        run.sendBatches(batch, Long.parseLong(words[4]) / batch / PRODUCERS);
+                        run.sendBatches(batch, Long.parseLong(words[5]) / batch / PRODUCERS);
                     }
                     run.readBacklog();
                 }
                 default -> throw new IllegalArgumentException(line);
             }
             run.print();
+            System.out.println("done");
         }
     }
 
@@ -105,20 +114,26 @@ public final class Keyed {
 
     /** No run has an idle topic beside it. Returns when every partition has taken a record. */
     private void replaceTopic(String existing) throws Exception {
+        CLIENTS.values().forEach(KafkaProducer::close);
+        CLIENTS.clear();
         try (var admin = Admin.create(Map.<String, Object>of("bootstrap.servers", servers))) {
             if (existing != null) {
                 admin.deleteTopics(List.of(existing)).all().get();
             }
             admin.createTopics(List.of(new NewTopic(topic, partitions, (short) 3))).all().get();
         }
-        try (var client = client(5, 16 << 10)) {
+        try (var client = newClient(5, 16 << 10)) {
             for (int partition = 0; partition < partitions; partition++) {
                 client.send(new ProducerRecord<>(topic, partition, null, data));
             }
         }
     }
 
-    private KafkaProducer<byte[], byte[]> client(int lingerMs, int batchBytes) {
+    private KafkaProducer<byte[], byte[]> client(int number, int lingerMs, int batchBytes) {
+        return CLIENTS.computeIfAbsent(new ProducerKey(number, lingerMs, batchBytes), key -> newClient(lingerMs, batchBytes));
+    }
+
+    private KafkaProducer<byte[], byte[]> newClient(int lingerMs, int batchBytes) {
         Map<String, Object> settings = Map.of(
             "bootstrap.servers", servers, "acks", "all", "linger.ms", lingerMs, "batch.size", batchBytes, "buffer.memory", 256 << 20);
         return new KafkaProducer<>(settings, new ByteArraySerializer(), new ByteArraySerializer());
@@ -135,21 +150,35 @@ public final class Keyed {
 
     /** Each producer hands over a batch, flushes it, and waits for all of it, as a call of PutRecords does. */
     private void sendBatches(int records, long callsOfEach) throws Exception {
+        var numbers = new AtomicInteger();
         Callable<Void> producer = () -> {
-            try (var client = client(1000, batchBytes(records))) {
-                for (long call = 0; call < callsOfEach && System.nanoTime() < to; call++) {
-                    long begun = System.nanoTime();
-                    var taken = new LongAdder();
-                    for (int sent = 0; sent < records; sent++) {
-                        client.send(record(), (result, failure) -> (failure == null ? taken : failed).increment());
-                    }
-                    client.flush();
-                    count(begun, taken.sum());
+            var client = client(numbers.getAndIncrement(), 1000, batchBytes(records));
+            for (long call = 0; call < callsOfEach && System.nanoTime() < to; call++) {
+                long begun = System.nanoTime();
+                var taken = new LongAdder();
+                for (int sent = 0; sent < records; sent++) {
+                    client.send(record(), (result, failure) -> (failure == null ? taken : failed).increment());
                 }
+                client.flush();
+                count(begun, taken.sum());
             }
             return null;
         };
         inThreads(PRODUCERS, producer);
+    }
+
+    /** All callers share one client, as Kafka's documentation advises, and it waits for nothing before it sends. */
+    private void sendSingles(int callers) throws Exception {
+        var client = client(0, 0, batchBytes(callers));
+        startClock();
+        inThreads(callers, () -> {
+            while (System.nanoTime() < to) {
+                long begun = System.nanoTime();
+                client.send(record()).get();
+                count(begun, 1);
+            }
+            return null;
+        });
     }
 
     private static void inThreads(int count, Callable<Void> work) throws Exception {
@@ -172,26 +201,26 @@ public final class Keyed {
 
     /** One client. Each record starts with the time when it was due, which `acknowledged` gets too. */
     private void sendAtRate(int rate, int lingerMs, LongConsumer acknowledged) {
-        try (var client = client(lingerMs, batchBytes(rate / 20))) {
-            client.partitionsFor(topic);
-            startClock();
-            for (long next = System.nanoTime(); next < to && System.nanoTime() < to; next += SECOND / rate) {
-                long due = next;
-                // Once a millisecond, like the timer of anabranch-bench.
-                while (System.nanoTime() < due) {
-                    LockSupport.parkNanos(1_000_000);
-                }
-                // The client copies the data before `send` returns.
-                ByteBuffer.wrap(data).putLong(0, due);
-                client.send(record(), (result, failure) -> {
-                    if (failure == null) {
-                        acknowledged.accept(due);
-                    } else {
-                        failed.increment();
-                    }
-                });
+        var client = client(0, lingerMs, batchBytes(rate / 20));
+        client.partitionsFor(topic);
+        startClock();
+        for (long next = System.nanoTime(); next < to && System.nanoTime() < to; next += SECOND / rate) {
+            long due = next;
+            // Once a millisecond, like the timer of anabranch-bench.
+            while (System.nanoTime() < due) {
+                LockSupport.parkNanos(1_000_000);
             }
+            // The client copies the data before `send` returns.
+            ByteBuffer.wrap(data).putLong(0, due);
+            client.send(record(), (result, failure) -> {
+                if (failure == null) {
+                    acknowledged.accept(due);
+                } else {
+                    failed.increment();
+                }
+            });
         }
+        client.flush();
     }
 
     /** It neither copies records nor verifies checksums, and the kernel sizes its socket buffers, as for anabranch-bench. */

@@ -36,6 +36,9 @@ class Installation:
     helm: list[str]
     #: Whether `stream` also waits for the gateways. That needs the chart's access key, and their port without TLS.
     awaits_gateways: bool = False
+    #: The certificate that clients trust, if the gateways accept only TLS.
+    ca: Path | None = None
+    read_timeout_seconds: float = 20
     _objects: list[str] = field(default_factory=list)
     _pools: list[str] = field(default_factory=list)
 
@@ -86,10 +89,29 @@ class Installation:
         self._objects.remove(f"datastream/{name}")
 
     def pool(self, name: str, spec: dict) -> None:
-        """A pool that the operator knows, until a story ends after which no stream uses it."""
+        """A pool whose first pods are ready, until a story ends after which no stream uses it."""
         self.apply("ShardPool", name, spec)
         self.until("the pool is known", lambda: self.get("shardpool", name).get("status"))
         self._pools.append(name)
+        self.until_pods(name, spec.get("replicas") or spec.get("minReplicas", 1))
+
+    def until_pods(self, pool: str, count: int, seconds: float = 180) -> None:
+        self.until(f"{pool} has {count} ready pods", lambda: self.has_pods(pool, count), seconds)
+
+    def has_pods(self, pool: str, count: int) -> bool:
+        """Whether the pool has exactly so many pods, and the operator has seen that they are ready."""
+        return len(self.shard_pods(pool)) == self.get("shardpool", pool).get("status", {}).get("readyPods") == count
+
+    def shard_pods(self, pool: str) -> list[dict]:
+        return self.get("pods", "--selector", f"anabranch.dev/pool={pool}")["items"]
+
+    def zones(self, pool: str) -> dict[str, str]:
+        """The zone of each pod that has a node."""
+        zones = self.cluster.zones()
+        return {pod["metadata"]["name"]: zones[node] for pod in self.shard_pods(pool) if (node := pod["spec"].get("nodeName"))}
+
+    def patch(self, kind: str, name: str, spec: dict) -> None:
+        self.kubectl("patch", kind, name, "--type=merge", "--patch", json.dumps({"spec": spec}))
 
     def pipe(self, name: str, spec: dict) -> None:
         """A pipe, until the story ends."""
@@ -132,8 +154,10 @@ class Installation:
         return stream["metadata"]["name"]
 
     def condition(self, stream: str, kind: str) -> dict:
-        status = self.get("datastream", stream).get("status", {})
-        return next((it for it in status.get("conditions", []) if it["type"] == kind), {})
+        return _condition(self.get("datastream", stream), kind)
+
+    def pool_condition(self, pool: str, kind: str) -> dict:
+        return _condition(self.get("shardpool", pool), kind)
 
     def both_gateways_answer(self) -> bool:
         """Whether two gateways are behind the Service, so that one of them may go."""
@@ -169,18 +193,21 @@ class Installation:
         secret = self.get("secret", "anabranch-credentials")["data"]
         address = self.get("service", "anabranch")["spec"]["clusterIP"]
         access_key, secret_key = (base64.b64decode(secret[name]).decode() for name in ("accessKeyId", "secretAccessKey"))
-        return f"http://{address}", access_key, secret_key
+        scheme = "https" if self.ca else "http"
+        return f"{scheme}://{address}", access_key, secret_key
 
     def client(self, service: str, endpoint: str | None = None, attempts: int | None = None):
         """An unmodified SDK, with its default retries, at the Service's address unless told otherwise."""
         url, access_key, secret_key = self.access()
+        retries = {"total_max_attempts": attempts} if attempts else None
         return boto3.client(
             service,
             endpoint_url=endpoint or url,
             region_name="us-east-1",
             aws_access_key_id=access_key,
             aws_secret_access_key=secret_key,
-            config=Config(read_timeout=20, connect_timeout=2, retries={"total_max_attempts": attempts} if attempts else None),
+            verify=str(self.ca) if self.ca else None,
+            config=Config(read_timeout=self.read_timeout_seconds, connect_timeout=2, retries=retries),
         )
 
     def until_the_operator_looked(self) -> None:
@@ -215,6 +242,10 @@ class Installation:
         return found
 
 
+def _condition(resource: dict, kind: str) -> dict:
+    return next((it for it in resource.get("status", {}).get("conditions", []) if it["type"] == kind), {})
+
+
 def process_of(pod: str) -> int | None:
     """The shard pod's process, where the cluster is on this machine."""
     return process_with(f"--pod-name={pod}")
@@ -230,9 +261,13 @@ def process_with(argument: str) -> int | None:
     return None
 
 
+def load_image(cluster: Cluster) -> None:
+    cluster.load_image("anabranch", lambda file: image.build(file, Path(binary()).parent))
+
+
 def install(cluster: Cluster, namespace: str, *more: str) -> Installation:
     """As a user does it: the image, then the chart, with more arguments of Helm's."""
-    cluster.load_image("anabranch", lambda file: image.build(file, Path(binary()).parent))
+    load_image(cluster)
     make_namespace(cluster, namespace)
     return release_with_kinds(cluster, namespace, *more)
 

@@ -26,13 +26,17 @@ def kill(installation: Installation, *selector: str) -> None:
 @pytest.mark.nightly
 @pytest.mark.exclusive
 def test_moves_with_node_drain(installation: Installation) -> None:
-    installation.stream("drained", 2)
+    """Each zone of the test cluster has one node, so only a pod with a regional volume can move."""
+    assert installation.cluster.state.exists
+    installation.stream("drained", 2, podTemplate={"storage": {"storageClassName": "regional"}})
     node = node_of(installation, "drained-shards-0")
     kubectl = installation.cluster.kubectl
+    zonal = {it["metadata"]["name"] for it in kubectl.get("shardpools", "--all-namespaces")["items"]} - {"drained"}
+    movable = f"app.kubernetes.io/name=anabranch,anabranch.dev/pool notin ({','.join(zonal)})"
     with Load(installation, "drained") as load:
         flags = ("--ignore-daemonsets", "--delete-emptydir-data", "--timeout=120s")
         # Only what is ours: other pods of the cluster are other people's.
-        kubectl("drain", node, *flags, "--pod-selector=app.kubernetes.io/name=anabranch")
+        kubectl("drain", node, *flags, f"--pod-selector={movable}")
         try:
             installation.until("its pod is ready again", lambda: is_ready(installation, "drained-shards-0"))
             assert node_of(installation, "drained-shards-0") != node

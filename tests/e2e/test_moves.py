@@ -13,6 +13,7 @@ from e2e.test_recovery import shards
 from e2e.test_replication import voters_of_each
 from e2e.test_storage import put
 from e2e.test_workload_identity import blocks
+from e2e.zones import is_exposed
 
 pytestmark = [pytest.mark.nightly, pytest.mark.timeout(600)]
 TO_SHARED, TO_OWN, TO_CLASS = (it for it in blocks("deploy/pools.md", "console") if "kubectl patch" in it)
@@ -77,6 +78,7 @@ def test_a_stream_moves_to_another_storage_class(installation: Installation, tmp
         waiting = f"waiting for pod {name}-shards-{factor}"
         installation.until(waiting, lambda: waiting in installation.condition(name, "Progressing")["message"])
         assert before.items() <= claims(installation, name).items()
+        installation.until("each zone gets a spare pod", lambda: len(installation.shard_pods(name)) == 2 * factor)
         installation.cluster.kubectl.apply(json.dumps(old | {"metadata": {"name": fast}}))
         try:
             disturb(installation, name, "replicas away from", 2)
@@ -87,5 +89,7 @@ def test_a_stream_moves_to_another_storage_class(installation: Installation, tmp
             installation.cluster.kubectl("delete", "storageclass", fast)
     load.check()
     assert is_in(installation, name, name, factor)
+    zones = installation.zones(name)
+    assert not [pods for pods in voters_of_each(installation, name) if is_exposed(pods, zones)], zones
     assert sent.items() <= installation.records(name).items()
     print(f"{sum(map(len, load.acknowledged.values()))} puts, the slowest took {load.slowest_seconds:.2f} s")

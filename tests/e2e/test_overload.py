@@ -7,6 +7,7 @@ import time
 import pytest
 
 from e2e.installation import Installation
+from e2e.test_autoscaling import reshards
 from harness.traffic import THROTTLED, spread
 
 
@@ -38,5 +39,8 @@ def test_a_pool_grows_for_an_overloaded_pod(installation: Installation) -> None:
     installation.until("replicas have moved, and nothing is throttled", lambda: not errors() and not errors(), 150)
     events = [it["message"] for it in installation.get("events")["items"] if it["reason"] == "PodsOverloaded"]
     assert len(events) == 1 and events[0].endswith("(tight-shards-0): growing from 1 to 2 pods")
-    assert installation.has_shards("bulky", 16) and pods() == 2
+    # A large shard reaches the new pod by a reshard that keeps the number of shards.
+    assert {it["spec"]["trigger"] for it in reshards(installation, "bulky")} <= {"Rebalance"}
+    installation.until("it has as many shards as before", lambda: installation.has_shards("bulky", 16))
+    assert pods() == 2
     assert installation.get("pod", "tight-shards-0")["status"]["containerStatuses"][0]["restartCount"] == 0

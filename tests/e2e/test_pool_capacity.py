@@ -25,13 +25,14 @@ def shards(installation: Installation) -> list[dict]:
 
 
 @pytest.mark.nightly
+@pytest.mark.timeout(600)
 def test_a_full_pool_reshards_and_drains_its_closed_shards(installation: Installation) -> None:
-    """Four pods with twelve places each hold 16 shards with three replicas."""
-    pool = {"shardsPerPod": 12, "storage": {"size": "1Gi"}}
-    installation.pool("crowded", {"replicas": 4, **pool})
-    installation.until(
-        "the pool is ready", lambda: installation.get("shardpool", "crowded").get("status", {}).get("readyPods") == 4, 120
-    )
+    """Six pods with eight places each hold 16 shards with three replicas."""
+    pool = {"shardsPerPod": 8, "requiredZones": 3, "storage": {"size": "1Gi"}}
+    # The three pods that remain in the end start first, so that each gets a zone of its own.
+    installation.pool("crowded", {"replicas": 3, **pool})
+    installation.apply("ShardPool", "crowded", {"replicas": 6, **pool})
+    installation.until_pods("crowded", 6)
     installation.stream("crowded", 1, pool="crowded", replication={"factor": 3})
     parts = [PART * part for part in range(1, 16)]
     with LightLoad(installation, "crowded") as load:
@@ -50,9 +51,7 @@ def test_a_full_pool_reshards_and_drains_its_closed_shards(installation: Install
         assert any("crowded-shards-3" in it["spec"]["replicas"] for it in shards(installation) if it["status"].get("closedAt"))
 
         installation.apply("ShardPool", "crowded", {"replicas": 3, **pool})
-        installation.until(
-            "the last pod is removed", lambda: installation.get("statefulset", "crowded-shards")["spec"]["replicas"] == 3, 180
-        )
+        installation.until_pods("crowded", 3, 240)
     assert all(sorted(it["status"]["voters"]) == [f"crowded-shards-{pod}" for pod in range(3)] for it in shards(installation))
     print(f"the slowest put: {load.slowest_seconds:.1f} s")
     load.check()

@@ -119,14 +119,10 @@ def is_running(pod: dict) -> bool:
 
 def check_spread(production: Installation) -> None:
     shards = pods(production, "shard")
-    assert len({pod["metadata"]["labels"]["topology.kubernetes.io/zone"] for pod in shards}) == 3
+    assert len(set(production.zones("shared").values())) == 3
     for pod in shards:
         assert not answers_plain(pod["status"]["podIP"])
         assert (pod["spec"]["securityContext"]["runAsUser"], pod["spec"]["serviceAccountName"]) == (USER, "own-shard")
-    more = len(production.cluster.kubectl.get("nodes")["items"]) + 1
-    production.kubectl("patch", "shardpool", "shared", "--type=merge", f"--patch={json.dumps({'spec': {'minReplicas': more}})}")
-    reasons = ("get", "pods", "--output", "jsonpath={.items[*].status.conditions[?(@.type=='PodScheduled')].message}")
-    production.until("one pod more than nodes stays pending", lambda: "anti-affinity" in production.kubectl(*reasons))
 
 
 def check_roles(production: Installation) -> None:

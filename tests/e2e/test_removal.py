@@ -144,6 +144,7 @@ def test_a_rollback_across_a_larger_size_keeps_the_larger_volumes(installation: 
         claim = installation.get("pvc", "data-shared-shards-0")
         return template["spec"]["resources"]["requests"]["storage"], claim["status"]["capacity"]["storage"]
 
+    installation.until_rolled_out("shared")
     size, pod = sizes()[0], uid(installation, "pod", "shared-shards-0")
     installation.upgrade("pool.storage.size=11Gi")
     installation.until("the volume has grown", lambda: sizes() == ("11Gi", "11Gi"))

@@ -130,11 +130,11 @@ def test_a_stream_is_created_split_and_merged_while_one_of_three_pods_is_silent(
 
 @pytest.mark.nightly
 def test_a_stream_follows_a_spec_that_returns_to_its_previous_number_of_shards(installation: Installation) -> None:
-    """The second change comes as soon as the first reshard exists, often before the status has the first number."""
+    """The second change comes as soon as the first reshard has a child, often before the status has the first number."""
     installation.stream("reverted", 2, pool="shared")
     for turn in range(1, 6):
         installation.kubectl("scale", "datastream/reverted", "--replicas=4")
-        installation.kubectl("wait", "--for=create", f"reshard/reverted-{2 * turn - 2}")
+        installation.kubectl("wait", "--for=create", f"shard/reverted-{6 * turn - 4}")
         installation.kubectl("scale", "datastream/reverted", "--replicas=2")
 
         def is_back(closed: int = 6 * turn) -> bool:
@@ -207,24 +207,18 @@ def test_a_new_pod_takes_its_share_and_scaling_in_moves_the_data_first(installat
 
 def test_three_copies_lie_in_three_zones_wherever_the_pods_are(installation: Installation) -> None:
     """Five pods on three nodes, each in a zone: some nodes have two, and no shard may have both."""
-    installation.apply("ShardPool", "zoned", {"replicas": 5, "storage": {"size": "1Gi"}})
-    installation.until("the pool is known", lambda: installation.get("shardpool", "zoned").get("status"))
+    installation.pool("zoned", {"replicas": 5, "storage": {"size": "1Gi"}})
     installation.stream("zones", 5, pool="zoned", **THREE)
-
-    def zones_of_each() -> list[int]:
-        pods = installation.get("pods", "--selector", "anabranch.dev/pool=zoned")["items"]
-        # Kubernetes copies this label from the node, as of 1.35.
-        zones = {pod["metadata"]["name"]: pod["metadata"]["labels"]["topology.kubernetes.io/zone"] for pod in pods}
-        if len(zones) < 5:
-            return []
-        return [len({zones[pod] for pod in pods}) for pods in wanted_on(installation, "zones")]
-
-    installation.until("each shard is in three zones", lambda: zones_of_each() == [3] * 5, 120)
+    zones = installation.zones("zoned")
+    for pods in place_of(installation, "zones"):
+        assert len({zones[pod] for pod in pods.split()}) == 3, (pods, zones)
+    installation.until("those pods vote", lambda: len(wanted_on(installation, "zones")) == 5, 120)
 
 
 @pytest.mark.nightly
 def test_pods_share_what_is_put_and_not_only_the_number_of_shards(installation: Installation) -> None:
     installation.pool("weighed", {"replicas": 2, "storage": {"size": "1Gi"}})
+    installation.until("both pods have answered", lambda: "orphanedLogs" in installation.get("shardpool", "weighed")["status"])
     unlimited = {"readBytesPerSecond": "Unlimited", "readCallsPerSecond": "Unlimited"}
     installation.stream("heavy", 4, pool="weighed", shardLimits=unlimited)
     shards = installation.get("shards", "--selector", "anabranch.dev/stream=heavy")["items"]
@@ -259,11 +253,14 @@ def test_pods_share_what_is_put_and_not_only_the_number_of_shards(installation: 
 
 
 @pytest.mark.nightly
+@pytest.mark.exclusive
 def test_a_pod_gone_for_good_is_replaced_and_may_come_back(installation: Installation) -> None:
     """Its volume is lost: the pod is made again, and no node can run it."""
     installation.stream("replaced", 2, **THREE)
     lost, instead = "replaced-shards-1", "replaced-shards-3"
     volume = installation.get("pvc", f"data-{lost}")["spec"]["volumeName"]
+    zone = installation.zones("replaced")[lost]
+    elsewhere = [node for node, its_zone in installation.cluster.zones().items() if its_zone != zone]
     with LightLoad(installation, "replaced") as load:
         installation.cluster.kubectl("delete", "pv", volume, "--wait=false")
         installation.cluster.kubectl("patch", "pv", volume, "--type=merge", "--patch", '{"metadata":{"finalizers":null}}')
@@ -271,10 +268,16 @@ def test_a_pod_gone_for_good_is_replaced_and_may_come_back(installation: Install
         three = sorted(["replaced-shards-0", "replaced-shards-2", instead])
         installation.until("another has its replicas", lambda: wanted_on(installation, "replaced") == [three, three], 120)
         assert lost in installation.condition("replaced", "Degraded")["message"]
-        # As the condition says: an empty pod in its place.
-        installation.kubectl("delete", "--wait=false", f"pvc/data-{lost}", f"pod/{lost}")
+        assert installation.zones("replaced")[instead] == zone
         before = [*three[:1], lost, *three[1:2]]
-        installation.until("it is as it was", lambda: wanted_on(installation, "replaced") == [before, before], 120)
+        # Each zone has a pod now, so the scheduler may choose any. The replicas can return only within their own.
+        installation.cluster.kubectl("cordon", *elsewhere)
+        try:
+            # As the condition says: an empty pod in its place.
+            installation.kubectl("delete", "--wait=false", f"pvc/data-{lost}", f"pod/{lost}")
+            installation.until("it is as it was", lambda: wanted_on(installation, "replaced") == [before, before], 120)
+        finally:
+            installation.cluster.kubectl("uncordon", *elsewhere)
         installation.until("the other is gone", lambda: not is_there(installation, instead), 120)
     assert "data-replaced-shards-4" not in installation.kubectl("get", "pvc", "--output", "name"), "one pod replaces one"
     load.check()

@@ -42,8 +42,12 @@ def until_reconciled(installation: Installation, stream: str, reason: str) -> st
 
 
 def may_evict(installation: Installation, pod: str) -> bool:
-    """What a drain asks for."""
-    eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}, "deleteOptions": {"dryRun": ["All"]}}
+    return evict(installation, pod, dryRun=["All"])
+
+
+def evict(installation: Installation, pod: str, **options: object) -> bool:
+    """What a drain asks for. Returns whether the disruption budget allows it."""
+    eviction = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}, "deleteOptions": options}
     path = f"/api/v1/namespaces/{installation.namespace}/pods/{pod}/eviction"
     try:
         installation.kubectl("create", "--raw", path, "--filename=-", stdin=json.dumps(eviction))

@@ -108,14 +108,11 @@ def test_volumes_grow_under_load_and_no_pod_notices(installation: Installation) 
             return claim["status"]["capacity"]["storage"], template["spec"]["resources"]["requests"]["storage"]
 
         installation.until("the volume has grown, and the next one will be as large", lambda: sizes() == ("2Gi", "2Gi"))
-        installation.until("nothing is left to do", lambda: pool_condition(installation, "grown", "Progressing") == "False")
+        installation.until(
+            "nothing is left to do", lambda: installation.pool_condition("grown", "Progressing")["status"] == "False"
+        )
     load.check()
     assert installation.get("pod", "grown-shards-0")["metadata"]["uid"] == before
-
-
-def pool_condition(installation: Installation, pool: str, kind: str) -> str | None:
-    conditions = installation.get("shardpool", pool).get("status", {}).get("conditions", [])
-    return next((it["status"] for it in conditions if it["type"] == kind), None)
 
 
 def test_a_volume_that_cannot_grow_is_said_and_nothing_that_runs_is_touched(installation: Installation) -> None:
@@ -125,6 +122,7 @@ def test_a_volume_that_cannot_grow_is_said_and_nothing_that_runs_is_touched(inst
         "kind": "StorageClass",
         "metadata": {"name": "anabranch-rigid"},
         "provisioner": provisioner,
+        "volumeBindingMode": "WaitForFirstConsumer",
         "allowVolumeExpansion": False,
     }
     installation.cluster.kubectl.apply(json.dumps(rigid))

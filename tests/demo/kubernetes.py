@@ -1,14 +1,13 @@
-"""`make demo-cluster`: an autoscaled stream on a new Kubernetes cluster, under a load that rises and falls.
+"""`make demo-cluster`: the production layout in three zones, under a load that rises and falls.
 
-On the way, it turns off the operator's node in the middle of a split, and deletes the pod of a leader. It verifies every record
-at the end. The exit code is 0 if all checks pass.
+The pool grows from three pods to six, loses a zone for a while, and shrinks again. The demo verifies every record at the end.
+The exit code is 0 if all checks pass.
 """
 
 from __future__ import annotations
 
 import contextlib
 import io
-import json
 import os
 import shutil
 import signal
@@ -19,24 +18,28 @@ from collections.abc import Callable
 from pathlib import Path
 
 from cluster.kubectl import KubectlError
+from cluster.lifecycle import node_status
 from e2e import prometheus_image
-from e2e.installation import Installation, install
-from e2e.node_loss import node_to_lose, operators_node
+from e2e.installation import Installation
+from e2e.node_loss import operators_node
+from e2e.production import install_production
+from e2e.zones import VoterHistory
 from harness.cluster import Cluster
 from harness.traffic import Producer
 
 MANIFEST = Path(__file__).with_name("clicks.yaml")
 STREAM = "clicks"
-#: Records a second. A shard accepts 1,000.
-LOW, HIGH, HIGHER = 300, 1_200, 3_600
+POOL = "shared"
+NODES = 6
+#: Three pods hold two shards with three replicas, and six pods hold four.
+SLOTS = 2
+#: Records a second. A shard accepts 1,000, so the high load needs more shards than three pods hold.
+LOW, HIGH = 200, 2_200
 RECORD_BYTES = 100
-#: Two operators, as in production, and the default time before the replicas of a lost node are replaced.
-VALUES = (*prometheus_image.VALUES, "operator.replicas=2", "placement.replaceAfterSeconds=600")
-#: A split takes less time than turning off a node. This fail-point holds the operator once, after it has closed the parent.
-HOLD_SPLIT = [
-    {"name": "ANABRANCH_FAILPOINTS", "value": "1"},
-    {"name": "FAILPOINTS", "value": "reshard-before-activate=1*sleep(4000)"},
-]
+VALUES = (*prometheus_image.VALUES, f"pool.shardsPerPod={SLOTS}", f"pool.maxReplicas={NODES}")
+#: The Service sends clients to the gateway of a dead zone until Kubernetes notices the loss. Their retries must outlast that.
+ATTEMPTS = 8
+READ_TIMEOUT_SECONDS = 5
 SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 BEGAN = time.monotonic()
 
@@ -68,7 +71,7 @@ def step(text: str) -> None:
 
 
 class Watch:
-    """Waits for the stream, and meanwhile prints its load and each new reshard."""
+    """Waits for the stream, and meanwhile prints its load, its pods and each new reshard."""
 
     def __init__(self, installation: Installation, producer: Producer) -> None:
         self.installation, self.producer = installation, producer
@@ -78,7 +81,7 @@ class Watch:
         self.line_seconds = 5
         self._printed = (time.monotonic(), 0, 0)
 
-    def until(self, what: str, is_true: Callable[[], object], seconds: float = 180, pause: float = 1) -> None:
+    def until(self, what: str, is_true: Callable[[], object], seconds: float = 180) -> None:
         deadline = time.monotonic() + seconds
         while True:
             self._print_reshards()
@@ -87,19 +90,14 @@ class Watch:
                 return
             if time.monotonic() > deadline:
                 raise DemoError(f"not within {seconds} s: {what}")
-            time.sleep(pause)
-
-    def wait(self, seconds: float) -> None:
-        end = time.monotonic() + seconds
-        self.until(f"{seconds} s have passed", lambda: time.monotonic() > end)
+            time.sleep(1)
 
     def _print_reshards(self) -> None:
-        objects = self.installation.get("datastreams,reshards")["items"]
-        status = next(it["status"] for it in objects if it["kind"] == "DataStream")
+        status = self.installation.get("datastream", STREAM)["status"]
         self.shards, self.is_active = status["shards"]["open"], status["phase"] == "Active"
-        for it in sorted(objects, key=lambda it: it["metadata"]["creationTimestamp"]):
+        for it in sorted(self.installation.get("reshards")["items"], key=lambda it: it["metadata"]["creationTimestamp"]):
             name = it["metadata"]["name"]
-            if it["kind"] == "Reshard" and it["spec"].get("stream") == STREAM and name not in self.reshards:
+            if it["spec"].get("stream") == STREAM and name not in self.reshards:
                 self.reshards.append(name)
                 say(f"  Reshard {name}. " + it["spec"].get("reason", "").replace("; ", "\n    "), "36")
 
@@ -110,16 +108,18 @@ class Watch:
             return
         self._printed = (now, written, throttled)
         rate = (written - written_before) / (now - at)
-        line = f"  {rate:6,.0f} records/s written   open shards: {'■' * self.shards} {self.shards}"
+        ready = self.installation.get("shardpool", POOL)["status"].get("readyPods", 0)
+        pods = ("●" * ready).ljust(len(self.installation.shard_pods(POOL)), "○")
+        line = f"  {rate:6,.0f} records/s written   ready pods: {pods:{NODES}}   open shards: {'■' * self.shards} {self.shards}"
         is_throttled = throttled > throttled_before
         say(line + ("   throttled" if is_throttled else ""), "33" if is_throttled else "0")
 
 
 def set_up(cluster: Cluster) -> Installation:
-    step("Installing the chart, with its Prometheus")
+    step(f"Installing the chart with values-production.yaml, its Prometheus, small requests and {SLOTS} slots for each pod")
     cluster.load_image("prometheus", prometheus_image.build)
-    hold = f"operator.extraEnv={json.dumps(HOLD_SPLIT)}"
-    installation = install(cluster, "anabranch", "--set", ",".join(VALUES), "--set-json", hold)
+    installation = install_production(cluster, "anabranch", cluster.state.directory, *VALUES)
+    installation.read_timeout_seconds = READ_TIMEOUT_SECONDS
     step(f"kubectl apply -f tests/demo/{MANIFEST.name}")
     say(textwrap.indent(MANIFEST.read_text(), "  "))
     installation.kubectl("apply", "--filename", MANIFEST)
@@ -136,42 +136,56 @@ def warm_up(watch: Watch) -> None:
         return float(load) > 0 and watch.installation.condition(STREAM, "MetricsAvailable").get("status") == "True"
 
     watch.until("the autoscaler reads the load from Prometheus", is_measured)
-    watch.wait(10)
+    print_layout(watch.installation)
 
 
-def raise_load(watch: Watch, rate: int, during_split: Callable[[], None] = lambda: None) -> None:
-    step(f"Raising the load to {rate:,} records a second. The producer retries throttled records")
-    producer, shards, began = watch.producer, watch.shards, time.monotonic()
-    producer.rate = rate
-    during_split()
+def print_layout(installation: Installation) -> None:
+    """The open shards on each pod, by zone."""
+    shards = installation.get("shards", "--selector", f"anabranch.dev/stream={STREAM}")["items"]
+    open_shards = [it for it in shards if it.get("status", {}).get("phase") == "Open"]
+    for zone, pod in sorted((zone, pod) for pod, zone in installation.zones(POOL).items()):
+        held = [it["metadata"]["name"] for it in open_shards if pod in it["spec"]["replicas"]]
+        say(f"  {zone}  {pod}  {' '.join(held)}", "36")
+
+
+def is_healthy(installation: Installation) -> bool:
+    return installation.has_pods(POOL, NODES) and installation.condition(STREAM, "Degraded").get("status") == "False"
+
+
+def raise_load(watch: Watch) -> None:
+    step(f"Raising the load to {HIGH:,} records a second. The producer retries throttled records")
+    installation, producer, began = watch.installation, watch.producer, time.monotonic()
+    producer.rate = HIGH
+    watch.until("the pool has six pods", lambda: installation.has_pods(POOL, NODES))
 
     def has_settled() -> bool:
-        return watch.shards > shards and watch.is_active and producer.seconds_without_throttling(began) > 10
+        return watch.shards > SLOTS and watch.is_active and producer.seconds_without_throttling(began) > 10
 
     watch.until("throttling ends", has_settled)
-    say(f"  The last put was throttled {max(producer.throttled_at - began, 0):.0f} s after the step", "32")
+    watch.until("every shard has three replicas", lambda: is_healthy(installation))
+    say(f"  The pool has six pods. The last put was throttled {max(producer.throttled_at - began, 0):.0f} s after the step", "32")
+    print_layout(installation)
 
 
-def split_without_a_node(watch: Watch) -> None:
-    installation, began = watch.installation, time.monotonic()
-    with node_to_lose(installation, operators_node(installation)) as node:
+def lose_zone(watch: Watch) -> None:
+    installation, producer, cluster = watch.installation, watch.producer, watch.installation.cluster
+    zone = cluster.zones()[operators_node(installation)]
+    nodes = [node.name for node in cluster.state.nodes_in(zone)]
+    step(f"Turning off {zone}: {' and '.join(nodes)}, with the leading operator and one replica of each shard")
+    began = time.monotonic()
+    cluster.kill_zone(zone)
+    watch.until("the stream reports the loss", lambda: installation.condition(STREAM, "Degraded")["status"] == "True")
+    watch.until("Kubernetes notices the loss", lambda: all(node_status(cluster.kubectl, node) != "True" for node in nodes))
+    say(f"  Degraded: {textwrap.shorten(installation.condition(STREAM, 'Degraded')['message'], 110, placeholder=' …')}")
+    # So many records in a row reach every shard.
+    later = range(producer.offered, producer.offered + 5 * HIGH)
+    watch.until("every shard accepts puts without the zone", lambda: all(number in producer.acknowledged for number in later))
 
-        def turn_off() -> None:
-            kinesis = installation.kinesis()
-            watch.until("the parent is closed", lambda: len(kinesis.list_shards(StreamName=STREAM)["Shards"]) > 1, pause=0.2)
-            installation.cluster.kill_node(node)
-            if installation.get("datastream", STREAM)["status"]["phase"] == "Active":
-                raise DemoError("the operator has finished the split before its node was turned off")
-            step(f"Turned off {node} in the middle of the split. It ran the leading operator and one replica of each shard")
-
-        raise_load(watch, HIGH, turn_off)
-        raise_load(watch, HIGHER)
-        degraded = installation.condition(STREAM, "Degraded")
-        say(f"  Degraded={degraded['status']}: {textwrap.shorten(degraded['message'], 110, placeholder=' …')}")
-        say(f"  The longest time between two acknowledged puts was {longest_pause(watch.producer, began):.1f} s", "32")
-        step(f"Turning {node} on again")
-    watch.until("every shard has three replicas", lambda: installation.condition(STREAM, "Degraded").get("status") == "False")
+    step(f"Turning {zone} on again")
+    cluster.start_zone(zone)
+    watch.until("every shard has three replicas", lambda: is_healthy(installation))
     say("  Every shard has three replicas again", "32")
+    say(f"  The longest time between two acknowledged puts was {longest_pause(producer, began):.1f} s", "32")
 
 
 def longest_pause(producer: Producer, since: float) -> float:
@@ -179,31 +193,15 @@ def longest_pause(producer: Producer, since: float) -> float:
     return max(later - earlier for earlier, later in zip(times, times[1:], strict=False))
 
 
-def delete_leader(watch: Watch) -> None:
-    installation, producer = watch.installation, watch.producer
-    shards = installation.get("shards", "--selector", f"anabranch.dev/stream={STREAM}")["items"]
-    newest = max((it for it in shards if it.get("status", {}).get("leader")), key=lambda it: it["spec"]["shardId"])
-    pod = newest["status"]["leader"]
-    step(f"Deleting the pod {pod}, the leader of {newest['spec']['shardId']}")
-    deleted, began = installation.get("pod", pod)["metadata"]["uid"], time.monotonic()
-    installation.kubectl("delete", "pod", pod, "--wait=false")
-
-    def is_back() -> bool:
-        pods = installation.get("pods", "--field-selector", f"metadata.name={pod}")["items"]
-        conditions = [it for new in pods if new["metadata"]["uid"] != deleted for it in new["status"].get("conditions", [])]
-        return any(it["type"] == "Ready" and it["status"] == "True" for it in conditions)
-
-    watch.until(f"{pod} is ready again", is_back)
-    say(f"  The pod is back. The longest time between two acknowledged puts was {longest_pause(producer, began):.1f} s", "32")
-
-
 def lower_load(watch: Watch) -> None:
     step(f"Lowering the load to {LOW} records a second. Shards are merged when their peaks have been low for a minute")
     producer = watch.producer
     producer.rate = LOW
     watch.line_seconds = 15
-    half = watch.shards // 2
-    watch.until("shards are merged", lambda: watch.shards <= half and watch.is_active, 300)
+    watch.until("shards are merged", lambda: watch.shards < SLOTS and watch.is_active, 400)
+    watch.until("the pool has three pods", lambda: watch.installation.has_pods(POOL, 3), 300)
+    say("  The pool has three pods again", "32")
+    print_layout(watch.installation)
     producer.rate = 0
     time.sleep(1)
     watch.until("every record is acknowledged", lambda: len(producer.acknowledged) == producer.offered)
@@ -231,10 +229,17 @@ def verify(installation: Installation, producer: Producer) -> str:
 
 def run(cluster: Cluster) -> None:
     installation = set_up(cluster)
-    with Producer(installation.kinesis(), STREAM, size=RECORD_BYTES, retries=True) as producer:
+    producer = Producer(installation.kinesis(attempts=ATTEMPTS), STREAM, size=RECORD_BYTES, retries=True)
+    with VoterHistory(installation, STREAM) as history, producer:
         watch = Watch(installation, producer)
-        for scene in (warm_up, split_without_a_node, delete_leader, lower_load):
-            scene(watch)
+        warm_up(watch)
+        raise_load(watch)
+        zones = installation.zones(POOL)
+        lose_zone(watch)
+        lower_load(watch)
+    if exposed := history.exposed(zones):
+        raise DemoError(f"shards depended on one zone: {exposed}")
+    say("  No shard has reported two voters in one zone", "32")
     say(f"  {verify(installation, producer)}", "1;32")
 
 
@@ -255,8 +260,8 @@ def main() -> int:
     os.environ["AWS_EC2_METADATA_DISABLED"] = "true"
     cluster = None
     try:
-        step("Starting a Kubernetes cluster of three nodes on this machine. Ctrl-C removes it")
-        cluster = Cluster.made()
+        step("Starting a Kubernetes cluster of six nodes in three zones on this machine. Ctrl-C removes it")
+        cluster = Cluster.made(NODES)
         say(f"  The kubeconfig is {cluster.kubectl.kubeconfig}, and the namespace anabranch")
         run(cluster)
     except KeyboardInterrupt:

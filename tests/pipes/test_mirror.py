@@ -27,7 +27,7 @@ from harness.credentials import OWNER, Key
 from harness.lossy_proxy import Link
 from harness.server import Server, binary
 from harness.waiting import eventually
-from releases.archive import LAST, built
+from releases.archive import built
 
 
 @pytest.fixture(scope="module")
@@ -355,8 +355,8 @@ def test_resent_members_have_the_order_of_their_own_shard_at_the_source(site, se
 
 
 @pytest.mark.nightly
-def test_the_last_release_runs_its_other_pipes_and_leaves_the_mirror_alone(site, monkeypatch):
-    """The source has the name of a local stream, which the last release must not copy."""
+def test_a_release_without_mirrors_runs_its_other_pipes_and_leaves_the_mirror_alone(site, monkeypatch):
+    """The source has the name of a local stream, which that release must not copy."""
     with Server() as server:
         mirror = Mirror(site, server)
         for stream in (mirror.name, "copy"):
@@ -369,7 +369,7 @@ def test_the_last_release_runs_its_other_pipes_and_leaves_the_mirror_alone(site,
         mirror.wait_for_copies()
         server.stop()
         with monkeypatch.context() as old:
-            old.setenv("ANABRANCH_BIN", str(built(LAST) / "bin/anabranch"))
+            old.setenv("ANABRANCH_BIN", str(built("cda7e7b") / "bin/anabranch"))
             server.start()
             before = mirror.copies()
             mirror.write()

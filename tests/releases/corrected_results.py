@@ -14,20 +14,7 @@ CORRECTED: dict[str, str] = {}
 
 #: Tests whose result depends on the speed of the machine, also with the release's own binary, and why. They do not run.
 #: Each needs a corrected copy among today's tests.
-RACY: dict[str, str] = {
-    "api/python/test_overload.py::test_tokens_stay_within_their_budget_and_expire_on_idle_shards": (
-        "it expects evicted tokens before any token is old enough"
-    ),
-    "api/python/test_resharding_under_load.py::test_a_reader_follows_children_and_sees_every_record_once": (
-        "its reader stops if the last put follows an empty page"
-    ),
-    "api/python/test_update_stream_mode.py::test_there_and_back_keeps_the_shards": (
-        "a round of the autoscaler splits its on-demand stream of two shards"
-    ),
-    "api/python/test_update_stream_mode.py::test_a_third_change_in_a_day_is_refused": (
-        "a round of the autoscaler splits its on-demand stream of one shard"
-    ),
-}
+RACY: dict[str, str] = {}
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:

@@ -142,8 +142,8 @@ def _documents(text: str) -> Iterator[object]:
 
 
 def _shape(path: str, value: object) -> Iterator[str]:
-    # The keys of `errors` are data.
-    if isinstance(value, dict) and path != ".errors":
+    # The keys of `errors` are data. A curve is null until the server has taken samples, which only a slow run sees.
+    if isinstance(value, dict) and path != ".errors" and not path.endswith(".Curve"):
         for key, member in value.items():
             yield f"{path}.{key}"
             yield from _shape(f"{path}.{key}", member)

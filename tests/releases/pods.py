@@ -102,6 +102,12 @@ class Pod(Server):
     def replica(self) -> dict[str, Any]:
         return {"pod": self.name, "node": int.from_bytes(self.call("Describe").disk_uid[8:], "big")}
 
+    def creation_step(self, step: str, ballot: int, described: dict[str, Any]) -> Any:
+        """Returns the state of the replica. The response to one command is one message, like that of a unary call."""
+        (result,) = self.call("Commands", commands=[{"creation": {"shard": described, "step": step, "ballot": ballot}}]).results
+        assert not result.HasField("refused"), result
+        return result.replica
+
     def identity(self) -> dict[str, Any]:
         """The ID of the disk, and its shard manifest."""
         described = self.call("Describe")

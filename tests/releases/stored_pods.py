@@ -6,6 +6,7 @@
 | 1 | Closed, after two transfers of its leadership |
 | 2, 3 | Its children: one is open and has encrypted records, one awaits its activation |
 | 4 | Created on one pod. Two more replicas have joined |
+| 5 | Not created yet. pool-0 has accepted its initial members. Archives have this from 0.4.0 on |
 """
 
 from __future__ import annotations
@@ -29,6 +30,8 @@ from releases.archive import HOUR, START, FixedClock, pack
 from releases.pods import NAMES, NAMESPACE, Pods, append_request, shard
 
 SHARDS = range(5)
+AGREED_SHARD = 5
+BALLOT = 7
 
 
 @contextlib.contextmanager
@@ -124,6 +127,9 @@ def write(release: str, folder: Path, scratch: Path, source: Path) -> None:
                 pods.append(number, f"hour-{hour}", key_id)
         eventually(lambda: all("trimmed expired records" in pod.log() for pod in pods.all), what="a trim on each pod")
         lead(pods, 0, 0)
+        agreed = shard(AGREED_SHARD, initial_members=[pod.replica() for pod in pods.all])
+        for step in ("PROMISE", "ACCEPT"):
+            assert first.creation_step(step, BALLOT, agreed).is_granted
         identities = [pod.identity() for pod in pods.all]
         for number in SHARDS:
             eventually(lambda n=number: (it := first.state(n)) and it == second.state(n) == third.state(n), what="equal replicas")
@@ -137,4 +143,4 @@ def write(release: str, folder: Path, scratch: Path, source: Path) -> None:
         for pod in pods.all:
             has_entry = any(b"uncommitted" in file.read_bytes() for file in pod.data_dir.rglob("*") if file.is_file())
             assert has_entry == (pod is first), f"the uncommitted entry on {pod.name}"
-    pack(release, "pods", folder, {"identities": identities, "states": states}, clock)
+    pack(release, "pods", folder, {"identities": identities, "states": states, "agreed": agreed["initial_members"]}, clock)

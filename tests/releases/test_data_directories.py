@@ -7,15 +7,17 @@ import pytest
 from harness import kinesis as k
 from harness.clock import needs_faketime
 from releases.archive import LAST, assert_kept, releases, unpack
-from releases.pods import Pods, can_unshare
+from releases.pods import Pods, can_unshare, shard
+from releases.stored_pods import AGREED_SHARD, BALLOT
 from releases.stored_server import answers, data_of, pipe, plain, stored
 
 pytestmark = needs_faketime
 
 
 def test_each_release_has_archives():
-    assert {"31664f8", "743f1a3", "cda7e7b", LAST} <= set(releases("server")) & set(releases("pods"))
-    assert {"cda7e7b", LAST} <= set(releases("bucket"))
+    assert {"31664f8", "743f1a3", "cda7e7b", "f92d422", LAST} <= set(releases("server")) & set(releases("pods"))
+    assert {"cda7e7b", "f92d422", LAST} <= set(releases("bucket"))
+    assert {"f92d422", LAST} <= set(releases("pipes"))
 
 
 @pytest.mark.parametrize("release", releases("server"))
@@ -58,6 +60,10 @@ def test_shard_pods_keep_their_identity_their_logs_and_their_raft_state(release,
         # Of these two, only the first can lead shard 0. It must commit its last entry, and send two entries to the other.
         first.start()
         third.start()
+        if members := facts.get("agreed"):
+            kept = first.creation_step("PROMISE", BALLOT - 1, shard(AGREED_SHARD))
+            assert (kept.is_granted, kept.agreement.accepted) == (False, BALLOT)
+            assert [{"pod": it.pod, "node": it.node} for it in kept.agreement.members] == members
         trimmed = facts["states"][0]
         assert pods.append(0, "new") == trimmed["nextOrdinal"] + 2, "after the two records of the uncommitted entry"
         assert pods.append(0, "uncommitted") == trimmed["nextOrdinal"], "a retry is recognized"

@@ -18,7 +18,7 @@ HARMLESS = {
     "isQuantity(string(self)) && quantity(string(self)).compareTo(quantity('0')) > 0",
     # Only the name of the variable is new.
     "[has(self.split), has(self.merge), has(self.uniform), has(self.boundaries)].exists_one(is_set, is_set)",
-    # They restrict only fields that no release has: sns, webhook, onFailure.s3, apiKey, aws, upsert and indexDate.
+    # They restrict only fields that came with them: sns, webhook, onFailure.s3, apiKey, aws, upsert and indexDate.
     "self.parallelism == 1 || !(has(self.to.alertmanager) || has(self.to.stream) || has(self.to.s3) || "
     "has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift) || has(self.to.sns))",
     "!has(self.transform) || has(self.to.http) || has(self.to.alertmanager) || has(self.to.stream) || has(self.to.s3) || "
@@ -27,10 +27,10 @@ HARMLESS = {
     "has(self.stream) != has(self.s3)",
     "!(has(self.username) && has(self.apiKey)) && !(has(self.aws) && (has(self.username) || has(self.apiKey)))",
     "!(has(self.upsert) && has(self.indexDate))",
-    # No release has this value of `decode`.
+    # It came with this value of `decode`.
     "!has(self.decode) || self.decode != 'Debezium' || has(self.to.postgresql) && has(self.to.postgresql.upsert) || "
     "has(self.to.opensearch) && has(self.to.opensearch.upsert)",
-    # Every release requires `stream`, and none has `source`.
+    # Releases without `source` require `stream`.
     "has(self.stream) != has(self.source)",
     # Text for people.
     "Manual: requested by this object",

@@ -1,4 +1,4 @@
-"""Replicas of release 743f1a3 and of this commit in one Raft group, in each role. They use different Raft libraries."""
+"""Replicas of a release and of this commit in one Raft group, in each role."""
 
 import shutil
 import signal
@@ -10,11 +10,12 @@ import pytest
 from harness.clock import needs_faketime
 from harness.kinesis import eventually
 from harness.server import binary
-from releases.archive import built, unpack
+from releases.archive import LAST, built, unpack
 from releases.pods import Pod, Pods, append_request, can_unshare, shard
 from releases.stored_pods import lead
 
-RELEASE = "743f1a3"
+#: The first uses another Raft library.
+RELEASES = ("743f1a3", LAST)
 #: In the release's archive, the first is trimmed, so a new replica needs its snapshot. The second has its whole log.
 SHARDS = (0, 4)
 
@@ -59,14 +60,15 @@ class Group:
 
 
 @pytest.mark.parametrize("old", [("pool-0",), ("pool-1", "pool-2"), ("pool-0", "pool-1"), ("pool-2",)], ids="+".join)
-def test_each_release_leads_follows_catches_up_and_joins(old, tmp_path, monkeypatch):
-    released, command = str(built(RELEASE) / "bin/anabranch"), Pod.command
+@pytest.mark.parametrize("release", RELEASES)
+def test_each_release_leads_follows_catches_up_and_joins(release, old, tmp_path, monkeypatch):
+    released, command = str(built(release) / "bin/anabranch"), Pod.command
 
     def mixed_command(pod):
         return [released if word == binary() and pod.name in old else word for word in command(pod)]
 
     monkeypatch.setattr(Pod, "command", mixed_command)
-    _, clock = unpack(RELEASE, "pods", tmp_path)
+    _, clock = unpack(release, "pods", tmp_path)
     with Pods(tmp_path, tmp_path, clock) as pods:
         first, second, third = pods.all
         for pod in pods.all:

@@ -7,7 +7,7 @@ import pytest
 from bench.comparison import shard_aims
 from bench.page import pages, quotes
 from bench.page.run import IncompleteRunError, Run
-from bench.replicated import aims
+from bench.replicated import aims, growth
 
 RATE = 20_000
 
@@ -147,6 +147,13 @@ def test_growth_is_judged_after_two_minutes(replicated):
     replicated["manyShards"]["anabranch"]["growth"] = {"24": result}
     assert verdicts(replicated, "3 pods become 6, 1.00 GiB") == [False, True, False]
     assert "| 30%; reached after 130 s |" in aims.markdown(replicated["manyShards"])
+
+
+def test_the_share_of_new_pods_counts_only_records_between_two_scrapes():
+    before = {"old": {"kept": 1000, "moved": 5000}}
+    assert growth.led_share(before, {"old": {"kept": 1060}, "new": {"moved": 40}}, {"old"}) == 0.4
+    with pytest.raises(RuntimeError, match="old is not ready"):
+        growth.led_share(before, {"new": {"moved": 40}}, {"old"})
 
 
 def test_no_aim_is_met_with_errors_on_either_side(replicated):

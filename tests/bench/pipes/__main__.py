@@ -19,13 +19,17 @@ from collections.abc import Callable
 from pathlib import Path
 from pipes.programs import Postgres, Store
 
+from botocore.auth import SigV4Auth
+from botocore.awsrequest import AWSRequest
+from botocore.credentials import Credentials
+
 from bench.comparison.warm_up import RULE
 from bench.pipes import mirror
 from bench.pipes.consumers import LIMIT_MIB, STREAM, Cost, Kcl, run_pipe, start_pipe, warm_cost
 from bench.pipes.targets import FunctionTarget, ParquetTarget, PostgresTarget
 from e2e.installation import target_dir
 from harness import kinesis
-from harness.server import Server
+from harness.server import REGION, Server
 
 CASES = ("latency", "kcl", "shards", "memory", "mirror")
 SHARDS = 4
@@ -70,7 +74,9 @@ def fill(server: Server, stream: str, count: int) -> None:
     headers = {"content-type": "application/x-amz-json-1.1", "x-amz-target": "Kinesis_20131202.PutRecords"}
     for records in batches(count):
         body = f'{{"StreamName": "{stream}", "Records": {records}}}'.encode()
-        with urllib.request.urlopen(urllib.request.Request(server.endpoint, body, headers), timeout=60) as response:
+        signed = AWSRequest("POST", f"{server.endpoint}/", headers, body)
+        SigV4Auth(Credentials("access", "secret"), "kinesis", REGION).add_auth(signed)
+        with urllib.request.urlopen(urllib.request.Request(signed.url, body, dict(signed.headers)), timeout=60) as response:
             assert json.load(response)["FailedRecordCount"] == 0
 
 

@@ -228,7 +228,9 @@ def _installation(cluster: Cluster, chart: Path, values: list[str]) -> Installat
 
 
 def _release(cluster: Cluster, namespace: str, chart: Path, values: list[str]) -> Installation:
-    return release(cluster, namespace, *(f"--set={value}" for value in (VALUES, *values)), chart=chart)
+    """The image has the version of this checkout, also with the binaries and the chart of another release."""
+    settings = (VALUES, f"image.tag={image.version()}", *values)
+    return release(cluster, namespace, *(f"--set={value}" for value in settings), chart=chart)
 
 
 def _restart(installation: Installation) -> None:

@@ -23,12 +23,12 @@ export PATH := $(ANABRANCH_CACHE)/bin:$(PATH)
 
 # The dev profile rebuilds in seconds. What is measured or published is a release build. PROFILE=… on the command line wins.
 PROFILE = dev
-build release-check bench bench-replicated bench-page bench-pipes bench-tiered image dist: PROFILE = release
+build release-check bench bench-replicated bench-page bench-pipes bench-tiered bench-fleet image dist: PROFILE = release
 export ANABRANCH_PROFILE = $(PROFILE)
 export ANABRANCH_BIN ?= $(CARGO_TARGET_DIR)/$(if $(filter dev,$(PROFILE)),debug,release)/anabranch
 # BINARIES=FOLDER measures the binaries in that folder, and builds nothing.
 ifdef BINARIES
-bench bench-replicated bench-tiered: ANABRANCH_BIN = $(abspath $(BINARIES))/anabranch
+bench bench-replicated bench-tiered bench-fleet: ANABRANCH_BIN = $(abspath $(BINARIES))/anabranch
 endif
 
 .PHONY: help
@@ -146,6 +146,13 @@ bench-pipes: binaries ## Compare pipes with applications that use the Kinesis Cl
 bench-tiered: $(if $(BINARIES),,binaries) ## Measure tiered storage, backup and restore against their aims (ARGS="--cases cold --scale 0.1")
 	@$(if $(BINARIES),,$(CARGO) build --locked $(if $(filter release,$(PROFILE)),--release) -p anabranch-bucket --example listing)
 	@cd tests && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m bench.tiered $(ARGS)
+
+# The stand-ins are not measured, so the dev profile is enough for them.
+.PHONY: bench-fleet
+bench-fleet: $(if $(BINARIES),setup,binaries) ## Measure the operator and a gateway with 300 stand-in pods (root; ARGS="--only rest,split")
+	@tools/setup/packages.sh cluster
+	@tools/setup/build.sh dev anabranch-fleet
+	@cd tests && "$$(../tools/setup/python.sh requirements.txt)/bin/python" -m fleet $(ARGS)
 
 .PHONY: autoscale-report
 autoscale-report: setup ## Compare the autoscaler with other rules and write its page (TRACES=FOLDER, ARGS=--seeds 1,2)

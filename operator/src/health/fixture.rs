@@ -144,7 +144,7 @@ impl Observer {
             let answer = Answer {
                 asked_at: self.now,
                 catalog_before: Arc::clone(&self.catalog_before),
-                report: self.pods.get(&pod).cloned(),
+                report: self.pods.get(&pod).cloned().map(Arc::new),
                 closed: self.closed.clone(),
                 awaiting: self.awaiting.clone(),
             };

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anabranch_catalog::Catalog as _;
+use anabranch_catalog::{Catalog as _, StreamChange, stream_changes};
 use anabranch_catalog_kube::OperatorCatalog;
 use anabranch_domain::PodName;
-use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_domain::health::pods_with_replicas;
 use anabranch_process::{Clock as _, SystemClock};
 use anabranch_shard_api::{KnownAddresses, RemoteHealth, ShardPods};
@@ -104,10 +104,12 @@ impl HealthMonitor {
                 .sum::<usize>();
             let round_cost = INTERVAL_PER_SHARD * u32::try_from(shards).unwrap_or(u32::MAX);
             let shortest = round_cost.clamp(INTERVAL_MIN, INTERVAL);
+            let mut checked = self.catalog.snapshot();
+            let mut is_urgent = checked
+                .streams
+                .values()
+                .any(|it| has_new_shards(&tracker, it));
             loop {
-                let now = Instant::now();
-                let wall_clock = SystemClock.now();
-                let is_urgent = tracker.has_new_shards(&self.catalog.snapshot(), now, wall_clock);
                 let interval = if is_urgent { shortest } else { INTERVAL };
                 tokio::select! {
                     () = sleep_until(start + interval) => break,
@@ -115,7 +117,11 @@ impl HealthMonitor {
                         waiting.remove(&pod);
                         tracker.record(pod, answer);
                     }
-                    Ok(()) = versions.changed() => {}
+                    Ok(()) = versions.changed(), if interval > shortest => {
+                        let current = self.catalog.snapshot();
+                        is_urgent = has_gained_shards(&tracker, &checked, &current);
+                        checked = current;
+                    }
                 }
             }
             round_timeout = ROUND_TIMEOUT;
@@ -150,7 +156,7 @@ impl HealthMonitor {
         };
         match self.remote.pod_answer(&pod).await {
             Ok(of_pod) => {
-                answer.report = Some(of_pod.report);
+                answer.report = Some(Arc::new(of_pod.report));
                 answer.closed = of_pod.closed;
                 answer.awaiting = of_pod.awaiting;
             }
@@ -181,4 +187,19 @@ impl HealthMonitor {
             !is_same
         });
     }
+}
+
+fn has_new_shards(tracker: &Tracker, stream: &Stream) -> bool {
+    tracker.has_new_shards(stream, Instant::now(), SystemClock.now())
+}
+
+/// Whether a stream that has changed between two versions of the catalog has new shards.
+fn has_gained_shards(tracker: &Tracker, before: &Snapshot, current: &Snapshot) -> bool {
+    let changes = stream_changes(before, current);
+    changes.into_iter().any(|change| match change {
+        StreamChange::Created(after) | StreamChange::Updated { after, .. } => {
+            has_new_shards(tracker, after)
+        }
+        StreamChange::Deleted(_) => false,
+    })
 }

@@ -1,6 +1,7 @@
 //! Keeps the metrics, and the leader and conditions of each `Shard` object, up to date with the latest report.
 
-use std::sync::Arc;
+use std::collections::HashMap;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use anabranch_catalog_kube::{HEALTH_WRITES_MAX, ShardHealthUpdate, with_causes};
@@ -8,14 +9,14 @@ use anabranch_crds::Time;
 use anabranch_crds::condition::{ConditionStatus, ConditionType, ConditionUpdate, find};
 use anabranch_crds::shard::ShardStatus;
 use anabranch_domain::health::Writes;
-use anabranch_domain::{PodName, ShardUid};
+use anabranch_domain::{PodName, ShardUid, StreamName};
 use anabranch_process::{Clock as _, SystemClock};
 use tokio::join;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use super::conditions::of_shard;
-use super::{HealthMetrics, ObservedShard};
+use super::{HealthMetrics, HealthReport, ObservedShard};
 use crate::context::Context;
 
 /// Names the work in the text of a failure.
@@ -26,6 +27,46 @@ const URGENT_WRITES_TIME_MAX: Duration = Duration::from_secs(5);
 /// The restart of one pod changes `Degraded` of thousands of shards twice. This limit leaves half of the time to other
 /// work.
 const OTHER_WRITES_TIME_MAX: Duration = Duration::from_secs(1);
+/// Others can change a status too, so all are compared again after this time for each shard: 30 seconds with 10,000.
+const FULL_CHECK_INTERVAL_PER_SHARD: Duration = Duration::from_millis(3);
+
+/// The shards whose status was found to be up to date, each with its health at that time.
+struct UpToDate {
+    shards: HashMap<ShardUid, ObservedShard>,
+    factors: HashMap<StreamName, u32>,
+    since: Instant,
+}
+
+impl UpToDate {
+    fn new(factors: HashMap<StreamName, u32>, since: Instant) -> Self {
+        Self {
+            shards: HashMap::new(),
+            factors,
+            since,
+        }
+    }
+
+    /// Forgets and returns the shards whose status has to be compared with `report`.
+    fn take_changed<'a>(
+        &mut self,
+        report: &'a HealthReport,
+        factors: HashMap<StreamName, u32>,
+        now: Instant,
+    ) -> Vec<&'a ObservedShard> {
+        let count = u32::try_from(report.shards.len()).unwrap_or(u32::MAX);
+        if factors != self.factors || self.since + FULL_CHECK_INTERVAL_PER_SHARD * count <= now {
+            *self = Self::new(factors, now);
+        }
+        let mut changed = Vec::new();
+        for (uid, shard) in &report.shards {
+            if self.shards.get(uid) != Some(shard) {
+                self.shards.remove(uid);
+                changed.push(shard);
+            }
+        }
+        changed
+    }
+}
 
 pub struct HealthPublisher {
     pub context: Arc<Context>,
@@ -36,14 +77,21 @@ impl HealthPublisher {
     /// Runs until dropped. The metrics do not wait for the Kubernetes API.
     pub async fn run(self) {
         let metrics = async {
+            let mut shown = Weak::new();
             loop {
-                self.update_metrics();
+                if let Some(report) = self.context.health.latest()
+                    && !shown.ptr_eq(&Arc::downgrade(&report))
+                {
+                    self.update_metrics(&report);
+                    shown = Arc::downgrade(&report);
+                }
                 sleep(INTERVAL).await;
             }
         };
         let statuses = async {
+            let mut up_to_date = UpToDate::new(HashMap::new(), Instant::now());
             loop {
-                if let Err(failure) = self.write_statuses().await {
+                if let Err(failure) = self.write_statuses(&mut up_to_date).await {
                     warn!(%failure, "health not written to the status of a shard, retrying");
                     let error = with_causes(failure.as_ref());
                     let now = Instant::now();
@@ -59,38 +107,42 @@ impl HealthPublisher {
         join!(metrics, statuses);
     }
 
-    fn update_metrics(&self) {
-        if let Some(report) = self.context.health.latest() {
-            let factors = self.context.catalog.replicas().replication_factors();
-            let shards = report.shards.values();
-            self.metrics.update(
-                shards.filter_map(|shard| Some(shard.with_factor(*factors.get(&shard.stream)?))),
-            );
-        }
+    fn update_metrics(&self, report: &HealthReport) {
+        let factors = self.context.catalog.replicas().replication_factors();
+        let shards = report.shards.values();
+        self.metrics.update(
+            shards.filter_map(|shard| Some(shard.with_factor(*factors.get(&shard.stream)?))),
+        );
     }
 
-    /// Writes the outdated statuses, the worst differences first. A failed write does not keep the others from being
-    /// made.
-    async fn write_statuses(&self) -> anyhow::Result<()> {
-        let Some(report) = self.context.health.latest() else {
+    /// The statuses that differ from the latest report, the worst first. `None` without a report.
+    fn outdated(&self, up_to_date: &mut UpToDate) -> Option<Vec<OutdatedStatus>> {
+        let report = self.context.health.latest()?;
+        let factors = self.context.catalog.replicas().replication_factors();
+        let changed = up_to_date.take_changed(&report, factors, Instant::now());
+        let statuses = self.context.catalog.health();
+        let mut outdated = Vec::new();
+        for (shard, update) in self.updates(changed.into_iter()) {
+            let compare = |status: &ShardStatus| difference(status, &update);
+            match statuses.with_shard_status(&update.stream, update.shard, compare) {
+                Some(Some(difference)) => outdated.push(OutdatedStatus { difference, shard }),
+                Some(None) => {
+                    up_to_date
+                        .shards
+                        .insert(shard, report.shards[&shard].clone());
+                }
+                None => {}
+            }
+        }
+        outdated.sort_unstable();
+        Some(outdated)
+    }
+
+    /// Writes the outdated statuses. A failed write does not keep the others from being made.
+    async fn write_statuses(&self, up_to_date: &mut UpToDate) -> anyhow::Result<()> {
+        let Some(outdated) = self.outdated(up_to_date) else {
             return Ok(());
         };
-
-        let updates = self.updates(report.shards.values());
-        let differences = updates.into_iter().filter_map(|(uid, update)| {
-            let compare = |status: &ShardStatus| difference(status, &update);
-            let found = self.context.catalog.health().with_shard_status(
-                &update.stream,
-                update.shard,
-                compare,
-            );
-            Some(OutdatedStatus {
-                difference: found.flatten()?,
-                shard: uid,
-            })
-        });
-        let mut outdated: Vec<_> = differences.collect();
-        outdated.sort_unstable();
 
         let start = Instant::now();
         let mut result = Ok(());
@@ -222,6 +274,29 @@ mod tests {
 
     fn update_after(observer: &mut Observer, rounds: usize) -> ShardHealthUpdate {
         update(&observer.rounds(rounds).shards[&SHARD], 3).expect("no election")
+    }
+
+    #[test]
+    fn a_status_is_compared_again_after_a_change_or_for_a_full_check() {
+        let mut observer = Observer::new();
+        let healthy = observer.rounds(1);
+        let unchanged = observer.rounds(1);
+        observer.pods.remove(&pod(2));
+        let degraded = observer.rounds(1);
+        let start = Instant::now();
+        let factors = |factor| HashMap::from([(observer.stream().name.clone(), factor)]);
+        for (report, factor, elapsed, expected) in [
+            (&unchanged, 3, Duration::ZERO, 0),
+            (&degraded, 3, Duration::ZERO, 1),
+            (&unchanged, 5, Duration::ZERO, 1),
+            (&unchanged, 3, FULL_CHECK_INTERVAL_PER_SHARD, 1),
+        ] {
+            let mut up_to_date = UpToDate::new(factors(3), start);
+            up_to_date.shards.extend(healthy.shards.clone());
+            let changed = up_to_date.take_changed(report, factors(factor), start + elapsed);
+            assert_eq!(changed.len(), expected);
+            assert_eq!(up_to_date.shards.len(), 1 - expected);
+        }
     }
 
     #[test]

@@ -1,11 +1,11 @@
 //! The health of all shards of a namespace at one time.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use anabranch_domain::catalog::Shard;
-use anabranch_domain::health::{PodReport, ShardHealth, Writes};
+use anabranch_domain::health::{PodReport, ReportIndex, ShardHealth, Writes};
 use anabranch_domain::{PodName, ReplicaId, ShardUid, StreamName};
 
 #[derive(Debug, Clone)]
@@ -13,7 +13,7 @@ pub struct HealthReport {
     /// Every answer in `pods` was requested at this time or later.
     pub observed_since: Instant,
     /// The pods that answer.
-    pub pods: BTreeMap<PodName, PodReport>,
+    pub pods: BTreeMap<PodName, Arc<PodReport>>,
     /// The pods that do not answer.
     pub unreachable: BTreeSet<PodName>,
     /// The pods whose last answer reported an almost full disk, also if they have not answered since.
@@ -21,6 +21,10 @@ pub struct HealthReport {
     pub shards: BTreeMap<ShardUid, ObservedShard>,
     /// Shards that are newer than an answer of one of their pods, so that nothing is known about them yet.
     pub unobserved: Vec<UnobservedShard>,
+    /// The shards with a log that is not activated.
+    pub awaiting: BTreeSet<ShardUid>,
+    /// The results of [`Self::blockers`] for all pods, from its first call.
+    pub(super) blockers: OnceLock<HashMap<PodName, Vec<String>>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -90,47 +94,56 @@ impl ObservedShard {
     pub fn is_unavailable(&self) -> bool {
         self.lasting_writes >= Writes::NoLeader
     }
+
+    fn describe_voters(&self) -> String {
+        let caught_up = self.health.caught_up();
+        let voters = self.health.voters.len().max(self.health.assigned);
+        let text = format!(
+            "{}: {caught_up} of {voters} voters are caught up",
+            self.name()
+        );
+        match self.health.describe_faults().as_str() {
+            "" => text,
+            faults => format!("{text} ({faults})"),
+        }
+    }
 }
 
 impl HealthReport {
+    /// Indexes the answers by shard. This visits every replica.
+    pub fn index(&self) -> ReportIndex<'_> {
+        ReportIndex::new(self.pods.iter().map(|(pod, report)| (pod, &**report)))
+    }
+
     pub fn is_reachable(&self, pod: &PodName) -> bool {
         self.pods.contains_key(pod)
     }
 
     /// The shards that would be left without a caught-up majority if `pod` stopped. Empty if it may stop.
     pub fn blockers(&self, pod: &PodName) -> Vec<String> {
-        let at_risk = self
-            .shards
-            .values()
-            .filter(|shard| !shard.health.may_stop(pod))
-            .map(|observed| {
-                let ObservedShard {
-                    stream,
-                    shard,
-                    health,
-                    ..
-                } = observed;
-                let caught_up = health.caught_up();
-                let voters = health.voters.len().max(health.assigned);
-                let text = format!(
-                    "{stream}/{}: {caught_up} of {voters} voters are caught up",
-                    shard.id
-                );
-                match health.describe_faults().as_str() {
-                    "" => text,
-                    faults => format!("{text} ({faults})"),
+        let by_pod = self.blockers.get_or_init(|| self.blockers_by_pod());
+        by_pod.get(pod).cloned().unwrap_or_default()
+    }
+
+    fn blockers_by_pod(&self) -> HashMap<PodName, Vec<String>> {
+        let mut by_pod = HashMap::<PodName, Vec<String>>::new();
+        for shard in self.shards.values() {
+            // While a disk is replaced, its pod has two votes.
+            for votes in shard.health.voters.chunk_by(|a, b| a.pod == b.pod) {
+                let pod = &votes[0].pod;
+                if !shard.health.may_stop(pod) {
+                    let texts = by_pod.entry(pod.clone()).or_default();
+                    texts.push(shard.describe_voters());
                 }
-            });
-        let unobserved = self
-            .unobserved
-            .iter()
-            .filter(|UnobservedShard { shard, .. }| {
-                shard.replicas.len() > 1 && shard.replicas.contains(pod)
-            })
-            .map(|UnobservedShard { stream, shard }| {
-                format!("{stream}/{}: not observed yet", shard.id)
-            });
-        at_risk.chain(unobserved).collect()
+            }
+        }
+        for UnobservedShard { stream, shard } in &self.unobserved {
+            for pod in shard.replicas.iter().filter(|_| shard.replicas.len() > 1) {
+                let texts = by_pod.entry(pod.clone()).or_default();
+                texts.push(format!("{stream}/{}: not observed yet", shard.id));
+            }
+        }
+        by_pod
     }
 
     /// The shards that `pod` leads, each with a caught-up voter that can take over. They are spread over the voters.

@@ -1,12 +1,13 @@
 //! Keeps the latest health report of each pod, and what the health of a shard needs from earlier reports. It does no I/O.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use anabranch_domain::catalog::{Handover, Shard, ShardStatus, Snapshot, Stream};
 use anabranch_domain::health::{
-    PodReport, ShardHealth, ShardQuestion, VoterState, Writes, assess, has_logs, highest_ordinal,
+    PodReport, ShardHealth, ShardQuestion, VoterState, Writes, assess_indexed, has_logs,
     shards_with_logs,
 };
 use anabranch_domain::{PodName, ShardId, ShardUid, StreamName, Timestamp};
@@ -29,7 +30,7 @@ pub(super) struct Answer {
     /// The catalog from before the request. The answer says nothing about a shard that was created later.
     pub(super) catalog_before: Arc<Snapshot>,
     /// `None` if the pod did not answer.
-    pub(super) report: Option<PodReport>,
+    pub(super) report: Option<Arc<PodReport>>,
     /// The logs that are closed on the pod.
     pub(super) closed: BTreeSet<ShardUid>,
     /// The logs that are not activated on the pod.
@@ -116,30 +117,39 @@ impl Tracker {
             .ordinals
             .iter()
             .rfind(|round| is_early_enough(round.at));
-        let mut ordinals = HashMap::new();
-        let mut all_faults = HashMap::new();
+        let index = report.index();
+        let mut shards = Vec::with_capacity(self.faults.len());
+        let mut unobserved = Vec::new();
+        let mut ordinals = HashMap::with_capacity(self.faults.len());
+        let mut all_faults = HashMap::with_capacity(self.faults.len());
         for stream in catalog.streams.values() {
-            let known_voters = known_voters(&stream.name);
+            let known_voters = LazyCell::new(|| known_voters(&stream.name));
             let handed_over = self.handed_over(stream);
             for shard in shards_with_logs(stream, wall_clock) {
                 if !self.is_observed(stream, shard) {
-                    report.unobserved.push(UnobservedShard {
+                    unobserved.push(UnobservedShard {
                         stream: stream.name.clone(),
                         shard: Arc::clone(shard),
                     });
                     continue;
                 }
 
-                let highest = highest_ordinal(shard.uid, &report.pods);
+                let highest = index.highest_ordinal(shard.uid);
                 ordinals.insert(shard.uid, highest);
                 let before = earlier.and_then(|round| round.by_shard.get(&shard.uid));
+                let mut replicas = index.replicas_of(shard.uid);
+                let known_voters = if replicas.all(|(_, replica)| replica.voters.is_empty()) {
+                    (*known_voters).get(&shard.id)
+                } else {
+                    None
+                };
                 let question = ShardQuestion {
                     uid: shard.uid,
                     assigned: &shard.replicas,
-                    known_voters: known_voters.get(&shard.id).map_or(&[], Vec::as_slice),
+                    known_voters: known_voters.map_or(&[], Vec::as_slice),
                     committed_before: before.map_or(highest, |before| highest.min(*before)),
                 };
-                let health = assess(&question, &report.pods);
+                let health = assess_indexed(&question, &index);
 
                 let Assessment { faults, writes } = self.faults_of(shard, &health, now);
                 let is_lasting =
@@ -165,10 +175,12 @@ impl Tracker {
                     health,
                 };
                 all_faults.insert(shard.uid, faults);
-                report.shards.insert(shard.uid, observed);
+                shards.push((shard.uid, observed));
             }
         }
 
+        report.shards = shards.into_iter().collect();
+        report.unobserved = unobserved;
         self.faults = all_faults;
         self.ordinals.push_back(RoundOrdinals {
             at: now,
@@ -178,10 +190,10 @@ impl Tracker {
         report
     }
 
-    /// Whether a shard has neither been seen to accept writes, nor had a lasting fault.
+    /// Whether a shard of `stream` has neither been seen to accept writes, nor had a lasting fault.
     pub(super) fn has_new_shards(
         &self,
-        catalog: &Snapshot,
+        stream: &Stream,
         now: Instant,
         wall_clock: Timestamp,
     ) -> bool {
@@ -190,10 +202,7 @@ impl Tracker {
                 || faults.has_lasting_handover(now)
                 || faults.of_writes.is_some_and(|at| at + LASTING <= now)
         };
-        let mut shards = catalog
-            .streams
-            .values()
-            .flat_map(|stream| shards_with_logs(stream, wall_clock));
+        let mut shards = shards_with_logs(stream, wall_clock);
         shards.any(|shard| !self.faults.get(&shard.uid).is_some_and(is_known))
     }
 
@@ -205,11 +214,14 @@ impl Tracker {
             low_disks: self.low_disks.clone(),
             shards: BTreeMap::new(),
             unobserved: Vec::new(),
+            awaiting: BTreeSet::new(),
+            blockers: OnceLock::new(),
         };
         for (pod, answer) in &self.answers {
             if let Some(of_pod) = &answer.report {
                 report.observed_since = report.observed_since.min(answer.asked_at);
-                report.pods.insert(pod.clone(), of_pod.clone());
+                report.pods.insert(pod.clone(), Arc::clone(of_pod));
+                report.awaiting.extend(&answer.awaiting);
             } else {
                 report.unreachable.insert(pod.clone());
             }
@@ -289,8 +301,8 @@ impl Tracker {
         };
 
         // A log never opens again, so a silent pod changes nothing.
-        let is_closed = before.of_handover.is_some() || self.is_closed(shard);
-        let is_in_handover = is_closed && shard.status == ShardStatus::Sealing;
+        let is_in_handover = shard.status == ShardStatus::Sealing
+            && (before.of_handover.is_some() || self.is_closed(shard));
         let accepts_writes = writes == Writes::Accepted && !is_in_handover;
         let faults = Faults {
             of_handover: is_in_handover.then(|| before.of_handover.unwrap_or(now)),

@@ -2,10 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use super::{PodReport, ReplicaReport, ShardHealth, Voter, VoterState, Writes};
+use super::{PodReport, ReplicaReport, ReportIndex, ShardHealth, Voter, VoterState, Writes};
 use crate::{PodName, ShardUid};
-
-type Pods = BTreeMap<PodName, PodReport>;
 
 /// The shard to assess, with what the caller knows about it apart from the pods' reports.
 #[derive(Clone, Copy, Debug)]
@@ -14,24 +12,23 @@ pub struct ShardQuestion<'a> {
     pub assigned: &'a [PodName],
     /// The voters that were last recorded. Used only if no replica answers.
     pub known_voters: &'a [PodName],
-    /// A voter that has reached this ordinal is caught up. It is the [`highest_ordinal`] of earlier reports: on a busy
+    /// A voter that has reached this ordinal is caught up. It is the highest ordinal of earlier reports: on a busy
     /// shard, reports of the same moment always differ.
     pub committed_before: u64,
 }
 
-/// The ordinal after the last record that any replica has applied.
-pub fn highest_ordinal(shard: ShardUid, pods: &Pods) -> u64 {
-    let ordinals = replicas_of(shard, pods).map(|(_, replica)| replica.next_ordinal);
-    ordinals.max().unwrap_or(0)
+/// Like [`assess_indexed`], for a caller with a single shard. Pods that did not answer are missing in `pods`.
+pub fn assess(shard: &ShardQuestion<'_>, pods: &BTreeMap<PodName, PodReport>) -> ShardHealth {
+    assess_indexed(shard, &ReportIndex::new(pods))
 }
 
-/// The health of a shard that existed before the pods were asked. Pods that did not answer are missing in `pods`.
-pub fn assess(shard: &ShardQuestion<'_>, pods: &Pods) -> ShardHealth {
+/// The health of a shard that existed before the pods were asked.
+pub fn assess_indexed(shard: &ShardQuestion<'_>, pods: &ReportIndex<'_>) -> ShardHealth {
     let mut voters = Vec::new();
     // The replicas that can take part in an election.
     let mut usable = BTreeMap::new();
     for Member { pod, node } in membership(shard, pods) {
-        let state = match usable_replica(shard.uid, node, pods.get(pod)) {
+        let state = match usable_replica(shard.uid, node, pods.pod(pod)) {
             // The replica is joining. Unless a member names its disk, the vote belongs to an earlier disk of the pod.
             Ok(replica) if replica.voters.is_empty() && replica.leader.as_ref() != Some(pod) => {
                 node.map_or(VoterState::LogLost, |_| VoterState::Behind)
@@ -66,7 +63,7 @@ pub fn assess(shard: &ShardQuestion<'_>, pods: &Pods) -> ShardHealth {
         // If the observer cannot reach the leader, the reports of its followers are enough.
         let agrees = match usable.get(leader) {
             Some(own) => own.leader.as_ref() == Some(*leader),
-            None => !pods.contains_key(*leader),
+            None => pods.pod(leader).is_none(),
         };
         let followers = usable
             .iter()
@@ -96,7 +93,7 @@ pub fn assess(shard: &ShardQuestion<'_>, pods: &Pods) -> ShardHealth {
         (Some(pod), _) if usable.get(pod).is_some_and(|it| it.has_lost_entries) => {
             Writes::RolledBack
         }
-        (Some(pod), _) if pods.get(pod).is_some_and(|it| it.is_storage_low) => Writes::StorageLow,
+        (Some(pod), _) if pods.pod(pod).is_some_and(|it| it.is_storage_low) => Writes::StorageLow,
         (Some(_), _) => Writes::Accepted,
         (None, 0) => Writes::Lost,
         (None, with_log) if is_membership_known && !is_majority(with_log) => Writes::MajorityLost,
@@ -119,24 +116,24 @@ pub fn assess(shard: &ShardQuestion<'_>, pods: &Pods) -> ShardHealth {
         voters,
         leader: leader.cloned(),
         writes,
-        assigned: shard.assigned.len(),
+        assigned: intended_voters(shard.assigned),
     }
 }
 
+/// An even list of four or more pods is that of a move, which replaces a voter and adds none.
+fn intended_voters(assigned: &[PodName]) -> usize {
+    let is_move = assigned.len() >= 4 && assigned.len().is_multiple_of(2);
+    assigned.len() - usize::from(is_move)
+}
+
 /// True unless `from` reports that `to` does not answer it.
-fn reaches(pods: &Pods, from: &PodName, to: &PodName) -> bool {
-    pods.get(from)
+fn reaches(pods: &ReportIndex<'_>, from: &PodName, to: &PodName) -> bool {
+    pods.pod(from)
         .is_none_or(|report| !report.silent_peers.contains(to))
 }
 
-fn are_connected(pods: &Pods, one: &PodName, other: &PodName) -> bool {
+fn are_connected(pods: &ReportIndex<'_>, one: &PodName, other: &PodName) -> bool {
     reaches(pods, one, other) && reaches(pods, other, one)
-}
-
-/// The report about `shard` of each pod that can read its log.
-fn replicas_of(shard: ShardUid, pods: &Pods) -> impl Iterator<Item = (&PodName, &ReplicaReport)> {
-    let pods = pods.iter();
-    pods.filter_map(move |(pod, report)| Some((pod, report.replicas.get(&shard)?.as_ref()?)))
 }
 
 /// A voter of a shard's Raft group.
@@ -148,14 +145,14 @@ struct Member<'a> {
 
 /// The voters according to the best-informed replica. Replicas can disagree, because a removed replica keeps its log for a while,
 /// and with the log an old membership.
-fn membership<'a>(shard: &ShardQuestion<'a>, pods: &'a Pods) -> Vec<Member<'a>> {
-    let replicas: Vec<_> = replicas_of(shard.uid, pods).collect();
+fn membership<'a>(shard: &ShardQuestion<'a>, pods: &ReportIndex<'a>) -> Vec<Member<'a>> {
+    let replicas = pods.replicas_of(shard.uid);
     let members = replicas
-        .iter()
+        .clone()
         .filter(|(_, replica)| !replica.voters.is_empty());
     let best_informed = members.max_by_key(|(pod, replica)| {
         let followers = replicas
-            .iter()
+            .clone()
             .filter(|(_, other)| other.leader.as_ref() == Some(pod));
         let is_assigned = shard.assigned.contains(pod);
         (followers.count(), replica.next_ordinal, is_assigned)

@@ -1,5 +1,6 @@
 //! Finds the logs that the pods must have according to the catalog. A missing log is a fault only if it is one of these.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use crate::catalog::{Shard, ShardStatus, Snapshot, Stream};
@@ -19,8 +20,11 @@ pub fn shards_with_logs(stream: &Stream, now: Timestamp) -> impl Iterator<Item =
     })
 }
 
-/// The pod of each assigned replica, with repetitions.
+/// Each pod that has an assigned replica, once.
 pub fn pods_with_replicas(catalog: &Snapshot) -> impl Iterator<Item = &PodName> {
     let shards = catalog.streams.values().flat_map(|it| it.shards.values());
-    shards.flat_map(|shard| &shard.replicas)
+    let mut seen = HashSet::new();
+    shards
+        .flat_map(|shard| &shard.replicas)
+        .filter(move |pod| seen.insert(*pod))
 }

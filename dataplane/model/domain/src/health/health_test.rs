@@ -86,7 +86,7 @@ impl Group {
     }
 
     fn health(&self) -> ShardHealth {
-        self.health_since(highest_ordinal(SHARD, &self.pods))
+        self.health_since(ReportIndex::new(&self.pods).highest_ordinal(SHARD))
     }
 }
 
@@ -393,4 +393,34 @@ fn a_pod_that_a_shard_needs_is_ready_so_that_the_budget_protects_it() {
     let groups = [behind(5, &[1, 2]), Group::of(3)];
     assert_eq!(catch_up_of(2, &groups[..1]), CatchUp::Pending(1));
     assert_eq!(catch_up_of(2, &groups), CatchUp::Needed);
+}
+
+#[test]
+fn a_moving_shard_lacks_no_voter() {
+    let three_voters = || Group::of(4).with(&[0, 1, 2, 3], |it| it.voters.truncate(3));
+    let copying = three_voters().with(&[3], |it| *it = ReplicaReport::default());
+    let removed = three_voters().with(&[3], |it| it.next_ordinal = 5);
+    for group in [copying, removed] {
+        let health = group.health();
+        assert_eq!(states(&health), [CaughtUp; 3]);
+        assert_eq!(health.assigned, 3);
+        assert_eq!(catch_up_of(3, &[group]), CatchUp::Done);
+    }
+}
+
+#[test]
+fn the_index_finds_the_logs_of_each_shard() {
+    let [lower, absent, higher] = [1, 8, 9].map(ShardUid::from_bits);
+    let group = Group::of(3)
+        .with_pods(&[2], |it| it.replicas.extend([(lower, None)]))
+        .with_pods(&[0, 2], |it| it.replicas.extend([(higher, None)]));
+    let index = ReportIndex::new(&group.pods);
+    let holders = |shard| -> Vec<_> {
+        let logs = index.logs_of(shard).iter();
+        logs.map(|log| log.pod.ordinal()).collect()
+    };
+    assert_eq!(holders(lower), [2]);
+    assert_eq!(holders(SHARD), [0, 1, 2]);
+    assert_eq!(holders(higher), [0, 2]);
+    assert!(holders(absent).is_empty());
 }

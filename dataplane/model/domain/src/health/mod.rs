@@ -4,13 +4,14 @@
 //! PodReport of each pod that answers ─► assess ─► ShardHealth ─► conditions, metrics, status, rollouts, budgets
 //! ```
 //!
-//! **Invariant:** only [`assess`] decides. It needs nothing from a running Raft group, so asking does not start an idle
+//! **Invariant:** only [`assess_indexed`] decides. It needs nothing from a running Raft group, so asking does not start an idle
 //! one.
 
 mod assess;
 mod expected_logs;
 mod readiness;
 mod report;
+mod report_index;
 mod shard_health;
 
 #[cfg(test)]
@@ -18,10 +19,11 @@ mod health_test;
 
 use std::time::Duration;
 
-pub use assess::{ShardQuestion, assess, highest_ordinal};
+pub use assess::{ShardQuestion, assess, assess_indexed};
 pub use expected_logs::{has_logs, pods_with_replicas, shards_with_logs};
 pub use readiness::{AssignedShard, CatchUp, catch_up};
 pub use report::{PodReport, ReplicaReport};
+pub use report_index::{ReportIndex, ReportedLog};
 pub use shard_health::{ShardHealth, Voter, VoterState, Writes};
 
 /// A process counts as overloaded once it has throttled puts for this long. A shorter overload is a burst.

@@ -73,7 +73,7 @@ impl<'a> AssignedShard<'a> {
             .filter(move |voter| !has_leader || voter.state != VoterState::CaughtUp)
             .map(|voter| &voter.pod);
 
-        let lacks_votes = has_leader && health.voters.len() < assigned.len();
+        let lacks_votes = has_leader && health.voters.len() < health.assigned;
         let joining = assigned
             .iter()
             .filter(move |pod| lacks_votes && health.voter(pod).is_none());

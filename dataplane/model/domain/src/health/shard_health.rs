@@ -14,7 +14,7 @@ pub struct ShardHealth {
     /// The pod that a majority of the voters follows.
     pub leader: Option<PodName>,
     pub writes: Writes,
-    /// The number of pods that the shard is assigned to.
+    /// The number of pods that the shard is assigned to, without the one that leaves in a move.
     pub assigned: usize,
 }
 

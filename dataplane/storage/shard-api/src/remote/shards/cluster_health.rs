@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anabranch_domain::catalog::{Shard, Snapshot};
 use anabranch_domain::health::{
-    ShardHealth, ShardQuestion, VoterState, Writes, assess, highest_ordinal, shards_with_logs,
+    ReportIndex, ShardHealth, ShardQuestion, VoterState, Writes, assess_indexed, shards_with_logs,
 };
 use anabranch_domain::{Backoff, PodName, Timestamp};
 use futures_util::future::join_all;
@@ -72,14 +72,17 @@ impl HealthObserver {
         let pods: BTreeSet<PodName> = assigned.chain(self.pods.pods_with_address()).collect();
         let mut health = ClusterHealth::default();
         self.ask(pods.into_iter().collect(), &mut health).await;
+        let first = ReportIndex::new(&health.pods);
         let committed: Vec<u64> = shards
             .iter()
-            .map(|shard| highest_ordinal(shard.uid, &health.pods))
+            .map(|shard| first.highest_ordinal(shard.uid))
             .collect();
+        drop(first);
 
         let deadline = Instant::now() + SETTLE_TIME;
         let mut backoff = Backoff::new(FIRST_PAUSE, Duration::MAX);
         loop {
+            let reports = ReportIndex::new(&health.pods);
             let assessed = shards.iter().zip(&committed).map(|(shard, committed)| {
                 let question = ShardQuestion {
                     uid: shard.uid,
@@ -87,14 +90,23 @@ impl HealthObserver {
                     known_voters: &[],
                     committed_before: *committed,
                 };
-                (shard.uid, assess(&question, &health.pods))
+                (shard.uid, assess_indexed(&question, &reports))
             });
             health.shards = assessed.collect();
+            drop(reports);
             if Instant::now() >= deadline || !health.shards.values().any(may_recover_soon) {
                 return health;
             }
             sleep(backoff.next_delay()).await;
-            let answering = std::mem::take(&mut health.pods).into_keys().collect();
+            // Only the voters of those shards are asked again, and only if they have answered.
+            let mut answering = Vec::new();
+            for shard in health.shards.values().filter(|it| may_recover_soon(it)) {
+                for voter in &shard.voters {
+                    if health.pods.remove(&voter.pod).is_some() {
+                        answering.push(voter.pod.clone());
+                    }
+                }
+            }
             self.ask(answering, &mut health).await;
         }
     }

@@ -5,6 +5,7 @@
 //!
 //! No decision compares the clocks of two nodes: a Lease expires when a candidate has seen it unchanged for its duration.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_catalog_kube::LEASE_DURATION;
@@ -14,7 +15,10 @@ use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use kube::api::{ObjectMeta, PostParams};
 use parking_lot::Mutex;
+use tokio::runtime::{Builder, Handle};
+use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 /// A holder stops if it has not renewed the Lease for this long, which is before another candidate may take it.
@@ -24,8 +28,102 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval at which the holder renews the Lease and the other candidates check it.
 const RENEW_INTERVAL: Duration = Duration::from_secs(3);
 
+/// The thread that makes all requests for Leases, so that no computation of a controller delays a renewal.
+#[derive(Clone)]
+pub struct LeaseThread {
+    runtime: Handle,
+    /// Used only on this thread, because a connection runs on the runtime that has opened it.
+    client: kube::Client,
+}
+
+impl LeaseThread {
+    /// Starts the thread, and runs `connect` on it. The thread ends with the process.
+    pub async fn start(
+        connect: impl Future<Output = anyhow::Result<kube::Client>> + Send + 'static,
+    ) -> anyhow::Result<Self> {
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let handle = runtime.handle().clone();
+        std::thread::Builder::new()
+            .name("lease".to_owned())
+            .spawn(move || runtime.block_on(std::future::pending::<()>()))?;
+        Ok(Self {
+            client: handle.spawn(connect).await??,
+            runtime: handle,
+        })
+    }
+}
+
 /// Acquires, renews and releases the Lease of one namespace.
 pub struct LeaderElector {
+    runtime: Handle,
+    candidate: Arc<Candidate>,
+}
+
+impl LeaderElector {
+    pub fn new(thread: &LeaseThread, namespace: &str, identity: String) -> Self {
+        Self {
+            runtime: thread.runtime.clone(),
+            candidate: Arc::new(Candidate::new(thread.client.clone(), namespace, identity)),
+        }
+    }
+
+    /// Returns when this candidate holds the Lease.
+    pub async fn acquire(&self) {
+        let candidate = Arc::clone(&self.candidate);
+        let task = self.spawn(async move { candidate.acquire().await });
+        task.join_all().await;
+    }
+
+    /// Renews the Lease until it is lost or the result is dropped, and then cancels `controllers`. Neither needs the
+    /// caller's runtime.
+    pub fn hold(&self, controllers: &CancellationToken) -> Renewal {
+        let candidate = Arc::clone(&self.candidate);
+        let lost = CancellationToken::new();
+        // The guards are dropped in this order, so whoever sees the controllers stop also sees the reason.
+        let guards = [&lost, controllers].map(|token| token.clone().drop_guard());
+        let task = self.spawn(async move {
+            candidate.hold().await;
+            drop(guards);
+        });
+        Renewal { lost, _task: task }
+    }
+
+    /// Clears the holder, so that the next candidate does not wait until the Lease expires.
+    pub async fn release(&self) {
+        let candidate = Arc::clone(&self.candidate);
+        let task = self.spawn(async move {
+            let _ = timeout(ATTEMPT_TIMEOUT, candidate.clear_holder()).await;
+        });
+        task.join_all().await;
+    }
+
+    /// Runs `work` on the [`LeaseThread`]. Dropping the result cancels it.
+    fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) -> JoinSet<()> {
+        let mut task = JoinSet::new();
+        task.spawn_on(work, &self.runtime);
+        task
+    }
+}
+
+/// The running renewal of a Lease.
+#[must_use]
+pub struct Renewal {
+    lost: CancellationToken,
+    _task: JoinSet<()>,
+}
+
+impl Renewal {
+    pub fn is_lost(&self) -> bool {
+        self.lost.is_cancelled()
+    }
+
+    pub async fn until_lost(&self) {
+        self.lost.cancelled().await;
+    }
+}
+
+/// Makes the requests for one Lease.
+struct Candidate {
     leases: kube::Api<Lease>,
     namespace: String,
     identity: String,
@@ -85,8 +183,8 @@ pub fn decide(
     })
 }
 
-impl LeaderElector {
-    pub fn new(client: kube::Client, namespace: &str, identity: String) -> Self {
+impl Candidate {
+    fn new(client: kube::Client, namespace: &str, identity: String) -> Self {
         Self {
             leases: kube::Api::namespaced(client, namespace),
             namespace: namespace.to_owned(),
@@ -99,8 +197,7 @@ impl LeaderElector {
         }
     }
 
-    /// Returns when this candidate holds the Lease.
-    pub async fn acquire(&self) {
+    async fn acquire(&self) {
         let mut logged = String::new();
         loop {
             let reason = match self.attempt().await {
@@ -122,7 +219,7 @@ impl LeaderElector {
     }
 
     /// Renews the Lease. Returns when it is lost.
-    pub async fn hold(&self) {
+    async fn hold(&self) {
         loop {
             let deadline = self.observed.lock().renewed_at + RENEW_DEADLINE;
             let renewal = async {
@@ -135,11 +232,6 @@ impl LeaderElector {
                 Ok(Ok(false)) | Err(_) => return,
             }
         }
-    }
-
-    /// Clears the holder, so that the next candidate does not wait until the Lease expires.
-    pub async fn release(&self) {
-        let _ = timeout(ATTEMPT_TIMEOUT, self.clear_holder()).await;
     }
 
     async fn clear_holder(&self) {
@@ -267,8 +359,41 @@ mod tests {
         let _ = rustls::crypto::ring::default_provider().install_default();
         let config = kube::Config::new(url.parse().expect("a URL"));
         let client = kube::Client::try_from(config).expect("a client");
-        let elector = LeaderElector::new(client, "streams", "us".to_owned());
-        assert!(timeout(LEASE_DURATION, elector.hold()).await.is_ok());
+        let candidate = Candidate::new(client, "streams", "us".to_owned());
+        assert!(timeout(LEASE_DURATION, candidate.hold()).await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn the_lease_is_renewed_and_its_loss_stops_the_controllers_while_their_thread_is_blocked()
+    {
+        // Another operator takes the Lease after its acquisition and one renewal.
+        let writes = Arc::new(Mutex::new(0));
+        let counted = Arc::clone(&writes);
+        let api = tower::service_fn(move |request: http::Request<kube::client::Body>| {
+            let mut writes = counted.lock();
+            let holder = if *writes < 2 { "us" } else { "them" };
+            let lease = serde_json::json!({
+                "metadata": { "name": LEASE_NAME, "resourceVersion": writes.to_string() },
+                "spec": lease_of(holder, 0),
+            });
+            *writes += u32::from(request.method() == http::Method::PUT);
+            let body = kube::client::Body::from(lease.to_string().into_bytes());
+            std::future::ready(http::Response::builder().body(body))
+        });
+        let connect = async { Ok(kube::Client::new(api, "streams")) };
+        let thread = LeaseThread::start(connect).await.expect("a thread");
+        let elector = LeaderElector::new(&thread, "streams", "us".to_owned());
+        elector.acquire().await;
+
+        let controllers = CancellationToken::new();
+        let renewal = elector.hold(&controllers);
+        let deadline = Instant::now() + Duration::from_mins(1);
+        while !controllers.is_cancelled() {
+            assert!(Instant::now() < deadline, "the controllers still run");
+            std::thread::sleep(Duration::from_millis(50));
+        }
+        assert!(renewal.is_lost());
+        assert_eq!(*writes.lock(), 2);
     }
 
     #[test]

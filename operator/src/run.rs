@@ -13,7 +13,7 @@ use tracing::{info, warn};
 
 use crate::Options;
 use crate::installations::{self, InstallationMetrics};
-use crate::leader_election::LeaderElector;
+use crate::leader_election::{LeaderElector, LeaseThread};
 use crate::metrics::Metrics;
 use crate::namespace::{Namespace, Process};
 use crate::options::Watch;
@@ -65,9 +65,10 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
     }
 
     let admin = serve_admin(&options, registry, &tasks).await?;
+    let leases = LeaseThread::start(client()).await?;
     let client = client().await?;
 
-    let elector = LeaderElector::new(client.clone(), &options.namespace, options.pod_name.clone());
+    let elector = LeaderElector::new(&leases, &options.namespace, options.pod_name.clone());
     let mut stop_requested = std::pin::pin!(stop_signal());
     tokio::select! {
         signal = &mut stop_requested => {
@@ -79,23 +80,24 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
     }
 
     info!(holder = options.pod_name, watch = ?options.watch, "leading");
-    let mut controllers = std::pin::pin!(run_as_leader(options, client, tls, &metrics, &tasks));
-    let is_lease_lost = tokio::select! {
+    let renewal = elector.hold(&shutdown);
+    let leading = run_as_leader(options, client, leases, tls, &metrics, &tasks);
+    let mut controllers = std::pin::pin!(leading);
+    tokio::select! {
+        biased;
+        () = renewal.until_lost() => {}
         signal = &mut stop_requested => {
             info!(signal = signal?, "stopping");
             shutdown.cancel();
             if timeout(SHUTDOWN_TIMEOUT, controllers).await.is_err() {
                 warn!("stopped before all work was finished");
             }
-            false
         }
         failure = tasks.failure() => return Err(failure.into()),
-        () = elector.hold() => true,
-        finished = &mut controllers => {
-            finished?;
-            false
-        }
-    };
+        finished = &mut controllers => finished?,
+    }
+    let is_lease_lost = renewal.is_lost();
+    drop(renewal);
     shutdown.cancel();
     admin.drain(Duration::from_secs(1)).await;
     if is_lease_lost {
@@ -112,6 +114,7 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
 async fn run_as_leader(
     options: Options,
     client: kube::Client,
+    leases: LeaseThread,
     tls: Option<InternalTls>,
     metrics: &ProcessMetrics,
     tasks: &Tasks,
@@ -131,7 +134,7 @@ async fn run_as_leader(
             Watch::Namespace => Ok(()),
             Watch::AllNamespaces => {
                 let metrics = metrics.installations.clone();
-                installations::run(Arc::clone(&process), metrics, tasks).await
+                installations::run(Arc::clone(&process), leases, metrics, tasks).await
             }
         }
     };

@@ -17,7 +17,7 @@ use tracing::{info, warn};
 use super::settings::Settings;
 use super::{certificates, start_failure};
 use crate::failures::Failures;
-use crate::leader_election::{LEASE_NAME, LeaderElector};
+use crate::leader_election::{LEASE_NAME, LeaderElector, LeaseThread};
 use crate::namespace::{Namespace, Process};
 
 /// Delay before a restart after a failure.
@@ -34,6 +34,7 @@ impl ManagedNamespace {
     /// Starts the controllers, after the task `previous` for the same namespace has finished.
     pub(super) fn start(
         process: Arc<Process>,
+        leases: LeaseThread,
         name: String,
         settings: Settings,
         previous: Option<JoinHandle<()>>,
@@ -47,7 +48,15 @@ impl ManagedNamespace {
             if let Some(previous) = previous {
                 let _ = previous.await;
             }
-            manage(process, name, task_settings, task_failures, task_shutdown).await;
+            manage(
+                process,
+                leases,
+                name,
+                task_settings,
+                task_failures,
+                task_shutdown,
+            )
+            .await;
         };
         let task = tokio::spawn(abort_on_panic("lease of a namespace", managing));
         Self {
@@ -68,6 +77,7 @@ impl ManagedNamespace {
 /// Acquires the Lease and runs the controllers, and starts again after a failure, until `shutdown`.
 async fn manage(
     process: Arc<Process>,
+    leases: LeaseThread,
     name: String,
     settings: Settings,
     failures: Arc<Failures>,
@@ -76,7 +86,7 @@ async fn manage(
     // All replicas of this operator use the same identity, so a new leader does not wait until the Lease expires. Only
     // the leader gets here.
     let identity = format!("{}/{LEASE_NAME}", process.options.namespace);
-    let elector = LeaderElector::new(process.client.clone(), &name, identity);
+    let elector = LeaderElector::new(&leases, &name, identity);
     while !shutdown.is_cancelled() {
         if shutdown
             .run_until_cancelled(elector.acquire())
@@ -130,7 +140,13 @@ async fn run_while_leader(
     let shutdown = shutdown.child_token();
     let _cancel_on_return = shutdown.clone().drop_guard();
     let tasks = Tasks::until(shutdown.clone());
-    let tls = certificates::from_secret(process, name, settings, failures, &tasks).await?;
+    let renewal = elector.hold(&shutdown);
+    let loading = certificates::from_secret(process, name, settings, failures, &tasks);
+    let tls = tokio::select! {
+        biased;
+        () = renewal.until_lost() => return Ok(StopReason::LeaseLost),
+        tls = loading => tls?,
+    };
     let namespace = Namespace {
         process: Arc::clone(process),
         name: name.to_owned(),
@@ -141,19 +157,16 @@ async fn run_while_leader(
 
     let mut controllers = std::pin::pin!(namespace.run(&shutdown));
     tokio::select! {
-        result = &mut controllers => {
-            result?;
-            Ok(StopReason::Requested)
-        }
+        result = &mut controllers => result?,
         failure = tasks.failure() => {
             shutdown.cancel();
             controllers.await?;
-            Err(failure.into())
-        }
-        () = elector.hold() => {
-            shutdown.cancel();
-            controllers.await?;
-            Ok(StopReason::LeaseLost)
+            return Err(failure.into());
         }
     }
+    Ok(if renewal.is_lost() {
+        StopReason::LeaseLost
+    } else {
+        StopReason::Requested
+    })
 }

@@ -15,6 +15,7 @@ use super::observe::{Installation, watch_installations};
 use super::plan::{Plan, plan};
 use super::refusal::Refusal;
 use crate::events::{EventMessage, EventRecorder};
+use crate::leader_election::LeaseThread;
 use crate::namespace::Process;
 
 #[derive(Clone)]
@@ -43,6 +44,7 @@ impl InstallationMetrics {
 
 struct ManagedNamespaces {
     process: Arc<Process>,
+    leases: LeaseThread,
     managed: BTreeMap<String, ManagedNamespace>,
     /// Tasks of released namespaces that may still be running.
     stopping: BTreeMap<String, JoinHandle<()>>,
@@ -55,6 +57,7 @@ struct ManagedNamespaces {
 /// controllers.
 pub async fn run(
     process: Arc<Process>,
+    leases: LeaseThread,
     metrics: InstallationMetrics,
     tasks: &Tasks,
 ) -> anyhow::Result<()> {
@@ -68,6 +71,7 @@ pub async fn run(
     tasks.spawn("installation watch", watching);
     let mut namespaces = ManagedNamespaces {
         process,
+        leases,
         managed: BTreeMap::new(),
         stopping: BTreeMap::new(),
         refused: BTreeMap::new(),
@@ -111,8 +115,14 @@ impl ManagedNamespaces {
             let previous = self.stopping.remove(&name);
             let process = Arc::clone(&self.process);
             let shutdown = self.tasks.stop_token().child_token();
-            let namespace =
-                ManagedNamespace::start(process, name.clone(), settings, previous, shutdown);
+            let namespace = ManagedNamespace::start(
+                process,
+                self.leases.clone(),
+                name.clone(),
+                settings,
+                previous,
+                shutdown,
+            );
             self.managed.insert(name, namespace);
         }
         for (name, reason) in refused {

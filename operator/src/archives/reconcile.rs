@@ -139,10 +139,19 @@ impl ArchiveController {
         let mut answers = Vec::new();
         let mut failure = "no pod knows the shard".to_owned();
         for pod in &shard.replicas {
-            let answer = self
-                .archives
-                .describe_archive(&due.stream, &shard, pod, check)
-                .await;
+            // The wait for a silent pod would hold up the shards of all other pods.
+            let is_silent = self
+                .context
+                .health
+                .latest()
+                .is_some_and(|report| report.unreachable.contains(pod));
+            let answer = if is_silent {
+                Err(format!("pod {pod} is unreachable"))
+            } else {
+                self.archives
+                    .describe_archive(&due.stream, &shard, pod, check)
+                    .await
+            };
             match (shard.archive, answer) {
                 (None, Ok(None)) => return Ok(None),
                 (None, answer) => answers.push(answer?),

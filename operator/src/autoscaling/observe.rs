@@ -34,7 +34,7 @@ pub(super) struct MeasuredShard {
 pub(super) struct Observer {
     prometheus: Option<Prometheus>,
     remote: RemoteLoads,
-    pods: BTreeMap<PodName, PodLoad>,
+    pods: HashMap<PodName, PodLoad>,
     /// Pods that did not respond to their last call.
     silent: HashSet<PodName>,
     query_failure: Option<String>,
@@ -53,7 +53,7 @@ impl Observer {
         Self {
             prometheus,
             remote,
-            pods: BTreeMap::new(),
+            pods: HashMap::new(),
             silent: HashSet::new(),
             query_failure: None,
             is_failing: false,
@@ -65,7 +65,7 @@ impl Observer {
         shards: &[&MeasuredShard],
         clock: &dyn Clock,
     ) -> Measurement {
-        let mut newest_shards = BTreeMap::<&PodName, Timestamp>::new();
+        let mut newest_shards = HashMap::<&PodName, Timestamp>::new();
         for shard in shards {
             for pod in &shard.pods {
                 let newest = newest_shards.entry(pod).or_insert(shard.opened_at);
@@ -121,13 +121,18 @@ impl Observer {
         shards: impl IntoIterator<Item = &'a MeasuredShard>,
         now: Timestamp,
     ) -> Sources {
-        let names: HashSet<_> = shards.into_iter().flat_map(|shard| &shard.pods).collect();
-        let mut pods = self.pods.iter().filter(|(pod, _)| names.contains(pod));
+        let names = shards.into_iter().flat_map(|shard| &shard.pods);
+        let pods: Vec<_> = names
+            .filter_map(|pod| self.pods.get_key_value(pod))
+            .collect();
         Sources {
             has_prometheus: self.prometheus.is_some(),
-            prometheus_failure: self.prometheus_failure(pods.clone(), now),
+            prometheus_failure: self.prometheus_failure(pods.iter().copied(), now),
             pod_without_reports: pods
-                .find_map(|(pod, load)| Some((pod.clone(), load.no_reports()?))),
+                .into_iter()
+                .filter_map(|(pod, load)| Some((pod, load.no_reports()?)))
+                .min_by_key(|(pod, _)| *pod)
+                .map(|(pod, reason)| (pod.clone(), reason)),
         }
     }
 
@@ -202,13 +207,15 @@ impl Observer {
     /// Why Prometheus does not provide the reports of `pods`.
     fn prometheus_failure<'a>(
         &self,
-        mut pods: impl Iterator<Item = (&'a PodName, &'a PodLoad)>,
+        pods: impl Iterator<Item = (&'a PodName, &'a PodLoad)>,
         now: Timestamp,
     ) -> Option<String> {
         if let Some(failure) = &self.query_failure {
             return Some(format!("the query of Prometheus fails: {failure}"));
         }
-        let (pod, gap) = pods.find_map(|(pod, load)| Some((pod, load.lasting_gap(now)?)))?;
+        let (pod, gap) = pods
+            .filter_map(|(pod, load)| Some((pod, load.lasting_gap(now)?)))
+            .min_by_key(|(pod, _)| *pod)?;
         Some(format!("Prometheus has {gap} of pod {pod}"))
     }
 

@@ -14,7 +14,8 @@ use anabranch_domain::load_meter::LoadReport;
 use anabranch_domain::{ShardUid, Timestamp};
 use anabranch_shard_api::load_reports::{SIGNALS, from_values};
 use anyhow::{Context as _, bail};
-use serde::Deserialize;
+use serde::de::{SeqAccess, Visitor};
+use serde::{Deserialize, Deserializer};
 
 /// An older sample is not used. This covers the default scrape interval of Prometheus, the latency offset of
 /// `VictoriaMetrics`, and some slack.
@@ -63,17 +64,41 @@ pub(super) fn query(namespace: &str, labels: &[(String, String)]) -> String {
 }
 
 #[derive(Deserialize)]
-struct QueryResponse<'a> {
+struct QueryResponse {
     status: String,
     error: Option<String>,
-    #[serde(borrow)]
-    data: Option<Data<'a>>,
+    data: Option<Data>,
 }
 
 #[derive(Deserialize)]
-struct Data<'a> {
-    #[serde(borrow)]
-    result: Vec<Series<'a>>,
+struct Data {
+    result: ByReporter,
+}
+
+/// The series of all pods. Each is added while it is parsed, because a list of them would be as large as the response.
+#[derive(Default)]
+struct ByReporter(HashMap<String, PodSeries>);
+
+impl<'de> Deserialize<'de> for ByReporter {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_seq(Self::default())
+    }
+}
+
+impl<'de> Visitor<'de> for ByReporter {
+    type Value = Self;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a list of series")
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(mut self, mut list: A) -> Result<Self, A::Error> {
+        while let Some(series) = list.next_element::<Series<'de>>()? {
+            let reporter = series.metric.reporter.to_string();
+            self.0.entry(reporter).or_default().add(&series);
+        }
+        Ok(self)
+    }
 }
 
 #[derive(Deserialize)]
@@ -104,19 +129,15 @@ struct PodSeries {
 
 /// Parses the response to a query that was sent at `now`.
 pub(super) fn parse(bytes: &[u8], now: Timestamp) -> anyhow::Result<Samples> {
-    let response: QueryResponse<'_> =
-        serde_json::from_slice(bytes).context("parse the response")?;
+    let response: QueryResponse = serde_json::from_slice(bytes).context("parse the response")?;
     let data = match response.data {
         Some(data) if response.status == "success" => data,
         _ => bail!("response: {}", response.error.unwrap_or(response.status)),
     };
-    let mut pods = HashMap::<&str, PodSeries>::new();
-    for series in &data.result {
-        pods.entry(&series.metric.reporter).or_default().add(series);
-    }
+    let ByReporter(pods) = data.result;
     let samples = pods
         .into_iter()
-        .map(|(reporter, parts)| (reporter.to_owned(), parts.sample(now)));
+        .map(|(reporter, parts)| (reporter, parts.sample(now)));
     Ok(samples.collect())
 }
 

@@ -25,7 +25,7 @@ mod used_children;
 mod volumes;
 
 #[cfg(test)]
-mod reconcile_test;
+pub(crate) mod reconcile_test;
 #[cfg(test)]
 mod recovery_test;
 

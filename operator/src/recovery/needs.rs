@@ -1,14 +1,14 @@
 //! Decides which streams may need a recovery, and keeps their condition `RecoveryNeeded`. It does no I/O.
 
 use std::collections::{BTreeMap, HashSet};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anabranch_crds::condition::{
     Condition, ConditionStatus, ConditionType, ConditionUpdate, Reason, find, holds, record,
 };
 use anabranch_crds::{DataStream, Time};
 use anabranch_domain::catalog::{Shard, ShardStatus, Stream};
-use anabranch_domain::{PodName, ShardId, ShardPhase};
+use anabranch_domain::{PodName, ShardId, ShardPhase, Timestamp};
 use anabranch_shard_api::Disk;
 use kube::ResourceExt as _;
 
@@ -19,6 +19,8 @@ use crate::failures::overrule;
 use crate::health::conditions::list;
 
 const KIND: ConditionType = ConditionType::RecoveryNeeded;
+/// An ordinary reshard has opened its children by then.
+const OPENING_TIME_MAX: Duration = Duration::from_secs(10);
 
 /// A problem that a user must resolve before a stream can recover.
 #[derive(Debug)]
@@ -131,6 +133,7 @@ pub(super) fn may_need_recovery(
     object: &DataStream,
     stream: Option<&Stream>,
     disks: &BTreeMap<PodName, Disk>,
+    now: Timestamp,
 ) -> bool {
     // A new disk can have an empty log of the shard, which the last voter has asked it to create.
     let status = object.status.as_ref();
@@ -138,9 +141,11 @@ pub(super) fn may_need_recovery(
         status.is_some_and(|status| holds(&status.conditions, ConditionType::DataLost));
     // A child has a log before it opens. That lasts a moment in any reshard, and forever if the objects are from a
     // backup.
+    let recently = now.minus(OPENING_TIME_MAX)..now.plus(OPENING_TIME_MAX);
     let awaits_opening = |shard: &Shard| {
         shard.status == ShardStatus::Creating
             && shard.parent.is_some()
+            && !recently.contains(&shard.created)
             && disks.values().any(|disk| disk.shards.contains(&shard.uid))
     };
     let mut shards = stream.iter().flat_map(|stream| stream.shards.values());
@@ -214,9 +219,27 @@ mod tests {
         };
         let disks = (0..3).map(|ordinal| (pod(ordinal), disk.clone())).collect();
         let observer = Observer::new();
-        let is_read = |object| may_need_recovery(&object, Some(observer.stream()), &disks);
+        let is_read =
+            |object| may_need_recovery(&object, Some(observer.stream()), &disks, Timestamp::EPOCH);
         assert!(!is_read(stream_with([])));
         assert!(is_read(stream_with([data_lost()])));
+    }
+
+    #[test]
+    fn only_a_reshard_that_lasts_is_a_reason_to_read_the_volumes() {
+        let mut observer = Observer::new();
+        observer.begin_split();
+        let stream = observer.stream();
+        let disk = Disk {
+            shards: stream.shards.values().map(|it| it.uid).collect(),
+            ..Disk::default()
+        };
+        let disks = (0..3).map(|ordinal| (pod(ordinal), disk.clone())).collect();
+        let child = stream.shards.values().next_back().expect("a child");
+        let is_read = |now| may_need_recovery(&stream_with([]), Some(stream), &disks, now);
+        assert!(!is_read(child.created));
+        assert!(is_read(child.created.plus(OPENING_TIME_MAX * 2)));
+        assert!(is_read(Timestamp::EPOCH), "the clock was ahead");
     }
 
     #[test]

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
-use anabranch_catalog_kube::ShardObjects;
+use anabranch_catalog_kube::{ShardObjects, ShardOrigin};
 use anabranch_crds::condition::record;
 use anabranch_crds::shard_pool::set_name;
 use anabranch_crds::{DataStream, DesiredStream, ShardPool, Time, labels};
@@ -175,7 +175,10 @@ impl RecoveryController {
             silent,
         } = remains;
         let spec = DesiredStream::of(object)?;
-        let found = self.incarnation(volumes, stream, objects.stream_uid);
+        let found = volumes.logs_of(stream).next().and_then(|_| {
+            let origins = self.context.catalog.recovery().shard_origins();
+            Self::incarnation(volumes, &origins, stream, objects.stream_uid)
+        });
         let waiting = || {
             let names: Vec<_> = silent.iter().map(PodName::as_str).collect();
             let pods = names.join(", ");
@@ -256,11 +259,12 @@ impl RecoveryController {
         stream: &StreamName,
         uid: StreamUid,
         volumes: &Volumes,
+        origins: &BTreeMap<String, Vec<ShardOrigin>>,
         is_broken: bool,
     ) -> anyhow::Result<Option<String>> {
         let (Some(objects), Some(found)) = (
             self.context.catalog.recovery().shard_objects(object),
-            self.incarnation(volumes, stream, Some(uid)),
+            Self::incarnation(volumes, origins, stream, Some(uid)),
         ) else {
             return Ok(None);
         };
@@ -323,19 +327,14 @@ impl RecoveryController {
 
     /// The logs of the stream `uid`, or else of the last stream with this name.
     fn incarnation<'a>(
-        &self,
         volumes: &'a Volumes,
+        origins: &BTreeMap<String, Vec<ShardOrigin>>,
         stream: &'a StreamName,
         uid: Option<StreamUid>,
     ) -> Option<Incarnation<'a>> {
         volumes.logs_of(stream).next()?;
-        let origins = self
-            .context
-            .catalog
-            .recovery()
-            .shard_origins()
-            .remove(stream.as_str());
-        let all = incarnations(volumes.logs_of(stream), &origins.unwrap_or_default());
+        let origins = origins.get(stream.as_str()).map_or(&[][..], Vec::as_slice);
+        let all = incarnations(volumes.logs_of(stream), origins);
         all.into_iter()
             .rfind(|found| uid.map_or_else(|| found.was_used(), |uid| found.uid == uid))
     }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anabranch_catalog_kube::with_causes;
+use anabranch_catalog_kube::{ShardOrigin, with_causes};
 use anabranch_crds::condition::{Condition, Reason};
 use anabranch_crds::data_stream::StreamPhase;
 use anabranch_crds::shard_pool::set_name;
@@ -34,6 +34,8 @@ use crate::pools::lists_stream;
 /// The minimum time between two rounds. The stream controller runs after each change of the catalog, and a round visits
 /// all shards.
 const ROUND_INTERVAL_MIN: Duration = Duration::from_secs(2);
+/// A round may read every log, so with thousands of them the time between two rounds grows: to 15 seconds with 30,000.
+const ROUND_INTERVAL_PER_LOG: Duration = Duration::from_micros(500);
 /// These name the work in the text of a failure.
 const LISTING: &str = "listing the claims and pools for a recovery";
 const ORPHANS: &str = "listing or deleting orphaned logs";
@@ -61,8 +63,9 @@ impl RecoveryController {
         *self.scan.lock().await = None;
         *self.listing.lock().await = None;
         let last = self.findings.lock().at;
-        let is_due = last.is_none_or(|at| at.elapsed() >= ROUND_INTERVAL_MIN);
-        let Some(report) = self.context.disks.latest().filter(|_| is_due) else {
+        let is_due =
+            |report: &Arc<DiskReport>| last.is_none_or(|at| at.elapsed() >= round_interval(report));
+        let Some(report) = self.context.disks.latest().filter(is_due) else {
             return;
         };
         match self.inventory().await {
@@ -99,11 +102,12 @@ impl RecoveryController {
             volumes,
             streams: affected,
         } = self.read_affected(pools, &streams, report).await;
+        let origins = self.origins_for(&volumes);
         let mut needs = BTreeMap::new();
         for running in affected {
             let name = running.object.name_any();
             let need = self
-                .reconcile_stream(running, &volumes)
+                .reconcile_stream(running, &volumes, &origins)
                 .await
                 .unwrap_or_else(|failure| {
                     warn!(stream = name, %failure, "recovery of stream failed, retrying");
@@ -116,12 +120,8 @@ impl RecoveryController {
         // Read after the volumes: a shard has its object before it has a log.
         let in_use = self.context.catalog.recovery().shards_in_use();
 
-        let has_logs = volumes.logs().next().is_some();
-        let origins = if has_logs {
-            self.context.catalog.recovery().shard_origins()
-        } else {
-            BTreeMap::new()
-        };
+        // A repair may have added objects.
+        let origins = self.origins_for(&volumes);
 
         // A stream may run beside the records of an earlier stream with its name.
         let all_orphans = orphans(&volumes, &in_use, &origins);
@@ -139,7 +139,7 @@ impl RecoveryController {
         let start = Instant::now();
         for pool in pools {
             let name = pool.name_any();
-            let own = volumes.of_pool(&name);
+            let own = volumes.unused_in_pool(&name, &in_use);
             let orphans = orphans(&own, &in_use, &origins);
             let done = self.reconcile_pool(pool, inventory, &own, &orphans, report, &in_use);
             let error = done.await.err().map(|error| with_causes(error.as_ref()));
@@ -178,6 +178,14 @@ impl RecoveryController {
         findings.unobserved = unobserved.map(|stream| stream.object.name_any()).collect();
         findings.at = Some(Instant::now());
         findings.needs = needs;
+    }
+
+    /// The origins of all shards by stream name. They are needed only for the logs of `volumes`.
+    fn origins_for(&self, volumes: &Volumes) -> BTreeMap<String, Vec<ShardOrigin>> {
+        if volumes.logs().next().is_none() {
+            return BTreeMap::new();
+        }
+        self.context.catalog.recovery().shard_origins()
     }
 
     /// Adds or removes the condition `RecoveryNeeded`.
@@ -250,6 +258,7 @@ impl RecoveryController {
                     &running.object,
                     stream.map(|stream| &**stream),
                     &report.disks,
+                    SystemClock.now(),
                 )
             {
                 let holders = report
@@ -320,6 +329,7 @@ impl RecoveryController {
         &self,
         running: &RunningStream,
         volumes: &Volumes,
+        origins: &BTreeMap<String, Vec<ShardOrigin>>,
     ) -> anyhow::Result<Option<Need>> {
         let RunningStream {
             object,
@@ -329,7 +339,10 @@ impl RecoveryController {
             is_broken,
             missing_parents,
         } = running;
-        if let Some(text) = self.repair(object, name, *uid, volumes, *is_broken).await? {
+        if let Some(text) = self
+            .repair(object, name, *uid, volumes, origins, *is_broken)
+            .await?
+        {
             return Ok(Some(Need {
                 closed: stream
                     .as_ref()
@@ -376,6 +389,12 @@ impl RecoveryController {
             .missing_parents
             .is_subset(expired.get(&running.uid).unwrap_or(&none))
     }
+}
+
+fn round_interval(report: &DiskReport) -> Duration {
+    let logs: usize = report.disks.values().map(|disk| disk.shards.len()).sum();
+    let logs = u32::try_from(logs).unwrap_or(u32::MAX);
+    ROUND_INTERVAL_MIN.max(ROUND_INTERVAL_PER_LOG * logs)
 }
 
 /// Whether the stream has no shards, or a split or merge that no reshard continues.

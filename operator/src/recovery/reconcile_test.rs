@@ -23,7 +23,7 @@ use crate::failures::Failures;
 use crate::pools::claim_fixture::made_by_hand;
 
 #[derive(Default)]
-struct Server {
+pub(crate) struct Server {
     /// The last part of each path, and the body.
     requests: Vec<(String, Value)>,
     denies_claims: bool,
@@ -78,6 +78,13 @@ fn orders() -> DataStream {
 }
 
 async fn controller() -> (RecoveryController, Arc<Mutex<Server>>, Arc<Failures>) {
+    let (context, server) = context().await;
+    let failures = Arc::clone(&context.failures);
+    (RecoveryController::new(context), server, failures)
+}
+
+/// A namespace without streams and pods.
+pub(crate) async fn context() -> (Arc<Context>, Arc<Mutex<Server>>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
     let server = Arc::new(Mutex::default());
@@ -113,17 +120,9 @@ async fn controller() -> (RecoveryController, Arc<Mutex<Server>>, Arc<Failures>)
     let pods = ShardPods::with_connector(connector_for(None), addresses);
     let (events, _) = EventRecorder::new(client.clone(), "operator", CancellationToken::new());
     let failures = Arc::new(Failures::default());
-    let context = Context::new(
-        client,
-        namespace,
-        catalog,
-        pods,
-        known,
-        events,
-        Arc::clone(&failures),
-    );
+    let context = Context::new(client, namespace, catalog, pods, known, events, failures);
     context.disks.refresh().await;
-    (RecoveryController::new(Arc::new(context)), server, failures)
+    (Arc::new(context), server)
 }
 
 #[tokio::test]

@@ -47,17 +47,23 @@ impl Volumes {
         logs.filter(move |log| log.stream == *stream && !self.deleted.contains(&log.uid))
     }
 
-    pub(super) fn of_pool(&self, pool: &str) -> Self {
+    /// The volumes of `pool`, without the logs that are `in_use`.
+    pub(super) fn unused_in_pool(&self, pool: &str, in_use: &HashSet<ShardUid>) -> Self {
         let set = set_name(pool);
         let volumes = self
             .by_pod
             .iter()
             .filter(|(pod, _)| pod.stateful_set() == set);
-        Self::new(
-            volumes
-                .map(|(pod, logs)| (pod.clone(), logs.clone()))
-                .collect(),
-        )
+        let unused = volumes.map(|(pod, volume)| {
+            let logs = volume.logs.iter().filter(|log| !in_use.contains(&log.uid));
+            let unused = StoredLogs {
+                logs: logs.cloned().collect(),
+                deleted: volume.deleted.clone(),
+                ..*volume
+            };
+            (pod.clone(), unused)
+        });
+        Self::new(unused.collect())
     }
 
     /// A pod with an earlier release, which cannot describe its logs.

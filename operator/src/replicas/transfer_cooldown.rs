@@ -1,14 +1,15 @@
-//! Limits leadership transfers: only to pods that have been reachable for a while, one shard at a time, and not
-//! repeatedly for the same shard. It does no I/O.
+//! Limits leadership transfers: only to pods that have been reachable for a while, a few for each pod in a round, and not
+//! repeatedly for the same shard and pod. It does no I/O.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
 use anabranch_domain::{PodName, ShardUid};
-use anabranch_shard_api::Disk;
 
-/// Minimum time between two transfers of the same shard, in multiples of `lead_after`.
+/// Minimum time between two transfers of a shard to the same pod, in multiples of `lead_after`. After a failure it is one.
 const COOLDOWN_FACTOR: u32 = 3;
+/// The leaderships that a pod gives and takes in one round. The puts to a shard wait during its transfer.
+const TRANSFERS_PER_POD_MAX: u32 = 8;
 
 /// Since when a pod has been reachable with the same disk.
 #[derive(Debug)]
@@ -18,116 +19,141 @@ struct Reachable {
     since: Instant,
 }
 
+#[derive(Debug)]
+struct LastTransfer {
+    to: PodName,
+    cooldown_until: Instant,
+}
+
 /// The timers for transfers. They are kept in memory only, so a new operator leader starts all of them again.
 #[derive(Debug)]
 pub(super) struct TransferCooldown {
     lead_after: Duration,
-    reachable_since: BTreeMap<PodName, Reachable>,
-    transferred_at: HashMap<ShardUid, Instant>,
+    reachable: HashMap<PodName, Reachable>,
+    last_transfers: HashMap<ShardUid, LastTransfer>,
+    /// The number of transfers of each pod in this round.
+    admitted: HashMap<PodName, u32>,
     now: Instant,
-    has_transferred: bool,
 }
 
 impl TransferCooldown {
     pub(super) fn new(lead_after: Duration) -> Self {
         Self {
             lead_after,
-            reachable_since: BTreeMap::new(),
-            transferred_at: HashMap::new(),
+            reachable: HashMap::new(),
+            last_transfers: HashMap::new(),
+            admitted: HashMap::new(),
             now: Instant::now(),
-            has_transferred: false,
         }
     }
 
-    /// Starts a reconcile in which the pods of `disks` are reachable.
-    pub(super) fn start_round(&mut self, disks: &BTreeMap<PodName, Disk>, now: Instant) {
+    /// Starts a round. `nodes` has the Raft node ID of each reachable pod.
+    pub(super) fn start_round<'a>(
+        &mut self,
+        nodes: impl IntoIterator<Item = (&'a PodName, u64)>,
+        now: Instant,
+    ) {
         self.now = now;
-        self.has_transferred = false;
-        self.reachable_since.retain(|pod, reachable| {
-            disks
-                .get(pod)
-                .is_some_and(|disk| disk.node == reachable.node)
-        });
-        for (pod, disk) in disks {
-            let reachable_since = self.reachable_since.entry(pod.clone());
-            reachable_since.or_insert(Reachable {
-                node: disk.node,
-                since: now,
-            });
+        self.admitted.clear();
+        let before = std::mem::take(&mut self.reachable);
+        for (pod, node) in nodes {
+            let known = before.get(pod).filter(|known| known.node == node);
+            let since = known.map_or(now, |known| known.since);
+            self.reachable
+                .insert(pod.clone(), Reachable { node, since });
         }
-        let cooldown = self.lead_after * COOLDOWN_FACTOR;
-        self.transferred_at
-            .retain(|_, at| now.saturating_duration_since(*at) < cooldown);
+        self.last_transfers
+            .retain(|_, transfer| now < transfer.cooldown_until);
     }
 
-    /// Whether `pod` has been reachable for long enough, and `shard` has had no recent transfer.
+    /// Whether `pod` has been reachable for long enough, and was not the target of a recent transfer of `shard`.
     pub(super) fn may_lead(&self, shard: ShardUid, pod: &PodName) -> bool {
-        let since = self
-            .reachable_since
-            .get(pod)
-            .map(|reachable| reachable.since);
-        let has_been_reachable =
-            since.is_some_and(|since| self.now.saturating_duration_since(since) >= self.lead_after);
-        has_been_reachable && !self.transferred_at.contains_key(&shard)
+        let reachable = self.reachable.get(pod);
+        let last = self.last_transfers.get(&shard);
+        reachable.is_some_and(|it| self.now.saturating_duration_since(it.since) >= self.lead_after)
+            && last.is_none_or(|last| last.to != *pod)
     }
 
-    /// Whether the shard's leadership can be transferred now. Each reconcile transfers one.
-    pub(super) fn start_transfer(&mut self, shard: ShardUid, now: Instant) -> bool {
-        if self.has_transferred {
+    /// Counts a transfer in this round, unless one of its pods has reached the limit.
+    pub(super) fn admit(&mut self, from: &PodName, to: &PodName) -> bool {
+        let is_full = |pod: &PodName| self.admitted.get(pod) == Some(&TRANSFERS_PER_POD_MAX);
+        if is_full(from) || is_full(to) {
             return false;
         }
-        self.has_transferred = true;
-        self.transferred_at.insert(shard, now);
+        for pod in [from, to] {
+            *self.admitted.entry(pod.clone()).or_default() += 1;
+        }
         true
+    }
+
+    pub(super) fn note_attempt(&mut self, shard: ShardUid, to: &PodName, now: Instant) {
+        let transfer = LastTransfer {
+            to: to.clone(),
+            cooldown_until: now + self.lead_after,
+        };
+        self.last_transfers.insert(shard, transfer);
+    }
+
+    pub(super) fn note_success(&mut self, shard: ShardUid, now: Instant) {
+        if let Some(transfer) = self.last_transfers.get_mut(&shard) {
+            transfer.cooldown_until = now + self.lead_after * COOLDOWN_FACTOR;
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::HashSet;
-
     use super::*;
+    use crate::health::fixture::{SHARD, pod};
 
     const LEAD_AFTER: Duration = Duration::from_mins(1);
 
     #[test]
-    fn leadership_goes_to_steady_pods_and_not_back_and_forth() {
-        let one = ShardUid::from_bits(1);
-        let two = ShardUid::from_bits(2);
-        let pod: PodName = "p-0".parse().expect("a name");
-        let disk = |node| Disk {
-            node,
-            shards: HashSet::new(),
-            ..Disk::default()
-        };
-        let disks = |node| BTreeMap::from([(pod.clone(), disk(node))]);
+    fn leadership_goes_to_steady_pods() {
         let start = Instant::now();
-        let mut transfer_cooldown = TransferCooldown::new(LEAD_AFTER);
-        transfer_cooldown.start_round(&disks(1), start);
-        assert!(!transfer_cooldown.may_lead(one, &pod), "the pod is new");
-        transfer_cooldown.start_round(&disks(1), start + LEAD_AFTER);
-        assert!(transfer_cooldown.may_lead(one, &pod));
-        assert!(transfer_cooldown.start_transfer(one, start + LEAD_AFTER));
-        assert!(
-            !transfer_cooldown.start_transfer(two, start + LEAD_AFTER),
-            "one transfer at a time"
-        );
-        transfer_cooldown.start_round(&disks(1), start + LEAD_AFTER * 2);
-        assert!(
-            !transfer_cooldown.may_lead(one, &pod),
-            "the shard was transferred recently"
-        );
-        assert!(transfer_cooldown.may_lead(two, &pod));
-        transfer_cooldown.start_round(&disks(2), start + LEAD_AFTER * 3);
-        assert!(
-            !transfer_cooldown.may_lead(two, &pod),
-            "the disk was replaced"
-        );
-        transfer_cooldown.start_round(&BTreeMap::new(), start + LEAD_AFTER * 4);
-        transfer_cooldown.start_round(&disks(2), start + LEAD_AFTER * 5);
-        assert!(
-            !transfer_cooldown.may_lead(two, &pod),
-            "the pod was unreachable"
-        );
+        let pod = pod(0);
+        let mut cooldown = TransferCooldown::new(LEAD_AFTER);
+        for (round, node, may_lead) in [
+            (0, Some(1), false),
+            (1, Some(1), true),
+            (2, Some(2), false),
+            (3, None, false),
+            (4, Some(2), false),
+            (5, Some(2), true),
+        ] {
+            cooldown.start_round(node.map(|node| (&pod, node)), start + LEAD_AFTER * round);
+            assert_eq!(cooldown.may_lead(SHARD, &pod), may_lead, "{round}");
+        }
+    }
+
+    #[test]
+    fn the_cooldown_holds_only_for_the_same_pod_and_is_shorter_after_a_failure() {
+        let start = Instant::now();
+        let at = |round: u32| start + LEAD_AFTER * round;
+        let pods = [pod(0), pod(1)];
+        let nodes = || pods.iter().zip(1..);
+        let mut cooldown = TransferCooldown::new(LEAD_AFTER);
+        cooldown.start_round(nodes(), at(0));
+        cooldown.start_round(nodes(), at(1));
+        cooldown.note_attempt(SHARD, &pod(0), at(1));
+        assert!(!cooldown.may_lead(SHARD, &pod(0)));
+        cooldown.start_round(nodes(), at(2));
+        assert!(cooldown.may_lead(SHARD, &pod(0)));
+        cooldown.note_attempt(SHARD, &pod(0), at(2));
+        cooldown.note_success(SHARD, at(2));
+        cooldown.start_round(nodes(), at(4));
+        assert!(!cooldown.may_lead(SHARD, &pod(0)));
+        assert!(cooldown.may_lead(SHARD, &pod(1)));
+    }
+
+    #[test]
+    fn a_round_limits_the_transfers_of_each_pod_and_not_their_sum() {
+        let mut cooldown = TransferCooldown::new(LEAD_AFTER);
+        assert!((0..TRANSFERS_PER_POD_MAX).all(|_| cooldown.admit(&pod(0), &pod(1))));
+        assert!(!cooldown.admit(&pod(0), &pod(2)));
+        assert!(!cooldown.admit(&pod(2), &pod(1)));
+        assert!((2..300).all(|from| cooldown.admit(&pod(from), &pod(from + 1))));
+        cooldown.start_round([], Instant::now());
+        assert!(cooldown.admit(&pod(0), &pod(1)));
     }
 }

@@ -34,6 +34,13 @@ impl RemoteReplicas {
         Self { pods, logs }
     }
 
+    /// Sends the next call for `shard` to `leader`.
+    pub fn presume_leader(&self, shard: &Shard, leader: &PodName) {
+        let only_candidate = std::slice::from_ref(leader);
+        self.pods
+            .note_leader_among(shard, only_candidate, leader, None);
+    }
+
     /// Returns the shard's leader and voters, as reported by the leader. `None` while no leader is known. `holders` are
     /// the pods that have a log of the shard, desired or not. The shard's creation must be complete.
     pub async fn roles(

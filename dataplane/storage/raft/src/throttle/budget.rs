@@ -7,8 +7,11 @@
 //! an entry is old, and a waiting follower holds no memory on the leader. A pod that receives entries from `n` others
 //! gets up to `n` times the rate.
 //!
+//! Followers take turns, and a turn has the bytes of a full message. A message has a limited number of entries, so with one
+//! message in each turn, a shard with small entries would get a small share, and might never catch up beside other copies.
+//!
 //! **Invariants.** In any period the process sends at most the rate times the period, plus one second's worth, plus
-//! the growth of the logs ([`FollowerLag`]), plus one message per thread. A put never waits for this limit: see
+//! the growth of the logs ([`FollowerLag`]), plus one turn per follower. A put never waits for this limit: see
 //! [`FollowerLag::is_exempt`].
 
 use std::fmt;
@@ -24,6 +27,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::Journal;
 use crate::log_state::LogState;
+use crate::message_size::MESSAGE_TARGET_BYTES;
 use crate::throttle::follower::{FollowerLag, LogProgress};
 
 /// How often a waiting follower checks whether it has become exempt.
@@ -97,6 +101,8 @@ impl FollowerThrottle {
 pub(crate) struct FollowerReads {
     follower_throttle: Arc<FollowerThrottle>,
     lag: FollowerLag,
+    /// What the follower may still read in its turn.
+    turn_bytes: u64,
 }
 
 /// Permission to read entries for one message.
@@ -115,6 +121,7 @@ impl FollowerReads {
         Self {
             follower_throttle,
             lag,
+            turn_bytes: 0,
         }
     }
 
@@ -126,11 +133,11 @@ impl FollowerReads {
         if !progress.has_quorum {
             return Permit::Free;
         }
-        if !self.lag.is_exempt(&progress, Instant::now()) {
+        if !self.lag.is_exempt(&progress, Instant::now()) && self.turn_bytes == 0 {
             let follower_throttle = Arc::clone(&self.follower_throttle);
             tokio::select! {
                 biased;
-                () = follower_throttle.acquire() => {}
+                () = follower_throttle.acquire() => self.turn_bytes = MESSAGE_TARGET_BYTES as u64,
                 () = self.exempted(journal) => {}
             }
         }
@@ -155,7 +162,9 @@ impl FollowerReads {
         self.follower_throttle
             .sent_bytes
             .fetch_add(bytes, Ordering::Relaxed);
-        self.follower_throttle.charge(self.lag.charged_bytes(bytes));
+        let charged = self.lag.charged_bytes(bytes);
+        self.turn_bytes = self.turn_bytes.saturating_sub(charged);
+        self.follower_throttle.charge(charged);
     }
 }
 

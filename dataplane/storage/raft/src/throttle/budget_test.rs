@@ -149,6 +149,32 @@ async fn followers_of_many_shards_share_one_rate_limit() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_follower_with_small_messages_gets_the_same_share() {
+    let pod = Pod::new(0);
+    let journal = pod.log(0).await;
+    write(&journal).await;
+    commit_all(&journal);
+    let until = Instant::now() + Duration::from_mins(1);
+    let copy = async |message_bytes: u64| {
+        let mut reads = FollowerReads::new(pod.follower_throttle.clone());
+        let mut bytes = 0;
+        while Instant::now() < until {
+            assert_eq!(reads.acquire(&journal).await, Permit::Charged);
+            // The read from disk.
+            sleep(Duration::from_millis(1)).await;
+            reads.charge(message_bytes);
+            bytes += message_bytes;
+        }
+        bytes
+    };
+    let full = MESSAGE_TARGET_BYTES as u64;
+    let shares = futures_util::future::join_all([full, full, full / 32].map(copy)).await;
+    for share in &shares {
+        assert!((18 * RATE..22 * RATE).contains(share), "{shares:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_follower_that_keeps_up_is_not_throttled() {
     let pod = Pod::new(64 << 20);
     let journal = pod.log(1).await;

@@ -12,6 +12,9 @@ use crate::types::{LeaderId, Vote};
 
 /// How long after its start a leader may take to find out how much of the log its followers have.
 const PROGRESS_TIMEOUT: Duration = Duration::from_millis(400);
+/// How far a caught-up follower may be behind in time. A number of entries alone would not do: under thousands of small puts a
+/// second, a follower with a slower disk than the majority always lacks many.
+const LAG_MAX: Duration = Duration::from_millis(100);
 
 #[derive(Clone)]
 pub(crate) struct Running {
@@ -31,11 +34,12 @@ impl Running {
         self.replica.look(Replica::leadership)
     }
 
-    /// Whether all of `nodes` have nearly all of the leader's log. Waits until [`PROGRESS_TIMEOUT`] after the start: a new
-    /// leader first asks its followers how far they are.
+    /// Whether all of `nodes` get nearly all of the present log within [`LAG_MAX`]. Waits at least until [`PROGRESS_TIMEOUT`]
+    /// after the start: a new leader first asks its followers how far they are.
     pub(crate) async fn are_caught_up(&self, nodes: &BTreeSet<u64>) -> bool {
-        let caught_up = |replica: &Replica| replica.are_caught_up(nodes).then_some(());
-        let deadline = self.started_at + PROGRESS_TIMEOUT;
+        let end = self.replica.look(Replica::log_end);
+        let caught_up = |replica: &Replica| replica.have_reached(nodes, end).then_some(());
+        let deadline = (self.started_at + PROGRESS_TIMEOUT).max(Instant::now() + LAG_MAX);
         self.replica.wait_for(deadline, caught_up).await.is_some()
     }
 }

@@ -208,11 +208,15 @@ impl Replica {
         self.leadership().is_none() || all.all(|(_, progress)| progress.matched == self.log().end)
     }
 
-    /// Whether all of `nodes` have shown that they have the leader's log, except for at most [`LAG_ENTRIES_MAX`] entries.
-    pub(crate) fn are_caught_up(&self, nodes: &BTreeSet<u64>) -> bool {
+    pub(crate) fn log_end(&self) -> u64 {
+        self.log().end
+    }
+
+    /// Whether all of `nodes` have shown that they have the log through `end`, except for at most [`LAG_ENTRIES_MAX`] entries.
+    pub(crate) fn have_reached(&self, nodes: &BTreeSet<u64>, end: u64) -> bool {
         nodes.iter().all(|&node| {
             (node == self.raft.id || self.followers.has_answered(node))
-                && self.matched(node) + LAG_ENTRIES_MAX >= self.log().end
+                && self.matched(node) + LAG_ENTRIES_MAX >= end
         })
     }
 }

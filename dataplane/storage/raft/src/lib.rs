@@ -66,6 +66,7 @@ pub use group::Group;
 pub use group_settings::GroupSettings;
 pub use journal::{Journal, TailCache};
 pub use lifecycle::LeaderState;
+pub use membership::InBucket;
 pub use recovery::PIPELINE_ENTRIES_MAX;
 pub use repair::{Damage, DamageCounts, RepairAttempts, RepairOutcome};
 pub use stored_values::ShardSnapshot;

@@ -56,7 +56,7 @@ pub(crate) async fn trim_through(
 }
 
 /// The history after a trim through `purged`. `None` if the trim passes no change of leader, or damage hides where that is.
-async fn changed_history(
+pub(crate) async fn changed_history(
     journal: &Arc<Journal>,
     purged: Position,
 ) -> Result<Option<LeaderHistory>, LogError> {

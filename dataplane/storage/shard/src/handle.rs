@@ -202,7 +202,12 @@ impl ShardHandle {
     ) -> Result<bool, ControlError> {
         // Registers the group, so that it is stopped when idle.
         self.running_groups.add(self);
-        Ok(self.group.membership_change().step(wanted).await?)
+        let in_bucket = Box::pin(async { self.shared.tier.get()?.not_to_copy(&self.group).await });
+        Ok(self
+            .group
+            .membership_change()
+            .step(wanted, in_bucket)
+            .await?)
     }
 
     /// Transfers leadership to the replica on disk `transfer_target`. Fails if this replica does not lead.

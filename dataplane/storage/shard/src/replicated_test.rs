@@ -15,9 +15,11 @@ use anabranch_domain::{
 use anabranch_process::{Clock, SystemClock};
 use anabranch_raft::{Peers, RaftServer};
 use anabranch_shard_api::{Append, AppendError, Appended, ReadFrom};
-use anabranch_store::entry::{Envelope, KeyRing};
+use anabranch_store::entry::{EntryKind, Envelope, KeyRing};
 use anabranch_store::keys::{LogKey, RaftItem, RaftKey};
-use anabranch_store::{Family, LogError, MemoryStore, Order, Store, WriteSet};
+use anabranch_store::{
+    DiskMode, Family, FaultyStore, LogError, MemoryStore, Order, Store, WriteSet,
+};
 use bytes::Bytes;
 use tokio::net::TcpSocket;
 use tokio::runtime::Runtime;
@@ -1012,6 +1014,84 @@ fn a_surplus_leader_transfers_leadership_before_its_removal() {
     cluster.start(0);
     appended.push(cluster.append("alone"));
     cluster.wait_for(1, &appended);
+}
+
+#[test]
+fn a_leader_is_replaced_by_one_joint_consensus() {
+    let cluster = Cluster::bootstrapped_with(2, ShardLimits::default());
+    let mut appended = vec![cluster.append("a")];
+    cluster.change_replicas(&[1, 2]);
+    appended.push(cluster.append("b"));
+    cluster.wait_for(2, &appended);
+    let memberships = cluster.run(2, |shard| async move {
+        let entries = shard.entries(1..u64::MAX, 1 << 20).await.expect("read");
+        let kinds = entries.iter().map(|entry| entry.envelope().kind);
+        kinds.filter(|kind| *kind == EntryKind::Membership).count()
+    });
+    assert_eq!(memberships, 3, "the learner, both voter sets, the new one");
+}
+
+#[test]
+fn a_removed_voter_that_keeps_its_log_never_leads_and_can_return() {
+    let mut cluster = Cluster::new();
+    let mut appended = vec![cluster.append("a")];
+    cluster.change_replicas(&[1, 2]);
+    appended.push(cluster.append("without it"));
+    // Its log still names it as a voter, so it campaigns when the leader is gone.
+    for slot in [1, 2] {
+        cluster.kill(slot);
+        cluster.kill(0);
+        cluster.start(0);
+        let refused = cluster.try_append(0, records(&["lost"]));
+        assert!(
+            matches!(refused, Err(AppendError::NotLeader { .. })),
+            "{refused:?}"
+        );
+        let confirmed = cluster.run(0, |shard| async move { shard.confirm_current().await });
+        assert!(
+            confirmed.is_err(),
+            "it must not report the end of the shard"
+        );
+        assert!(appended.starts_with(&cluster.read(0)));
+        cluster.start(slot);
+        appended.push(cluster.append("after a restart"));
+    }
+    cluster.change_replicas(&[0, 1, 2]);
+    cluster.kill(1);
+    appended.push(cluster.append("with its vote"));
+    cluster.wait_for_all(&appended);
+}
+
+#[test]
+fn a_learner_with_a_slow_disk_becomes_a_voter_during_many_small_puts() {
+    let slow = FaultyStore::new();
+    let fast = || Arc::new(MemoryStore::new()) as Arc<dyn Store>;
+    let stores = vec![fast(), slow.clone(), fast()];
+    let cluster = Cluster::on_disks(stores, 1, ShardLimits::default());
+    slow.set(DiskMode::Blocks);
+    let mut appended = Vec::new();
+    std::thread::scope(|scope| {
+        let changing = scope.spawn(|| cluster.change_replicas(&[0, 1]));
+        drop(cluster.begin(1, |_| async move {
+            loop {
+                tokio::time::sleep(Duration::from_millis(30)).await;
+                slow.release_blocked();
+            }
+        }));
+        while !changing.is_finished() {
+            appended.push(cluster.append("small"));
+        }
+    });
+    let voters = cluster.run(0, |shard| async move {
+        shard.group().leadership().roles().voters
+    });
+    assert_eq!(voters, [cluster.replica(0), cluster.replica(1)]);
+    assert!(
+        appended
+            .iter()
+            .map(|(ordinal, _)| *ordinal)
+            .eq(0..appended.len() as u64)
+    );
 }
 
 #[test]

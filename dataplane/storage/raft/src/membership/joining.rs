@@ -76,18 +76,30 @@ pub(crate) async fn finish_if_caught_up(
     Ok(())
 }
 
-/// Whether `replica` reports that it has joined. Before that it must not become a voter: a majority would count it,
-/// but it would not vote.
-pub(crate) async fn has_joined(group: &GroupState, replica: &ReplicaId) -> bool {
+/// What a replica reports about itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum JoinState {
+    /// The replica must not become a voter yet: a majority would count it, but it would not vote.
+    Joining,
+    Joined,
+    /// The replica has not answered.
+    Unknown,
+}
+
+pub(super) async fn state_of(group: &GroupState, replica: &ReplicaId) -> JoinState {
     let Some(peers) = &group.settings.peers else {
-        return false;
+        return JoinState::Unknown;
     };
     // Term 0 can win no election: only `is_joining` in the answer matters.
     let vote = Vote::new(0, replica.node);
     let call = messages::pre_vote_to_proto(vote, None);
     let request = transport::request(group.journal.shard(), replica.node, call);
     let answer = timeout(ANSWER_TIMEOUT, peers.link(&replica.pod).call(request)).await;
-    matches!(answer, Ok(Ok(Answer::Voted(voted))) if !voted.is_joining)
+    match answer {
+        Ok(Ok(Answer::Voted(voted))) if voted.is_joining => JoinState::Joining,
+        Ok(Ok(Answer::Voted(_))) => JoinState::Joined,
+        _ => JoinState::Unknown,
+    }
 }
 
 #[cfg(test)]

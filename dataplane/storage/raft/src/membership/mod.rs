@@ -1,11 +1,12 @@
 //! Changes the replicas of a running group. A new replica joins as a learner and becomes a voter once it has the log.
-//! Only then is an old replica removed. The leader is never removed: it transfers its leadership first.
+//! The same joint consensus removes the old replica. The leader is never removed: it transfers its leadership first.
 //!
 //! Each call does the next step and returns whether the change is complete. So the caller may disappear at any time,
 //! and another one may continue. **Invariant:** a group goes from one voter set to the next through joint
 //! consensus, so any two majorities overlap at every moment.
 
 pub(crate) mod encoding;
+mod first_snapshot;
 pub(crate) mod forced;
 pub(crate) mod joining;
 mod members;
@@ -17,6 +18,8 @@ use anabranch_domain::ReplicaId;
 use anabranch_store::LogError;
 use tokio::time::Instant;
 
+pub use self::first_snapshot::InBucket;
+use self::joining::JoinState;
 pub(crate) use self::members::{Host, Membership, StoredMembership, hosts, invalid_replicas};
 use crate::group_state::GroupState;
 use crate::leadership_transfer::LeadershipTransfer;
@@ -33,47 +36,50 @@ pub struct MembershipChange<'a>(pub(crate) &'a GroupState);
 
 impl MembershipChange<'_> {
     /// Does the next step towards the replicas `desired`. Returns whether the change is complete.
-    pub async fn step(self, desired: &[ReplicaId]) -> Result<bool, LogError> {
+    ///
+    /// `in_bucket` finds the entries that a new replica need not copy. Only a step that adds a learner awaits it.
+    pub async fn step(
+        self,
+        desired: &[ReplicaId],
+        in_bucket: impl Future<Output = Option<InBucket>>,
+    ) -> Result<bool, LogError> {
         if desired.is_empty() {
             let reason = "a shard needs at least one replica";
             return Err(LogError::InvalidReplicas(reason.to_owned()));
         }
-        Lifecycle(self.0).start().await?;
-        let Some(running) = self.0.running.lock().clone() else {
-            return Err(LogError::Reloading);
-        };
+        let running = self.lead().await?;
         let (voters, members, is_joint, is_committed) = running.replica.look(|replica| {
             let members = replica.members();
             let is_committed = replica.is_membership_applied();
             let nodes: BTreeSet<u64> = members.hosts().keys().copied().collect();
             (members.voters(), nodes, members.is_joint(), is_committed)
         });
-        let desired_hosts = hosts(desired);
-        let ids: BTreeSet<u64> = desired_hosts.keys().copied().collect();
+        let ids: BTreeSet<u64> = desired.iter().map(|it| it.node).collect();
         if voters == ids && members == ids && !is_joint {
             // Until the commit, the others may have only the joint membership, which needs the old majority too.
             return Ok(is_committed);
         }
-        let missing = |(node, _): &(u64, _)| !members.contains(node);
-        if let Some((node, host)) = desired_hosts.into_iter().find(missing) {
-            commit(&running, |members| members.with_learner(node, host)).await?;
+        if let Some(new) = desired.iter().find(|it| !members.contains(&it.node)) {
+            self.add_learner(new, in_bucket.await).await?;
             return Ok(false);
+        }
+        for replica in desired.iter().filter(|it| !voters.contains(&it.node)) {
+            if joining::state_of(self.0, replica).await != JoinState::Joined {
+                return Ok(false);
+            }
         }
         let learners = ids.difference(&voters).copied().collect();
         if !running.are_caught_up(&learners).await {
             return Ok(false);
         }
-        for replica in desired.iter().filter(|it| !voters.contains(&it.node)) {
-            if !joining::has_joined(self.0, replica).await {
-                return Ok(false);
-            }
-        }
         let own = self.0.settings.node;
-        if !ids.contains(&own) && ids.is_subset(&voters) && !is_joint {
-            // The others would follow a removed leader until its log is deleted, and then have no leader. So another
-            // replica leads first, and removes this one.
-            let matched = |node: &&u64| running.replica.look(|replica| replica.matched(**node));
-            let target = ids.iter().max_by_key(matched).copied().unwrap_or(own);
+        let matched = |node: &&u64| running.replica.look(|replica| replica.matched(**node));
+        if !ids.contains(&own)
+            && let Some(&target) = ids.intersection(&voters).max_by_key(matched)
+        {
+            // The others would follow a removed leader until its log is deleted, and then have no leader. So a voter that
+            // stays leads first, and makes the change. If this replica voted beside its successor, a zone could have half
+            // of the votes.
             LeadershipTransfer(self.0).to(target).await?;
             return Ok(false);
         }
@@ -83,6 +89,33 @@ impl MembershipChange<'_> {
             commit(&running, |members| members.towards(&next)).await?;
         }
         Ok(false)
+    }
+
+    async fn lead(self) -> Result<Running, LogError> {
+        Lifecycle(self.0).start().await?;
+        self.0.running.lock().clone().ok_or(LogError::Reloading)
+    }
+
+    async fn add_learner(
+        self,
+        new: &ReplicaId,
+        in_bucket: Option<InBucket>,
+    ) -> Result<(), LogError> {
+        if let Some(in_bucket) = in_bucket
+            && let Some(leader) = self.lead().await?.leader
+        {
+            match joining::state_of(self.0, new).await {
+                JoinState::Joining => first_snapshot::send(self.0, leader, new, in_bucket).await,
+                // A former voter keeps its log.
+                JoinState::Joined => {}
+                // As a learner, the replica would get the whole log once it answers. The next step asks again.
+                JoinState::Unknown => return Ok(()),
+            }
+        }
+        // An idle group may have stopped during the waits for the bucket and the replica.
+        let running = self.lead().await?;
+        let host = Host(Some(new.pod.clone()));
+        commit(&running, |members| members.with_learner(new.node, host)).await
     }
 }
 

@@ -114,6 +114,14 @@ impl ShardServer {
         request: &pb::DestroyRequest,
     ) -> Result<Option<pb::Refused>, Malformed> {
         let uid = messages::uid_from(&request.uid)?;
+        let registry = &self.served.registry;
+        if !request.is_final
+            && let (Some(tier), Some(shard)) = (registry.tier(), registry.get(uid))
+            && !Box::pin(tier.release_log(shard.group())).await
+        {
+            let reason = "the log has records that are missing in the bucket, and their upload is not complete";
+            return Ok(Some(refused(Reason::Failed, reason)));
+        }
         let deletion = async {
             self.served.registry.destroy(uid).await?;
             if request.is_final {

@@ -24,6 +24,7 @@ mod findings;
 mod local;
 mod lost;
 mod metrics;
+mod moves;
 mod offload;
 mod problems;
 mod reads;
@@ -35,6 +36,8 @@ mod upload;
 mod gateway_test;
 #[cfg(test)]
 mod lost_test;
+#[cfg(test)]
+mod moves_test;
 #[cfg(test)]
 mod rollback_test;
 #[cfg(test)]

@@ -193,7 +193,7 @@ impl Tier {
     }
 
     /// Uploads the entries from `first` to the next chunk, if there is one. The leader may no longer have them.
-    async fn fill_gap(
+    pub(super) async fn fill_gap(
         &self,
         group: &Group,
         first: u64,

@@ -57,6 +57,8 @@ pub(super) struct Progress {
     /// Set on a leader that is paused, or whose last round has failed.
     stalled: Option<Stalled>,
     pub next_trim: Option<NextTrim>,
+    /// The time of the last round. `None` if the entries of the shard must not leave the volume.
+    pub last_offload_round: Option<Timestamp>,
     audit: Audit,
     failure: Option<Failure>,
     /// Since when rounds leave the shard out, for the duration [`REST`].
@@ -226,6 +228,7 @@ impl Tier {
             return Round::default();
         }
 
+        progress.last_offload_round = target.may_leave_volume.then_some(context.now);
         let policy = TierPolicy {
             local_retention: own_retention.unwrap_or(self.settings.local_retention),
             space: context.space,

@@ -51,7 +51,10 @@ pub(super) fn numbered(ordinals: std::ops::Range<u64>) -> Records {
 }
 
 /// The records from `from` on, and the error that ended the reads.
-async fn read_on(shard: &ShardHandle, mut from: ReadFrom) -> (Records, Option<ReadError>) {
+pub(super) async fn read_on(
+    shard: &ShardHandle,
+    mut from: ReadFrom,
+) -> (Records, Option<ReadError>) {
     let mut all = Vec::new();
     loop {
         let batch = match shard.read(from, everything()).await {
@@ -71,7 +74,7 @@ pub(super) fn chunks_in(backend: &MemoryBackend) -> Vec<ChunkName> {
     names.filter_map(|it| it.parse().ok()).collect()
 }
 
-fn damage(backend: &MemoryBackend, chunk: ChunkName) {
+pub(super) fn damage(backend: &MemoryBackend, chunk: ChunkName) {
     let mut bytes = backend.objects()[&chunk.to_string()].to_vec();
     bytes[20] ^= 1;
     backend.insert(&chunk.to_string(), bytes.into());

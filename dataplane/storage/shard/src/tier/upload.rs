@@ -1,6 +1,9 @@
 //! Uploads the committed entries of a shard as chunks. Only the leader uploads.
 //!
 //! A leader continues after the chunks that its own listing shows, so a change of the leader needs no agreement.
+//!
+//! **Invariant:** in a cluster, a leader uploads a chunk only after the one before it was read back. New replicas rely on that,
+//! because they [do not copy](super::moves) what the chunks have.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -17,7 +20,7 @@ use super::{Tier, TierError, local};
 /// How many chunks of one shard a round uploads.
 const UPLOADS_MAX: usize = 4;
 /// A restore depends on a chunk from its upload on, but a chunk is usually verified only when its entries are trimmed. If the
-/// local retention is longer than this, the leader verifies the chunk right after the upload.
+/// local retention is longer than this, a single server too verifies the chunk right after the upload.
 const UNVERIFIED_MAX: Duration = Duration::from_mins(10);
 
 /// What a leader knows of its shard's chunks.
@@ -29,6 +32,8 @@ pub(super) struct Uploaded {
     pub end_index: u64,
     /// The time of the entry before `end_index`.
     previous_time: Option<Timestamp>,
+    /// The listed chunk that ends at `end_index`. Its leader may have stopped before it had read the chunk back.
+    unverified: Option<ChunkName>,
     /// Where listed chunks continue after a gap, or where a truncated one ends.
     gap_end: Option<u64>,
     /// Set if the bucket was not listed, because the local log had no records. It is the shard's next ordinal at that moment.
@@ -142,6 +147,7 @@ impl Tier {
             term: group.replicated_term(),
             end_index: journal.visible().ok_or(LogError::Reloading)?.start,
             previous_time: None,
+            unverified: None,
             gap_end: None,
             unlisted_at: None,
             backlog: None,
@@ -167,6 +173,7 @@ impl Tier {
                 if listed.is_whole() && chunk.contains(uploaded.end_index) {
                     uploaded.end_index = chunk.end_index;
                     uploaded.previous_time = Some(chunk.last_time);
+                    uploaded.unverified = Some(*chunk);
                 }
             }
 
@@ -231,6 +238,11 @@ impl Tier {
             // A chunk must have only entries that survive a power loss.
             let upload_end = uploaded.gap_end.unwrap_or(indexes.end);
             group.sync_through(upload_end).await?;
+            let is_in_cluster = !group.repair().is_single_server();
+            if is_in_cluster && let Some(listed) = uploaded.unverified {
+                self.verify_or_replace(group, listed).await?;
+                uploaded.unverified = None;
+            }
             let previous_time = uploaded.previous_time;
             // After a lost response, the retry may have more entries. Readers accept the overlap.
             let chunk = self
@@ -241,7 +253,9 @@ impl Tier {
                     waiting.bytes,
                 )
                 .await?;
-            if policy.space == Space::Enough && policy.local_retention > UNVERIFIED_MAX {
+            let is_trimmed_late =
+                policy.space == Space::Enough && policy.local_retention > UNVERIFIED_MAX;
+            if is_in_cluster || is_trimmed_late {
                 self.verify(journal, chunk).await?;
             }
             uploaded.end_index = chunk.end_index;
@@ -249,6 +263,28 @@ impl Tier {
             uploaded.backlog = None;
         }
         Ok(true)
+    }
+
+    /// Reads `chunk` back. If it is damaged, uploads its local entries again.
+    async fn verify_or_replace(&self, group: &Group, chunk: ChunkName) -> Result<(), TierError> {
+        let journal = group.journal();
+        match self.verify(journal, chunk).await {
+            Err(TierError::Bucket(error)) if error.is_damage() => {
+                tracing::warn!(%error, "uploading a chunk again");
+            }
+            verified => return verified.map(drop),
+        }
+        let start = journal.visible().ok_or(LogError::Reloading)?.start;
+        let mut first = start.max(chunk.first_index);
+        while first < chunk.end_index {
+            let previous_time = (first == chunk.first_index).then_some(chunk.previous_time);
+            let again = self
+                .put_chunk(group, first..chunk.end_index, previous_time, u64::MAX)
+                .await?;
+            self.verify(journal, again).await?;
+            first = again.end_index;
+        }
+        Ok(())
     }
 
     /// Uploads one chunk that starts with the first of the entries `indexes`. `bytes` is an estimate of the size of all of them.

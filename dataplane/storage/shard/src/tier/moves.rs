@@ -1,0 +1,121 @@
+//! Checks the bucket when a replica moves: which entries the new replica need not copy, and whether the old one has entries
+//! that the bucket has lost (ADR 29).
+//!
+//! Three moves can replace all replicas long before the local retention ends. So each move lists the chunks again, and relies
+//! on no earlier listing. It does not download them, because leaders have read each chunk back after its upload.
+
+use std::time::Duration;
+
+use anabranch_bucket::CHUNKS_PAGE;
+use anabranch_domain::shard_state::RecentCalls;
+use anabranch_domain::tiering::covered_end;
+use anabranch_domain::{ShardUid, Timestamp};
+use anabranch_raft::{Group, InBucket};
+use anabranch_store::LogError;
+use tokio::time::timeout;
+use tracing::warn;
+
+use super::{Tier, TierError, local};
+
+/// How long a step of a move waits for the bucket. It is less than the operator waits for the step.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Tier {
+    /// The time of the shard's last round, if its entries may leave the volume and its tiering works.
+    fn last_offload_round(&self, shard: ShardUid) -> Option<Timestamp> {
+        let state = self.state.lock();
+        let progress = state.progress.get(&shard)?;
+        let is_working = state.paused.is_none()
+            && !state.losses.contains_key(&shard)
+            && progress.lasting_failure().is_none();
+        progress.last_offload_round.filter(|_| is_working)
+    }
+
+    /// The entries of the leader's log that a new replica can leave in the bucket. There are none while the bucket fails, so
+    /// that a lost replica is replaced without it.
+    pub(crate) async fn not_to_copy(&self, group: &Group) -> Option<InBucket> {
+        let shard = group.journal().shard();
+        let now = self.last_offload_round(shard)?;
+        match timeout(TIMEOUT, self.list_old_entries(group, now)).await {
+            Ok(Ok(in_bucket)) => return in_bucket,
+            Ok(Err(error)) => warn!(%shard, %error, "chunks not confirmed, copying the whole log"),
+            Err(_) => warn!(%shard, "the bucket is too slow, copying the whole log"),
+        }
+        None
+    }
+
+    /// Follows the chunks from the start of the log to the first gap, or to the entries whose calls may be retried. A leader
+    /// finds such calls only in its local log.
+    async fn list_old_entries(
+        &self,
+        group: &Group,
+        now: Timestamp,
+    ) -> Result<Option<InBucket>, TierError> {
+        let journal = group.journal();
+        let mut rest = journal.visible().ok_or(LogError::Reloading)?;
+        let mut newest = Timestamp::EPOCH;
+        let mut last = None;
+        loop {
+            let from = rest.start;
+            let chunks = self
+                .bucket
+                .whole_chunks(journal.shard(), from, CHUNKS_PAGE)
+                .await?;
+            for chunk in &chunks {
+                let is_old = chunk.last_time.plus(RecentCalls::AGE_MAX) <= now;
+                if is_old && chunk.contains(rest.start) && chunk.end_index <= rest.end {
+                    rest.start = chunk.end_index;
+                    newest = newest.max(chunk.last_time);
+                    last = Some(*chunk);
+                }
+            }
+            if chunks.len() < CHUNKS_PAGE || rest.start == from {
+                break;
+            }
+        }
+
+        let Some(last) = last else {
+            return Ok(None);
+        };
+        // The leader that uploaded this chunk had compared the earlier ones with its log, and they had been read back.
+        local::check_same_log(group, &last).await?;
+        self.verify(journal, last).await?;
+        let last_index = last.end_index - 1;
+        Ok(Some(InBucket { last_index, newest }))
+    }
+
+    /// Uploads the entries of a removed replica that are missing before a chunk, because the remaining replicas may have left
+    /// them in the bucket. Returns whether the log may be deleted. It stays only for a gap that was seen, and that it can fill.
+    pub(crate) async fn release_log(&self, group: &Group) -> bool {
+        let journal = group.journal();
+        let shard = journal.shard();
+        if self.last_offload_round(shard).is_none() {
+            return true;
+        }
+        let mut has_gap = false;
+        let filling = async {
+            let mut rest = journal.visible().ok_or(LogError::Reloading)?;
+            loop {
+                let chunks = self
+                    .bucket
+                    .whole_chunks(shard, rest.start, CHUNKS_PAGE)
+                    .await?;
+                let end = covered_end(&chunks, rest.start);
+                if end > rest.start {
+                    rest.start = end;
+                } else if chunks.first().is_some_and(|it| it.end_index <= rest.end) {
+                    has_gap = true;
+                    self.fill_gap(group, rest.start, &chunks).await?;
+                } else {
+                    return Ok(());
+                }
+            }
+        };
+        match timeout(TIMEOUT, filling).await {
+            Err(_) | Ok(Err(TierError::Bucket(_) | TierError::Log(LogError::Reloading))) => {
+                !has_gap
+            }
+            Ok(Ok(()) | Err(TierError::Log(_) | TierError::Diverged(_))) => true,
+        }
+    }
+}

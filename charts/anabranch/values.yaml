@@ -341,8 +341,8 @@ pool:
   priorityClassName: ""
 
 placement:
-  # Rebalance a pool after its pods have not changed for this number of seconds: move shards to new pods and away from pods
-  # with a high write load, and distribute leaders. 0 disables it.
+  # Rebalance between the pods that have been reachable for this number of seconds: move shards to new pods and away from pods
+  # with a high load, and distribute leaders. 0 disables it.
   rebalanceAfterSeconds: 60
   # Replace the replicas of an unreachable pod after this number of seconds, if its node or volume is lost. They are copied to
   # other pods, and the pool grows within its limits if necessary. Use more than the time that a node takes to restart. Until

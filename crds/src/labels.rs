@@ -45,6 +45,8 @@ pub const ESTIMATE: &str = "estimate";
 pub const STREAMS: &str = "anabranch.dev/streams";
 /// Annotation of a shard pod's claim: the UID of the claim that [`STREAMS`] was written to. A restored claim has another one.
 pub const STREAMS_READ_FROM: &str = "anabranch.dev/streams-read-from";
+/// Annotation of a shard pod's claim: the zone in which its pod has last run.
+pub const ZONE: &str = "anabranch.dev/zone";
 /// Annotation of a shard pod's claim: the storage class that replaces its volume. Empty for the default class.
 pub const REPLACE_VOLUME: &str = "anabranch.dev/replace-volume";
 /// Annotation of a `Pipe` that is applied to a single server: the port of its function's Runtime API.

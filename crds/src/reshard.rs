@@ -98,9 +98,9 @@ pub struct ReshardSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub boundaries: Option<Boundaries>,
     /// What started the reshard, in one word. `Manual`: a user created this object. `SpecChanged`: `spec.shards` of the
-    /// `DataStream` changed. `WriteLoadHigh`, `WriteLoadLow`, `WriteLoadUneven`, `ConsumerLag` or `ShardCountOutOfRange`: the
-    /// autoscaler. `Adopted`: it was in progress when an earlier stream of the same name was deleted. Any other word is an action
-    /// of the Kinesis API, such as `UpdateShardCount`.
+    /// `DataStream` changed. `WriteLoadHigh`, `WriteLoadLow`, `WriteLoadUneven`, `ConsumerLag`, `ShardCountOutOfRange` or
+    /// `Rebalance`: the autoscaler. `Adopted`: it was in progress when an earlier stream of the same name was deleted. Any other word
+    /// is an action of the Kinesis API, such as `UpdateShardCount`.
     #[serde(default = "ReshardSpec::default_trigger")]
     #[schemars(length(max = 64), regex(pattern = "^[A-Z][A-Za-z]*$"))]
     pub trigger: String,

@@ -1,4 +1,4 @@
-//! Reads which shards are on the disks of the shard pods, and how much is written to them. All controllers share the
+//! Reads which shards are on the disks of the shard pods, and how much traffic they have. All controllers share the
 //! answers.
 //!
 //! Concurrent callers, and callers shortly after, get the same report. A report includes the catalog from before the
@@ -12,20 +12,23 @@ use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::OperatorCatalog;
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::health::pods_with_replicas;
-use anabranch_domain::{PodName, ShardUid};
-use anabranch_shard_api::{Disk, KnownAddresses, RemoteHealth, RemoteLoads, ShardPods};
+use anabranch_domain::{LoadCounts, PodName, ShardUid};
+use anabranch_shard_api::{
+    Disk, KnownAddresses, RemoteHealth, RemoteLoads, ShardPods, ShardTraffic,
+};
 use futures_util::stream::{self, StreamExt as _};
 use parking_lot::Mutex;
 use tracing::debug;
 
-use crate::write_rates::{PodCounters, WriteRates};
+use crate::byte_rates::{ByteRates, PodCounters};
 
-const CONCURRENT_REQUESTS: usize = 16;
+/// More than the pods of a zone, so that its outage costs a refresh one timeout.
+const CONCURRENT_REQUESTS: usize = 128;
 /// A report that is younger is returned without new requests.
 const REUSE_WITHIN: Duration = Duration::from_millis(250);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
-/// Interval between reads of the write counters.
-const WRITE_RATE_INTERVAL: Duration = Duration::from_secs(5);
+/// Interval between reads of the traffic counters.
+const RATE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The answers of all pods at one time.
 #[derive(Debug, Clone)]
@@ -50,8 +53,18 @@ impl DiskReport {
 struct DiskAnswer {
     pod: PodName,
     disk: Disk,
-    /// `None` if the counters were not due, or could not be read.
-    counters: Option<PodCounters>,
+    /// Empty if the counters were not due, or could not be read.
+    traffic: Vec<ShardTraffic>,
+}
+
+impl DiskAnswer {
+    fn counters(&self, bytes: fn(&LoadCounts) -> u64) -> PodCounters {
+        let of_shard = |shard: &ShardTraffic| (shard.uid, bytes(&shard.counts));
+        PodCounters {
+            pod: self.pod.clone(),
+            bytes: self.traffic.iter().map(of_shard).collect(),
+        }
+    }
 }
 
 /// Asks the shard pods for the content of their disks, and keeps the latest answers.
@@ -63,7 +76,8 @@ pub struct DiskMonitor {
     /// Held during a refresh, so that concurrent callers share its report.
     request_lock: tokio::sync::Mutex<()>,
     latest: Mutex<Option<Arc<DiskReport>>>,
-    rates: Mutex<WriteRates>,
+    write_rates: Mutex<ByteRates>,
+    read_rates: Mutex<ByteRates>,
 }
 
 impl DiskMonitor {
@@ -79,7 +93,8 @@ impl DiskMonitor {
             addresses,
             request_lock: tokio::sync::Mutex::default(),
             latest: Mutex::default(),
-            rates: Mutex::default(),
+            write_rates: Mutex::default(),
+            read_rates: Mutex::default(),
         }
     }
 
@@ -98,7 +113,12 @@ impl DiskMonitor {
 
     /// Average bytes per second written to the shard over the last minutes. 0 if unknown.
     pub fn write_rate(&self, shard: ShardUid) -> u64 {
-        self.rates.lock().bytes_per_second(shard)
+        self.write_rates.lock().bytes_per_second(shard)
+    }
+
+    /// Like [`Self::write_rate`], for the reads of all consumers.
+    pub fn read_rate(&self, shard: ShardUid) -> u64 {
+        self.read_rates.lock().bytes_per_second(shard)
     }
 
     /// Reads the disks of all pods, unless the last report is recent.
@@ -115,24 +135,27 @@ impl DiskMonitor {
         let assigned = pods_with_replicas(&catalog_before).cloned();
         // Includes pods without assigned replicas: their disks can have leftover logs.
         let pods: BTreeSet<PodName> = assigned.chain(self.addresses.pods()).collect();
-        let age = self.rates.lock().age(Instant::now());
-        let are_counters_due = age.is_none_or(|age| age >= WRITE_RATE_INTERVAL);
+        let age = self.write_rates.lock().age(Instant::now());
+        let are_counters_due = age.is_none_or(|age| age >= RATE_INTERVAL);
         let answers: Vec<_> = stream::iter(pods)
             .map(|pod| self.ask(pod, are_counters_due))
             .buffer_unordered(CONCURRENT_REQUESTS)
             .collect()
             .await;
 
-        let mut disks = BTreeMap::new();
-        let mut counters = Vec::new();
-        for answer in answers.into_iter().flatten() {
-            counters.extend(answer.counters);
-            disks.insert(answer.pod, answer.disk);
-        }
         if are_counters_due {
-            self.rates.lock().update(&counters, Instant::now());
+            let update = |rates: &Mutex<ByteRates>, bytes: fn(&LoadCounts) -> u64| {
+                let counters = answers.iter().flatten().map(|it| it.counters(bytes));
+                rates
+                    .lock()
+                    .update(&counters.collect::<Vec<_>>(), Instant::now());
+            };
+            update(&self.write_rates, |counts| counts.accepted_bytes);
+            update(&self.read_rates, |counts| counts.read_bytes);
         }
 
+        let answers = answers.into_iter().flatten();
+        let disks = answers.map(|answer| (answer.pod, answer.disk)).collect();
         let report = Arc::new(DiskReport {
             catalog_before,
             disks,
@@ -151,31 +174,13 @@ impl DiskMonitor {
                 return None;
             }
         };
-        let counters = if are_counters_due {
-            self.read_counters(&pod).await
-        } else {
-            None
-        };
-        Some(DiskAnswer {
-            pod,
-            disk,
-            counters,
-        })
-    }
-
-    async fn read_counters(&self, pod: &PodName) -> Option<PodCounters> {
-        match self.loads.counters(pod).await {
-            Ok(loads) => Some(PodCounters {
-                pod: pod.clone(),
-                accepted_bytes: loads
-                    .into_iter()
-                    .map(|load| (load.uid, load.counts.accepted_bytes))
-                    .collect(),
-            }),
-            Err(failure) => {
-                debug!(%pod, %failure, "pod reports no write rates");
-                None
+        let mut traffic = Vec::new();
+        if are_counters_due {
+            match self.loads.counters(&pod).await {
+                Ok(counters) => traffic = counters,
+                Err(failure) => debug!(%pod, %failure, "pod reports no traffic"),
             }
         }
+        Some(DiskAnswer { pod, disk, traffic })
     }
 }

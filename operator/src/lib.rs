@@ -30,6 +30,7 @@ pub mod apply_cache;
 mod archives;
 pub mod autoscaling;
 pub mod backup;
+mod byte_rates;
 mod consumers;
 pub mod context;
 pub mod definitions;
@@ -52,7 +53,6 @@ pub mod resources;
 mod rollouts;
 mod run;
 pub mod streams;
-mod write_rates;
 
 pub use options::{Command, Options};
 pub use run::{apply_definitions, run};

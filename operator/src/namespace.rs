@@ -48,10 +48,11 @@ use crate::streams::{self, StreamController};
 
 /// Interval between reconciles without a change of the custom resources. Pods change without one.
 const RECONCILE_INTERVAL: Duration = Duration::from_secs(5);
-/// Interval between reconciles during a rollout.
-const ROLLOUT_INTERVAL: Duration = Duration::from_secs(1);
-/// Changes within this time are reconciled together.
-const DEBOUNCE: Duration = Duration::from_millis(100);
+/// Interval between reconciles while pods start or restart.
+const AWAITING_INTERVAL: Duration = Duration::from_secs(1);
+/// Changes are collected for as long as the last reconcile took, within these bounds.
+const DEBOUNCE_MIN: Duration = Duration::from_millis(100);
+const DEBOUNCE_MAX: Duration = Duration::from_millis(500);
 /// Interval between updates of the conditions on health while a reconcile lasts.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(2);
 /// Names the work of the catalog's `Reconciler` in the text of a failure.
@@ -318,7 +319,7 @@ impl Namespace {
             Arc::new(SystemClock),
             self.prometheus()?,
             Arc::clone(&streams.autoscaling_reports),
-            Arc::clone(&pools.free_capacity),
+            Arc::clone(&pools.capacity),
             consumer_lags.for_scaling,
             metrics.autoscaling.clone(),
         );
@@ -436,6 +437,7 @@ async fn reconcile_streams_and_pools(
         versions.mark_unchanged();
         faults.mark_unchanged();
 
+        let start = Instant::now();
         let before = pool_conditions.as_ref();
         let changes = Box::pin(async {
             restore_shards(context).await;
@@ -454,8 +456,9 @@ async fn reconcile_streams_and_pools(
         reporting_health(streams, pools, after, statuses).await;
         metrics.count_reconcile(&catalog.data_streams(), after);
 
-        let interval = if pools.is_rolling_out() {
-            ROLLOUT_INTERVAL
+        let debounce = start.elapsed().clamp(DEBOUNCE_MIN, DEBOUNCE_MAX);
+        let interval = if pools.awaits_pods() {
+            AWAITING_INTERVAL
         } else {
             RECONCILE_INTERVAL
         };
@@ -463,7 +466,7 @@ async fn reconcile_streams_and_pools(
             _ = timeout(interval, versions.changed()) => {}
             _ = faults.changed() => {}
         }
-        sleep(DEBOUNCE).await;
+        sleep(debounce).await;
     }
 }
 

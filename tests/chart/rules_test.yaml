@@ -298,6 +298,21 @@ tests:
               runbook: docs/runbooks/under-replicated.md
               console: /console/pods
 
+  - name: shards with two replicas in one zone, until they have moved
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_operator_shards_exposed{namespace="a", pool="shared"}', values: '4x4 0x2'}
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: AnabranchShardsExposed
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: a, pool: shared}
+            exp_annotations:
+              summary: 4 shards of pool shared would lose their majority with one zone
+              runbook: docs/runbooks/shards-exposed.md
+              console: /console/pods
+      - {eval_time: 6m, alertname: AnabranchShardsExposed, exp_alerts: []}
+
   - name: a shard without a majority, and a single replica that restarts
     interval: 1m
     input_series:

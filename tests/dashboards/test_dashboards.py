@@ -39,6 +39,7 @@ ZERO = {
     "AnabranchPrometheusUnavailable",
     "AnabranchLoadUnknown",
     "AnabranchUnderReplicated",
+    "AnabranchShardsExposed",
     "AnabranchNoMajority",
     "AnabranchDataLost",
     "AnabranchNotReconciled",

@@ -205,6 +205,14 @@ groups:
           summary: 'Stream {{ $labels.stream }} has too few caught-up replicas in {{ $value }} of its shards'
           runbook: docs/runbooks/under-replicated.md
           console: '/console/pods'
+      - alert: AnabranchShardsExposed
+        expr: max by (namespace, pool) (anabranch_operator_shards_exposed) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $value }} shards of pool {{ $labels.pool }} would lose their majority with one zone'
+          runbook: docs/runbooks/shards-exposed.md
+          console: '/console/pods'
       - alert: AnabranchNoMajority
         expr: max by (namespace, stream) (anabranch_operator_shards_unavailable) > 0
         for: 2m

@@ -16,6 +16,7 @@ mod pod_load;
 mod policy;
 mod prometheus;
 mod reconcile;
+mod renewal;
 mod samples;
 mod status;
 mod status_cache;

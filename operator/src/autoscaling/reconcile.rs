@@ -1,20 +1,20 @@
 //! One round of the operator's autoscaler: measures all streams at once, then decides for each stream by itself. A
 //! failure of one stream does not affect the others.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use anabranch_autoscale::{Overloaded, Policy, Sketches, WriteLimits};
+use anabranch_autoscale::{Limit, Overloaded, Policy, Sketches, WriteLimits};
 use anabranch_catalog::Catalog as _;
 use anabranch_catalog::autoscaler::{
     Observation, ScalingAction, ScalingTarget, headroom, opened_at,
 };
 use anabranch_catalog_kube::with_causes;
 use anabranch_crds::DataStream;
-use anabranch_domain::ShardId;
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::health::OVERLOADED_AFTER;
+use anabranch_domain::{ShardId, StreamUid};
 use kube::ResourceExt;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
@@ -22,14 +22,18 @@ use tracing::{info, instrument, warn};
 
 use super::controller::{Autoscaling, StreamState, status_of};
 use super::observe::MeasuredShard;
+use super::renewal::{may_renew, renewal};
 use super::status_cache::StreamReport;
 use super::{policy, status};
 use crate::events::EventMessage;
+use crate::pools::{Demand, FreeCapacity};
 use crate::streams::PlacementSpec;
+
 /// An older report does not say which pods are overloaded.
 const DISK_REPORT_AGE_MAX: Duration = Duration::from_secs(15);
 /// Names the work in the text of a failure.
 const WORK: &str = "starting a reshard of the autoscaler";
+const WAITING: &str = "a reshard waits";
 
 /// An autoscaled stream at the start of a round.
 struct ScaledStream<'a> {
@@ -45,8 +49,9 @@ struct ScaledStream<'a> {
 struct SharedCapacity {
     /// How many more shards the quota of the account allows.
     account_shards: u32,
-    /// How many more replicas each pool can hold.
-    pool_replicas: BTreeMap<String, u32>,
+    pools: FreeCapacity,
+    /// What the streams so far ask of their pools.
+    demands: HashMap<StreamUid, Demand>,
 }
 
 impl Autoscaling {
@@ -69,9 +74,10 @@ impl Autoscaling {
         let objects = self.context.catalog.data_streams();
         let names: BTreeSet<_> = objects.iter().map(ResourceExt::name_any).collect();
         self.status_cache.retain(&names);
+        let pools = self.capacity.free(&self.context.catalog.snapshot());
         let scaled: Vec<_> = objects
             .iter()
-            .filter_map(|object| self.scaled(object))
+            .filter_map(|object| self.scaled(object, &pools))
             .collect();
         let snapshot = self.context.catalog.snapshot();
         let uids: BTreeSet<_> = snapshot.streams.values().map(|stream| stream.uid).collect();
@@ -86,7 +92,8 @@ impl Autoscaling {
 
         let mut free = SharedCapacity {
             account_shards: self.context.catalog.snapshot().shards_left(),
-            pool_replicas: self.capacities.all(&self.context.catalog.snapshot()),
+            pools: self.capacity.free(&self.context.catalog.snapshot()),
+            demands: HashMap::new(),
         };
         let observations = self.observe(&scaled, &free);
 
@@ -109,6 +116,7 @@ impl Autoscaling {
                 .collect();
             self.scale(stream, observation, &own, &mut free).await;
         }
+        self.capacity.set_demands(free.demands);
 
         let labels = scaled
             .iter()
@@ -116,8 +124,8 @@ impl Autoscaling {
         self.metrics.streams.retain(&labels.collect());
     }
 
-    /// The stream of `object`, if it is serving, intact and autoscaled. Clears the report of a stream that is not autoscaled.
-    fn scaled<'a>(&self, object: &'a DataStream) -> Option<ScaledStream<'a>> {
+    /// The stream of `object`, if it is serving, intact and autoscaled. Writes the report of a stream that is not autoscaled.
+    fn scaled<'a>(&self, object: &'a DataStream, pools: &FreeCapacity) -> Option<ScaledStream<'a>> {
         let name = object.name_any();
         let stream = self
             .context
@@ -131,7 +139,11 @@ impl Autoscaling {
         let limits = policy::limits(object);
         let Some(policy) = policy::settings(object).policy(&stream, &limits, self.clock.now())
         else {
-            self.status_cache.write(&name, StreamReport::default());
+            let mut report = StreamReport::default();
+            if pools.holds_back(&stream) {
+                report.limit_by_pool(WAITING, &pools.limit(&PlacementSpec::of(object).pool));
+            }
+            self.status_cache.write(&name, report);
             return None;
         };
 
@@ -216,7 +228,19 @@ impl Autoscaling {
             .streams
             .entry(stream.uid)
             .or_insert_with(|| StreamState::resume(object, now));
-        let decision = state.autoscaler.decide(&target, observation, sketches, now);
+        let mut decision = state.autoscaler.decide(&target, observation, sketches, now);
+        let demand = Demand {
+            shards: state.shards_to_request(&decision.plan, &target, now),
+            renews_shards: !target.is_dry_run && may_renew(stream, &target.policy),
+        };
+        free.demands.insert(stream.uid, demand);
+        if demand.renews_shards
+            && decision.plan.is_empty()
+            && stream.running_reshard().is_none()
+            && let Some(change) = renewal(stream, &self.capacity.renewals(stream))
+        {
+            decision.action = ScalingAction::Reshard(change);
+        }
         let label = stream.name.as_str();
         self.metrics.streams.show(label, &decision.plan);
 
@@ -227,7 +251,7 @@ impl Autoscaling {
 
         let previous = self.status_cache.read(&name);
         let reported = previous.as_ref().and_then(|report| report.status.as_ref());
-        let report = status::report(
+        let mut report = status::report(
             &decision,
             &self.observer.sources(scaled.shards.values(), now),
             policy::settings(object).windows(now),
@@ -235,17 +259,21 @@ impl Autoscaling {
             reported.or(status_of(object)),
             now,
         );
+        let plan = &decision.plan;
+        let placement = PlacementSpec::of(object);
+        if free.pools.holds_back(stream) {
+            report.limit_by_pool(WAITING, &free.pools.limit(&placement.pool));
+        } else if plan.limited_by == Some(Limit::Pool) {
+            let need = format!("the load requires {} shards", plan.desired_shards);
+            report.limit_by_pool(&need, &free.pools.limit(&placement.pool));
+        }
         self.status_cache.write(&name, report);
 
         let ScalingAction::Reshard(change) = decision.action else {
             return;
         };
-        let placement = PlacementSpec::of(object);
-        if let Some(replicas) = free.pool_replicas.get_mut(&placement.pool) {
-            let plan = &decision.plan;
-            let added = plan.shards_after().saturating_sub(plan.open_shards);
-            *replicas = replicas.saturating_sub(added.saturating_mul(placement.factor));
-        }
+        let added = plan.shards_after().saturating_sub(plan.open_shards);
+        free.pools.take(&placement, added);
 
         let reason = change.reason.clone();
         match self.context.catalog.commit(change.into()).await {
@@ -269,16 +297,16 @@ impl Autoscaling {
 
 impl ScaledStream<'_> {
     fn target(&self, snapshot: &Snapshot, free: &SharedCapacity) -> ScalingTarget<'_> {
-        let placement = PlacementSpec::of(self.object);
-        let free_replicas = free.pool_replicas.get(&placement.pool);
-        let free_shards = free_replicas.map(|free| free / placement.factor.max(1));
+        // A dry run asks for no pods, and shows what a pool that grows would allow.
+        let is_dry_run = policy::settings(self.object).is_dry_run();
+        let free_shards = (!is_dry_run).then(|| free.pools.shards(&PlacementSpec::of(self.object)));
         ScalingTarget {
             stream: &self.stream,
             policy: self.policy.clone(),
             limits: self.limits,
             headroom: headroom(snapshot, &self.stream, free.account_shards, free_shards),
             overloaded: self.overloaded.clone(),
-            is_dry_run: policy::settings(self.object).is_dry_run(),
+            is_dry_run,
         }
     }
 }

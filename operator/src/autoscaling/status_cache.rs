@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anabranch_crds::condition::ConditionUpdate;
+use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason};
 use anabranch_crds::data_stream::AutoscalingStatus;
 use parking_lot::Mutex;
 
@@ -11,6 +11,16 @@ pub struct StreamReport {
     pub conditions: Vec<ConditionUpdate>,
     /// `status.autoscaling`. None where autoscaling is off.
     pub status: Option<AutoscalingStatus>,
+}
+
+impl StreamReport {
+    /// Sets the condition `ScalingLimited` to what the stream needs, and the reason of its pool.
+    pub(super) fn limit_by_pool(&mut self, need: &str, limit: &str) {
+        let kind = ConditionType::ScalingLimited;
+        let update = ConditionUpdate::holds(kind, Reason::LimitReached, format!("{need}: {limit}"));
+        self.conditions.retain(|condition| condition.kind != kind);
+        self.conditions.push(update);
+    }
 }
 
 /// Reports by name of the `DataStream` object.

@@ -150,7 +150,7 @@ pub struct Settings {
     )]
     pub prometheus_service: Option<String>,
 
-    /// Rebalance the shards of a pool after its pods have not changed for this number of seconds. 0 disables it
+    /// Rebalance shards between the pods that have been reachable for this number of seconds. 0 disables it
     #[arg(
         long,
         value_name = "SECONDS",

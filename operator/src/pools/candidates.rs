@@ -1,6 +1,6 @@
 //! Derives the node, zone and health of a pool's pods, as placement needs them. It does no I/O.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 use anabranch_domain::PodName;
@@ -8,81 +8,131 @@ use anabranch_shard_api::Disk;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
 
-use super::claims::{has_volume, listed_streams};
+use super::claims::{has_volume, is_blank, listed_streams, shard_pod_of};
+use super::controller::PoolTimeouts;
+use super::observe::ObservedPool;
 use super::placement::{Candidate, PlacedShard, PodHealth, PodRole, ShardStage, Volume};
 use crate::resources::set_name;
+use crate::rollouts::start_failure;
 
-/// Since 1.35, Kubernetes copies this label from a node to its pods.
-const ZONE: &str = "topology.kubernetes.io/zone";
+/// Kubernetes creates a pod within moments, unless admission rejects it.
+const CREATION_TIME_MAX: Duration = Duration::from_secs(10);
+/// Nothing waits longer for a new pod.
+const START_TIME_MAX: Duration = Duration::from_mins(1);
+/// The most pods that one plan adds. It bounds the work for a pool whose maximum is huge.
+const GROWTH_MAX: u32 = 1_000;
 
-/// What Kubernetes and the pods themselves report about the pods of one pool.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct ObservedPods<'a> {
-    pub(super) pods: &'a [Pod],
-    pub(super) claims: &'a [PersistentVolumeClaim],
-    /// Number of pods in the current `StatefulSet`.
-    pub(super) current_pods: u32,
-    /// Disks of the pods that answer.
-    pub(super) disks: &'a BTreeMap<PodName, Disk>,
+/// What is known about one pod.
+struct PodFacts<'a> {
+    pod: Option<&'a Pod>,
+    claim: Option<&'a PersistentVolumeClaim>,
+    /// `None` if the pod does not answer.
+    disk: Option<&'a Disk>,
+    /// Whether the `StatefulSet` has this ordinal.
+    is_current: bool,
 }
 
-impl ObservedPods<'_> {
-    fn pod(&self, name: &PodName) -> Option<&Pod> {
-        self.pods.iter().find(|pod| pod.name_any() == name.as_str())
+impl PodFacts<'_> {
+    fn node(&self) -> Option<&String> {
+        self.pod?.spec.as_ref()?.node_name.as_ref()
     }
 
-    fn claim(&self, name: &PodName) -> Option<&PersistentVolumeClaim> {
-        let claim_name = format!("data-{name}");
-        self.claims
-            .iter()
-            .find(|claim| claim.name_any() == claim_name)
-    }
-
-    /// Whether the claim of the pod has a volume, or had one.
-    fn had_volume(&self, name: &PodName) -> bool {
-        let phase = self
-            .claim(name)
-            .and_then(|claim| claim.status.as_ref()?.phase.as_deref());
-        matches!(phase, Some("Bound" | "Lost")) || self.claim(name).is_some_and(has_volume)
+    fn claim_phase(&self) -> Option<&str> {
+        self.claim?.status.as_ref()?.phase.as_deref()
     }
 
     /// Why an unreachable pod will not come back without help. `None` if it can come back, or never existed.
-    fn loss_reason(&self, name: &PodName) -> Option<&'static str> {
-        if self.disks.contains_key(name) {
-            return None;
-        }
-
-        let pod = self.pod(name);
-        let claim = self.claim(name);
-        let Some(claim) = claim else {
-            // Without pod and claim, the pod never existed.
-            return pod.map(|_| "its PersistentVolumeClaim is deleted");
+    fn loss_reason(&self) -> Option<&'static str> {
+        let Some(claim) = self.claim else {
+            return self.pod.map(|_| "its PersistentVolumeClaim is deleted");
         };
-
-        let phase = claim
-            .status
-            .as_ref()
-            .and_then(|status| status.phase.as_deref());
-        if phase == Some("Lost") {
-            return Some("its volume is lost");
+        match self.claim_phase() {
+            Some("Lost") => return Some("its volume is lost"),
+            _ if !self.is_current => return None,
+            Some("Bound") => {}
+            _ => return (!has_volume(claim)).then_some("it gets no new volume"),
         }
-        if phase != Some("Bound") {
-            return None;
-        }
-        if name.ordinal() >= self.current_pods {
-            // The pool has removed this pod.
-            return None;
-        }
-        let Some(pod) = pod else {
+        let Some(pod) = self.pod else {
             return Some("it is not recreated");
         };
-
         if pod.metadata.deletion_timestamp.is_some() {
             return Some("its node is unreachable");
         }
-        let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
-        node.is_none()
+        self.node()
+            .is_none()
             .then_some("no node in the zone of its volume can run it")
+    }
+
+    /// Why a pod that has been awaited for `time` does not run. `None` while it may be starting.
+    fn obstacle(&self, name: &PodName, observed: &ObservedPool, time: Duration) -> Option<String> {
+        let Some(pod) = self.pod else {
+            let unknown = format!("kubectl describe statefulset {}", name.stateful_set());
+            let reason = observed.creation_failure.as_ref().unwrap_or(&unknown);
+            return (time >= CREATION_TIME_MAX)
+                .then(|| format!("pod {name} is not created ({reason})"));
+        };
+        // With immediate binding, each new pod is unschedulable until its volume is provisioned.
+        let failure = start_failure(pod).filter(|_| time >= CREATION_TIME_MAX);
+        let overdue = (time >= START_TIME_MAX)
+            .then(|| format!("pod {name} does not answer (kubectl describe pod {name})"));
+        failure
+            .map(|reason| format!("pod {name} cannot start ({reason})"))
+            .or(overdue)
+    }
+
+    /// Whether the answering pod has logs. Its claim counts too: once the pod is gone, nothing would correct that list.
+    fn has_logs(&self) -> bool {
+        let claim = self.claim.filter(|claim| has_volume(claim));
+        self.disk.is_some_and(|disk| !disk.shards.is_empty())
+            || claim
+                .and_then(listed_streams)
+                .is_some_and(|streams| !streams.is_empty())
+    }
+
+    fn volume(&self) -> Option<Volume> {
+        self.disk.map(|disk| Volume {
+            used_bytes: disk.used_bytes,
+            // The reserve is not for records, and may be more than a fifth of a small volume.
+            free_bytes: if disk.is_storage_low {
+                0
+            } else {
+                disk.free_bytes
+            },
+        })
+    }
+}
+
+/// The pods that the shards of a pool name.
+struct NamedPods<'a> {
+    assigned: HashSet<&'a PodName>,
+    /// The pods that are voters, or may be.
+    voting: HashSet<&'a PodName>,
+}
+
+impl<'a> NamedPods<'a> {
+    fn of(shards: &'a [PlacedShard]) -> Self {
+        let voting = shards.iter().flat_map(|shard| {
+            let are_unknown = shard.voters.is_empty() && shard.stage != ShardStage::Creating;
+            if are_unknown {
+                &shard.replicas
+            } else {
+                &shard.voters
+            }
+        });
+        Self {
+            assigned: shards.iter().flat_map(|shard| &shard.replicas).collect(),
+            voting: voting.collect(),
+        }
+    }
+
+    /// The number of pods to consider: those that the pool has or may get, and spare ones for a change of the volumes.
+    fn candidate_count(&self, observed: &ObservedPool) -> u32 {
+        let (_, pods_max) = observed.pool.spec.bounds();
+        let named = self.assigned.iter().chain(&self.voting);
+        let current = named.fold(observed.current_pods(), |count, pod| {
+            count.max(pod.ordinal() + 1)
+        });
+        pods_max.clamp(current, current + GROWTH_MAX) + current
     }
 }
 
@@ -95,132 +145,140 @@ pub(super) struct LostPod {
 }
 
 /// The pods that placement may consider for one pool.
+#[derive(Debug, Clone, Default)]
 pub(super) struct Candidates {
     /// By ordinal.
     pub(super) all: Vec<Candidate>,
     pub(super) lost: Vec<LostPod>,
+    /// The pods without data that do not start, each with the reason.
+    pub(super) stuck: BTreeMap<PodName, String>,
+    /// Why a pod with data has no node, if there is such a pod.
+    pub(super) unscheduled: Option<String>,
 }
 
-/// The health of a pool's pods, and since when it has been the same.
-#[derive(Debug)]
-struct SteadyHealth {
-    health: Vec<PodHealth>,
-    since: Instant,
+/// Since when a pod has been in each state. `None` if it is not in that state.
+#[derive(Debug, Clone, Copy, Default)]
+struct Timers {
+    up: Option<Instant>,
+    absent: Option<Instant>,
+    seems_lost: Option<Instant>,
 }
 
-/// Records since when each pod seems lost, and since when the health of a pool's pods is unchanged. It is kept in
-/// memory only: a new leader starts all timers again, so it acts later.
+/// Starts or stops `timer`, and returns for how long it has run.
+fn run_while(timer: &mut Option<Instant>, holds: bool, now: Instant) -> Option<Duration> {
+    *timer = holds.then(|| timer.unwrap_or(now));
+    timer.map(|since| now.saturating_duration_since(since))
+}
+
+fn has_lasted(time: Option<Duration>, period: Option<Duration>) -> bool {
+    period.is_some() && time >= period
+}
+
+/// Records for how long the pods have been in their states. It is kept in memory only: a new leader starts all timers
+/// again, so it acts later.
 #[derive(Debug, Default)]
 pub(super) struct PodHealthTracker {
-    lost_since: BTreeMap<PodName, Instant>,
-    steady_by_pool: BTreeMap<String, SteadyHealth>,
+    /// By the name of the pool, and then by ordinal.
+    timers: BTreeMap<String, Vec<Timers>>,
 }
 
 impl PodHealthTracker {
-    /// The first `pods` pods of the `StatefulSet` `set`. A pod becomes lost when it has had a reason for that for the
-    /// time `replace_after`. Without `replace_after`, no pod becomes lost.
+    /// `disks` are those of the pods that answer.
     pub(super) fn candidates(
         &mut self,
-        set: &str,
-        pods: u32,
-        observed: &ObservedPods<'_>,
-        replace_after: Option<Duration>,
+        observed: &ObservedPool,
+        disks: &BTreeMap<PodName, Disk>,
+        timeouts: PoolTimeouts,
         now: Instant,
     ) -> Candidates {
-        let mut lost = Vec::new();
-        let names = (0..pods).map_while(|ordinal| format!("{set}-{ordinal}").parse().ok());
-        let candidates = names.map(|name: PodName| {
-            let pod = observed.pod(&name);
-            let disk = observed.disks.get(&name);
-            let loss_reason = observed.loss_reason(&name);
-            let health = match (disk, loss_reason) {
-                (Some(_), _) => PodHealth::Up,
-                (None, Some(reason)) => {
-                    let since = *self.lost_since.entry(name.clone()).or_insert(now);
-                    let is_due = |delay| now.saturating_duration_since(since) >= delay;
-                    if replace_after.is_some_and(is_due) {
-                        lost.push(LostPod {
-                            pod: name.clone(),
-                            reason,
-                        });
-                        PodHealth::Lost
-                    } else {
-                        PodHealth::Unreachable
-                    }
-                }
-                (None, None) => PodHealth::Unreachable,
+        let set = set_name(&observed.pool.name_any());
+        let pods: HashMap<_, _> = observed
+            .pods
+            .iter()
+            .map(|pod| (pod.name_any(), pod))
+            .collect();
+        let claims = observed.claims.iter();
+        let claims: HashMap<_, _> = claims
+            .filter_map(|claim| Some((shard_pod_of(claim)?, claim)))
+            .collect();
+        let named = NamedPods::of(&observed.shards);
+        let all_timers = self.timers.entry(observed.pool.name_any()).or_default();
+        all_timers.resize(named.candidate_count(observed) as usize, Timers::default());
+
+        let mut candidates = Candidates::default();
+        let pod_names =
+            (0..u32::MAX).map_while(|ordinal| format!("{set}-{ordinal}").parse::<PodName>().ok());
+        for (timers, name) in all_timers.iter_mut().zip(pod_names) {
+            let facts = PodFacts {
+                pod: pods.get(name.as_str()).copied(),
+                claim: claims.get(&name).copied(),
+                disk: disks.get(&name),
+                is_current: name.ordinal() < observed.current_pods(),
             };
-            if loss_reason.is_none() {
-                self.lost_since.remove(&name);
+            let is_up = facts.disk.is_some();
+            let is_blank = facts
+                .claim
+                .is_none_or(|claim| is_blank(claim, &observed.pool));
+            let has_no_data = if named.assigned.contains(&name) {
+                is_blank && facts.node().is_none()
+            } else {
+                is_blank || !facts.is_current
+            };
+            let is_absent = !is_up && has_no_data && !named.voting.contains(&name);
+            // A volume ties even an empty pod to a node or a zone, so another pod may start where this one does not.
+            let can_be_lost = !is_up && (!is_absent || facts.claim.is_some_and(has_volume));
+            let loss_reason = facts.loss_reason().filter(|_| can_be_lost);
+
+            let up_for = run_while(&mut timers.up, is_up, now);
+            let absent_for = run_while(&mut timers.absent, is_absent && facts.is_current, now);
+            let lost_for = run_while(&mut timers.seems_lost, loss_reason.is_some(), now);
+            let obstacle = absent_for.and_then(|time| facts.obstacle(&name, observed, time));
+            candidates
+                .stuck
+                .extend(obstacle.map(|text| (name.clone(), text)));
+            let health = match loss_reason {
+                Some(reason) if has_lasted(lost_for, timeouts.replace_after) => {
+                    let pod = name.clone();
+                    candidates.lost.push(LostPod { pod, reason });
+                    PodHealth::Lost
+                }
+                _ if is_up => PodHealth::Up,
+                _ if is_absent => PodHealth::Absent,
+                _ => PodHealth::Unreachable,
+            };
+            if health == PodHealth::Unreachable
+                && facts.node().is_none()
+                && let Some(reason) = facts.pod.and_then(start_failure)
+            {
+                candidates.unscheduled = Some(format!(
+                    "pod {name} needs a node before the pool adds pods ({reason})"
+                ));
             }
-            Candidate {
-                node: pod.and_then(|pod| pod.spec.as_ref()?.node_name.clone()),
-                zone: pod.and_then(|pod| pod.labels().get(ZONE).cloned()),
+
+            candidates.all.push(Candidate {
+                node: facts.node().cloned(),
+                zone: observed.zones.get(&name).cloned(),
+                is_steady: has_lasted(up_for, timeouts.rebalance_after),
                 may_have_logs: match health {
-                    // Once the pod is gone, nothing would correct the list on its claim.
-                    PodHealth::Up => {
-                        let listed = observed
-                            .claim(&name)
-                            .filter(|claim| has_volume(claim))
-                            .and_then(listed_streams);
-                        disk.is_some_and(|disk| !disk.shards.is_empty())
-                            || listed.is_some_and(|streams| !streams.is_empty())
-                    }
+                    PodHealth::Up => facts.has_logs(),
                     // The disk cannot be read. If no replica is assigned to the pod, its log is not needed.
                     PodHealth::Lost => false,
-                    PodHealth::Unreachable => observed.had_volume(&name),
+                    PodHealth::Unreachable | PodHealth::Absent => !is_blank,
                 },
-                volume: disk.map(|disk| Volume {
-                    used_bytes: disk.used_bytes,
-                    // The reserve is not for records, and may be more than a fifth of a small volume.
-                    free_bytes: if disk.is_storage_low {
-                        0
-                    } else {
-                        disk.free_bytes
-                    },
-                }),
+                volume: facts.volume(),
                 pod: name,
                 health,
                 role: PodRole::Stays,
-            }
-        });
-        let all = candidates.collect();
-        Candidates { all, lost }
-    }
-
-    /// Whether the health of all pods is unchanged for `period`. Never true without a period.
-    pub(super) fn is_steady(
-        &mut self,
-        pool: &str,
-        candidates: &[Candidate],
-        period: Option<Duration>,
-        now: Instant,
-    ) -> bool {
-        let health: Vec<_> = candidates
-            .iter()
-            .map(|candidate| candidate.health)
-            .collect();
-        let steady = self
-            .steady_by_pool
-            .entry(pool.to_owned())
-            .or_insert_with(|| SteadyHealth {
-                health: health.clone(),
-                since: now,
             });
-        if steady.health != health {
-            *steady = SteadyHealth { health, since: now };
         }
-        period.is_some_and(|period| now.saturating_duration_since(steady.since) >= period)
+        candidates
     }
 
     /// Removes the pools that no longer exist, and returns their names.
     pub(super) fn retain_pools(&mut self, exists: impl Fn(&str) -> bool) -> Vec<String> {
-        let known = self.steady_by_pool.keys().filter(|pool| !exists(pool));
-        let removed: Vec<_> = known.cloned().collect();
-        self.steady_by_pool.retain(|pool, _| exists(pool));
-        let sets: Vec<_> = removed.iter().map(|pool| set_name(pool)).collect();
-        self.lost_since
-            .retain(|pod, _| !sets.iter().any(|set| set == pod.stateful_set()));
+        let known = self.timers.keys().filter(|pool| !exists(pool));
+        let removed = known.cloned().collect();
+        self.timers.retain(|pool, _| exists(pool));
         removed
     }
 }
@@ -245,6 +303,7 @@ pub(super) fn foreign_candidates<'a>(
             node: found.and_then(|known| known.node.clone()),
             zone: found.and_then(|known| known.zone.clone()),
             health: found.map_or(PodHealth::Unreachable, |known| known.health),
+            is_steady: false,
             may_have_logs: true,
             volume: None,
             role: PodRole::Foreign,
@@ -254,134 +313,5 @@ pub(super) fn foreign_candidates<'a>(
 }
 
 #[cfg(test)]
-mod tests {
-    use std::collections::HashSet;
-
-    use serde_json::{Value, json};
-
-    use super::*;
-
-    const LONG: Duration = Duration::from_mins(10);
-
-    fn pod(spec: &Value, deleted: bool) -> Pod {
-        let deleted = deleted.then_some("2026-01-01T00:00:00Z");
-        let labels = json!({ ZONE: "west" });
-        let metadata = json!({ "name": "p-0", "labels": labels, "deletionTimestamp": deleted });
-        serde_json::from_value(json!({ "metadata": metadata, "spec": spec })).expect("a pod")
-    }
-
-    fn claim(phase: &str) -> PersistentVolumeClaim {
-        let metadata = json!({ "name": "data-p-0" });
-        serde_json::from_value(json!({ "metadata": metadata, "status": { "phase": phase } }))
-            .expect("a claim")
-    }
-
-    /// Health of pod 0 at first and after `delay`, and whether it may hold a log.
-    fn health_after(
-        pods: &[Pod],
-        claims: &[PersistentVolumeClaim],
-        disk: Option<Disk>,
-        delay: Duration,
-    ) -> (PodHealth, PodHealth, bool) {
-        let name: PodName = "p-0".parse().expect("a name");
-        let disks = disk.into_iter().map(|disk| (name.clone(), disk)).collect();
-        let observed = ObservedPods {
-            current_pods: 1,
-            pods,
-            claims,
-            disks: &disks,
-        };
-        let mut pod_health = PodHealthTracker::default();
-        let start = Instant::now();
-        let before = pod_health
-            .candidates("p", 1, &observed, Some(LONG), start)
-            .all;
-        let after = pod_health
-            .candidates("p", 1, &observed, Some(LONG), start + delay)
-            .all;
-        (before[0].health, after[0].health, after[0].may_have_logs)
-    }
-
-    fn disk(shards: usize) -> Disk {
-        let uid = anabranch_domain::ShardUid::from_bits(7);
-        Disk {
-            node: 1,
-            shards: std::iter::repeat_n(uid, shards).collect::<HashSet<_>>(),
-            ..Disk::default()
-        }
-    }
-
-    #[test]
-    fn a_pod_is_lost_only_after_the_delay_and_with_a_reason() {
-        use PodHealth::{Lost, Unreachable, Up};
-        let scheduled = json!({ "containers": [], "nodeName": "one" });
-        let unscheduled = json!({ "containers": [] });
-        let pod_0 = pod(&scheduled, false);
-        let bound = claim("Bound");
-        let after = |pods: &[Pod], claims: &[_], disk| health_after(pods, claims, disk, LONG);
-        let one = std::slice::from_ref(&pod_0);
-        let bound = std::slice::from_ref(&bound);
-        assert_eq!(after(one, bound, Some(disk(1))), (Up, Up, true));
-        assert_eq!(after(one, bound, Some(disk(0))), (Up, Up, false));
-        // It may be crash-looping. Its disk is intact, so the user has to fix the pod.
-        assert_eq!(after(one, bound, None), (Unreachable, Unreachable, true));
-        assert_eq!(after(&[pod(&scheduled, true)], bound, None).1, Lost);
-        assert_eq!(after(&[pod(&unscheduled, false)], bound, None).1, Lost);
-        assert_eq!(after(&[], bound, None).1, Lost);
-        assert_eq!(after(one, &[claim("Lost")], None).1, Lost);
-        assert_eq!(after(one, &[], None).1, Lost);
-        assert_eq!(
-            after(&[], &[], None),
-            (Unreachable, Unreachable, false),
-            "never created"
-        );
-        // It never had a volume: the pod is new, and the cluster has no room for it.
-        let new = after(&[pod(&unscheduled, false)], &[claim("Pending")], None);
-        assert_eq!(new, (Unreachable, Unreachable, false));
-        let soon = health_after(&[pod(&unscheduled, false)], bound, None, LONG / 2);
-        assert_eq!(soon, (Unreachable, Unreachable, true));
-    }
-
-    #[test]
-    fn candidates_have_node_and_zone() {
-        let pods = [pod(&json!({ "containers": [], "nodeName": "one" }), false)];
-        let observed = ObservedPods {
-            current_pods: 2,
-            pods: &pods,
-            claims: &[],
-            disks: &BTreeMap::new(),
-        };
-        let candidates = PodHealthTracker::default()
-            .candidates("p", 2, &observed, None, Instant::now())
-            .all;
-        assert_eq!(candidates[0].node.as_deref(), Some("one"));
-        assert_eq!(candidates[0].zone.as_deref(), Some("west"));
-        assert_eq!(
-            (candidates[1].pod.as_str(), &candidates[1].node),
-            ("p-1", &None)
-        );
-        assert_eq!(
-            candidates[1].health,
-            PodHealth::Unreachable,
-            "no replace_after"
-        );
-    }
-
-    #[test]
-    fn a_change_of_health_restarts_the_steady_period() {
-        let observed = ObservedPods {
-            current_pods: 2,
-            pods: &[],
-            claims: &[],
-            disks: &BTreeMap::new(),
-        };
-        let mut pod_health = PodHealthTracker::default();
-        let start = Instant::now();
-        let mut candidates = pod_health.candidates("p", 2, &observed, None, start).all;
-        assert!(!pod_health.is_steady("p", &candidates, Some(LONG), start));
-        assert!(pod_health.is_steady("p", &candidates, Some(LONG), start + LONG));
-        candidates[1].health = PodHealth::Up;
-        assert!(!pod_health.is_steady("p", &candidates, Some(LONG), start + LONG));
-        assert!(pod_health.is_steady("p", &candidates, Some(LONG), start + LONG * 2));
-    }
-}
+#[path = "candidates_test.rs"]
+mod tests;

@@ -7,16 +7,19 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anabranch_catalog::{Catalog, CatalogError};
-use anabranch_catalog_kube::{OperatorCatalog, Placements};
-use anabranch_domain::StreamUid;
+use anabranch_catalog_kube::Placements;
 use anabranch_domain::catalog::{BeginOperations, Change, ReshardId, Snapshot, Stream};
+use anabranch_domain::{ShardUid, StreamName, StreamUid};
 use anabranch_process::{Clock as _, SystemClock};
 use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
+use super::capacity::Capacity;
 use super::occupancy::occupancy;
-use super::placement::{PlacedShard, Pool, ShardStage, assign_new_shards};
+use super::placement::{PlacedShard, Pool, ShardStage, Traffic, assign_new_shards};
+use super::traffic::{measured_traffic, stream_traffic};
+use crate::context::Context;
 use crate::streams::PlacementSpec;
 
 /// The start of a reshard causes a reconcile, which makes room for all its shards.
@@ -72,25 +75,31 @@ impl ReconciledPools {
             && self.started_at.elapsed() < RECONCILE_AGE_MAX
     }
 
-    fn place(&mut self, stream: &Stream) -> Option<Placements> {
+    fn place(
+        &mut self,
+        stream: &Stream,
+        traffic: &HashMap<ShardUid, Traffic>,
+    ) -> Option<Placements> {
         let placement = &self.reshards.get(&stream.uid)?.placement;
         let pool = self.pools.get_mut(&placement.pool)?;
-        Some(place_children(pool, stream, placement.factor))
+        Some(place_children(pool, stream, placement.factor, traffic))
     }
 }
 
-/// The catalog for the executor of reshards. It commits each new child shard together with its pods. The executor uses
-/// only the required methods of `Catalog`.
+/// The catalog for the executor of reshards. It holds a reshard back until its shards fit, and commits each new child
+/// shard together with its pods. The executor uses no other methods of `Catalog`.
 pub struct PlacingCatalog {
-    catalog: Arc<OperatorCatalog>,
+    context: Arc<Context>,
+    capacity: Arc<Capacity>,
     reconciled: watch::Sender<Option<ReconciledPools>>,
 }
 
 impl PlacingCatalog {
-    pub(super) fn new(catalog: Arc<OperatorCatalog>) -> Self {
+    pub(super) fn new(context: Arc<Context>, capacity: Arc<Capacity>) -> Self {
         let reconciled = watch::Sender::new(None);
         Self {
-            catalog,
+            context,
+            capacity,
             reconciled,
         }
     }
@@ -113,12 +122,16 @@ impl PlacingCatalog {
         });
         drop(timeout(RECONCILE_WAIT_MAX, seen).await.ok()?.ok()?);
 
-        let before = self.catalog.snapshot();
+        let before = self.context.catalog.snapshot();
         let (after, _) = before.apply(change, SystemClock.now()).ok()?;
         let stream = after.streams.get(&begin.stream)?;
+        let measured = measured_traffic(&self.context.disks);
+        let traffic = stream_traffic(stream, measured, SystemClock.now());
         let mut placements = None;
         self.reconciled.send_if_modified(|reconciled| {
-            placements = reconciled.as_mut().and_then(|pools| pools.place(stream));
+            placements = reconciled
+                .as_mut()
+                .and_then(|pools| pools.place(stream, &traffic));
             false
         });
         placements
@@ -127,24 +140,35 @@ impl PlacingCatalog {
 
 impl Catalog for PlacingCatalog {
     fn snapshot(&self) -> Arc<Snapshot> {
-        self.catalog.snapshot()
+        self.context.catalog.snapshot()
     }
 
     fn commit(&self, change: Change) -> BoxFuture<'_, Result<Arc<Snapshot>, CatalogError>> {
         Box::pin(async move {
             let placements = self.placements(&change).await.unwrap_or_default();
-            self.catalog.commit_placed(change, placements).await
+            self.context.catalog.commit_placed(change, placements).await
         })
     }
 
+    fn holds_back_reshard(&self, stream: &StreamName) -> bool {
+        let snapshot = self.snapshot();
+        let stream = snapshot.streams.get(stream);
+        stream.is_some_and(|stream| self.capacity.free(&snapshot).holds_back(stream))
+    }
+
     fn subscribe(&self) -> watch::Receiver<u64> {
-        self.catalog.subscribe()
+        self.context.catalog.subscribe()
     }
 }
 
 /// Brings the shards of `stream` in `pool` up to date, and assigns those without pods. The pool keeps the assignments, so that
 /// the children of the next stream go to other pods. It does no I/O.
-fn place_children(pool: &mut Pool, stream: &Stream, factor: u32) -> Placements {
+fn place_children(
+    pool: &mut Pool,
+    stream: &Stream,
+    factor: u32,
+    traffic: &HashMap<ShardUid, Traffic>,
+) -> Placements {
     let occupancies = occupancy(stream).shards;
     let positions: HashMap<_, _> = pool
         .shards
@@ -168,7 +192,8 @@ fn place_children(pool: &mut Pool, stream: &Stream, factor: u32) -> Placements {
                 leader: None,
                 stage: ShardStage::Creating,
                 occupancy,
-                load: 0,
+                traffic: traffic.get(&shard.uid).copied().unwrap_or_default(),
+                is_renewable: false,
             });
         }
     }
@@ -192,15 +217,14 @@ fn place_children(pool: &mut Pool, stream: &Stream, factor: u32) -> Placements {
 
 #[cfg(test)]
 mod tests {
+    use anabranch_domain::Timestamp;
     use anabranch_domain::catalog::{
         Account, CreateStream, NewOperation, ScaleStream, Shard, StreamBecameActive, StreamMode,
     };
     use anabranch_domain::quota::Limits;
     use anabranch_domain::reshard::next_operations;
-    use anabranch_domain::{ShardUid, StreamName, Timestamp};
 
-    use super::super::placement::moves_test::shard_on;
-    use super::super::placement::{Candidate, PodHealth, PodRole};
+    use super::super::placement::moves_test::{self, shard_on};
     use super::*;
 
     /// Three shards, each on the pod of its index, that begin to split in two.
@@ -263,27 +287,29 @@ mod tests {
     }
 
     fn pool(pods: u32, shards_per_pod: u32) -> Pool {
-        let ordinals: Vec<_> = (0..pods).collect();
-        let names = shard_on(0, &ordinals, 1).replicas;
-        let candidates = names.into_iter().map(|pod| Candidate {
-            pod,
-            node: None,
-            zone: None,
-            health: PodHealth::Up,
-            may_have_logs: true,
-            volume: None,
-            role: PodRole::Stays,
-        });
         Pool {
-            shards: Vec::new(),
-            candidates: candidates.collect(),
-            target_pods: pods,
             shards_per_pod,
+            ..moves_test::pool(Vec::new(), pods)
         }
     }
 
+    #[test]
+    fn a_child_weighs_its_share_of_the_parent_until_it_is_measured() {
+        let measured = |uid| Traffic {
+            written: if uid == ShardUid::from_bits(0) {
+                1_001
+            } else {
+                7
+            },
+            read: 0,
+        };
+        let traffic = stream_traffic(&splitting(), measured, Timestamp::from_secs(1_700_000_000));
+        let written = [10, 11, 20].map(|uid| traffic[&ShardUid::from_bits(uid)].written);
+        assert_eq!(written, [500, 500, 7]);
+    }
+
     fn placed_ordinals(mut pool: Pool) -> Vec<u32> {
-        let placements = place_children(&mut pool, &splitting(), 1);
+        let placements = place_children(&mut pool, &splitting(), 1, &HashMap::new());
         let pods = placements.values().flatten();
         let mut ordinals: Vec<_> = pods.map(anabranch_domain::PodName::ordinal).collect();
         ordinals.sort_unstable();

@@ -26,7 +26,7 @@ pub(super) const LISTING_STREAMS: &str = "listing the streams on a claim";
 impl PoolController {
     /// Lists on each claim the streams whose logs are on its volume, or will be after the `placements`. The list
     /// outlasts the pod and the pool, so it must not lag behind the volume. If the patch of a claim fails, this
-    /// therefore removes the placements on its pod.
+    /// therefore removes the placements on its pod. The claim also keeps the zone for the time that its pod is down.
     pub(super) async fn list_streams(
         &self,
         observed: &ObservedPool,
@@ -35,13 +35,12 @@ impl PoolController {
     ) {
         let pool = observed.pool.name_any();
         let set = set_name(&pool);
-        let shards = self.context.catalog.replicas().shards_in_pool(&pool);
         let planned: HashMap<_, _> = placements.iter().cloned().collect();
         let mut assigned = HashMap::<&PodName, BTreeSet<&str>>::new();
-        for member in &shards {
-            let planned_pods = planned.get(&member.shard.uid).into_iter().flatten();
-            for pod in member.shard.replicas.iter().chain(planned_pods) {
-                assigned.entry(pod).or_default().insert(&member.stream);
+        for (shard, stream) in observed.shards.iter().zip(&observed.stream_names) {
+            let planned_pods = planned.get(&shard.shard).into_iter().flatten();
+            for pod in shard.replicas.iter().chain(planned_pods) {
+                assigned.entry(pod).or_default().insert(stream);
             }
         }
 
@@ -60,7 +59,15 @@ impl PoolController {
                 .and_then(|report| report.disks.get(&pod))
                 .filter(|_| is_bound);
             let assigned = assigned.remove(&pod).unwrap_or_default();
-            if let Some(patch) = streams_patch(claim, disk.map(|disk| &disk.streams), &assigned)
+            let mut patch = streams_patch(claim, disk.map(|disk| &disk.streams), &assigned);
+            if let Some(zone) = observed.zones.get(&pod).filter(|_| disk.is_some())
+                && claim.annotations().get(labels::ZONE) != Some(zone)
+            {
+                let metadata = &mut patch.get_or_insert_default()["metadata"];
+                metadata["uid"] = json!(claim.uid());
+                metadata["annotations"][labels::ZONE] = json!(zone);
+            }
+            if let Some(patch) = patch
                 && let Err(failure) = self.patch_claim(&claim.name_any(), patch).await
             {
                 warn!(claim = claim.name_any(), %failure, "streams not listed on claim, retrying");

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use anabranch_crds::labels;
+use anabranch_crds::{ShardPool, labels};
 use anabranch_domain::PodName;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
@@ -58,6 +58,25 @@ fn is_read(claim: &PersistentVolumeClaim) -> bool {
 pub fn is_unread_restore(claim: &PersistentVolumeClaim) -> bool {
     let is_provisioned = claim.annotations().contains_key(BOUND_BY_CONTROLLER) && !is_copy(claim);
     has_volume(claim) && !is_read(claim) && !is_provisioned
+}
+
+/// Whether the claim leads to no log. A volume that no pod has reported is blank if it was provisioned for `pool`.
+pub(super) fn is_blank(claim: &PersistentVolumeClaim, pool: &ShardPool) -> bool {
+    let phase = claim.status.as_ref().and_then(|it| it.phase.as_deref());
+    if !has_volume(claim) && !matches!(phase, Some("Bound" | "Lost")) {
+        return true;
+    }
+    let pool_created = &pool.metadata.creation_timestamp;
+    let is_of_pool = pool_created.is_some() && claim.metadata.creation_timestamp >= *pool_created;
+    !is_unread_restore(claim) && listed_streams(claim).map_or(is_of_pool, str::is_empty)
+}
+
+/// The zone in which the pod of the claim has last run. A restored volume can be in another one.
+pub(super) fn last_zone(claim: &PersistentVolumeClaim) -> Option<&String> {
+    claim
+        .annotations()
+        .get(labels::ZONE)
+        .filter(|_| is_read(claim))
 }
 
 /// The names of the streams on the volume, separated by commas. `None` if no pod has reported the volume.

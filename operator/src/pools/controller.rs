@@ -2,15 +2,16 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use anabranch_shard_api::{RemoteHealth, RemoteLogs, RemoteReplicas};
 use parking_lot::Mutex;
 use serde_json::Value;
 
 use super::candidates::PodHealthTracker;
+use super::capacity::Capacity;
 use super::children::PlacingCatalog;
-use super::free_capacity::FreeCapacity;
 use super::metrics::PoolMetrics;
 use crate::apply_cache::ApplyCache;
 use crate::context::Context;
@@ -22,15 +23,15 @@ const FIELD_MANAGER: &str = "anabranch-operator-pools";
 /// Delays before replicas move.
 #[derive(Debug, Clone, Copy)]
 pub struct PoolTimeouts {
-    /// How long the health of a pool's pods must be unchanged before its shards are rebalanced. `None` disables it.
+    /// How long a pod must have answered before it takes part in balancing. `None` disables it.
     pub rebalance_after: Option<Duration>,
     /// How long a pod must be lost before its replicas are replaced on other pods. `None` disables it.
     pub replace_after: Option<Duration>,
 }
 
 pub struct PoolController {
-    /// The autoscaler reads here how many more replicas each pool can hold.
-    pub free_capacity: Arc<FreeCapacity>,
+    /// Shared with the autoscaler.
+    pub capacity: Arc<Capacity>,
     /// Reshards commit their changes through this catalog, which assigns child shards to pods.
     pub placing_catalog: Arc<PlacingCatalog>,
     pub(super) context: Arc<Context>,
@@ -43,6 +44,8 @@ pub struct PoolController {
     pub(super) pod_disks: RemoteHealth,
     pub(super) apply_cache: ApplyCache,
     pub(super) pod_health: Mutex<PodHealthTracker>,
+    /// Whether the last reconcile has seen new pods that are starting.
+    pub(super) is_growing: AtomicBool,
     /// The pools whose last plan emptied pods.
     pub(super) draining: Mutex<BTreeSet<String>>,
     pub(super) rollouts: Mutex<RolloutTracker>,
@@ -55,9 +58,12 @@ impl PoolController {
         timeouts: PoolTimeouts,
         metrics: PoolMetrics,
     ) -> Self {
+        let capacity = Arc::<Capacity>::default();
+        let placing_catalog = PlacingCatalog::new(Arc::clone(&context), Arc::clone(&capacity));
         Self {
-            free_capacity: Arc::default(),
-            placing_catalog: Arc::new(PlacingCatalog::new(Arc::clone(&context.catalog))),
+            capacity,
+            placing_catalog: Arc::new(placing_catalog),
+            is_growing: AtomicBool::new(false),
             pod_settings,
             timeouts,
             metrics,
@@ -70,6 +76,11 @@ impl PoolController {
             rollouts: Mutex::default(),
             context,
         }
+    }
+
+    /// Whether a new pod or a rollout may soon allow the next step.
+    pub fn awaits_pods(&self) -> bool {
+        self.is_growing.load(Ordering::Relaxed) || self.rollouts.lock().is_busy(Instant::now())
     }
 
     /// Applies an object of a pool if that is due. Returns whether the object was sent.

@@ -1,6 +1,6 @@
-//! Metrics of replica moves.
+//! Metrics of placement.
 
-use prometheus::{IntCounterVec, IntGaugeVec, Opts, Registry};
+use prometheus::{Histogram, HistogramOpts, IntCounterVec, IntGaugeVec, Opts, Registry};
 
 use super::placement::MoveCause;
 use super::plan::Moves;
@@ -13,6 +13,8 @@ const LOST: [&str; 2] = ["lost", "gone"];
 pub struct PoolMetrics {
     moves: IntCounterVec,
     displaced: IntGaugeVec,
+    exposed: IntGaugeVec,
+    pub(super) planning: Histogram,
 }
 
 impl PoolMetrics {
@@ -25,13 +27,30 @@ impl PoolMetrics {
             "anabranch_operator_replicas_displaced",
             "Replicas on pods that are being removed or are permanently lost. The label pod_is is deprecated: use pod_state",
         );
+        let exposed = Opts::new(
+            "anabranch_operator_shards_exposed",
+            "Shards that would lose their majority with one zone, although their pool spans three or more",
+        );
+        let planning = HistogramOpts::new(
+            "anabranch_operator_planning_seconds",
+            "Time to plan the size of one pool and the placement of its shards",
+        );
         let metrics = Self {
+            exposed: IntGaugeVec::new(exposed, &["pool"])?,
+            planning: Histogram::with_opts(planning)?,
             moves: IntCounterVec::new(moves, &["cause"])?,
             displaced: IntGaugeVec::new(displaced, &["pool", "pod_state", "pod_is"])?,
         };
         registry.register(Box::new(metrics.moves.clone()))?;
         registry.register(Box::new(metrics.displaced.clone()))?;
+        registry.register(Box::new(metrics.exposed.clone()))?;
+        registry.register(Box::new(metrics.planning.clone()))?;
         Ok(metrics)
+    }
+
+    pub(super) fn set_exposed(&self, pool: &str, shards: usize) {
+        let shards = i64::try_from(shards).unwrap_or(i64::MAX);
+        self.exposed.with_label_values(&[pool]).set(shards);
     }
 
     pub(super) fn count(&self, pool: &str, moves: &Moves) {
@@ -58,6 +77,7 @@ impl PoolMetrics {
 
     /// Removes the series of a deleted pool.
     pub(super) fn remove_pool(&self, pool: &str) {
+        let _ = self.exposed.remove_label_values(&[pool]);
         for [pod_state, pod_is] in [LEAVING, LOST] {
             let _ = self
                 .displaced

@@ -3,13 +3,14 @@
 
 mod apply;
 mod candidates;
+mod capacity;
 mod children;
 mod claim_writes;
 mod claims;
 mod conditions;
 mod controller;
-mod free_capacity;
 mod health;
+mod limits;
 mod metrics;
 mod observe;
 mod occupancy;
@@ -20,11 +21,15 @@ mod reconcile;
 mod replacement;
 mod rollout;
 mod status;
+mod traffic;
 mod volumes;
 
 #[cfg(test)]
+mod fleet_test;
+#[cfg(test)]
 mod relocation_test;
 
+pub use capacity::{Capacity, Demand, FreeCapacity};
 #[cfg(test)]
 pub(crate) use claims::fixture as claim_fixture;
 pub use claims::{
@@ -33,6 +38,7 @@ pub use claims::{
 };
 pub use conditions::Conditions;
 pub use controller::{PoolController, PoolTimeouts};
-pub use free_capacity::FreeCapacity;
 pub use metrics::PoolMetrics;
+#[cfg(test)]
+pub(crate) use occupancy::tests as stream_fixture;
 pub use reconcile::reconcile;

@@ -1,25 +1,44 @@
 //! Reads pools, their `StatefulSet`s, pods, volumes and shards.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 
 use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::{OperatorCatalog, PoolShard};
 use anabranch_crds::ShardPool;
 use anabranch_crds::labels::POOL;
-use anabranch_domain::catalog::{ShardStatus, Stream, StreamStatus};
+use anabranch_domain::catalog::{Shard, ShardStatus, Snapshot, Stream, StreamStatus};
+use anabranch_domain::{PodName, ShardUid, Timestamp};
+use anabranch_process::{Clock as _, SystemClock};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::api::discovery::v1::EndpointSlice;
+use k8s_openapi::api::events::v1::Event;
 use kube::ResourceExt as _;
 use kube::api::ListParams;
 use kube::core::DeserializeGuard;
 use tracing::warn;
 
-use super::claims::pod_of_claim;
-use super::occupancy::{StreamOccupancy, occupancy};
-use super::placement::{Occupancy, PlacedShard, ShardStage};
+use super::claims::{last_zone, pod_of_claim};
+use super::controller::PoolController;
+use super::occupancy::{StreamOccupancy, awaited_slots, occupancy, taken_slots};
+use super::placement::{Occupancy, PlacedShard, Room, ShardStage, Traffic};
+use super::traffic::{age, measured_traffic, stream_traffic};
 use crate::context::Context;
 use crate::resources::set_name;
 use crate::streams::{HELM_RELEASE, PlacementSpec};
+
+/// Since 1.35, Kubernetes copies this label from a node to its pods.
+const ZONE: &str = "topology.kubernetes.io/zone";
+/// At the default rate, half of a pod's replicas of this size take seven minutes to copy.
+const QUICK_COPY_BYTES_MAX: u64 = 256 << 20;
+
+/// All pools of a namespace.
+pub(super) struct ObservedPools {
+    pub(super) pools: Vec<ObservedPool>,
+    /// The streams from which their shards were counted.
+    pub(super) snapshot: Arc<Snapshot>,
+}
 
 /// A pool with the Kubernetes objects and the shards that belong to it.
 #[derive(Debug, Clone)]
@@ -30,10 +49,18 @@ pub(super) struct ObservedPool {
     pub(super) claims: Vec<PersistentVolumeClaim>,
     /// Its pods, including those that are terminating.
     pub(super) pods: Vec<Pod>,
+    /// The zones of its pods, including those that are down or removed.
+    pub(super) zones: HashMap<PodName, String>,
+    /// Why the `StatefulSet` last failed to create a pod, while one is missing.
+    pub(super) creation_failure: Option<String>,
     /// Its shards. A shard that moves to another pool is included while it has a replica here.
     pub(super) shards: Vec<PlacedShard>,
-    /// Replicas of the open shards that running reshards will still create.
-    pub(super) planned_replicas: u32,
+    /// The name of the stream of each of `shards`.
+    pub(super) stream_names: Vec<String>,
+    /// The slots of the shards that begun reshards will still create.
+    pub(super) planned_slots: Room,
+    /// The slots that other reshards and the autoscaler wait for.
+    pub(super) wanted_slots: Room,
     /// The number of streams that name the pool, or still have replicas in it.
     pub(super) streams: u32,
     /// Whether a stream names the pool.
@@ -43,6 +70,80 @@ pub(super) struct ObservedPool {
 }
 
 impl ObservedPool {
+    /// A pool without pods or shards.
+    pub(super) fn new(pool: ShardPool) -> Self {
+        Self {
+            pool,
+            set: None,
+            claims: Vec::new(),
+            pods: Vec::new(),
+            zones: HashMap::new(),
+            creation_failure: None,
+            shards: Vec::new(),
+            stream_names: Vec::new(),
+            planned_slots: Room::default(),
+            wanted_slots: Room::default(),
+            streams: 0,
+            is_named: false,
+            has_owner_left: false,
+        }
+    }
+
+    /// Number of pods in the current `StatefulSet`.
+    pub(super) fn current_pods(&self) -> u32 {
+        let current_pods = self.set.as_ref().and_then(|set| set.spec.replicas);
+        current_pods.map_or(0, |replicas| u32::try_from(replicas).unwrap_or(0))
+    }
+
+    /// Takes the zone of each pod from its claim, its endpoint or its label. The later of these is more recent.
+    pub(super) fn find_zones(&mut self, slices: &[EndpointSlice]) {
+        let set = set_name(&self.pool.name_any());
+        let of_claims = self
+            .claims
+            .iter()
+            .filter_map(|claim| Some((pod_of_claim(claim, &set)?, last_zone(claim)?.clone())));
+        let endpoints = slices.iter().flat_map(|slice| &slice.endpoints).flatten();
+        let of_endpoints = endpoints.filter_map(|endpoint| {
+            let pod: PodName = endpoint.hostname.as_ref()?.parse().ok()?;
+            (pod.stateful_set() == set).then_some((pod, endpoint.zone.clone()?))
+        });
+        let of_labels = self.pods.iter().filter_map(|pod| {
+            Some((
+                pod.name_any().parse().ok()?,
+                pod.labels().get(ZONE)?.clone(),
+            ))
+        });
+        self.zones = of_claims.chain(of_endpoints).chain(of_labels).collect();
+    }
+
+    /// Adds the shards `members`, and what their `streams` need.
+    fn add_shards(&mut self, members: Vec<PoolShard>, streams: &BTreeMap<&String, PoolStream<'_>>) {
+        let name = self.pool.name_any();
+        let present: BTreeSet<_> = members.iter().map(|shard| &shard.stream).collect();
+        for (stream_name, stream) in streams {
+            let is_own = *stream.pool == name;
+            let is_present = stream.created.is_some() && present.contains(*stream_name);
+            self.streams += u32::from(is_own || is_present);
+            self.is_named |= is_own;
+            if let Some(created) = stream.created.as_ref().filter(|_| is_own) {
+                let planned = Room::for_shards(created.occupancy.planned_shards, stream.factor);
+                let wanted = Room::for_shards(created.wanted_shards, stream.factor);
+                self.planned_slots = self.planned_slots.plus(planned);
+                self.wanted_slots = self.wanted_slots.plus(wanted);
+            }
+        }
+
+        for member in members {
+            let stream = member.stream.clone();
+            let is_own = member.pool == name;
+            if let Some(placed) = placed_shard(member, streams.get(&stream)) {
+                self.shards
+                    .push(if is_own { placed } else { departing(placed) });
+                self.stream_names.push(stream);
+            }
+        }
+    }
+
     /// Whether the pool is deleted as soon as it is empty.
     pub(super) fn is_retiring(&self) -> bool {
         self.has_owner_left && !self.is_named
@@ -51,95 +152,92 @@ impl ObservedPool {
 
 /// Reads all pools of the namespace. `skip` gets the name and the error of each pool that this release cannot read.
 pub(super) async fn observe(
-    context: &Context,
+    controller: &PoolController,
     placements: &BTreeMap<String, PlacementSpec>,
     skip: impl Fn(&str, &str),
+) -> Result<ObservedPools, kube::Error> {
+    let mut pools = read_objects(&controller.context, skip).await?;
+    let catalog = &controller.context.catalog;
+    let snapshot = catalog.snapshot();
+    let streams = placements.iter().map(|(name, placement)| {
+        let created = snapshot.stream(name);
+        let stream = PoolStream {
+            pool: &placement.pool,
+            factor: placement.factor,
+            created: created.map(|stream| CreatedStream::new(controller, stream)),
+        };
+        (name, stream)
+    });
+    let streams = streams.collect();
+    for observed in &mut pools {
+        // Includes retained shards of deleted streams. Their pods must stay, so that a new stream can adopt the records.
+        let members = catalog.replicas().shards_in_pool(&observed.pool.name_any());
+        observed.add_shards(members, &streams);
+        observed.has_owner_left = has_owner_left(&observed.pool, catalog, placements);
+    }
+    let snapshot = Arc::clone(&snapshot);
+    Ok(ObservedPools { pools, snapshot })
+}
+
+/// The pools with their Kubernetes objects, and without their shards.
+async fn read_objects(
+    context: &Context,
+    skip: impl Fn(&str, &str),
 ) -> Result<Vec<ObservedPool>, kube::Error> {
-    let all = context
-        .api::<DeserializeGuard<ShardPool>>()
-        .list(&ListParams::default())
-        .await?;
+    let all = ListParams::default();
     let selector = "app.kubernetes.io/component=shard,app.kubernetes.io/name=anabranch";
     let of_shard_pods = ListParams::default().labels(selector);
-    let sets = context.api::<StatefulSet>().list(&of_shard_pods).await?;
-    let claims = context
-        .api::<PersistentVolumeClaim>()
-        .list(&ListParams::default())
+    let listed = context
+        .api::<DeserializeGuard<ShardPool>>()
+        .list(&all)
         .await?;
-    let pods = context.api::<Pod>().list(&of_shard_pods).await?;
+    let sets = context.api::<StatefulSet>().list(&of_shard_pods).await?;
+    let mut claims = context
+        .api::<PersistentVolumeClaim>()
+        .list(&all)
+        .await?
+        .items;
+    let mut pods = context.api::<Pod>().list(&of_shard_pods).await?.items;
+    let slices = context.api::<EndpointSlice>().list(&of_shard_pods).await?;
 
-    let catalog = &context.catalog;
-    let snapshot = catalog.snapshot();
-    let streams: BTreeMap<_, _> = placements
-        .iter()
-        .map(|(name, placement)| {
-            let created = snapshot.stream(name).map(|stream| CreatedStream {
-                stream,
-                occupancy: occupancy(stream),
-            });
-            (
-                name,
-                PoolStream {
-                    pool: &placement.pool,
-                    factor: placement.factor,
-                    created,
-                },
-            )
-        })
-        .collect();
-    let observed = all.items.into_iter().filter_map(|guarded| {
+    let mut pools = Vec::new();
+    for guarded in listed.items {
         let name = guarded.name_any();
-        let pool = match guarded.0 {
-            Ok(pool) => pool,
+        let mut observed = match guarded.0 {
+            Ok(pool) => ObservedPool::new(pool),
             Err(unreadable) => {
                 warn!(pool = name, %unreadable, "pool skipped: this release cannot read it");
                 skip(&name, &unreadable.error);
-                return None;
+                continue;
             }
         };
-        let set_name = set_name(&name);
-        let set = sets.items.iter().find(|set| set.name_any() == set_name);
-        // Includes retained shards of deleted streams. Their pods must stay, so that a new stream can adopt the
-        // records.
-        let shards = catalog.replicas().shards_in_pool(&name);
-        let present: BTreeSet<_> = shards.iter().map(|shard| &shard.stream).collect();
-        let stream_count = streams
-            .iter()
-            .filter(|(stream_name, stream)| {
-                *stream.pool == name || (stream.created.is_some() && present.contains(*stream_name))
-            })
-            .count();
-        let shards = shards.into_iter().filter_map(|member| {
-            let stream = streams.get(&member.stream);
-            let load = context.disks.write_rate(member.shard.uid);
-            let is_own = member.pool == name;
-            let placed = placed_shard(member, stream, load)?;
-            Some(if is_own { placed } else { departing(placed) })
-        });
+        let set = set_name(&name);
+        observed.set = sets.iter().find(|it| it.name_any() == set).cloned();
+        observed.claims = claims
+            .extract_if(.., |claim| pod_of_claim(claim, &set).is_some())
+            .collect();
+        observed.pods = pods
+            .extract_if(.., |pod| pod.labels().get(POOL) == Some(&name))
+            .collect();
+        observed.find_zones(&slices.items);
+        if observed.pods.len() < observed.current_pods() as usize {
+            observed.creation_failure = creation_failure(context, &set).await;
+        }
+        pools.push(observed);
+    }
+    Ok(pools)
+}
 
-        let of_pool = streams.values().filter(|stream| *stream.pool == name);
-        let planned = of_pool.clone().map(PoolStream::planned_replicas);
-        let is_claim_of_pool =
-            |claim: &&PersistentVolumeClaim| pod_of_claim(claim, &set_name).is_some();
-        let is_pod_of_pool = |pod: &&Pod| pod.labels().get(POOL) == Some(&name);
-        Some(ObservedPool {
-            set: set.cloned(),
-            claims: claims
-                .items
-                .iter()
-                .filter(is_claim_of_pool)
-                .cloned()
-                .collect(),
-            pods: pods.items.iter().filter(is_pod_of_pool).cloned().collect(),
-            shards: shards.collect(),
-            planned_replicas: planned.fold(0, u32::saturating_add),
-            streams: u32::try_from(stream_count).unwrap_or(u32::MAX),
-            is_named: of_pool.count() > 0,
-            has_owner_left: has_owner_left(&pool, catalog, placements),
-            pool,
-        })
-    });
-    Ok(observed.collect())
+/// Only an event says why a quota or a policy has rejected a pod. The Role of an earlier chart may not list events, so
+/// a failure leaves the reason unknown.
+async fn creation_failure(context: &Context, set: &str) -> Option<String> {
+    let fields = format!("reason=FailedCreate,regarding.kind=StatefulSet,regarding.name={set}");
+    let failures = ListParams::default().fields(&fields);
+    let events = context.api::<Event>().list(&failures).await.ok()?;
+    let latest = events
+        .into_iter()
+        .max_by_key(|event| event.deprecated_last_timestamp.clone());
+    latest?.note
 }
 
 /// Whether the stream that owns `pool` names another pool now. Like `is_named`, this also consults `placements`,
@@ -184,6 +282,35 @@ struct PoolStream<'a> {
 struct CreatedStream<'a> {
     stream: &'a Stream,
     occupancy: StreamOccupancy,
+    traffic: HashMap<ShardUid, Traffic>,
+    /// The shards that it will add when its pool has slots for them.
+    wanted_shards: u32,
+    renews_shards: bool,
+    now: Timestamp,
+}
+
+impl<'a> CreatedStream<'a> {
+    fn new(controller: &PoolController, stream: &'a Stream) -> Self {
+        let now = SystemClock.now();
+        let demand = controller.capacity.demand(stream.uid);
+        let for_load = demand.shards.saturating_sub(taken_slots(stream));
+        Self {
+            stream,
+            occupancy: occupancy(stream),
+            traffic: stream_traffic(stream, measured_traffic(&controller.context.disks), now),
+            wanted_shards: awaited_slots(stream).max(for_load),
+            // A new replica does not copy what the bucket has.
+            renews_shards: demand.renews_shards && controller.pod_settings.bucket.is_none(),
+            now,
+        }
+    }
+
+    fn is_renewable(&self, shard: &Shard, traffic: Traffic) -> bool {
+        let bytes = traffic
+            .written
+            .saturating_mul(age(shard, self.now).as_secs());
+        self.renews_shards && bytes > QUICK_COPY_BYTES_MAX
+    }
 }
 
 /// A shard as its stream in the catalog has it.
@@ -194,22 +321,8 @@ struct UsedShard<'a> {
     occupancy: Occupancy,
 }
 
-impl PoolStream<'_> {
-    fn planned_replicas(&self) -> u32 {
-        let shards = self
-            .created
-            .as_ref()
-            .map_or(0, |created| created.occupancy.planned_shards);
-        shards.saturating_mul(self.factor)
-    }
-}
-
 /// Combines a shard with its stream. `None` for a child whose siblings do not all exist yet: its split has not begun.
-fn placed_shard(
-    member: PoolShard,
-    owner: Option<&PoolStream<'_>>,
-    load: u64,
-) -> Option<PlacedShard> {
+fn placed_shard(member: PoolShard, owner: Option<&PoolStream<'_>>) -> Option<PlacedShard> {
     let shard = member.shard;
     let created = owner.and_then(|owner| owner.created.as_ref());
     // The `Shard` object alone does not show whether its stream still uses it.
@@ -244,7 +357,11 @@ fn placed_shard(
     };
 
     let assigned_count = u32::try_from(shard.replicas.len()).unwrap_or(1).max(1);
+    let traffic = created.and_then(|created| created.traffic.get(&shard.uid));
+    let traffic = traffic.copied().unwrap_or_default();
     Some(PlacedShard {
+        is_renewable: occupancy == Occupancy::Open
+            && created.is_some_and(|created| created.is_renewable(&shard, traffic)),
         shard: shard.uid,
         factor: owner.map_or(assigned_count, |owner| owner.factor),
         stage,
@@ -252,6 +369,6 @@ fn placed_shard(
         replicas: shard.replicas,
         voters: member.voters,
         leader: member.leader,
-        load,
+        traffic,
     })
 }

@@ -1,8 +1,7 @@
 //! Decides which shards of a stream count against `shardsPerPod`. It does no I/O.
 //!
-//! A place is one of the `shardsPerPod` slots of a pod. A stream needs a place for each shard that is open after its
-//! running reshard, and for no other. So a reshard that adds no shards in the end is possible in a full pool, although
-//! it splits before it merges.
+//! A stream needs a slot for each shard that is open after its running reshard, and for no other. So a reshard that adds
+//! no shards in the end is possible in a full pool, although it splits before it merges.
 
 use std::collections::BTreeMap;
 
@@ -14,13 +13,13 @@ use super::placement::Occupancy;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct StreamOccupancy {
     pub(super) shards: BTreeMap<ShardUid, Occupancy>,
-    /// Places that the running reshard needs for shards that it has not created yet.
+    /// Slots that the running reshard has taken for shards that it has not created yet.
     pub(super) planned_shards: u32,
 }
 
 pub(super) fn occupancy(stream: &Stream) -> StreamOccupancy {
-    let mut places = shard_count_after_reshard(stream);
-    let is_growing = places.is_none_or(|after| after > stream.open_shard_count());
+    let mut slots = shard_count_after_reshard(stream).filter(|_| awaited_slots(stream) == 0);
+    let is_growing = slots.is_none_or(|after| after > stream.open_shard_count());
     // An archived shard is in no pool.
     let shards = stream
         .shards
@@ -29,11 +28,11 @@ pub(super) fn occupancy(stream: &Stream) -> StreamOccupancy {
         .map(|shard| {
             let occupancy = match shard.status {
                 ShardStatus::Sealing | ShardStatus::Closed { .. } => Occupancy::Closed,
-                // Merges must also work in a pool that has more shards than places.
+                // Merges must also work in a pool that has more shards than slots.
                 ShardStatus::Creating if !is_growing => Occupancy::Temporary,
-                _ if places == Some(0) => Occupancy::Temporary,
+                _ if slots == Some(0) => Occupancy::Temporary,
                 _ => {
-                    places = places.map(|left| left - 1);
+                    slots = slots.map(|left| left - 1);
                     Occupancy::Open
                 }
             };
@@ -42,13 +41,24 @@ pub(super) fn occupancy(stream: &Stream) -> StreamOccupancy {
         .collect();
     StreamOccupancy {
         shards,
-        planned_shards: places.unwrap_or(0),
+        planned_shards: slots.unwrap_or(0),
     }
 }
 
-/// The places that `stream` needs for one replica of each shard.
-pub(super) fn needed_places(stream: &Stream) -> u32 {
-    shard_count_after_reshard(stream).unwrap_or_else(|| stream.open_shard_count())
+/// The number of shards for which `stream` has slots.
+pub(super) fn taken_slots(stream: &Stream) -> u32 {
+    let after = shard_count_after_reshard(stream).filter(|_| awaited_slots(stream) == 0);
+    after.unwrap_or_else(|| stream.open_shard_count())
+}
+
+/// The number of shards that the reshard of `stream` adds, if it has not begun. It has no slots for them yet.
+pub(super) fn awaited_slots(stream: &Stream) -> u32 {
+    let reshard = stream.running_reshard();
+    if reshard.is_none_or(|reshard| !reshard.running.is_empty() || reshard.operations_done > 0) {
+        return 0;
+    }
+    let after = shard_count_after_reshard(stream).unwrap_or(0);
+    after.saturating_sub(stream.open_shard_count())
 }
 
 /// The number of open shards when the running reshard has finished. `None` if no reshard is running.
@@ -70,7 +80,7 @@ fn shard_count_after_reshard(stream: &Stream) -> Option<u32> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use anabranch_domain::catalog::{
         Account, BeginOperations, Change, CreateStream, FinishOperations, FinishedOperation,
         NewOperation, SetShardBoundaries, Snapshot, StreamBecameActive, StreamMode,
@@ -81,21 +91,22 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::pools::free_capacity::{CountedCapacity, FreeCapacity};
+    use crate::pools::capacity::{Capacity, CountedCapacity, PoolCapacity};
+    use crate::pools::placement::Room;
     use crate::streams::PlacementSpec;
 
     const UID: StreamUid = StreamUid::from_bits(1);
 
-    fn name() -> StreamName {
+    pub(crate) fn name() -> StreamName {
         "clicks".parse().expect("a name")
     }
 
-    fn apply(snapshot: &mut Snapshot, change: impl Into<Change>) {
+    pub(crate) fn apply(snapshot: &mut Snapshot, change: impl Into<Change>) {
         let now = Timestamp::from_secs(1_700_000_000);
         *snapshot = snapshot.apply(&change.into(), now).expect("accepted").0;
     }
 
-    fn with_shards(count: usize) -> Snapshot {
+    pub(crate) fn with_shards(count: usize) -> Snapshot {
         let id = "000000000000".parse().expect("an account");
         let account = Account::new(id, "us-east-1".parse().expect("a region"));
         let mut snapshot = Snapshot::new(account, Limits::unlimited());
@@ -121,7 +132,7 @@ mod tests {
     }
 
     /// Begins or finishes the next operations. Returns false if no reshard is running.
-    fn step(snapshot: &mut Snapshot, uids: &mut impl Iterator<Item = ShardUid>) -> bool {
+    pub(crate) fn step(snapshot: &mut Snapshot, uids: &mut impl Iterator<Item = ShardUid>) -> bool {
         let stream = Stream::clone(&snapshot.streams[&name()]);
         let Some(running) = stream.running_reshard() else {
             return false;
@@ -165,38 +176,48 @@ mod tests {
     }
 
     #[test]
-    fn a_reshard_takes_its_places_before_the_next_reconcile() {
-        let mut snapshot = with_shards(1);
-        let placement = PlacementSpec {
-            pool: "shared".to_owned(),
-            factor: 3,
-        };
-        let capacity = FreeCapacity::default();
-        capacity.set(CountedCapacity {
-            free_replicas: [(placement.pool.clone(), 10)].into(),
-            snapshot: snapshot.clone().into(),
-            placements: [(name().to_string(), placement)].into(),
-        });
-        assert_eq!(capacity.all(&snapshot)["shared"], 10);
+    fn a_reshard_takes_all_its_slots_before_the_next_reconcile_or_waits_and_takes_none() {
+        for (fitting, left) in [(3, 1), (2, 0), (1, 1)] {
+            let mut snapshot = with_shards(1);
+            let placement = PlacementSpec {
+                pool: "shared".to_owned(),
+                factor: 3,
+            };
+            let pool = PoolCapacity {
+                free_slots: Room::for_shards(fitting, 3),
+                limit: String::new(),
+            };
+            let capacity = Capacity::default();
+            capacity.set_counted(CountedCapacity {
+                pools: [(placement.pool.clone(), pool)].into(),
+                renewals: [].into(),
+                snapshot: snapshot.clone().into(),
+                placements: [(name().to_string(), placement.clone())].into(),
+            });
 
-        let split = SetShardBoundaries {
-            stream: name(),
-            added: vec![HashKey::new(100), HashKey::new(200)],
-            removed: Vec::new(),
-            decided_on: None,
-            reason: "a test".to_owned(),
-        };
-        apply(&mut snapshot, split);
-        assert_eq!(capacity.all(&snapshot)["shared"], 4);
-        let mut uids = (1_000..).map(ShardUid::from_bits);
-        while step(&mut snapshot, &mut uids) {
-            assert_eq!(capacity.all(&snapshot)["shared"], 4);
+            let split = SetShardBoundaries {
+                stream: name(),
+                added: vec![HashKey::new(100), HashKey::new(200)],
+                removed: Vec::new(),
+                decided_on: None,
+                reason: "a test".to_owned(),
+            };
+            apply(&mut snapshot, split);
+            let mut uids = (1_000..).map(ShardUid::from_bits);
+            loop {
+                let free = capacity.free(&snapshot);
+                assert_eq!(free.shards(&placement), left);
+                assert_eq!(free.holds_back(&snapshot.streams[&name()]), fitting < 2);
+                if fitting < 2 || !step(&mut snapshot, &mut uids) {
+                    break;
+                }
+            }
         }
     }
 
     proptest! {
         #[test]
-        fn a_stream_needs_the_places_of_its_result_throughout_a_reshard(
+        fn a_stream_needs_the_slots_of_its_result_throughout_a_reshard(
             before in 1_usize..40,
             added in prop::collection::btree_set(any::<u128>(), 1..40),
             is_removed in prop::collection::vec(any::<bool>(), 40),
@@ -215,9 +236,9 @@ mod tests {
                 let found = occupancy(stream);
                 let open = stream.shards.values().filter(|it| found.shards[&it.uid] == Occupancy::Open);
                 let open: Vec<_> = open.collect();
-                prop_assert_eq!(open.len() + found.planned_shards as usize, after);
-                let waits_for_a_place = open.iter().any(|it| it.status == ShardStatus::Creating);
-                prop_assert!(after > before || !waits_for_a_place);
+                prop_assert_eq!(open.len() + (found.planned_shards + awaited_slots(stream)) as usize, after);
+                let waits_for_a_slot = open.iter().any(|it| it.status == ShardStatus::Creating);
+                prop_assert!(after > before || !waits_for_a_slot);
                 if !step(&mut snapshot, &mut uids) {
                     break;
                 }

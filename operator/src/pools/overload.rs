@@ -2,7 +2,7 @@
 //!
 //! The result is a minimum pod count in the status of the pool. Rebalancing then moves replicas to the new pods.
 //!
-//! **Invariant:** the pool grows again only after the replicas are spread, and only if the last growth raised its throughput.
+//! **Invariant:** the pool grows again only when the last new pods carry load, and have raised its throughput.
 
 use std::time::Duration;
 
@@ -14,6 +14,8 @@ use crate::health::conditions::list;
 
 /// A pod must be overloaded for this long before the pool grows, because a new pod costs copies of whole shards.
 pub(super) const GROW_AFTER: Duration = Duration::from_secs(30);
+/// While replicas still move, new pods get this long to take load before the pool grows again.
+const GROW_AGAIN_AFTER: Duration = Duration::from_mins(3);
 /// How long the added pods stay after the load last needed them.
 const KEPT_FOR: Duration = Duration::from_hours(1);
 /// How often `keptUntil` in the status is extended.
@@ -29,7 +31,11 @@ pub(super) struct PoolLoad {
     pub(super) pods_min: u32,
     /// The maximum number of pods in the spec.
     pub(super) pods_max: u32,
-    /// Whether all pods have been up for a while, and no replica moves or is about to.
+    /// The pool grows and shrinks by multiples of this number.
+    pub(super) step: u32,
+    /// Whether all pods have been up for a while.
+    pub(super) is_steady: bool,
+    /// Whether no replica moves or is about to.
     pub(super) is_balanced: bool,
     /// Whether a pod has no replica of an open shard.
     pub(super) has_idle_pod: bool,
@@ -69,17 +75,23 @@ pub(super) fn plan_for_load(
     // A growth has helped if the throughput has risen by more than 5%.
     let has_growth_failed =
         kept.is_some_and(|kept| kept.pods > 0 && rate <= kept.write_bytes_per_second / 20 * 21);
+    let has_just_grown =
+        before.is_some_and(|kept| time_left(kept, now) + GROW_AGAIN_AFTER > KEPT_FOR);
+    let may_moves_help =
+        !load.is_balanced && (load.has_idle_pod || has_growth_failed || has_just_grown);
     let advice = if load.pods >= pods_max {
         "increase maxReplicas (or replicas) of this ShardPool, or the resources of its pods"
-    } else if !load.is_balanced || kept.is_some_and(|kept| kept.pods > load.pods) {
+    } else if !load.is_steady || may_moves_help || kept.is_some_and(|kept| kept.pods > load.pods) {
         return plan;
     } else if load.has_idle_pod {
         "there are too few shards to use more pods, so add shards or increase the resources of the pods"
     } else if has_growth_failed {
         "the last new pods have not raised the throughput, so increase the resources of the pods"
     } else {
-        let added = u32::try_from(load.overloaded.len().div_ceil(2)).unwrap_or(u32::MAX);
-        let pods = load.pods.saturating_add(added).min(pods_max);
+        let added = u32::try_from(load.overloaded.len().div_ceil(2)).unwrap_or(load.pods);
+        let pods = (load.pods + added)
+            .next_multiple_of(load.step)
+            .min(pods_max);
         plan.kept = Some(PoolOverload {
             pods,
             write_bytes_per_second: rate,
@@ -99,10 +111,14 @@ fn cause(load: &PoolLoad) -> String {
     format!("pods are overloaded, and throttle puts that their shards have room for ({pods})")
 }
 
+fn time_left(kept: PoolOverload, now: Timestamp) -> Duration {
+    Timestamp::from_millis(kept.kept_until.as_millis()).saturating_since(now)
+}
+
 /// Extends the time for which the added pods stay while the load needs them. After an hour below half of the write
 /// rate, half of the pods are enough.
 fn renewed(kept: PoolOverload, load: &PoolLoad, now: Timestamp, kept_until: Time) -> PoolOverload {
-    let left = Timestamp::from_millis(kept.kept_until.as_millis()).saturating_since(now);
+    let left = time_left(kept, now);
     let half = kept.write_bytes_per_second / 2;
     let is_needed = !load.overloaded.is_empty() || load.write_bytes_per_second > half;
     if kept.pods == 0 || left + RENEWAL > KEPT_FOR {
@@ -110,9 +126,13 @@ fn renewed(kept: PoolOverload, load: &PoolLoad, now: Timestamp, kept_until: Time
     } else if is_needed {
         PoolOverload { kept_until, ..kept }
     } else if left.is_zero() {
-        let pods = kept.pods.div_ceil(2);
+        let pods = kept.pods.div_ceil(2).next_multiple_of(load.step);
         PoolOverload {
-            pods: if pods > load.pods_min.max(1) { pods } else { 0 },
+            pods: if pods > load.pods_min.max(load.step) {
+                pods
+            } else {
+                0
+            },
             write_bytes_per_second: half,
             kept_until,
         }
@@ -133,6 +153,8 @@ mod tests {
             pods,
             pods_min: 3,
             pods_max: 10,
+            step: 1,
+            is_steady: true,
             is_balanced: true,
             has_idle_pod: false,
         }
@@ -168,12 +190,27 @@ mod tests {
     }
 
     #[test]
-    fn a_pool_does_not_grow_while_replicas_move_or_a_pod_is_idle() {
-        let moving = PoolLoad {
-            is_balanced: false,
-            ..load(3, 3, 1_000)
-        };
-        assert_eq!(plan_for_load(&moving, None, at(0)), LoadPlan::default());
+    fn a_pool_grows_by_zone_and_again_while_it_balances() {
+        let mut kept = None;
+        for (minute, pods, rate, expected) in [
+            (0, 3, 1_000, 6),
+            (2, 6, 1_500, 6),
+            (3, 6, 1_000, 6),
+            (3, 6, 1_500, 9),
+        ] {
+            let moving = PoolLoad {
+                step: 3,
+                is_balanced: false,
+                ..load(pods, 1, rate)
+            };
+            let plan = plan_for_load(&moving, kept, at(minute));
+            kept = plan.kept;
+            assert_eq!((kept.map(|it| it.pods), plan.limit), (Some(expected), None));
+        }
+    }
+
+    #[test]
+    fn a_pool_does_not_grow_while_a_pod_is_idle() {
         let idle = PoolLoad {
             has_idle_pod: true,
             ..load(4, 3, 1_000)

@@ -1,15 +1,17 @@
 //! Plans a pool's pod count, the placement of new shards, and replica moves. It does no I/O.
 
+use std::collections::BTreeSet;
+
 use anabranch_crds::shard_pool::set_name;
 use anabranch_domain::{PodName, ShardUid};
 use kube::ResourceExt as _;
 
-use super::candidates::LostPod;
+use super::candidates::{Candidates, LostPod};
 use super::claims::{has_volume, is_unread_restore, pod_of_claim};
 use super::observe::ObservedPool;
 use super::placement::{
-    self, Candidate, MoveCause, PlacedShard, PodHealth, PodRole, Pool, PoolLimits, ShardStage,
-    Sizing,
+    self, Candidate, MoveCause, PlacedShard, PodHealth, Pool, PoolLimits, Room, ShardStage, Sizing,
+    Volume,
 };
 use super::replacement::{Replacement, plan_replacement, retired_pods};
 
@@ -20,8 +22,18 @@ pub(super) struct Plan {
     pub(super) placements: Vec<(ShardUid, Vec<PodName>)>,
     /// Number of new shards that do not fit on the pool's pods.
     pub(super) unassigned_shards: usize,
-    /// How many more replicas of open shards fit.
-    pub(super) free_replicas: u32,
+    /// Shards that the autoscaler should replace.
+    pub(super) renewals: Vec<ShardUid>,
+    /// The slots that are left for reshards which have not begun.
+    pub(super) free_slots: Room,
+    /// Whether new pods are starting.
+    pub(super) is_growing: bool,
+    /// Whether new shards wait for those pods.
+    pub(super) awaits_pods: bool,
+    /// Why the pool does not get the pods that it needs.
+    pub(super) obstacle: Option<String>,
+    /// The pods without data that do not start.
+    pub(super) stuck_pods: BTreeSet<PodName>,
     pub(super) moves: Moves,
     pub(super) replacement: Replacement,
     /// `Some` if the pool is to be deleted. It lists the pods whose claims are deleted with the pool.
@@ -33,8 +45,6 @@ pub(super) struct Plan {
 /// What a plan needs to know about earlier reconciles.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct PoolHistory {
-    /// Whether the health of all pods has been unchanged for a while.
-    pub(super) is_steady: bool,
     /// Whether the previous plan emptied pods.
     pub(super) is_draining: bool,
 }
@@ -49,18 +59,14 @@ pub(super) struct Moves {
     pub(super) leaving_pods: Vec<PodName>,
     /// Number of shards that are moving, for any cause.
     pub(super) moving_shards: usize,
-    /// Number of shards that wait for room to leave another pool, or a volume that is replaced.
+    /// Number of shards that have to move, and wait for room.
     pub(super) blocked_shards: usize,
+    /// Number of shards that have half of their voters or more in one of three zones.
+    pub(super) exposed_shards: usize,
     /// Number of replicas on lost pods.
     pub(super) lost_replicas: usize,
     /// The pods whose replicas are replaced on other pods.
     pub(super) lost_pods: Vec<LostPod>,
-}
-
-/// Number of pods in the current `StatefulSet`.
-pub(super) fn current_pods(observed: &ObservedPool) -> u32 {
-    let current_pods = observed.set.as_ref().and_then(|set| set.spec.replicas);
-    current_pods.map_or(0, |replicas| u32::try_from(replicas).unwrap_or(0))
 }
 
 /// The number of pods that must run so that the operator can read volumes whose content it cannot know otherwise. These
@@ -104,15 +110,6 @@ fn own_part(observed: &ObservedPool) -> Vec<PlacedShard> {
     shards
 }
 
-/// Number of pods to consider: those that exist, that the pool could need, or that have replicas.
-pub(super) fn candidate_count(observed: &ObservedPool) -> u32 {
-    let current_pods = current_pods(observed);
-    let sizing = sizing(observed, PoolHistory::default());
-    let pods = placement::required_pods(&own_part(observed), &[], limits(observed), sizing).total;
-    // Each pod can be lost or full, and need a replacement.
-    pods.saturating_add(pods.max(current_pods))
-}
-
 fn limits(observed: &ObservedPool) -> PoolLimits {
     let (pods_min, pods_max) = observed.pool.spec.bounds();
     let for_load = observed
@@ -125,95 +122,121 @@ fn limits(observed: &ObservedPool) -> PoolLimits {
             overload.pods.min(pods_max).max(pods_min)
         }),
         pods_max,
-        shards_per_pod: observed.pool.spec.pods.shards_per_pod,
     }
 }
 
-fn sizing(observed: &ObservedPool, history: PoolHistory) -> Sizing {
-    Sizing {
-        current_pods: current_pods(observed),
-        planned_replicas: observed.planned_replicas,
-        is_draining: history.is_draining,
-    }
-}
-
-/// Plans the next step for one pool. `candidates` are its own pods, followed by the foreign ones.
+/// Plans the next step for one pool. `foreign` are the pods of other pools from which streams arrive.
 pub(super) fn plan(
     observed: &ObservedPool,
-    mut candidates: Vec<Candidate>,
-    lost_pods: Vec<LostPod>,
+    own: &Candidates,
+    foreign: Vec<Candidate>,
     history: PoolHistory,
 ) -> Plan {
-    let limits = limits(observed);
-    let current_pods = current_pods(observed);
-    let sizing = sizing(observed, history);
+    let current_pods = observed.current_pods();
+    let template = &observed.pool.spec.pods;
+    let mut pool = Pool {
+        shards: own_part(observed),
+        candidates: own.all.clone(),
+        target_pods: current_pods,
+        shards_per_pod: template.shards_per_pod.max(1),
+        required_zones: template.required_zones.map_or(0, u32::from),
+    };
+    let replacement = plan_replacement(observed, &mut pool);
+    let retired_pods = retired_pods(observed, &pool.candidates);
+    let sizing = Sizing {
+        current_pods,
+        future_slots: observed.planned_slots.plus(observed.wanted_slots),
+        is_draining: history.is_draining,
+    };
+    let required = placement::required_pods(&pool, limits(observed), sizing);
+    pool.target_pods = required.target.max(replacement.pods);
 
-    let own_count = candidates.partition_point(|candidate| candidate.role != PodRole::Foreign);
-    let own = &mut candidates[..own_count];
-    let replacement = plan_replacement(observed, own, current_pods);
-    let retired_pods = retired_pods(observed, own);
-    let required = placement::required_pods(&own_part(observed), own, limits, sizing);
-    let pods = required.total.max(replacement.pods);
-    let mut target_pods = required.target;
-    // New shards must not wait for a pod whose storage class may never give it a volume.
-    let spare = own[..replacement.pods as usize].last();
-    if spare.is_some_and(|spare| spare.health == PodHealth::Up || spare.may_have_logs) {
-        target_pods = target_pods.max(replacement.pods);
+    // When a pod with data restarts, the scheduler can give its node to a new pod that has been waiting for one.
+    let yielding = own
+        .unscheduled
+        .clone()
+        .filter(|_| pool.target_pods > required.occupied);
+    if yielding.is_some() {
+        pool.target_pods = required.occupied;
     }
+    let pods = pool.target_pods.max(required.occupied);
 
-    let pool = Pool {
-        shards: observed.shards.clone(),
-        candidates,
-        target_pods,
-        shards_per_pod: limits.shards_per_pod,
-    };
-    let placements = placement::assign_new_shards(&pool);
+    let staying = || own.all.iter().take(pool.target_pods as usize);
+    let obstacle = yielding.or_else(|| staying().find_map(|it| own.stuck.get(&it.pod).cloned()));
+    let is_growing = staying().any(|candidate| {
+        candidate.health == PodHealth::Absent && !own.stuck.contains_key(&candidate.pod)
+    });
+    // The pods of a new pool start one after the other, and the first must not get all shards. Nor must full ones.
+    let is_new = pool.shards.iter().all(|shard| shard.replicas.is_empty());
+    let has_full_pod = staying().any(|pod| pod.volume.is_some_and(Volume::is_nearly_full));
+    let awaits_pods = is_growing && (is_new || has_full_pod);
+
+    let surplus = own
+        .all
+        .iter()
+        .take(pods.min(current_pods) as usize)
+        .skip(pool.target_pods as usize);
+    let leaving = surplus.filter(|candidate| candidate.health != PodHealth::Lost);
+    let leaving_pods = leaving.map(|candidate| candidate.pod.clone()).collect();
+
+    pool.shards.clone_from(&observed.shards);
+    pool.candidates.extend(foreign);
     let new_shards = pool.shards.iter().filter(|shard| shard.replicas.is_empty());
-    let unassigned_shards = new_shards.count() - placements.len();
-    let extended = placement::add_missing_replicas(&pool);
-    let changes = if placements.is_empty() && extended.is_empty() {
-        placement::plan_moves(&pool, history.is_steady)
-    } else {
-        // Moves start after all shards are assigned.
-        Vec::new()
-    };
-
     let displaced = pool.displaced_replicas();
-    let causes = changes.iter().map(|change| change.cause).collect();
-    let moved = changes
-        .into_iter()
-        .map(|change| (change.shard, change.pods));
-    let is_leaving = |candidate: &&Candidate| {
-        let ordinal = candidate.pod.ordinal();
-        (target_pods.max(replacement.pods)..pods.min(current_pods)).contains(&ordinal)
-            && candidate.role != PodRole::Foreign
-            && candidate.health != PodHealth::Lost
-    };
-    Plan {
+    let mut plan = Plan {
         pods: pods.max(pods_for_volumes(observed)),
-        unassigned_shards,
-        free_replicas: placement::free_replicas(&pool, limits, sizing),
+        placements: Vec::new(),
+        unassigned_shards: new_shards.count(),
+        renewals: Vec::new(),
+        free_slots: Room::default(),
+        is_growing,
+        awaits_pods,
+        obstacle,
+        stuck_pods: own.stuck.keys().cloned().collect(),
         moves: Moves {
-            causes,
             leaving_replicas: displaced.leaving,
-            leaving_pods: pool
-                .candidates
-                .iter()
-                .filter(is_leaving)
-                .map(|candidate| candidate.pod.clone())
-                .collect(),
+            leaving_pods,
             moving_shards: pool.moving_shards(),
-            blocked_shards: placement::blocked_shards(&pool),
+            exposed_shards: pool.exposed_shards(),
             lost_replicas: displaced.lost,
-            lost_pods,
+            lost_pods: own.lost.clone(),
+            ..Moves::default()
         },
-        placements: placements
-            .into_iter()
-            .chain(extended)
-            .chain(moved)
-            .collect(),
         replacement,
         retired_pods,
         pool,
+    };
+    if !awaits_pods {
+        plan.free_slots = placement::free_slots(&plan.pool).minus(observed.planned_slots);
+        plan.place_replicas();
+    }
+    plan
+}
+
+impl Plan {
+    /// Assigns the missing replicas. Moves start after that.
+    fn place_replicas(&mut self) {
+        self.placements = placement::assign_new_shards(&self.pool);
+        self.unassigned_shards -= self.placements.len();
+        self.placements
+            .extend(placement::add_missing_replicas(&self.pool));
+        if !self.placements.is_empty() {
+            return;
+        }
+        let planned = placement::plan_moves(&self.pool);
+        self.renewals = planned.renewals;
+        self.moves.blocked_shards = planned.blocked_shards;
+        for change in planned.changes {
+            self.moves.causes.push(change.cause);
+            self.placements.push((change.shard, change.pods));
+        }
+    }
+
+    /// Whether the pod does not run, and no shard depends on it.
+    pub(super) fn is_dispensable(&self, candidate: &Candidate) -> bool {
+        let is_emptied = candidate.health == PodHealth::Lost && self.moves.lost_replicas == 0;
+        candidate.health == PodHealth::Absent
+            || is_emptied
+            || self.stuck_pods.contains(&candidate.pod)
     }
 }

@@ -1,9 +1,10 @@
 //! Reconciles all pools: observes them, plans, applies the plan and writes their status.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::{Assignment, with_causes};
 use anabranch_crds::condition::{
     Condition, ConditionStatus, ConditionType, ConditionUpdate, Reason, find,
@@ -16,18 +17,20 @@ use anyhow::Context as _;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use kube::ResourceExt as _;
 use serde_json::Value;
+use tokio::time::timeout;
 use tracing::{info, instrument, warn};
 
-use super::candidates::{Candidates, ObservedPods, foreign_candidates};
+use super::candidates::{Candidates, foreign_candidates};
+use super::capacity::{CountedCapacity, PoolCapacity};
 use super::children::ReconciledPools;
 use super::claim_writes::LISTING_STREAMS;
 use super::conditions::Conditions;
 use super::controller::PoolController;
-use super::free_capacity::CountedCapacity;
-use super::observe::{ObservedPool, observe};
+use super::limits::limit;
+use super::observe::{ObservedPool, ObservedPools, observe};
 use super::overload::{GROW_AFTER, LoadPlan, PoolLoad, plan_for_load};
-use super::placement::{Occupancy, PodHealth};
-use super::plan::{Plan, PoolHistory, candidate_count, current_pods, plan};
+use super::placement::{Occupancy, Room};
+use super::plan::{Plan, PoolHistory, plan};
 use super::replacement::{desired_class, is_class_changed, is_outdated};
 use super::status::{Outcome, VolumeState};
 use super::volumes::{VolumeExpansion, volume_expansion};
@@ -49,13 +52,8 @@ const WRITING_STATUS: &str = "writing the status";
 
 /// Disks from an older report count as unknown.
 const DISK_REPORT_AGE_MAX: Duration = Duration::from_secs(15);
-
-/// The pods of one pool at the start of a reconcile.
-struct PoolPods {
-    candidates: Candidates,
-    /// Whether the health of all pods has been unchanged for a while.
-    is_steady: bool,
-}
+/// How long a reconcile waits for a new report.
+const DISK_REPORT_WAIT_MAX: Duration = Duration::from_secs(2);
 
 /// What [`apply_pool`] has achieved.
 struct AppliedPool {
@@ -65,46 +63,36 @@ struct AppliedPool {
 }
 
 impl PoolController {
-    fn observe_pods(&self, observed: &ObservedPool, disk_report: Option<&DiskReport>) -> PoolPods {
-        let no_disks = BTreeMap::new();
-        let name = observed.pool.name_any();
-        let observed_pods = ObservedPods {
-            current_pods: current_pods(observed),
-            pods: &observed.pods,
-            claims: &observed.claims,
-            disks: disk_report.map_or(&no_disks, |disk_report| &disk_report.disks),
-        };
-        let now = Instant::now();
-        let mut pod_health = self.pod_health.lock();
-        let replace_after = self.timeouts.replace_after;
-        let pods = candidate_count(observed);
-        let set = set_name(&name);
-        let candidates = pod_health.candidates(&set, pods, &observed_pods, replace_after, now);
-        let period = self.timeouts.rebalance_after;
-        let is_steady = pod_health.is_steady(&name, &candidates.all, period, now);
-        PoolPods {
-            candidates,
-            is_steady,
+    /// The last report is usually recent enough, and a new one may wait for unreachable pods. But only a new one shows
+    /// that a pod has started.
+    async fn disk_report(&self) -> Option<Arc<DiskReport>> {
+        let disks = &self.context.disks;
+        if self.is_growing.swap(false, Ordering::Relaxed) || disks.latest().is_none() {
+            let _ = timeout(DISK_REPORT_WAIT_MAX, disks.refresh()).await;
         }
+        let latest = disks.latest();
+        latest.filter(|report| report.finished_at.elapsed() < DISK_REPORT_AGE_MAX)
+    }
+
+    fn observe_pods(&self, observed: &ObservedPool, report: Option<&DiskReport>) -> Candidates {
+        let no_disks = BTreeMap::new();
+        let disks = report.map_or(&no_disks, |report| &report.disks);
+        let mut pod_health = self.pod_health.lock();
+        pod_health.candidates(observed, disks, self.timeouts, Instant::now())
     }
 
     /// `all` has the pods of every pool, because a stream can arrive from any.
-    fn plan(&self, observed: &ObservedPool, own: &PoolPods, all: &[PoolPods]) -> Plan {
+    fn plan(&self, observed: &ObservedPool, own: &Candidates, all: &[Candidates]) -> Plan {
+        let _timer = self.metrics.planning.start_timer();
         let name = observed.pool.name_any();
-        let known = all.iter().flat_map(|pods| &pods.candidates.all);
-        let mut candidates = own.candidates.all.clone();
-        candidates.extend(foreign_candidates(
-            &set_name(&name),
-            &observed.shards,
-            &known,
-        ));
+        let known = all.iter().flat_map(|pods| &pods.all);
+        let foreign = foreign_candidates(&set_name(&name), &observed.shards, &known);
 
         let mut draining = self.draining.lock();
         let history = PoolHistory {
-            is_steady: own.is_steady,
             is_draining: draining.remove(&name),
         };
-        let plan = plan(observed, candidates, own.candidates.lost.clone(), history);
+        let plan = plan(observed, own, foreign, history);
         if !plan.moves.leaving_pods.is_empty() {
             draining.insert(name);
         }
@@ -131,13 +119,7 @@ pub async fn reconcile(
     placements: &BTreeMap<String, PlacementSpec>,
 ) -> Option<Conditions> {
     let context = &pools.context;
-    let snapshot = context.catalog.snapshot();
-    // The last report is recent enough. A new one would wait for unreachable pods.
-    let disk_report = context
-        .disks
-        .latest()
-        .filter(|report| report.finished_at.elapsed() < DISK_REPORT_AGE_MAX);
-
+    let disk_report = pools.disk_report().await;
     let start = Instant::now();
     let skip = |pool: &str, error: &str| {
         for (stream, _) in placements
@@ -149,7 +131,10 @@ pub async fn reconcile(
                 .record(Some(stream), READING, &error, Instant::now());
         }
     };
-    let mut observed = match observe(context, placements, skip).await {
+    let ObservedPools {
+        pools: mut observed,
+        snapshot,
+    } = match observe(pools, placements, skip).await {
         Ok(observed) => observed,
         Err(failure) => {
             warn!(%failure, "list of pools failed, retrying");
@@ -160,9 +145,9 @@ pub async fn reconcile(
         }
     };
     let mut capacity = CountedCapacity {
-        free_replicas: BTreeMap::new(),
-        // `observe` has just read the catalog, which may have changed since the start.
-        snapshot: context.catalog.snapshot(),
+        pools: BTreeMap::new(),
+        renewals: HashSet::new(),
+        snapshot: Arc::clone(&snapshot),
         placements: placements.clone(),
     };
     context.failures.end(None, LISTING_POOLS);
@@ -181,16 +166,22 @@ pub async fn reconcile(
             .list_streams(&observed, disk_report.as_deref(), &mut plan.placements)
             .await;
         let outcome = reconcile_pool(pools, &observed, &plan, &snapshot).await;
-        if outcome == Outcome::Paused {
-            capacity.free_replicas.insert(name.clone(), 0);
-        } else {
+        pools.metrics.set_exposed(&name, plan.moves.exposed_shards);
+        capacity
+            .pools
+            .insert(name.clone(), pool_capacity(&observed, &plan, &outcome));
+        let is_applied = matches!(outcome, Outcome::Applied { .. });
+        if is_applied {
+            pools
+                .is_growing
+                .fetch_or(plan.is_growing, Ordering::Relaxed);
+            capacity.renewals.extend(&plan.renewals);
+        }
+        if outcome != Outcome::Paused {
             pools.metrics.count(&name, &plan.moves);
-            capacity
-                .free_replicas
-                .insert(name.clone(), plan.free_replicas);
         }
 
-        let for_load = load_plan(&observed, &plan, own_pods, disk_report.as_deref());
+        let for_load = load_plan(&observed, &plan, disk_report.as_deref());
         let conditions = match write_status(pools, &observed, &plan, for_load, &outcome).await {
             Ok(conditions) => conditions,
             Err(failure) => {
@@ -212,7 +203,7 @@ pub async fn reconcile(
                 conditions
             }
         };
-        if matches!(outcome, Outcome::Applied { .. }) {
+        if is_applied && !plan.awaits_pods {
             reconciled.add(&name, plan.pool);
         }
         all_conditions.insert(name, conditions);
@@ -222,9 +213,22 @@ pub async fn reconcile(
     for work in [READING, LISTING_STREAMS, PLACING_CHILDREN, WRITING_STATUS] {
         pools.context.failures.end_round(work, start);
     }
-    pools.free_capacity.set(capacity);
+    pools.capacity.set_counted(capacity);
     pools.forget_deleted_pools(&all_conditions);
     Some(all_conditions)
+}
+
+fn pool_capacity(observed: &ObservedPool, plan: &Plan, outcome: &Outcome) -> PoolCapacity {
+    match outcome {
+        Outcome::Paused => PoolCapacity {
+            free_slots: Room::default(),
+            limit: "its reconciliation is paused".to_owned(),
+        },
+        Outcome::Failed(_) | Outcome::Applied { .. } => PoolCapacity {
+            free_slots: plan.free_slots,
+            limit: limit(observed, plan),
+        },
+    }
 }
 
 /// Applies `plan` unless the pool is paused, and takes the next step of its rollout.
@@ -360,19 +364,14 @@ async fn apply_set(
 }
 
 /// Decides whether the pool needs more pods because its pods are overloaded.
-fn load_plan(
-    observed: &ObservedPool,
-    plan: &Plan,
-    own: &PoolPods,
-    report: Option<&DiskReport>,
-) -> LoadPlan {
-    let pods = current_pods(observed);
-    let current = || own.candidates.all.iter().take(pods as usize);
+fn load_plan(observed: &ObservedPool, plan: &Plan, report: Option<&DiskReport>) -> LoadPlan {
+    let pods = observed.current_pods();
+    let current = || plan.pool.candidates.iter().take(pods as usize);
     let open = observed
         .shards
         .iter()
         .filter(|shard| shard.occupancy != Occupancy::Closed);
-    let used: BTreeSet<_> = open.flat_map(|shard| &shard.replicas).collect();
+    let used: HashSet<_> = open.clone().flat_map(|shard| &shard.replicas).collect();
     let is_overloaded =
         |pod: &PodName| report.is_some_and(|report| report.is_overloaded(pod, GROW_AFTER));
 
@@ -382,15 +381,15 @@ fn load_plan(
             .map(|candidate| candidate.pod.clone())
             .filter(is_overloaded)
             .collect(),
-        write_bytes_per_second: observed.shards.iter().map(|shard| shard.load).sum(),
+        write_bytes_per_second: open.map(|shard| shard.traffic.written).sum(),
         pods,
         pods_min,
         pods_max,
-        is_balanced: own.is_steady
-            && plan.pods == pods
-            && plan.placements.is_empty()
-            && plan.moves.moving_shards == 0
-            && current().all(|candidate| candidate.health == PodHealth::Up),
+        step: plan.pool.growth_step(),
+        is_steady: plan.pods == pods && current().all(|candidate| candidate.is_steady),
+        is_balanced: plan.placements.is_empty()
+            && plan.renewals.is_empty()
+            && plan.moves.moving_shards == 0,
         has_idle_pod: current().any(|candidate| !used.contains(&candidate.pod)),
     };
     let before = observed

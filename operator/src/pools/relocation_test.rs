@@ -10,12 +10,12 @@ use kube::ResourceExt as _;
 use proptest::prelude::*;
 use serde_json::json;
 
-use super::candidates::foreign_candidates;
+use super::candidates::{Candidates, foreign_candidates};
 use super::claims::fixture::{made_by_hand, provisioned};
 use super::observe::ObservedPool;
-use super::placement::moves_test::shard_on;
+use super::placement::moves_test::{shard_on, voters_of};
 use super::placement::{Candidate, PlacedShard, PodHealth, PodRole, ShardStage, Volume};
-use super::plan::{Plan, PoolHistory, candidate_count, current_pods, plan};
+use super::plan::{Plan, PoolHistory, plan};
 use super::replacement::{claim_of, claims_to_mark, class_of, desired_class};
 
 /// No volume of this class is ever provisioned.
@@ -53,6 +53,7 @@ struct Model {
     with_orphans: BTreeSet<PodName>,
     volumes: BTreeMap<PodName, Volume>,
     deleted_claims: usize,
+    zones: u32,
 }
 
 impl Model {
@@ -65,20 +66,18 @@ impl Model {
         let claims = (0..pods).map(|it| provisioned(pod("p", it).as_str()));
         Self {
             observed: ObservedPool {
-                pool: ShardPool::new("p", spec),
                 set: Some(set(pods, "slow")),
                 claims: claims.collect(),
-                pods: Vec::new(),
                 shards,
-                planned_replicas: 0,
                 streams: 1,
                 is_named: true,
-                has_owner_left: false,
+                ..ObservedPool::new(ShardPool::new("p", spec))
             },
             others: (0..5).map(|it| up(pod("old", it))).collect(),
             with_orphans: BTreeSet::new(),
             volumes: BTreeMap::new(),
             deleted_claims: 0,
+            zones: 0,
         }
     }
 
@@ -100,7 +99,7 @@ impl Model {
             [],
             "the set has the old class"
         );
-        self.observed.set = Some(set(current_pods(&self.observed), class));
+        self.observed.set = Some(set(self.observed.current_pods(), class));
     }
 
     fn has_logs(&self, pod: &PodName) -> bool {
@@ -114,17 +113,21 @@ impl Model {
 
     fn plan(&self) -> Plan {
         let observed = &self.observed;
-        let own = (0..candidate_count(observed)).map(|ordinal| {
+        let own = (0..12).map(|ordinal| {
             let pod = pod("p", ordinal);
             let has_volume =
                 claim_of(observed, &pod).is_some_and(|it| class_of(it) != UNKNOWN_CLASS);
-            let is_up = has_volume && ordinal < current_pods(observed);
+            let is_up = has_volume && ordinal < observed.current_pods();
             Candidate {
                 health: if is_up {
                     PodHealth::Up
                 } else {
-                    PodHealth::Unreachable
+                    PodHealth::Absent
                 },
+                zone: ordinal
+                    .checked_rem(self.zones)
+                    .filter(|_| is_up)
+                    .map(|zone| zone.to_string()),
                 may_have_logs: self.has_logs(&pod),
                 volume: self.volumes.get(&pod).copied(),
                 ..up(pod)
@@ -133,8 +136,11 @@ impl Model {
         let foreign = foreign_candidates("p-shards", &observed.shards, &self.others.iter());
         plan(
             observed,
-            own.chain(foreign).collect(),
-            Vec::new(),
+            &Candidates {
+                all: own.collect(),
+                ..Candidates::default()
+            },
+            foreign,
             PoolHistory::default(),
         )
     }
@@ -143,17 +149,18 @@ impl Model {
     fn settle(&mut self) -> Plan {
         for _ in 0..1_000 {
             let plan = self.plan();
+            assert_eq!(plan.moves.exposed_shards, 0);
             let class = desired_class(&self.observed).to_owned();
             let mut is_settled = plan.placements.is_empty()
                 && plan.replacement.discarded.is_empty()
-                && plan.pods == current_pods(&self.observed);
+                && plan.pods == self.observed.current_pods();
             for (uid, pods) in &plan.placements {
                 let shard = self.observed.shards.iter_mut().find(|it| it.shard == *uid);
                 let shard = shard.expect("a shard of the pool");
                 let kept = pods.iter().filter(|pod| shard.voters.contains(pod));
                 assert!(kept.count() >= shard.factor as usize, "a copy comes first");
                 shard.replicas = pods.clone();
-                shard.voters = pods.clone();
+                shard.voters = voters_of(shard);
                 shard.leader = pods.first().cloned();
             }
             for pod in &plan.replacement.discarded {
@@ -163,7 +170,7 @@ impl Model {
                     .retain(|it| it.name_any() != format!("data-{pod}"));
                 self.deleted_claims += 1;
             }
-            for ordinal in plan.pods..current_pods(&self.observed) {
+            for ordinal in plan.pods..self.observed.current_pods() {
                 assert!(!self.has_logs(&pod("p", ordinal)), "a pod with logs stays");
             }
             self.observed.set = Some(set(plan.pods, &class));
@@ -190,6 +197,7 @@ fn up(pod: PodName) -> Candidate {
         node: Some(pod.to_string()),
         zone: None,
         health: PodHealth::Up,
+        is_steady: false,
         may_have_logs: false,
         volume: None,
         role: PodRole::Stays,
@@ -238,6 +246,15 @@ proptest! {
         prop_assert_eq!(model.classes(), BTreeSet::from(["fast"]));
         prop_assert_eq!(model.deleted_claims, pods as usize);
     }
+}
+
+#[test]
+fn volumes_are_replaced_within_their_zones() {
+    let mut model = Model::new(3, shards(&[3, 3, 1], "p", 3));
+    model.zones = 3;
+    model.set_class("fast");
+    assert_eq!(model.plan().pods, 6);
+    assert_eq!((model.settle().pods, model.deleted_claims), (3, 3));
 }
 
 #[test]

@@ -2,11 +2,13 @@
 //! It does no I/O.
 //!
 //! ```text
-//! mark the claims ─► add a pod ─► move the replicas off one pod ─► delete its claim and pod ─► next pod ─► shrink
+//! mark the claims ─► add spare pods ─► move the replicas off one pod ─► delete its claim and pod ─► next pod ─► shrink
 //! ```
 //!
 //! **Invariant:** a claim is deleted only if it has no volume, or if no shard is assigned to its pod and the pod answers
 //! without a log.
+
+use std::collections::HashMap;
 
 use anabranch_crds::labels;
 use anabranch_crds::shard_pool::set_name;
@@ -15,13 +17,13 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use kube::ResourceExt as _;
 
-use super::claims::{has_volume, pod_of_claim};
+use super::claims::{has_volume, pod_of_claim, shard_pod_of};
 use super::observe::ObservedPool;
-use super::placement::{Candidate, PodHealth, PodRole, ShardStage};
+use super::placement::{Candidate, PodHealth, PodRole, Pool, ShardStage};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Replacement {
-    /// The number of pods that the pool needs during the replacement. It includes a spare pod for the first replicas.
+    /// The number of pods that the pool needs during the replacement. It includes spare pods for the first replicas.
     pub(super) pods: u32,
     /// Pods to delete with their claims now.
     pub(super) discarded: Vec<PodName>,
@@ -110,20 +112,21 @@ fn is_empty(observed: &ObservedPool, candidate: &Candidate) -> bool {
     !candidate.may_have_logs && replicas_on(observed, &candidate.pod).next().is_none()
 }
 
-/// Plans the next step of the replacement, and sets the role of each of the pool's `candidates`. The first
-/// `current_pods` of them exist.
-pub(super) fn plan_replacement(
-    observed: &ObservedPool,
-    candidates: &mut [Candidate],
-    current_pods: u32,
-) -> Replacement {
+/// Plans the next step of the replacement, and sets the role of each candidate of `pool`.
+pub(super) fn plan_replacement(observed: &ObservedPool, pool: &mut Pool) -> Replacement {
+    let current_pods = observed.current_pods();
+    let spare_count = pool.growth_step() as usize;
+    let candidates = &mut pool.candidates;
     let class = desired_class(observed);
     let mut plan = Replacement::default();
     let mut outdated = Vec::new();
     let mut last_with_logs = None;
+    let marked = observed.claims.iter().filter(|it| is_outdated(it, class));
+    let marked: HashMap<_, _> = marked
+        .filter_map(|claim| Some((shard_pod_of(claim)?, claim)))
+        .collect();
     for (index, candidate) in candidates.iter_mut().enumerate() {
-        let claim = claim_of(observed, &candidate.pod).filter(|claim| is_outdated(claim, class));
-        let Some(claim) = claim else {
+        let Some(&claim) = marked.get(&candidate.pod) else {
             continue;
         };
         candidate.role = if is_deleted(claim) {
@@ -149,7 +152,9 @@ pub(super) fn plan_replacement(
     if let Some(last) = last_with_logs {
         let spare = candidates[last + 1..]
             .iter()
-            .find(|candidate| candidate.health != PodHealth::Lost);
+            .filter(|candidate| candidate.health != PodHealth::Lost)
+            .take(spare_count)
+            .last();
         plan.pods = spare.map_or(0, |spare| spare.pod.ordinal() + 1);
     }
     if observed.set.is_none() || is_class_changed(observed) {
@@ -177,7 +182,8 @@ pub(super) fn plan_replacement(
 
     // A class that provides no volumes must stop the replacement at its first pod.
     let mut pods = candidates.iter().take(current_pods.max(plan.pods) as usize);
-    let awaited = pods.find(|candidate| candidate.health == PodHealth::Unreachable);
+    let awaited = pods
+        .find(|candidate| matches!(candidate.health, PodHealth::Unreachable | PodHealth::Absent));
     let step = if let Some(Candidate { pod, .. }) = awaited {
         format!("waiting for pod {pod}: kubectl describe pod/{pod} pvc/data-{pod}")
     } else {

@@ -22,11 +22,6 @@ const OBSERVE_ATTEMPTS: u32 = 10;
 const OBSERVE_INTERVAL: Duration = Duration::from_millis(50);
 
 impl PoolController {
-    /// Whether a rollout may soon be able to restart its next pod.
-    pub fn is_rolling_out(&self) -> bool {
-        self.rollouts.lock().is_busy(Instant::now())
-    }
-
     /// Reads the `StatefulSet` `name` after it was applied. It waits briefly until the status describes the new
     /// template.
     pub(super) async fn read_set(&self, name: &str) -> Result<StatefulSet, kube::Error> {
@@ -59,12 +54,15 @@ impl PoolController {
             .unchanged_since(&pool, &observed.pods, now);
         let is_replicated = observed.shards.iter().any(|shard| shard.factor > 1);
         let (Some(set), Some(health)) = (set, self.context.health.latest()) else {
-            self.apply_budget(observed, !is_replicated).await?;
+            self.apply_budget(observed, plan, !is_replicated).await?;
             return Ok(None);
         };
 
         let is_lost = |pod: &PodName| plan.moves.lost_pods.iter().any(|lost| lost.pod == *pod);
-        let pods = rollout_pods(set, &observed.pods, &health, is_lost);
+        let mut pods = rollout_pods(set, &observed.pods, &health, is_lost);
+        for pod in &mut pods {
+            pod.is_spare = plan.stuck_pods.contains(&pod.name);
+        }
         let is_current = health.observed_since > unchanged_since;
         let step = (may_restart && is_observed(set))
             .then(|| next_step(&pods, is_in_progress(observed), is_current));
@@ -72,7 +70,7 @@ impl PoolController {
         // The budget closes before a restart, so that a drain cannot take a second pod.
         let is_restarting = matches!(step, Some(Step::Restart(_)));
         let is_settled = !is_replicated || (is_current && !is_restarting);
-        self.apply_budget(observed, is_settled && tolerates_eviction(&pods))
+        self.apply_budget(observed, plan, is_settled && tolerates_eviction(&pods))
             .await?;
 
         let Some(mut step) = step else {
@@ -92,9 +90,16 @@ impl PoolController {
     async fn apply_budget(
         &self,
         observed: &ObservedPool,
+        plan: &Plan,
         tolerates_eviction: bool,
     ) -> Result<(), kube::Error> {
-        let budget = pod_disruption_budget(&observed.pool, tolerates_eviction);
+        let pods = plan.pool.candidates.iter().take(plan.pods as usize);
+        let needed = pods.filter(|candidate| !plan.is_dispensable(candidate));
+        let needed: Vec<_> = needed.map(|candidate| candidate.pod.as_str()).collect();
+        let only = (1..plan.pods as usize)
+            .contains(&needed.len())
+            .then_some(needed.as_slice());
+        let budget = pod_disruption_budget(&observed.pool, tolerates_eviction, only);
         self.apply(&budget, None).await?;
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Builds the status of a `ShardPool`. It does no I/O.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 
 use anabranch_crds::condition::{
     Condition, ConditionStatus, ConditionType, ConditionUpdate, Reason, find, record,
@@ -8,19 +8,17 @@ use anabranch_crds::condition::{
 use anabranch_crds::shard_pool::SET_NAME_LEN_MAX;
 use anabranch_crds::{ShardPoolStatus, Time, labels};
 use anabranch_domain::PodName;
-use k8s_openapi::api::core::v1::Pod;
 use kube::ResourceExt as _;
 
 use super::candidates::LostPod;
+use super::limits::{lack_of_pods, scaling_limited};
 use super::observe::ObservedPool;
-use super::placement::ShardStage;
+use super::placement::{PlacedShard, ShardStage};
 use super::plan::{Moves, Plan};
 use crate::health::conditions::{amend, list, not_ready, under_replication};
 use crate::health::{HealthReport, ShardWithFactor};
 use crate::resources::{selector_text, set_name};
 use crate::rollouts::{Rollout, is_ready};
-
-const ZONE: &str = "topology.kubernetes.io/zone";
 
 /// Counts the ready pods themselves, because they keep running while their `StatefulSet` is recreated.
 pub(super) fn ready_pods(observed: &ObservedPool) -> u32 {
@@ -214,7 +212,7 @@ fn degraded(size: &str, volumes: Option<&VolumeState>, moves: &Moves) -> Conditi
                 0 => "They have no replicas.".to_owned(),
                 lost => format!(
                     "{lost} replicas are replaced on other pods with free capacity, as soon as a majority of the replicas of their \
-                     shard answers. If no pod has capacity, increase maxReplicas (or replicas)."
+                     shard answers. In a pool with three zones, they stay in their zone. If no pod has capacity, increase maxReplicas (or replicas)."
                 ),
             };
             let objects: Vec<_> = moves
@@ -311,14 +309,14 @@ fn faults_of<'a>(
     }
 }
 
-/// Describes the problem if the pool's maximum number of pods is below a replication factor.
-fn lack_of_pods(observed: &ObservedPool) -> Option<String> {
-    let (_, pods_max) = observed.pool.spec.bounds();
-    let factor = observed.shards.iter().map(|shard| shard.factor).max()?;
-    (factor > pods_max).then(|| {
-        format!(
-            "the replication factor {factor} needs {factor} pods, but the limit is {pods_max}: increase maxReplicas (or replicas) of this ShardPool"
-        )
+/// The pods that must be ready for the pool to be. One that was added for the load counts only once it has run.
+fn needed_pods(observed: &ObservedPool, plan: &Plan) -> u32 {
+    let (pods_min, _) = observed.pool.spec.bounds();
+    let factors = observed.shards.iter().map(|shard| shard.factor);
+    let planned = plan.pool.candidates.iter().take(plan.pods as usize);
+    let added = planned.skip(factors.fold(pods_min, u32::max) as usize);
+    added.fold(plan.pods, |needed, pod| {
+        needed - u32::from(plan.is_dispensable(pod))
     })
 }
 
@@ -363,22 +361,20 @@ struct Spread<'a> {
     is_known: bool,
 }
 
-/// The spread of each replicated shard. `domain_of` returns the node or the zone of a pod.
-fn spreads(observed: &ObservedPool, domain_of: fn(&Pod) -> Option<&String>) -> Vec<Spread<'_>> {
-    let domain_by_pod: BTreeMap<_, _> = observed
-        .pods
-        .iter()
-        .filter_map(|pod| Some((pod.name_any(), domain_of(pod)?)))
-        .collect();
+/// The spread of each replicated shard. `domain_by_pod` has the nodes or the zones of the pods.
+fn spreads<'a>(
+    observed: &ObservedPool,
+    domain_by_pod: &'a HashMap<PodName, String>,
+) -> Vec<Spread<'a>> {
     observed
         .shards
         .iter()
-        .filter(|shard| shard.replicas.len() > 1)
-        .map(|shard| {
-            let domains: Vec<&String> = shard
-                .replicas
+        .map(PlacedShard::holders)
+        .filter(|pods| pods.len() > 1)
+        .map(|pods| {
+            let domains: Vec<&String> = pods
                 .iter()
-                .filter_map(|pod| domain_by_pod.get(pod.as_str()).copied())
+                .filter_map(|pod| domain_by_pod.get(pod))
                 .collect();
             let replicas_in =
                 |domain: &String| domains.iter().filter(|other| **other == domain).count();
@@ -386,8 +382,8 @@ fn spreads(observed: &ObservedPool, domain_of: fn(&Pod) -> Option<&String>) -> V
                 single_point_of_failure: domains
                     .iter()
                     .copied()
-                    .find(|domain| replicas_in(domain) * 2 >= shard.replicas.len()),
-                is_known: domains.len() == shard.replicas.len(),
+                    .find(|domain| replicas_in(domain) * 2 >= pods.len()),
+                is_known: domains.len() == pods.len(),
             }
         })
         .collect()
@@ -396,8 +392,13 @@ fn spreads(observed: &ObservedPool, domain_of: fn(&Pod) -> Option<&String>) -> V
 /// Sets the condition `SharedZone`. Pods on one node share a zone, also without labels.
 fn record_zones(conditions: &mut Vec<Condition>, observed: &ObservedPool, now: Time) {
     let kind = ConditionType::SharedZone;
-    let nodes = spreads(observed, |pod| pod.spec.as_ref()?.node_name.as_ref());
-    let zones = spreads(observed, |pod| pod.labels().get(ZONE));
+    let node_by_pod = observed.pods.iter().filter_map(|pod| {
+        let node = pod.spec.as_ref()?.node_name.clone()?;
+        Some((pod.name_any().parse().ok()?, node))
+    });
+    let node_by_pod = node_by_pod.collect();
+    let nodes = spreads(observed, &node_by_pod);
+    let zones = spreads(observed, &observed.zones);
     let at_risk = |shards: &[Spread<'_>], place: &str, advice: &str| {
         let names: Vec<_> = shards
             .iter()
@@ -410,8 +411,13 @@ fn record_zones(conditions: &mut Vec<Condition>, observed: &ObservedPool, now: T
     };
 
     let advice = "if another node has room, evict one of the pods on that node";
-    let text = at_risk(&nodes, "node", advice)
-        .or_else(|| at_risk(&zones, "zone", "give the pool pods in three zones"));
+    let text = at_risk(&nodes, "node", advice).or_else(|| {
+        at_risk(
+            &zones,
+            "zone",
+            "replicas move as soon as pods in three zones have room",
+        )
+    });
     let update = if let Some(text) = text {
         ConditionUpdate::holds(kind, Reason::ZoneNotRedundant, text)
     } else if !zones.is_empty() && zones.iter().all(|spread| spread.is_known) {
@@ -424,27 +430,6 @@ fn record_zones(conditions: &mut Vec<Condition>, observed: &ObservedPool, now: T
         return;
     };
     record(conditions, update, observed.pool.metadata.generation, now);
-}
-
-fn scaling_limited(observed: &ObservedPool, plan: &Plan) -> ConditionUpdate {
-    let kind = ConditionType::ScalingLimited;
-    if let Some(text) = lack_of_pods(observed) {
-        return ConditionUpdate::holds(kind, Reason::LimitReached, text);
-    }
-    let text = match (plan.unassigned_shards, plan.moves.blocked_shards) {
-        (0, 0) => {
-            let text = "every shard is assigned to pods";
-            return ConditionUpdate::does_not_hold(kind, Reason::NotDetected, text);
-        }
-        (0, blocked) => format!(
-            "no pod has room for {blocked} shards that have to move: increase maxReplicas (or replicas), shardsPerPod or \
-             storage.size of this ShardPool"
-        ),
-        (unassigned, _) => format!(
-            "{unassigned} shards are not assigned to pods: increase maxReplicas (or replicas) or shardsPerPod of this ShardPool"
-        ),
-    };
-    ConditionUpdate::holds(kind, Reason::LimitReached, text)
 }
 
 /// The whole status of a pool after a reconcile.
@@ -468,7 +453,7 @@ pub(super) fn status(
     let mut conditions = known.conditions;
     let mut set_condition = |update| record(&mut conditions, update, generation, now);
     let faults = shard_faults(observed, health);
-    set_condition(if ready >= plan.pods {
+    set_condition(if ready >= needed_pods(observed, plan) {
         faults
             .not_ready
             .unwrap_or_else(|| pods_are_ready(ready, plan.pods))

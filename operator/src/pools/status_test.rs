@@ -1,7 +1,8 @@
 use anabranch_crds::{ShardPool, ShardPoolSpec};
 use serde_json::json;
 
-use super::super::placement::{Occupancy, PlacedShard, ShardStage};
+use super::super::candidates::Candidates;
+use super::super::placement::{Occupancy, Traffic};
 use super::super::plan::{PoolHistory, plan};
 use super::*;
 use crate::health::fixture::{Observer, SHARD, pod};
@@ -9,7 +10,12 @@ use crate::health::fixture::{Observer, SHARD, pod};
 /// The status of an empty pool after reconciles with these outcomes.
 fn status_after(name: &str, outcomes: &[Outcome]) -> ShardPoolStatus {
     let mut observed = empty_pool(name);
-    let plan = plan(&observed, Vec::new(), Vec::new(), PoolHistory::default());
+    let plan = plan(
+        &observed,
+        &Candidates::default(),
+        Vec::new(),
+        PoolHistory::default(),
+    );
     for outcome in outcomes {
         observed.pool.status = Some(status(&observed, &plan, outcome, None, now()));
     }
@@ -21,24 +27,14 @@ fn now() -> Time {
 }
 
 fn empty_pool(name: &str) -> ObservedPool {
-    ObservedPool {
-        pool: ShardPool::new(name, ShardPoolSpec::default()),
-        set: None,
-        claims: Vec::new(),
-        pods: Vec::new(),
-        shards: Vec::new(),
-        planned_replicas: 0,
-        streams: 0,
-        is_named: false,
-        has_owner_left: false,
-    }
+    ObservedPool::new(ShardPool::new(name, ShardPoolSpec::default()))
 }
 
 /// A pool without a `StatefulSet`, with the shard of [`Observer`] and a ready pod in each of `zones`.
 fn pool_in(zones: &[&str]) -> ObservedPool {
-    let ready_pod = |(ordinal, zone)| {
+    let ready_pod = |(ordinal, _)| {
         let pod = json!({
-            "metadata": { "name": pod(ordinal), "labels": { ZONE: zone } },
+            "metadata": { "name": pod(ordinal) },
             "status": { "conditions": [{ "type": "Ready", "status": "True" }] },
         });
         serde_json::from_value(pod).expect("a pod")
@@ -51,10 +47,15 @@ fn pool_in(zones: &[&str]) -> ObservedPool {
         leader: None,
         stage: ShardStage::Serving,
         occupancy: Occupancy::Open,
-        load: 0,
+        traffic: Traffic::default(),
+        is_renewable: false,
     };
     ObservedPool {
         pods: (0..).zip(zones).map(ready_pod).collect(),
+        zones: (0..)
+            .map(pod)
+            .zip(zones.iter().map(ToString::to_string))
+            .collect(),
         shards: vec![shard],
         ..empty_pool("p")
     }
@@ -63,7 +64,7 @@ fn pool_in(zones: &[&str]) -> ObservedPool {
 fn status_of(observed: &ObservedPool, health: &HealthReport) -> ShardPoolStatus {
     let mut plan = plan(
         &empty_pool("p"),
-        Vec::new(),
+        &Candidates::default(),
         Vec::new(),
         PoolHistory::default(),
     );
@@ -99,7 +100,7 @@ fn replicas_do_not_move_without_a_majority() {
     observed.shards[0].voters.pop();
     let mut plan = plan(
         &empty_pool("p"),
-        Vec::new(),
+        &Candidates::default(),
         Vec::new(),
         PoolHistory::default(),
     );
@@ -133,8 +134,8 @@ fn replicas_that_share_a_zone_are_reported_while_the_zones_are_known() {
     assert_eq!(shared_zone(&["a", "b"]), None, "the third is unknown");
 
     let mut drained = pool_in(&["a", "b", "c"]);
+    drained.zones.clear();
     for (pod, node) in drained.pods.iter_mut().zip(["one", "two", "two"]) {
-        pod.metadata.labels = None;
         pod.spec.get_or_insert_default().node_name = Some(node.to_owned());
     }
     let status = status_of(&drained, &health);

@@ -47,7 +47,7 @@ fn every_object_is_named_after_the_pool_and_owned_by_it() {
     let pool = pool();
     let service: Service = serde_json::from_value(service(&pool, 4569)).expect("a Service");
     let budget: PodDisruptionBudget =
-        serde_json::from_value(pod_disruption_budget(&pool, true)).expect("a budget");
+        serde_json::from_value(pod_disruption_budget(&pool, true, None)).expect("a budget");
     let policy: NetworkPolicy =
         serde_json::from_value(network_policy(&pool, &pods())).expect("a policy");
     for metadata in [
@@ -68,8 +68,12 @@ fn every_object_is_named_after_the_pool_and_owned_by_it() {
 #[test]
 fn no_pod_is_evicted_while_a_shard_misses_a_replica() {
     for (tolerates_eviction, allowed) in [(true, 1), (false, 0)] {
-        let budget = pod_disruption_budget(&pool(), tolerates_eviction);
+        let budget = pod_disruption_budget(&pool(), tolerates_eviction, None);
         assert_eq!(budget["spec"]["maxUnavailable"], allowed);
+        let of_some =
+            pod_disruption_budget(&pool(), tolerates_eviction, Some(&["p-0", "p-1", "p-3"]));
+        assert_eq!(of_some["spec"]["minAvailable"], 3 - allowed);
+        assert!(of_some["spec"]["maxUnavailable"].is_null());
     }
 }
 

@@ -14,6 +14,6 @@ mod plan;
 mod tracker;
 
 pub(crate) use apply::{restart, stop_rolling_update};
-pub(crate) use observe::{is_observed, is_ready, rollout_pods};
+pub(crate) use observe::{is_observed, is_ready, rollout_pods, start_failure};
 pub(crate) use plan::{Step, next_step, tolerates_eviction};
 pub(crate) use tracker::{Rollout, RolloutTracker};

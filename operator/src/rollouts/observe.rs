@@ -1,5 +1,7 @@
 //! Combines what Kubernetes and the shard pods say about each pod of a `StatefulSet`. It does no I/O.
 
+use std::collections::HashMap;
+
 use anabranch_domain::PodName;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Pod, PodSpec, PodStatus};
@@ -33,8 +35,9 @@ pub(crate) fn rollout_pods(
         .and_then(|status| status.update_revision.as_ref());
     let ordinals = 0..set.spec.replicas.unwrap_or(0);
     let names = ordinals.map_while(|ordinal| format!("{}-{ordinal}", set.name_any()).parse().ok());
+    let by_name: HashMap<_, _> = pods.iter().map(|pod| (pod.name_any(), pod)).collect();
     let observe = |name: PodName| {
-        let pod = pods.iter().find(|pod| pod.name_any() == name.as_str());
+        let pod = by_name.get(name.as_str()).copied();
         let is_outdated = |pod: &Pod| current.is_some() && pod.labels().get(REVISION) != current;
         RolloutPod {
             state: match pod.map_or(PodState::Missing, state) {
@@ -53,6 +56,12 @@ pub(crate) fn rollout_pods(
                 set.spec.template.spec.as_ref(),
             ),
             is_lost: is_lost(&name),
+            is_spare: false,
+            has_node: pod.is_some_and(|pod| {
+                pod.spec
+                    .as_ref()
+                    .is_some_and(|spec| spec.node_name.is_some())
+            }),
             blockers: health.blockers(&name),
             name,
         }
@@ -78,6 +87,14 @@ fn is_incompatible(pod: Option<&PodSpec>, template: Option<&PodSpec>) -> bool {
 
 pub(crate) fn is_ready(pod: &Pod) -> bool {
     state(pod) == PodState::Ready
+}
+
+/// Why the pod cannot start, in the words of the scheduler or the kubelet.
+pub(crate) fn start_failure(pod: &Pod) -> Option<String> {
+    match state(pod) {
+        PodState::Stuck(reason) => Some(reason),
+        _ => None,
+    }
 }
 
 pub(super) fn state(pod: &Pod) -> PodState {

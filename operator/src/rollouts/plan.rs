@@ -28,6 +28,9 @@ pub(crate) struct RolloutPod {
     pub(crate) is_incompatible: bool,
     /// Its replicas are replaced on other pods.
     pub(crate) is_lost: bool,
+    /// The pod has no data, and has not started in time.
+    pub(crate) is_spare: bool,
+    pub(crate) has_node: bool,
     /// The shards that have no caught-up majority without the pod.
     pub(crate) blockers: Vec<String>,
 }
@@ -92,6 +95,10 @@ pub(crate) fn next_step(
     let is_template_proven = pods.iter().any(|pod| !pod.is_outdated && pod.is_healthy());
     // A template that cannot be scheduled makes its first pod seem lost, so that pod is still awaited.
     let is_skipped = |pod: &RolloutPod| {
+        if pod.is_spare {
+            // Only a container that fails says something about the template.
+            return is_template_proven || !pod.has_node || !matches!(pod.state, PodState::Stuck(_));
+        }
         pod.is_lost && (is_template_proven || pod.state == PodState::Terminating)
     };
     let awaited = pods

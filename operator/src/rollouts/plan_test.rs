@@ -18,6 +18,8 @@ fn pods(descriptions: &[&str]) -> Vec<RolloutPod> {
             is_reachable: has("answering") || (state.is_none() && !has("silent")),
             is_incompatible: has("plain"),
             is_lost: has("lost"),
+            is_spare: has("spare"),
+            has_node: !has("unscheduled") && !has("missing"),
             state: state.map_or(PodState::Ready, |(_, state)| state),
             blockers: blocker.into_iter().collect(),
         }
@@ -127,4 +129,14 @@ fn a_lost_pod_does_not_block_for_ever() {
     assert_eq!(restarted(&["old terminating lost", "old", "old"]), Some(2));
     assert_eq!(restarted(&["stuck lost", "old", "new"]), Some(1));
     assert_eq!(step(&["stuck lost", "new", "new"]), Step::Complete);
+}
+
+#[test]
+fn a_pod_without_data_holds_up_a_rollout_only_if_it_shows_that_the_template_is_bad() {
+    for spare in ["spare stuck unscheduled", "spare missing", "spare unready"] {
+        assert_eq!(restarted(&["old", "old", spare]), Some(1), "{spare}");
+        assert_eq!(step(&["", "", spare]), Step::Complete, "{spare}");
+    }
+    assert_eq!(restarted(&["old", "old", "spare stuck"]), None);
+    assert_eq!(restarted(&["old", "", "spare stuck"]), Some(0));
 }

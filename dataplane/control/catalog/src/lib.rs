@@ -23,7 +23,7 @@ pub mod tasks;
 use std::sync::Arc;
 
 use anabranch_domain::catalog::{Change, ChangeError, Snapshot, Stream};
-use anabranch_domain::{PodName, ShardId, Timestamp};
+use anabranch_domain::{PodName, ShardId, StreamName, Timestamp};
 use anabranch_store::StoreError;
 pub use autoscaler::Autoscaler;
 pub use backup_report::{BackupReport, BackupState, PartialRestore};
@@ -69,6 +69,11 @@ pub trait Catalog: Send + Sync + 'static {
     /// in a cluster.
     fn opened_at(&self) -> Option<Timestamp> {
         None
+    }
+
+    /// Whether the running reshard of the stream must not begin yet, because its shards would not fit on the pods.
+    fn holds_back_reshard(&self, _stream: &StreamName) -> bool {
+        false
     }
 
     /// Whether a stream that is created through the API can get a replica on this existing pod.

@@ -17,15 +17,18 @@ enum Trigger {
     WriteLoadHigh,
     WriteLoadLow,
     ShardCountOutOfRange,
+    /// The operator replaces shards to move their load to other pods.
+    Rebalance,
 }
 
 impl Trigger {
-    const ALL: [Self; 5] = [
+    const ALL: [Self; 6] = [
         Self::WriteLoadUneven,
         Self::ConsumerLag,
         Self::WriteLoadHigh,
         Self::WriteLoadLow,
         Self::ShardCountOutOfRange,
+        Self::Rebalance,
     ];
 
     const fn name(self) -> &'static str {
@@ -35,6 +38,7 @@ impl Trigger {
             Self::WriteLoadHigh => "WriteLoadHigh",
             Self::WriteLoadLow => "WriteLoadLow",
             Self::ShardCountOutOfRange => "ShardCountOutOfRange",
+            Self::Rebalance => "Rebalance",
         }
     }
 }

@@ -2,119 +2,89 @@
 
 use anabranch_domain::{PodName, ShardUid};
 
-use super::pod_loads::{PodLoads, ReplicaRole};
-use super::pool::{Candidate, PlacedShard, PodHealth, Pool, REPLICAS_PER_POD_MAX, replicas_of};
+use super::pod_loads::PodLoads;
+use super::pool::{PlacedShard, Pool, REPLICAS_PER_POD_MAX};
+use super::room::Room;
+use super::zones::Zones;
 
-/// Whether a pod may get a replica. Pods that do not run yet are eligible, because a new pool has no others.
-fn is_eligible(candidate: &Candidate) -> bool {
-    candidate.health != PodHealth::Lost
+/// The slots for further open shards on the pods that have run.
+pub fn free_slots(pool: &Pool) -> Room {
+    let zones = Zones::of(pool);
+    let open = || pool.shards.iter().filter(|shard| shard.takes_slot());
+    let assigned = open().filter(|shard| !shard.replicas.is_empty());
+    let factor = assigned.map(|shard| shard.factor).max().unwrap_or(0);
+    if Room::offered_by(pool, &zones, 1).shards(factor) == 0 {
+        return Room::default();
+    }
+
+    // The last fifth is left for the shards that merges and accepted reshards create.
+    let replicas = Room::offered_by(pool, &zones, REPLICAS_PER_POD_MAX / 5 * 4)
+        .minus(Room::needed_by(pool.shards.iter()));
+    Room::offered_by(pool, &zones, pool.shards_per_pod)
+        .minus(Room::needed_by(open()))
+        .combined(replicas, u64::min)
 }
 
-/// The best pod that answers, has a place and is not full. A replica on any other pod would have to wait for that pod.
-/// Returns `None` if a pod that is starting gives a better spread: the wait is better than two replicas on one node or
-/// in one zone, which one more outage would stop together.
-fn best_running_pod(loads: &PodLoads<'_>, shard: &PlacedShard, on: &[usize]) -> Option<usize> {
-    let best = loads
-        .best_target(shard, on, |candidate| candidate.health == PodHealth::Up)
-        .filter(|index| !loads.is_full(*index))?;
-    let colocated = |index: usize| loads.colocated_pairs(&[on, &[index]].concat());
-    let scheduled = loads.best_target(shard, on, |candidate| {
-        is_eligible(candidate) && candidate.node.is_some()
-    });
-    let is_spread = scheduled.is_none_or(|other| colocated(best) <= colocated(other));
-    is_spread.then_some(best)
-}
-
-/// Chooses pods for each new shard: on different nodes and zones where possible, and with the lowest load. The first
-/// pod becomes the leader. It is the one that answers and leads the fewest shards. Shards that do not fit are left out.
+/// Chooses pods for each new shard. The first pod becomes the leader. It is the one that answers and leads the least
+/// load. Shards that do not fit are left out.
 ///
-/// The places of the pool as a whole decide whether a shard fits. If the free ones are on too few pods, other pods are
+/// The slots of the zones as a whole decide whether a shard fits. If the free ones are on too few pods, other pods are
 /// overcommitted until replicas have moved. So a split never waits for a copy.
 pub fn assign_new_shards(pool: &Pool) -> Vec<(ShardUid, Vec<PodName>)> {
-    let mut loads = PodLoads::of(pool);
-    let staying = (0..pool.candidates.len())
-        .filter(|index| pool.stays(*index))
-        .filter(|index| is_eligible(&pool.candidates[*index]));
-    let pods = u32::try_from(staying.count()).unwrap_or(u32::MAX);
-    let existing = pool
+    let (new, existing): (Vec<_>, Vec<_>) = pool
         .shards
         .iter()
-        .filter(|shard| !shard.replicas.is_empty());
-    // Only open shards need a place, but the replicas of all shards need room.
-    let mut places = pods
-        .saturating_mul(pool.shards_per_pod)
-        .saturating_sub(replicas_of(
-            existing.clone().filter(|shard| shard.takes_place()),
-        ));
-    let mut room = pods
-        .saturating_mul(REPLICAS_PER_POD_MAX)
-        .saturating_sub(replicas_of(existing));
+        .partition(|shard| shard.replicas.is_empty());
+    if new.is_empty() {
+        return Vec::new();
+    }
 
-    // The pods of a new pool start one after the other, and the first must not get all shards.
-    let is_new_pool = pool.shards.iter().all(|shard| shard.replicas.is_empty());
+    let mut loads = PodLoads::of(pool);
+    // Only open shards need a slot, but the replicas of all shards need memory.
+    let open = existing.iter().copied().filter(|shard| shard.takes_slot());
+    let mut slots =
+        Room::offered_by(pool, &loads.zones, pool.shards_per_pod).minus(Room::needed_by(open));
+    let mut replicas = Room::offered_by(pool, &loads.zones, REPLICAS_PER_POD_MAX)
+        .minus(Room::needed_by(existing.into_iter()));
+
     let mut assigned = Vec::new();
-    for shard in pool.shards.iter().filter(|shard| shard.replicas.is_empty()) {
-        let needed_places = if shard.takes_place() { shard.factor } else { 0 };
-        if needed_places > places || shard.factor > room {
+    for shard in new {
+        let needed_replicas = Room::for_shards(1, shard.factor);
+        let needed_slots = Room::for_shards(shard.takes_slot().into(), shard.factor);
+        if !slots.covers(needed_slots) || !replicas.covers(needed_replicas) {
             continue;
         }
-
-        let mut chosen = Vec::new();
-        while chosen.len() < shard.replica_count() {
-            let running = best_running_pod(&loads, shard, &chosen).filter(|_| !is_new_pool);
-            let Some(index) = running.or_else(|| loads.best_pod(shard, &chosen, is_eligible))
-            else {
-                break;
-            };
-            chosen.push(index);
-        }
-        if chosen.len() < shard.replica_count() {
+        // A lost pod keeps the place of its zone, while the other replicas serve.
+        let may_use_lost = loads.zones.is_rule_in_force() && shard.factor > 1;
+        let is_allowed = |index| may_use_lost || !pool.is_gone(index);
+        let Some(mut pods) = loads.completed(shard, Vec::new(), is_allowed) else {
             continue;
-        }
+        };
 
-        places -= needed_places;
-        room -= shard.factor;
-        chosen.sort_unstable_by_key(|index| {
-            let is_down = !is_new_pool && pool.candidates[*index].health != PodHealth::Up;
-            (is_down, loads.leaders(*index), *index)
-        });
-        for (position, index) in chosen.iter().enumerate() {
-            loads.add(*index, shard, ReplicaRole::at(position));
-        }
-
-        let pods = chosen
-            .iter()
-            .map(|index| pool.candidates[*index].pod.clone());
-        assigned.push((shard.shard, pods.collect()));
+        slots = slots.minus(needed_slots);
+        replicas = replicas.minus(needed_replicas);
+        pods.sort_unstable_by_key(|&index| (!pool.is_up(index), loads.leaders(index), index));
+        loads.reassign(shard, &[], &pods);
+        assigned.push((shard.shard, pool.names_of(&pods)));
     }
     assigned
 }
 
 /// Adds pods to shards with fewer replicas than their replication factor. Shards that do not fit are left out.
 pub fn add_missing_replicas(pool: &Pool) -> Vec<(ShardUid, Vec<PodName>)> {
-    let mut loads = PodLoads::of(pool);
+    let is_short =
+        |shard: &&PlacedShard| (1..shard.replica_count()).contains(&shard.replicas.len());
+    let mut loads = None;
     let mut assigned = Vec::new();
-    for shard in pool
-        .shards
-        .iter()
-        .filter(|shard| !shard.replicas.is_empty())
-    {
-        let mut on = pool.indexes_of(&shard.replicas);
-        let current_count = on.len();
-        if current_count < shard.replicas.len() || current_count >= shard.replica_count() {
-            continue;
-        }
-        while on.len() < shard.replica_count() {
-            let running = best_running_pod(&loads, shard, &on);
-            let Some(index) = running.or_else(|| loads.best_target(shard, &on, is_eligible)) else {
-                break;
-            };
-            loads.add(index, shard, ReplicaRole::Follower);
-            on.push(index);
-        }
-        if on.len() == shard.replica_count() {
-            let pods = on.iter().map(|index| pool.candidates[*index].pod.clone());
-            assigned.push((shard.shard, pods.collect()));
+    for shard in pool.shards.iter().filter(is_short) {
+        let loads = loads.get_or_insert_with(|| PodLoads::of(pool));
+        let before = pool.indexes_of(&shard.replicas);
+        let is_allowed = |index| !pool.is_gone(index) && loads.has_slot_for(shard, index);
+        if before.len() == shard.replicas.len()
+            && let Some(after) = loads.completed(shard, before.clone(), is_allowed)
+        {
+            loads.reassign(shard, &before, &after);
+            assigned.push((shard.shard, pool.names_of(&after)));
         }
     }
     assigned
@@ -122,6 +92,7 @@ pub fn add_missing_replicas(pool: &Pool) -> Vec<(ShardUid, Vec<PodName>)> {
 
 #[cfg(test)]
 mod tests {
+    use super::super::PodHealth;
     use super::super::moves_test::{candidates, ordinals, shard_on};
     use super::*;
 
@@ -131,6 +102,7 @@ mod tests {
             candidates: candidates(pods),
             target_pods: pods,
             shards_per_pod,
+            required_zones: 0,
         }
     }
 
@@ -247,8 +219,6 @@ mod tests {
         assert_eq!(assigned(with_last_down(shards(), 3, 10)), [0, 1, 2]);
         let single = vec![shard_on(1, &[0], 1), shard_on(2, &[], 1)];
         assert_eq!(assigned(with_last_down(single, 2, 1)), [1], "no place");
-        let first = vec![shard_on(1, &[], 1), shard_on(2, &[], 1)];
-        assert_eq!(assigned(with_last_down(first, 2, 10)), [0, 1], "a new pool");
         let raised = vec![shard_on(1, &[0], 3), shard_on(2, &[0, 1, 2], 3)];
         let added = add_missing_replicas(&with_last_down(raised, 4, 10));
         assert_eq!(ordinals(&added), [[0, 1, 2]]);

@@ -4,7 +4,7 @@ use anabranch_domain::PodName;
 use proptest::prelude::*;
 
 use super::moves_test::{
-    adopt_assignments, candidates, loads, move_until_done, ordinals, pool, shard_on,
+    adopt_assignments, candidates, loads, move_until_done, ordinals, pool, shard_on, writes,
 };
 use super::pool::REPLICAS_PER_POD_MAX;
 use super::*;
@@ -12,7 +12,6 @@ use super::*;
 const LIMITS: PoolLimits = PoolLimits {
     pods_min: 1,
     pods_max: 6,
-    shards_per_pod: 10,
 };
 
 fn shards(count: u32, on: &[u32], factor: u32, occupancy: Occupancy) -> Vec<PlacedShard> {
@@ -35,7 +34,7 @@ fn pool_of(groups: &[Vec<PlacedShard>], pods: u32) -> Pool {
         });
     Pool {
         candidates: candidates(LIMITS.pods_max),
-        shards_per_pod: LIMITS.shards_per_pod,
+        shards_per_pod: 10,
         ..pool(numbered.collect(), pods)
     }
 }
@@ -52,7 +51,7 @@ fn fill_volumes(pool: &mut Pool, percents: &[u64]) {
 /// Sizes the pool and assigns its new shards, as the controller does. Returns their pods.
 fn place(pool: &mut Pool, limits: PoolLimits) -> Vec<Vec<u32>> {
     let sizing = Sizing::of(pool.target_pods);
-    pool.target_pods = required_pods(&pool.shards, &pool.candidates, limits, sizing).target;
+    pool.target_pods = required_pods(pool, limits, sizing).target;
     let assigned = assign_new_shards(pool);
     for (uid, pods) in &assigned {
         let mut found = pool.shards.iter_mut().filter(|it| it.shard == *uid);
@@ -72,7 +71,11 @@ fn at_most(pods_max: u32) -> PoolLimits {
 fn closed_shards_take_no_place() {
     let closed = shards(500, &[0], 1, Occupancy::Closed);
     let mut pool = pool_of(&[closed, shards(11, &[], 1, Occupancy::Open)], 1);
-    assert_eq!(free_replicas(&pool, LIMITS, Sizing::of(1)), 49);
+    let grown = Pool {
+        target_pods: 6,
+        ..pool.clone()
+    };
+    assert_eq!(free_slots(&grown).shards(1), 49);
     assert_eq!(place(&mut pool, at_most(1)).len(), 10);
 }
 
@@ -127,8 +130,8 @@ fn a_pool_shrinks_only_if_the_remaining_volumes_have_room() {
             is_draining,
             ..Sizing::of(2)
         };
-        let pods = required_pods(&pool.shards, &pool.candidates, LIMITS, sizing);
-        assert_eq!((pods.target, pods.total), (expected, 2), "{percents:?}");
+        let pods = required_pods(&pool, LIMITS, sizing);
+        assert_eq!((pods.target, pods.occupied), (expected, 2), "{percents:?}");
     }
     pool.candidates[1] = Candidate {
         health: PodHealth::Unreachable,
@@ -157,39 +160,27 @@ fn the_number_of_closed_replicas_is_bounded() {
         pool_of(&[closed, shards(1, &[], 1, Occupancy::Open)], 1)
     };
     let mut nearly = with_closed(REPLICAS_PER_POD_MAX - 1);
-    assert_eq!(free_replicas(&nearly, at_most(1), Sizing::of(1)), 0);
+    assert_eq!(free_slots(&nearly).shards(1), 0);
     assert_eq!(place(&mut nearly.clone(), at_most(1)), [[0]]);
     assert_eq!(place(&mut nearly, LIMITS), [[1]]);
     assert!(place(&mut with_closed(REPLICAS_PER_POD_MAX), at_most(1)).is_empty());
 }
 
 #[test]
-fn free_capacity_includes_future_pods_unless_one_is_missing() {
-    use PodHealth::{Lost, Unreachable, Up};
-    for (health, pods_max, factor, planned_replicas, expected) in [
-        (&[Up, Up][..], 4, 1, 0, 39),
-        (&[Up, Up], 4, 1, 9, 30),
-        (&[Up, Up, Up], 3, 3, 0, 27),
-        // The third pod finds no node, so a fourth would not either.
-        (&[Up, Up, Unreachable], 4, 1, 0, 19),
-        (&[Unreachable], 4, 1, 0, 0),
+fn the_free_slots_are_those_of_the_pods_that_have_run() {
+    use PodHealth::{Absent, Lost, Unreachable, Up};
+    for (third, factor, expected) in [
+        (Up, 3, 9),
+        (Unreachable, 3, 9),
+        (Absent, 1, 19),
+        (Lost, 1, 19),
         // A new shard would not find three pods.
-        (&[Up, Up, Lost], 3, 3, 0, 0),
-        // The pods above the maximum are being drained.
-        (&[Up, Up, Up], 1, 1, 0, 9),
+        (Lost, 3, 0),
     ] {
-        let pods = u32::try_from(health.len()).expect("small");
         let on: Vec<_> = (0..factor).collect();
-        let mut pool = pool_of(&[shards(1, &on, factor, Occupancy::Open)], pods);
-        for (candidate, health) in pool.candidates.iter_mut().zip(health) {
-            candidate.health = *health;
-        }
-        let sizing = Sizing {
-            planned_replicas,
-            ..Sizing::of(pods)
-        };
-        let free = free_replicas(&pool, at_most(pods_max), sizing);
-        assert_eq!(free, expected, "{health:?}, at most {pods_max}");
+        let mut pool = pool_of(&[shards(1, &on, factor, Occupancy::Open)], 3);
+        pool.candidates[2].health = third;
+        assert_eq!(free_slots(&pool).shards(factor), expected, "{third:?}");
     }
 }
 
@@ -205,15 +196,15 @@ proptest! {
             let factor = if is_replicated { 3 } else { 1 };
             let on: Vec<_> = (first..first + factor).map(|it| it % pods).collect();
             let occupancy = if is_closed { Occupancy::Closed } else { Occupancy::Open };
-            PlacedShard { occupancy, load: kib << 10, ..shard_on(0, &on, factor) }
+            PlacedShard { occupancy, traffic: writes(kib << 10), ..shard_on(0, &on, factor) }
         });
         let existing: Vec<_> = existing.collect();
-        let count = free_replicas(&pool_of(std::slice::from_ref(&existing), pods), LIMITS, Sizing::of(pods)) / factor;
+        let count = free_slots(&pool_of(std::slice::from_ref(&existing), LIMITS.pods_max)).shards(factor);
         let mut pool = pool_of(&[existing, shards(count, &[], factor, Occupancy::Open)], pods);
         fill_volumes(&mut pool, &percents);
         prop_assert_eq!(place(&mut pool, LIMITS).len(), count as usize);
         move_until_done(&mut pool, true);
-        let open_on = |pod: &PodName| pool.shards.iter().filter(|it| it.takes_place() && it.replicas.contains(pod)).count();
+        let open_on = |pod: &PodName| pool.shards.iter().filter(|it| it.takes_slot() && it.replicas.contains(pod)).count();
         let are_volumes_full = percents.iter().any(|it| *it > 80);
         prop_assert!(are_volumes_full || pool.candidates.iter().all(|it| open_on(&it.pod) <= 10), "{pool:?}");
     }

@@ -1,4 +1,4 @@
-//! The output of placement: a change of the pods of one shard.
+//! The output of placement: changes of the pods of shards.
 
 use anabranch_domain::{PodName, ShardUid};
 
@@ -10,7 +10,7 @@ pub enum MoveCause {
     Drain,
     /// Pods have different loads, or replicas share a node or zone.
     Balance,
-    /// Pods lead different numbers of shards. No records are copied.
+    /// Pods lead different loads. No records are copied.
     Leaders,
     /// The next step of a move that has started.
     Finish,
@@ -22,4 +22,14 @@ pub struct PlacementChange {
     /// The shard's new pods. The first one becomes the leader.
     pub pods: Vec<PodName>,
     pub cause: MoveCause,
+}
+
+/// The result of one round of planning.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PlannedMoves {
+    pub changes: Vec<PlacementChange>,
+    /// Shards that a reshard should replace, because their successors would go to pods with less load.
+    pub renewals: Vec<ShardUid>,
+    /// The number of shards that have to move, and for which no pod has room.
+    pub blocked_shards: usize,
 }

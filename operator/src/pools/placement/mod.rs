@@ -4,26 +4,34 @@
 //! voters and leader.
 //!
 //! ```text
-//! move a replica from B to D:   A B C ──► A B C D ──► (all vote) ──► (a remaining pod leads) ──► A C D
+//! move a replica from B to D:   A B C ──► A C D B ──► (D votes in place of B) ──► A C D
 //! B is lost:                    A B C ──► A C D, if A and C are a majority
 //! ```
+//!
+//! **Invariants.** If the pool spans three zones, no step gives one zone half of a shard's voters. No replica is assigned
+//! to a pod that has never run.
 
 mod assign;
+mod balance;
 mod change;
-mod leaders;
 mod moves;
 mod pod_loads;
 mod pool;
 mod pool_size;
+mod room;
+mod round;
+mod zones;
 
-pub use assign::{add_missing_replicas, assign_new_shards};
-pub use change::{MoveCause, PlacementChange};
-pub use moves::{blocked_shards, plan_moves};
+pub use assign::{add_missing_replicas, assign_new_shards, free_slots};
+pub use change::{MoveCause, PlacementChange, PlannedMoves};
+pub use moves::plan_moves;
 pub use pool::{
     Candidate, DisplacedReplicas, Occupancy, PlacedShard, PodHealth, PodRole, Pool, ShardStage,
-    Volume,
+    Traffic, Volume,
 };
-pub use pool_size::{PoolLimits, RequiredPods, Sizing, free_replicas, required_pods};
+pub use pool_size::{PoolLimits, RequiredPods, Sizing, required_pods};
+pub use room::Room;
+pub use zones::Zones;
 
 #[cfg(test)]
 mod capacity_test;

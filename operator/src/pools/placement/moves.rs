@@ -1,358 +1,214 @@
-//! Moves replicas between pods.
+//! Plans the moves that are necessary: off lost and leaving pods, and out of a zone that has too many of a shard's
+//! replicas. Moves for balance get what is left of a round.
 //!
-//! **Invariants.** A replica is removed only if all remaining ones vote and answer and one of them leads, or if its pod
-//! is lost and a majority of the voters answers. Moves for balance start one at a time, and only while every pod
-//! answers and no other move is in progress. Each of them improves the balance, so they end.
+//! **Invariant:** a pod leaves a shard's list only if all remaining ones vote, or if a pod of the list is gone and a
+//! majority of the voters answers.
 
-use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use super::balance::{balance_leaders, balance_replicas};
+use super::change::{MoveCause, PlannedMoves};
+use super::pool::{PlacedShard, PodHealth, PodRole, Pool, ShardStage};
+use super::room::Room;
+use super::round::{Movable, Move, Round};
 
-use anabranch_domain::PodName;
-
-use super::change::{MoveCause, PlacementChange};
-use super::leaders::balance_leaders;
-use super::pod_loads::{PodLoads, ReplicaRole};
-use super::pool::{Candidate, PlacedShard, PodHealth, PodRole, Pool, ShardStage};
-
-/// Shards of a pool that move at the same time. A pod receives one shard at a time.
-const CONCURRENT_MOVES: usize = 4;
-
-/// The moves to start now. `is_steady` says that the health of all pods has been unchanged for a while.
-pub fn plan_moves(pool: &Pool, is_steady: bool) -> Vec<PlacementChange> {
-    let mut changes = Vec::new();
-    let mut active = ActiveMoves::of(pool);
-    let assigned_shards = || {
-        pool.shards
-            .iter()
-            .filter(|shard| !shard.replicas.is_empty())
+/// The moves to start now, and the next steps of those that are running.
+pub fn plan_moves(pool: &Pool) -> PlannedMoves {
+    let round = Round::new(pool);
+    let slots = Room::offered_by(pool, &round.loads.zones, pool.shards_per_pod);
+    let open = pool.shards.iter().filter(|shard| shard.takes_slot());
+    let needed = Room::needed_by(open.filter(|shard| !shard.replicas.is_empty()));
+    let mut planner = Planner {
+        pool,
+        round,
+        has_enough_slots: slots.covers(needed),
+        has_necessary_moves: false,
     };
-    for shard in assigned_shards().filter(|shard| shard.stage != ShardStage::Retained) {
-        let change = if shard.replicas.len() > shard.replica_count() {
-            remove_replicas(pool, &active.loads, shard)
+
+    let mut movable = Vec::new();
+    for shard in &pool.shards {
+        let pods = pool.indexes_of(&shard.replicas);
+        let are_pods_known = !pods.is_empty() && pods.len() == shard.replicas.len();
+        if shard.stage == ShardStage::Retained || !are_pods_known {
+            continue;
+        }
+        if shard.is_moving() {
+            planner.end_move(shard, pods);
+        } else if pods.len() > shard.replica_count() {
+            planner.lower_factor(shard, pods);
+        } else if !pool.are_up(&pods) {
+            planner.replace(shard, &pods);
+        } else if shard.stage == ShardStage::Serving && shard.is_stable() {
+            movable.push(Movable { shard, pods });
+        }
+    }
+    movable.retain(|movable| !planner.relocate(movable));
+
+    let is_steady = |index: &usize| pool.candidates[*index].is_steady;
+    movable.retain(|movable| movable.pods.iter().all(is_steady));
+    let mut round = planner.round;
+    // Replicas that have to move go to the pods with the least load anyway.
+    if !planner.has_necessary_moves {
+        balance_replicas(&mut round, &movable);
+    }
+    balance_leaders(&mut round, &movable);
+    round.planned
+}
+
+struct Planner<'a> {
+    pool: &'a Pool,
+    round: Round<'a>,
+    /// Whether all shards fit the pool as a whole. Single pods may then exceed their slots until replicas have moved.
+    has_enough_slots: bool,
+    /// Whether a necessary move has started, or waits only for other copies.
+    has_necessary_moves: bool,
+}
+
+impl Planner<'_> {
+    /// Removes the last pod once the others have taken over. If one of those is gone, the move is cancelled, so that
+    /// this pod can be replaced.
+    fn end_move(&mut self, shard: &PlacedShard, mut pods: Vec<usize>) {
+        let pool = self.pool;
+        let votes = |index: &usize| shard.voters.contains(&pool.candidates[*index].pod);
+        let leaving = pods.len() - 1;
+        let joining = leaving - 1;
+        let has_handed_over = if leaving == 1 {
+            shard.leader.as_ref() == shard.replicas.first() && pool.is_up(pods[0])
         } else {
-            replace(pool, &mut active, shard)
+            !votes(&pods[leaving])
         };
-        changes.extend(change);
-    }
-
-    for shard in
-        assigned_shards().filter(|shard| shard.stage == ShardStage::Serving && shard.is_stable())
-    {
-        changes.extend(drain(pool, &mut active, shard));
-    }
-    if changes.is_empty() && is_steady && pool.is_settled() {
-        changes.extend(balance_replicas(pool, &active.loads));
-        if changes.is_empty() {
-            changes = balance_leaders(pool);
-        }
-    }
-    changes
-}
-
-/// Moves in progress.
-struct ActiveMoves<'a> {
-    loads: PodLoads<'a>,
-    moving_shards: usize,
-    /// Pods that are receiving a replica.
-    receiving: BTreeSet<usize>,
-}
-
-impl<'a> ActiveMoves<'a> {
-    fn of(pool: &'a Pool) -> Self {
-        let serving = pool
-            .shards
-            .iter()
-            .filter(|shard| shard.stage == ShardStage::Serving);
-        let unstable: Vec<_> = serving
-            .filter(|shard| !shard.replicas.is_empty() && !shard.is_stable())
-            .collect();
-        let receiving = unstable.iter().flat_map(|shard| {
-            let joining = shard
-                .replicas
-                .iter()
-                .filter(|pod| !shard.voters.contains(pod));
-            joining.filter_map(|pod| pool.index_of(pod))
-        });
-        Self {
-            loads: PodLoads::of(pool),
-            moving_shards: unstable.len(),
-            receiving: receiving.collect(),
+        let is_done = has_handed_over && pods[..leaving].iter().all(votes);
+        let has_failed = pods[..leaving].iter().any(|index| pool.is_gone(*index));
+        if is_done || (has_failed && pool.has_majority(shard)) {
+            let has_joined = votes(&pods[joining]);
+            pods.remove(if has_joined { leaving } else { joining });
+            self.round.assign(shard, &pods, MoveCause::Finish);
         }
     }
 
-    /// Reserves the best pod for another replica of `shard`. `on` has the indexes of the pods that hold the shard.
-    fn target(&mut self, shard: &PlacedShard, on: &[usize]) -> Option<usize> {
-        let target = self
-            .loads
-            .best_target(shard, on, |candidate| self.is_free(candidate))?;
-        Some(self.reserve(shard, target))
-    }
-
-    fn is_free(&self, candidate: &Candidate) -> bool {
-        let index = candidate.pod.ordinal() as usize;
-        candidate.health == PodHealth::Up && !self.receiving.contains(&index)
-    }
-
-    fn reserve(&mut self, shard: &PlacedShard, target: usize) -> usize {
-        self.loads.add(target, shard, ReplicaRole::Follower);
-        self.receiving.insert(target);
-        target
-    }
-}
-
-fn has_pod_with_role(pool: &Pool, on: &[usize], role: PodRole) -> bool {
-    on.iter().any(|index| pool.candidates[*index].role == role)
-}
-
-/// Whether a shard that is on `on` has to leave another pool, or a volume that is replaced.
-fn is_relocated(pool: &Pool, on: &[usize]) -> bool {
-    has_pod_with_role(pool, on, PodRole::Foreign) || has_pod_with_role(pool, on, PodRole::Leaving)
-}
-
-/// The next pod for a shard that has to leave another pool or a replaced volume. It is never a full pod, because the
-/// new volumes may be smaller than the old ones.
-fn relocation_target(
-    pool: &Pool,
-    loads: &PodLoads<'_>,
-    shard: &PlacedShard,
-    is_free: impl Fn(&Candidate) -> bool,
-) -> Option<usize> {
-    let mut on = pool.indexes_of(&shard.replicas);
-    let is_foreign = has_pod_with_role(pool, &on, PodRole::Foreign);
-    on.retain(|index| pool.stays(*index));
-    let has_room = |candidate: &Candidate| {
-        candidate.health != PodHealth::Lost && !loads.is_full(candidate.pod.ordinal() as usize)
-    };
-    if is_foreign {
-        return loads.best_target(shard, &on, |candidate| {
-            has_room(candidate) && is_free(candidate)
-        });
-    }
-
-    // Prefer a new volume, because a replica on an outdated one would be copied a second time. Places do not count,
-    // because the emptied pod brings its own places back.
-    let is_new = |candidate: &Candidate| candidate.role == PodRole::Stays && has_room(candidate);
-    let has_new = loads.best_pod(shard, &on, is_new).is_some();
-    loads.best_pod(shard, &on, |candidate| {
-        is_free(candidate)
-            && if has_new {
-                is_new(candidate)
-            } else {
-                has_room(candidate)
-            }
-    })
-}
-
-/// Number of shards that have to leave another pool or a replaced volume, and for which no pod has room.
-pub fn blocked_shards(pool: &Pool) -> usize {
-    let loads = PodLoads::of(pool);
-    let waiting = pool.shards.iter().filter(|shard| {
-        shard.stage == ShardStage::Serving
-            && shard.is_stable()
-            && is_relocated(pool, &pool.indexes_of(&shard.replicas))
-    });
-    waiting
-        .filter(|shard| relocation_target(pool, &loads, shard, |_| true).is_none())
-        .count()
-}
-
-/// Removes replicas of a shard that has more than its replication factor. It removes those on lost pods first, then
-/// those on pods that will be removed or are overcommitted, those that share a node or zone, and those on the pods with
-/// the highest load.
-fn remove_replicas(
-    pool: &Pool,
-    loads: &PodLoads<'_>,
-    shard: &PlacedShard,
-) -> Option<PlacementChange> {
-    let mut remaining = pool.indexes_of(&shard.replicas);
-    let leader = shard.leader.as_ref().and_then(|pod| pool.index_of(pod));
-    let mut removed = Vec::new();
-    while remaining.len() > shard.replica_count() {
-        let next = (0..remaining.len()).max_by_key(|&position| {
-            let index = remaining[position];
-            let rest: Vec<_> = remaining
-                .iter()
-                .copied()
-                .filter(|other| *other != index)
-                .collect();
-            (
-                pool.candidates[index].health == PodHealth::Lost,
-                !pool.stays(index),
-                !shard.is_closed() && loads.is_overcommitted(index),
-                Reverse(loads.colocated_pairs(&rest)),
-                loads.weight(index),
-                loads.replicas(index),
-                leader != Some(index),
-                position,
-            )
-        })?;
-        removed.push(remaining.remove(next));
-    }
-
-    let pods = |indexes: &[usize]| {
-        let pods = indexes
-            .iter()
-            .map(|index| pool.candidates[*index].pod.clone());
-        pods.collect::<Vec<_>>()
-    };
-    let change = |pods| {
-        Some(PlacementChange {
-            shard: shard.shard,
-            pods,
-            cause: MoveCause::Finish,
-        })
-    };
-
-    let remaining_pods = pods(&remaining);
-    let health = |index: &usize| pool.candidates[*index].health;
-    if removed.iter().all(|index| health(index) == PodHealth::Lost) {
-        return change(remaining_pods).filter(|change| has_majority(pool, shard, &change.pods));
-    }
-
-    let is_ready = remaining.iter().all(|index| health(index) == PodHealth::Up)
-        && remaining_pods.iter().all(|pod| shard.voters.contains(pod));
-    let leader = leader.filter(|_| is_ready)?;
-    if remaining.contains(&leader) || health(&leader) == PodHealth::Lost {
-        return change(remaining_pods);
-    }
-    // A remaining pod must become the leader first.
-    let all: Vec<_> = remaining.iter().chain(&removed).copied().collect();
-    change(pods(&all)).filter(|change| change.pods != shard.replicas)
-}
-
-/// Whether the reachable ones of `pods` are a majority of the voters.
-fn has_majority(pool: &Pool, shard: &PlacedShard, pods: &[PodName]) -> bool {
-    let voting = pods
-        .iter()
-        .filter(|pod| shard.voters.contains(pod) && pool.has_health(pod, PodHealth::Up));
-    voting.count() * 2 > shard.voters.len()
-}
-
-/// Replaces all lost pods of a shard at once. It waits while the shard has no majority, because records could be lost.
-/// A new shard needs no majority: either it has no records, or `without_used_children` holds the change back.
-fn replace(
-    pool: &Pool,
-    active: &mut ActiveMoves<'_>,
-    shard: &PlacedShard,
-) -> Option<PlacementChange> {
-    let is_lost = |pod: &&PodName| pool.has_health(pod, PodHealth::Lost);
-    let (lost, remaining_pods): (Vec<_>, Vec<_>) =
-        shard.replicas.iter().partition(|pod| is_lost(pod));
-    let is_safe = shard.stage == ShardStage::Creating || has_majority(pool, shard, &shard.replicas);
-    if lost.is_empty() || !is_safe {
-        return None;
-    }
-
-    let mut pods: Vec<PodName> = remaining_pods.into_iter().cloned().collect();
-    let mut on = pool.indexes_of(&shard.replicas);
-    for _ in &lost {
-        let target = active.target(shard, &on)?;
-        on.push(target);
-        pods.push(pool.candidates[target].pod.clone());
-    }
-    active.moving_shards += 1;
-    Some(PlacementChange {
-        shard: shard.shard,
-        pods,
-        cause: MoveCause::Replace,
-    })
-}
-
-/// Adds a pod to a shard on a pod that does not stay.
-fn drain(
-    pool: &Pool,
-    active: &mut ActiveMoves<'_>,
-    shard: &PlacedShard,
-) -> Option<PlacementChange> {
-    let on = pool.indexes_of(&shard.replicas);
-    let is_leaving = on.iter().any(|index| !pool.stays(*index));
-    let are_up = shard
-        .replicas
-        .iter()
-        .all(|pod| pool.has_health(pod, PodHealth::Up));
-    if !is_leaving || !are_up || active.moving_shards >= CONCURRENT_MOVES {
-        return None;
-    }
-
-    let target = if is_relocated(pool, &on) {
-        let target = relocation_target(pool, &active.loads, shard, |candidate| {
-            active.is_free(candidate)
-        })?;
-        active.reserve(shard, target)
-    } else {
-        // The node and zone of the pod that will be removed do not matter.
-        let remaining_pods: Vec<_> = on
-            .iter()
-            .copied()
-            .filter(|index| pool.stays(*index))
-            .collect();
-        active.target(shard, &remaining_pods)?
-    };
-    active.moving_shards += 1;
-    Some(with_replica_on(pool, shard, target, MoveCause::Drain))
-}
-
-fn with_replica_on(
-    pool: &Pool,
-    shard: &PlacedShard,
-    target: usize,
-    cause: MoveCause,
-) -> PlacementChange {
-    let mut pods = shard.replicas.clone();
-    pods.push(pool.candidates[target].pod.clone());
-    PlacementChange {
-        shard: shard.shard,
-        pods,
-        cause,
-    }
-}
-
-/// The best single move: one that relieves an overcommitted pod, puts replicas on more nodes or zones, or else evens out
-/// the load. Each move of the last kind reduces the sum of the squared loads, so moves end. If both pods have a similar
-/// number of replicas, it must pay for the copy: it must shift at least an eighth of the pod's load.
-fn balance_replicas(pool: &Pool, loads: &PodLoads<'_>) -> Option<PlacementChange> {
-    let mut best = None;
-    for shard in pool
-        .shards
-        .iter()
-        .filter(|shard| shard.stage == ShardStage::Serving)
-    {
-        let on = pool.indexes_of(&shard.replicas);
-        let before = loads.colocated_pairs(&on);
-        let weight = shard.weight();
-        for from in &on {
-            let remaining_pods: Vec<_> = on.iter().copied().filter(|index| index != from).collect();
-            let is_free = |candidate: &Candidate| {
-                let index = candidate.pod.ordinal() as usize;
-                candidate.health == PodHealth::Up && !on.contains(&index) && !loads.is_full(index)
-            };
-            let Some(to) = loads.best_target(shard, &remaining_pods, is_free) else {
-                continue;
-            };
-
-            let moved: Vec<_> = remaining_pods.iter().copied().chain([to]).collect();
-            let after = loads.colocated_pairs(&moved);
-            let difference = loads.weight(*from).saturating_sub(loads.weight(to));
-            let improvement = difference.saturating_sub(weight);
-            let is_fewer = loads.replicas(*from) >= loads.replicas(to) + 2;
-            let pays_off = is_fewer || improvement >= loads.weight(*from).div_ceil(8);
-            let evens_out = !shard.is_closed() && after == before && improvement > 0 && pays_off;
-            let relieves = !shard.is_closed() && loads.is_overcommitted(*from);
-
-            let is_better = relieves || after < before || evens_out;
+    /// Removes the replicas above the replication factor.
+    fn lower_factor(&mut self, shard: &PlacedShard, mut pods: Vec<usize>) {
+        let pool = self.pool;
+        let loads = &self.round.loads;
+        let leader = shard.leader.as_ref().and_then(|pod| pool.index_of(pod));
+        let mut removed = Vec::new();
+        while pods.len() > shard.replica_count() {
             // Earlier elements matter more.
-            let rank = (
-                relieves,
-                after <= before,
-                before.same_node.saturating_sub(after.same_node),
-                before.same_zone.saturating_sub(after.same_zone),
-                weight.saturating_mul(improvement),
-                loads.weight(*from),
-            );
-            if is_better && best.as_ref().is_none_or(|(best_rank, _)| rank > *best_rank) {
-                best = Some((rank, with_replica_on(pool, shard, to, MoveCause::Balance)));
-            }
+            let worst = pods.iter().copied().max_by_key(|&index| {
+                let zone = loads.zones.of_pod(index);
+                let shares_zone = shard.factor > 1 && loads.zones.count_in(zone, &pods) > 1;
+                (
+                    shares_zone && loads.zones.is_rule_in_force(),
+                    pool.is_gone(index),
+                    !pool.stays(index),
+                    !shard.is_closed() && loads.is_overcommitted(index),
+                    loads.colocated(index, &pods),
+                    loads.replicas(index),
+                    leader != Some(index),
+                )
+            });
+            pods.retain(|index| Some(*index) != worst);
+            removed.extend(worst);
+        }
+
+        // A pod that is gone remains only as the last one of its zone, and is replaced afterwards.
+        let is_ready = pods.iter().all(|&index| {
+            let votes = shard.voters.contains(&pool.candidates[index].pod);
+            pool.is_gone(index) || (votes && pool.is_up(index))
+        });
+        let Some(leader) = leader.filter(|_| is_ready) else {
+            return;
+        };
+        if !pods.contains(&leader) && !pool.is_gone(leader) {
+            // A remaining pod must become the leader first.
+            pods.extend(removed);
+        }
+        if pool.names_of(&pods) != shard.replicas && pool.has_majority(shard) {
+            self.round.assign(shard, &pods, MoveCause::Finish);
         }
     }
-    best.map(|(_, change)| change)
+
+    /// Replaces all pods of a shard that are gone. It waits while the shard has no majority, because records could be
+    /// lost. A new shard needs none: either it has no records, or `without_used_children` holds the change back.
+    fn replace(&mut self, shard: &PlacedShard, pods: &[usize]) {
+        let pool = self.pool;
+        let (gone, kept): (Vec<usize>, Vec<usize>) =
+            pods.iter().partition(|index| pool.is_gone(**index));
+        let is_new = shard.stage == ShardStage::Creating;
+        if gone.is_empty() || !(is_new || pool.has_majority(shard)) {
+            return;
+        }
+
+        let loads = &self.round.loads;
+        // Release 0.4 assigned replicas to pods that had never run. Their slots may never exist.
+        let is_absent = |index: &usize| pool.candidates[*index].health == PodHealth::Absent;
+        let may_overcommit = self.has_enough_slots || gone.iter().any(is_absent);
+        let is_allowed =
+            |index| pool.is_up(index) && (may_overcommit || loads.has_slot_for(shard, index));
+        let Some(after) = loads.completed(shard, kept.clone(), is_allowed) else {
+            return;
+        };
+        if let Some(&sender) = kept.first().filter(|_| !is_new) {
+            self.has_necessary_moves = true;
+            let added = &after[kept.len()..];
+            if !added.iter().all(|pod| self.round.may_copy(sender, *pod)) {
+                return;
+            }
+            self.round.count_copies(sender, added);
+        }
+        self.round.assign(shard, &after, MoveCause::Replace);
+    }
+
+    /// Moves a replica that must leave its pod or its zone. Returns whether the shard has such a replica.
+    fn relocate(&mut self, movable: &Movable<'_>) -> bool {
+        let loads = &self.round.loads;
+        let is_exposed = |index: usize| loads.zones.is_exposed(index, &movable.pods);
+        let must_move = |index: &usize| !self.pool.stays(*index) || is_exposed(*index);
+        let mut displaced: Vec<_> = movable.pods.iter().copied().filter(must_move).collect();
+        if displaced.is_empty() {
+            return false;
+        }
+
+        displaced.sort_by_key(|&index| {
+            let is_leaving = !self.pool.stays(index);
+            (is_exposed(index), is_leaving, loads.replicas(index))
+        });
+        let step = displaced.into_iter().rev().find_map(|from| {
+            let to = self.target(movable, from)?;
+            Some(Move { from, to })
+        });
+        let Some(step) = step else {
+            self.round.planned.blocked_shards += 1;
+            return true;
+        };
+        let cause = if self.pool.stays(step.from) {
+            MoveCause::Balance
+        } else {
+            MoveCause::Drain
+        };
+        self.has_necessary_moves = true;
+        self.round.start(movable, step, cause);
+        true
+    }
+
+    /// The pod for the replica that must leave the pod `from`.
+    fn target(&self, movable: &Movable<'_>, from: usize) -> Option<usize> {
+        let pool = self.pool;
+        let loads = &self.round.loads;
+        let shard = movable.shard;
+        let role = pool.candidates[from].role;
+        // A zone matters more than a slot, and a pod that gets a new volume brings its slots back.
+        let may_overcommit = self.has_enough_slots
+            || role == PodRole::Leaving
+            || loads.zones.is_exposed(from, &movable.pods);
+        let is_allowed = |index| {
+            let has_slot = may_overcommit || loads.has_slot_for(shard, index);
+            index != from && pool.is_up(index) && has_slot && !loads.is_full(index)
+        };
+
+        // A replica on an outdated volume would be copied a second time.
+        let is_final = |index: usize| pool.candidates[index].role == PodRole::Stays;
+        let others = movable.pods_without(from);
+        loads
+            .best_pod(shard, &others, |index| is_final(index) && is_allowed(index))
+            .or_else(|| loads.best_pod(shard, &others, is_allowed))
+    }
 }

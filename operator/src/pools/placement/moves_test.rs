@@ -24,7 +24,8 @@ pub(crate) fn shard_on(uid: u128, on: &[u32], factor: u32) -> PlacedShard {
             ShardStage::Serving
         },
         occupancy: Occupancy::Open,
-        load: 0,
+        traffic: Traffic::default(),
+        is_renewable: false,
         replicas,
     }
 }
@@ -36,11 +37,37 @@ pub(super) fn candidates(count: u32) -> Vec<Candidate> {
         node: Some(format!("node-{ordinal}")),
         zone: None,
         health: PodHealth::Up,
+        is_steady: true,
         may_have_logs: false,
         volume: None,
         role: PodRole::Stays,
     };
     (0..count).map(candidate).collect()
+}
+
+/// `existing`, followed by pods that do not exist yet.
+pub(super) fn with_absent(existing: &[Candidate], count: u32) -> Vec<Candidate> {
+    let absent = candidates(count).into_iter().map(|candidate| Candidate {
+        health: PodHealth::Absent,
+        ..candidate
+    });
+    existing
+        .iter()
+        .cloned()
+        .chain(absent.skip(existing.len()))
+        .collect()
+}
+
+pub(super) fn writes(written: u64) -> Traffic {
+    Traffic { written, read: 0 }
+}
+
+fn plan_moves(pool: &Pool, is_steady: bool) -> Vec<PlacementChange> {
+    let mut pool = pool.clone();
+    for candidate in &mut pool.candidates {
+        candidate.is_steady = is_steady && candidate.health == PodHealth::Up;
+    }
+    super::plan_moves(&pool).changes
 }
 
 pub(super) fn ordinals(placed: &[(ShardUid, Vec<PodName>)]) -> Vec<Vec<u32>> {
@@ -49,12 +76,13 @@ pub(super) fn ordinals(placed: &[(ShardUid, Vec<PodName>)]) -> Vec<Vec<u32>> {
         .collect()
 }
 
-pub(super) fn pool(shards: Vec<PlacedShard>, pods: u32) -> Pool {
+pub(crate) fn pool(shards: Vec<PlacedShard>, pods: u32) -> Pool {
     Pool {
         shards,
         candidates: candidates(pods),
         target_pods: pods,
         shards_per_pod: 100,
+        required_zones: 0,
     }
 }
 
@@ -74,6 +102,14 @@ fn apply_changes(pool: &mut Pool, changes: &[PlacementChange]) {
     }
 }
 
+/// The voters that the replica controller asks for.
+pub(crate) fn voters_of(shard: &PlacedShard) -> Vec<PodName> {
+    match shard.replicas.len() {
+        2 => shard.replicas.clone(),
+        _ => shard.destination().to_vec(),
+    }
+}
+
 /// Each shard adopts its assigned pods if all of them answer, and its first pod leads.
 pub(super) fn adopt_assignments(pool: &mut Pool) {
     let is_up: BTreeMap<_, _> = pool
@@ -83,7 +119,7 @@ pub(super) fn adopt_assignments(pool: &mut Pool) {
         .collect();
     for shard in &mut pool.shards {
         if shard.replicas.iter().all(|pod| is_up[pod]) {
-            shard.voters.clone_from(&shard.replicas);
+            shard.voters = voters_of(shard);
             shard.leader = shard.replicas.first().cloned();
         }
     }
@@ -120,7 +156,7 @@ pub(super) fn move_until_done(pool: &mut Pool, is_steady: bool) -> usize {
             let lost = before
                 .voters
                 .iter()
-                .filter(|pod| pool.has_health(pod, PodHealth::Lost));
+                .filter(|pod| pool.is_gone(pod.ordinal() as usize));
             let has_enough_voters = remaining_voters.clone().count() == before.replica_count()
                 || remaining_voters.clone().count() + lost.count() >= before.voters.len();
             assert!(has_enough_voters, "{before:?} {change:?}");
@@ -140,16 +176,10 @@ pub(super) fn move_until_done(pool: &mut Pool, is_steady: bool) -> usize {
 fn a_single_replica_is_copied_before_it_is_removed() {
     let mut shrinking = pool(vec![shard_on(1, &[1], 1)], 2);
     shrinking.target_pods = 1;
-    assert_eq!(planned(&shrinking, false), [(MoveCause::Drain, vec![1, 0])]);
-    shrinking.shards[0].replicas = vec![pod(1), pod(0)];
+    assert_eq!(planned(&shrinking, false), [(MoveCause::Drain, vec![0, 1])]);
+    shrinking.shards[0].replicas = vec![pod(0), pod(1)];
     assert_eq!(planned(&shrinking, false), [], "the copy is in progress");
     shrinking.shards[0].voters = vec![pod(1), pod(0)];
-    assert_eq!(
-        planned(&shrinking, false),
-        [(MoveCause::Finish, vec![0, 1])],
-        "the new replica leads first"
-    );
-    shrinking.shards[0].replicas = vec![pod(0), pod(1)];
     assert_eq!(
         planned(&shrinking, false),
         [],
@@ -194,7 +224,7 @@ fn only_lost_pods_are_replaced() {
 #[test]
 fn a_move_to_a_lost_pod_is_cancelled() {
     let mut moving = pool(vec![shard_on(1, &[0, 1, 2], 3)], 5);
-    moving.shards[0].replicas.push(pod(3));
+    moving.shards[0].replicas.insert(2, pod(3));
     moving.candidates[3].health = PodHealth::Lost;
     assert_eq!(
         planned(&moving, false),
@@ -203,7 +233,7 @@ fn a_move_to_a_lost_pod_is_cancelled() {
 }
 
 #[test]
-fn a_pod_receives_one_shard_at_a_time() {
+fn a_pair_of_pods_copies_one_shard_at_a_time() {
     let shards = (1..=6).map(|uid| shard_on(uid, &[2], 1)).collect();
     let mut shrinking = pool(shards, 3);
     shrinking.target_pods = 2;
@@ -228,17 +258,44 @@ fn a_new_pod_receives_its_share_only() {
 }
 
 #[test]
-fn rebalancing_waits_for_a_healthy_pool() {
-    let shards = || (0..8).map(|uid| shard_on(uid, &[0], 1)).collect();
-    let mut away = pool(shards(), 3);
+fn a_silent_pod_holds_up_only_its_own_shards() {
+    let shards = (0..8).map(|uid| shard_on(uid, &[0, 1, 2], 3));
+    let mut away = pool(shards.collect(), 5);
     away.candidates[2].health = PodHealth::Unreachable;
     assert_eq!(planned(&away, true), []);
-    let mut lagging = pool(shards(), 3);
-    lagging.shards[7] = shard_on(7, &[0, 1, 2], 3);
-    lagging.shards[7].voters.pop();
-    assert_eq!(planned(&lagging, true), []);
-    lagging.shards[7].voters.push(pod(2));
-    assert_eq!(planned(&lagging, true).len(), 1);
+    away.shards.push(shard_on(9, &[0], 1));
+    assert_eq!(planned(&away, true), [(MoveCause::Balance, vec![3, 0])]);
+}
+
+#[test]
+fn leaderships_follow_the_reads_in_one_round() {
+    let shard = |uid: u32| shard_on(uid.into(), &[uid % 3, (uid + 1) % 3, (uid + 2) % 3], 3);
+    let mut uneven = pool((0..9).map(shard).collect(), 3);
+    assert_eq!(planned(&uneven, true), []);
+    for shard in uneven.shards.iter_mut().step_by(3) {
+        shard.traffic.read = 4 << 20;
+    }
+    let changes = plan_moves(&uneven, true);
+    apply_changes(&mut uneven, &changes);
+    let busy = uneven.shards.iter().step_by(3);
+    let leaders: BTreeSet<_> = busy.map(|shard| &shard.replicas[0]).collect();
+    assert_eq!(leaders.len(), 3);
+}
+
+#[test]
+fn large_shards_reach_new_pods_by_a_reshard_and_not_by_a_copy() {
+    let large = |uid| PlacedShard {
+        is_renewable: true,
+        ..shard_on(uid, &[0, 1, 2], 3)
+    };
+    let planned = super::plan_moves(&pool((0..8).map(large).collect(), 6));
+    assert_eq!(planned.renewals.len(), 4);
+    assert!(
+        planned
+            .changes
+            .iter()
+            .all(|it| it.cause == MoveCause::Leaders)
+    );
 }
 
 #[test]
@@ -274,7 +331,7 @@ fn leaderships_are_balanced_without_copies() {
 fn pods_are_balanced_by_load_and_not_only_by_number() {
     const MIB: u64 = 1 << 20;
     let full = |uid, on| PlacedShard {
-        load: MIB,
+        traffic: writes(MIB),
         ..shard_on(uid, &[on], 1)
     };
     let idle = |uid, on| shard_on(uid, &[on], 1);
@@ -294,26 +351,19 @@ fn pods_are_balanced_by_load_and_not_only_by_number() {
     assert_ne!(of(3), of(4));
     // A difference of a tenth does not pay for a copy.
     let with_load = |uid, on, load| PlacedShard {
-        load,
+        traffic: writes(load),
         ..shard_on(uid, &[on], 1)
     };
     let tenth = [(1, 0, 400), (2, 0, 400), (3, 1, 300), (4, 1, 300)];
     let tenth = tenth.map(|(uid, on, kib)| with_load(uid, on, kib << 10));
     assert_eq!(move_until_done(&mut pool(tenth.into(), 2), true), 0);
-    // A replica that moves to a pod with less load stays there, and the other one is removed.
-    let mut moving = pool(vec![full(1, 0), full(2, 0), idle(3, 1), idle(4, 1)], 2);
-    let moves = plan_moves(&moving, true);
-    assert_eq!(moves.len(), 1, "one at a time: {moves:?}");
-    apply_changes(&mut moving, &moves);
-    adopt_assignments(&mut moving);
-    assert_eq!(planned(&moving, false), [(MoveCause::Finish, vec![1, 0])]);
 }
 
 #[test]
 fn a_new_shard_goes_to_the_pod_with_the_lowest_load() {
     let mut shards: Vec<_> = (1..=4).map(|uid| shard_on(uid, &[0], 1)).collect();
     shards.push(PlacedShard {
-        load: 1 << 20,
+        traffic: writes(1 << 20),
         ..shard_on(5, &[1], 1)
     });
     shards.push(shard_on(6, &[], 1));
@@ -362,7 +412,7 @@ proptest! {
         (mut pool, _) in any_pool(), puts in proptest::collection::vec(0..3_000_u64, 12),
     ) {
         for (shard, kib) in pool.shards.iter_mut().zip(puts) {
-            shard.load = kib << 10;
+            shard.traffic.written = kib << 10;
         }
         move_until_done(&mut pool, true);
         prop_assert!(pool.shards.iter().all(PlacedShard::is_stable));

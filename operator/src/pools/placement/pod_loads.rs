@@ -1,165 +1,254 @@
-//! Tracks the number and the load of the replicas on each pod, and picks the best pod for the next replica.
+//! Tracks the load that each pod will have when the running moves have ended, and picks the best pod for a replica.
 
-use super::pool::{Candidate, PlacedShard, Pool, REPLICAS_PER_POD_MAX, is_nearly_full};
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Whether a replica is meant to lead its shard.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum ReplicaRole {
-    Leader,
-    Follower,
+use super::pool::{PlacedShard, PodHealth, Pool, REPLICAS_PER_POD_MAX, Volume, is_nearly_full};
+use super::zones::Zones;
+
+/// The number and the weight of a pod's replicas, or of its leaderships. Closed shards do not count.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Share {
+    pub(super) weight: u64,
+    pub(super) count: u64,
 }
 
-impl ReplicaRole {
-    /// The role of the pod at `position` in a shard's list of pods.
-    pub(super) fn at(position: usize) -> Self {
-        if position == 0 {
-            Self::Leader
-        } else {
-            Self::Follower
-        }
+impl Share {
+    /// By how much a move of `weight` to `other` reduces the sum of the squared weights, so such moves come to an end.
+    /// Between pods with a similar count, a move must close a gap of an eighth, because loads vary by themselves.
+    pub(super) fn gain_of_move(self, weight: u64, other: Self) -> u64 {
+        let gap = self.weight.saturating_sub(other.weight + weight);
+        let pays_off = self.count >= other.count + 2 || gap >= self.weight.div_ceil(8);
+        if pays_off { weight * gap } else { 0 }
+    }
+
+    fn change(&mut self, weight: u64, sign: Sign) {
+        self.weight = sign(self.weight, weight);
+        self.count = sign(self.count, 1);
     }
 }
 
-/// How many pairs of replicas would fail together. Fewer is better, and nodes matter more than zones.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct ColocatedPairs {
-    pub(super) same_node: usize,
-    pub(super) same_zone: usize,
+/// Addition or subtraction.
+type Sign = fn(u64, u64) -> u64;
+
+#[derive(Debug, Clone, Copy, Default)]
+struct PodLoad {
+    replicas: Share,
+    leaders: Share,
+    /// Includes closed shards.
+    all_replicas: u64,
 }
 
-/// The load of each pod. The vectors have the same indexes as `pool.candidates`.
+/// How many other replicas would fail together with a replica. Fewer is better, and nodes matter more than zones.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Colocated {
+    same_node: usize,
+    same_zone: usize,
+}
+
+/// What speaks against a pod for another replica, the least first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Drawback {
+    None,
+    NoSlot,
+    Full,
+    /// The pod is lost, or waits for a node.
+    Away,
+}
+
+/// The pod with the lowest rank gets the next replica. Earlier fields matter more.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    drawback: Drawback,
+    /// To wait for a restart is better than two replicas on one node, which one more outage would stop together.
+    colocated: Colocated,
+    is_down: bool,
+    replicas: Share,
+    all_replicas: u64,
+    index: usize,
+}
+
+/// The pods of one zone that may get replicas, the best first. So a search costs the same in a pool of any size.
+#[derive(Debug, Default)]
+struct Ranking {
+    for_open: BTreeSet<Rank>,
+    for_closed: BTreeSet<Rank>,
+}
+
+/// The load of each pod. Pods are named by their index in `pool.candidates`.
 #[derive(Debug)]
 pub(super) struct PodLoads<'a> {
     pool: &'a Pool,
-    /// The replicas of shards that are not closed. `weights` and `leaders` also leave out closed shards.
-    replicas: Vec<u32>,
-    all_replicas: Vec<u32>,
-    weights: Vec<u64>,
-    leaders: Vec<u32>,
+    pub(super) zones: Zones,
+    loads: Vec<PodLoad>,
+    rankings: BTreeMap<Option<usize>, Ranking>,
 }
 
 impl<'a> PodLoads<'a> {
     pub(super) fn of(pool: &'a Pool) -> Self {
         let mut loads = Self {
             pool,
-            replicas: vec![0; pool.candidates.len()],
-            all_replicas: vec![0; pool.candidates.len()],
-            weights: vec![0; pool.candidates.len()],
-            leaders: vec![0; pool.candidates.len()],
+            zones: Zones::of(pool),
+            loads: vec![PodLoad::default(); pool.candidates.len()],
+            rankings: BTreeMap::new(),
         };
         for shard in &pool.shards {
-            for (position, pod) in shard.replicas.iter().enumerate() {
-                if let Some(index) = pool.index_of(pod) {
-                    loads.add(index, shard, ReplicaRole::at(position));
-                }
-            }
+            let pods = pool.indexes_of(shard.destination());
+            loads.count(shard, &pods, u64::saturating_add);
+        }
+        for index in 0..pool.candidates.len() {
+            loads.update_ranking(index, BTreeSet::insert);
         }
         loads
     }
 
-    pub(super) fn add(&mut self, index: usize, shard: &PlacedShard, role: ReplicaRole) {
-        self.all_replicas[index] += 1;
-        if shard.is_closed() {
+    /// Notes that `shard` goes from the pods `before` to the pods `after`. The first pod of each list leads.
+    pub(super) fn reassign(&mut self, shard: &PlacedShard, before: &[usize], after: &[usize]) {
+        for index in before.iter().chain(after) {
+            self.update_ranking(*index, |ranks, rank| ranks.remove(&rank));
+        }
+        self.count(shard, before, u64::saturating_sub);
+        self.count(shard, after, u64::saturating_add);
+        for index in before.iter().chain(after) {
+            self.update_ranking(*index, BTreeSet::insert);
+        }
+    }
+
+    fn count(&mut self, shard: &PlacedShard, pods: &[usize], sign: Sign) {
+        for (position, index) in pods.iter().enumerate() {
+            let load = &mut self.loads[*index];
+            load.all_replicas = sign(load.all_replicas, 1);
+            if !shard.is_closed() {
+                load.replicas.change(shard.weight(), sign);
+                if position == 0 {
+                    load.leaders.change(shard.leader_weight(), sign);
+                }
+            }
+        }
+    }
+
+    fn update_ranking(&mut self, index: usize, update: fn(&mut BTreeSet<Rank>, Rank) -> bool) {
+        let pod = &self.pool.candidates[index];
+        if !self.pool.stays(index) || pod.health == PodHealth::Absent {
             return;
         }
-        self.replicas[index] += 1;
-        self.weights[index] = self.weights[index].saturating_add(shard.weight());
-        self.leaders[index] += u32::from(role == ReplicaRole::Leader);
+        let is_down = pod.health != PodHealth::Up;
+        let drawback = if pod.health == PodHealth::Lost || (is_down && pod.node.is_none()) {
+            Drawback::Away
+        } else if self.is_full(index) {
+            Drawback::Full
+        } else {
+            Drawback::None
+        };
+        let for_closed = Rank {
+            drawback,
+            colocated: Colocated::default(),
+            is_down,
+            replicas: Share::default(),
+            all_replicas: self.loads[index].all_replicas,
+            index,
+        };
+        let mut for_open = Rank {
+            replicas: self.replicas(index),
+            ..for_closed
+        };
+        if !self.has_free_slot(index) {
+            for_open.drawback = drawback.max(Drawback::NoSlot);
+            // Pods exceed their slots evenly, whatever their load.
+            for_open.replicas.weight = u64::MAX;
+        }
+
+        let ranking = self.rankings.entry(self.zones.of_pod(index)).or_default();
+        update(&mut ranking.for_open, for_open);
+        update(&mut ranking.for_closed, for_closed);
     }
 
-    pub(super) fn replicas(&self, index: usize) -> u32 {
-        self.replicas[index]
+    pub(super) fn replicas(&self, index: usize) -> Share {
+        self.loads[index].replicas
     }
 
-    /// Sum of the weights of the pod's replicas.
-    pub(super) fn weight(&self, index: usize) -> u64 {
-        self.weights[index]
+    pub(super) fn leaders(&self, index: usize) -> Share {
+        self.loads[index].leaders
     }
 
-    pub(super) fn leaders(&self, index: usize) -> u32 {
-        self.leaders[index]
-    }
-
-    /// Whether the pod has more replicas of open shards than places.
+    /// Whether the pod has more replicas of open shards than slots.
     pub(super) fn is_overcommitted(&self, index: usize) -> bool {
-        self.replicas[index] > self.pool.shards_per_pod
+        self.replicas(index).count > self.pool.shards_per_pod.into()
+    }
+
+    fn has_free_slot(&self, index: usize) -> bool {
+        self.replicas(index).count < self.pool.shards_per_pod.into()
+    }
+
+    pub(super) fn has_slot_for(&self, shard: &PlacedShard, index: usize) -> bool {
+        shard.is_closed() || self.has_free_slot(index)
     }
 
     /// Whether the pod's volume is nearly full, or it has nearly all the replicas that a pod takes.
     pub(super) fn is_full(&self, index: usize) -> bool {
         let volume = self.pool.candidates[index].volume;
-        volume.is_some_and(|volume| is_nearly_full(volume.used_bytes, volume.size_bytes()))
-            || is_nearly_full(self.all_replicas[index].into(), REPLICAS_PER_POD_MAX.into())
+        volume.is_some_and(Volume::is_nearly_full)
+            || is_nearly_full(self.loads[index].all_replicas, REPLICAS_PER_POD_MAX.into())
     }
 
-    fn has_place_for(&self, shard: &PlacedShard, index: usize) -> bool {
-        shard.is_closed() || self.replicas[index] < self.pool.shards_per_pod
-    }
-
-    /// The best pod with a place for another replica of `shard`. `on` has the indexes of the pods that hold the shard.
-    pub(super) fn best_target(
-        &self,
-        shard: &PlacedShard,
-        on: &[usize],
-        is_allowed: impl Fn(&Candidate) -> bool,
-    ) -> Option<usize> {
-        self.best_pod(shard, on, |candidate| {
-            is_allowed(candidate) && self.has_place_for(shard, candidate.pod.ordinal() as usize)
-        })
-    }
-
-    /// The best pod for another replica of `shard`, which the pods `on` hold. It prefers a pod that is not full, then
-    /// one with a place, then one on a different node and in a different zone, and then the one with the lowest load.
+    /// The best pod for a replica of `shard` beside those on the pods `others`. Every new replica gets its pod here, so
+    /// none breaks the rule of the zones or goes to a pod that has never run.
     pub(super) fn best_pod(
         &self,
         shard: &PlacedShard,
-        on: &[usize],
-        is_allowed: impl Fn(&Candidate) -> bool,
+        others: &[usize],
+        is_allowed: impl Fn(usize) -> bool,
     ) -> Option<usize> {
-        let eligible = (0..self.pool.candidates.len()).filter(|index| {
-            !on.contains(index)
-                && self.pool.stays(*index)
-                && is_allowed(&self.pool.candidates[*index])
-        });
-        eligible.min_by_key(|&index| {
-            let with: Vec<_> = on.iter().copied().chain([index]).collect();
-            let has_place = self.has_place_for(shard, index);
-            let load = match (shard.is_closed(), has_place) {
-                (true, _) => (0, 0),
-                (false, true) => (self.weights[index], self.replicas[index]),
-                (false, false) => (0, self.replicas[index]),
+        let mut best: Option<Rank> = None;
+        for (zone, ranking) in &self.rankings {
+            if !self.zones.allows(*zone, others, shard.replica_count()) {
+                continue;
+            }
+            let ranks = if shard.is_closed() {
+                &ranking.for_closed
+            } else {
+                &ranking.for_open
             };
-            (
-                self.is_full(index),
-                !has_place,
-                self.colocated_pairs(&with),
-                load,
-                self.all_replicas[index],
-                index,
-            )
-        })
+            for rank in ranks {
+                if others.contains(&rank.index) || !is_allowed(rank.index) {
+                    continue;
+                }
+                let colocated = self.colocated(rank.index, others);
+                let rank = Rank { colocated, ..*rank };
+                best = Some(best.map_or(rank, |best| best.min(rank)));
+                // Only another node could make a later pod of this zone better.
+                if colocated.same_node == 0 {
+                    break;
+                }
+            }
+        }
+        best.map(|rank| rank.index)
     }
 
-    /// Number of pairs of these pods on the same node, and in the same zone. An unknown node counts as a different one.
-    pub(super) fn colocated_pairs(&self, on: &[usize]) -> ColocatedPairs {
-        let pairs = |key: fn(&Candidate) -> Option<&String>| {
-            let keys: Vec<_> = on
-                .iter()
-                .map(|index| key(&self.pool.candidates[*index]))
-                .collect();
-            keys.iter()
-                .enumerate()
-                .map(|(at, one)| {
-                    keys[..at]
-                        .iter()
-                        .filter(|other| one.is_some() && *other == one)
-                        .count()
-                })
-                .sum()
-        };
-        ColocatedPairs {
-            same_node: pairs(|candidate| candidate.node.as_ref()),
-            same_zone: pairs(|candidate| candidate.zone.as_ref()),
+    /// Adds the best pods to `pods` until they are as many as the replication factor. `None` if there are too few.
+    pub(super) fn completed(
+        &self,
+        shard: &PlacedShard,
+        mut pods: Vec<usize>,
+        is_allowed: impl Fn(usize) -> bool,
+    ) -> Option<Vec<usize>> {
+        while pods.len() < shard.replica_count() {
+            pods.push(self.best_pod(shard, &pods, &is_allowed)?);
         }
+        Some(pods)
+    }
+
+    /// Those of `pods` that stay, and share the node or the zone of the pod `index`. An unknown one counts as different.
+    pub(super) fn colocated(&self, index: usize, pods: &[usize]) -> Colocated {
+        let node = &self.pool.candidates[index].node;
+        let zone = self.zones.of_pod(index);
+        let mut colocated = Colocated::default();
+        for &other in pods {
+            if other != index && self.pool.stays(other) {
+                let other_node = &self.pool.candidates[other].node;
+                colocated.same_node += usize::from(node.is_some() && other_node == node);
+                colocated.same_zone += self.zones.count_in(zone, &[other]);
+            }
+        }
+        colocated
     }
 }

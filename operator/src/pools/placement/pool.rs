@@ -2,12 +2,16 @@
 
 use anabranch_domain::{PodName, ShardUid};
 
+use super::zones::Zones;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PodHealth {
     /// The pod answers.
     Up,
-    /// The pod does not answer, but it can come back: it is starting or restarting.
+    /// The pod does not answer, but it can come back: it is restarting, or cut off.
     Unreachable,
+    /// The pod does not answer and has no data. It may not exist yet, and may never start.
+    Absent,
     /// The pod has not answered for a long time, and its node or volume is lost.
     Lost,
 }
@@ -28,6 +32,10 @@ pub struct Volume {
 }
 
 impl Volume {
+    pub fn is_nearly_full(self) -> bool {
+        is_nearly_full(self.used_bytes, self.size_bytes())
+    }
+
     /// The space that this pod can use. If the file system is shared, the files of others do not count.
     pub(super) fn size_bytes(self) -> u64 {
         self.used_bytes.saturating_add(self.free_bytes)
@@ -52,9 +60,11 @@ pub struct Candidate {
     pub pod: PodName,
     /// `None` until the pod is scheduled.
     pub node: Option<String>,
-    /// `None` if the cluster does not label pods with zones.
+    /// `None` until the pod has run, and on a node without a zone.
     pub zone: Option<String>,
     pub health: PodHealth,
+    /// Whether it has answered for long enough to take part in balancing.
+    pub is_steady: bool,
     /// Whether its disk may have a shard's log.
     pub may_have_logs: bool,
     /// `None` if the pod does not answer.
@@ -76,9 +86,9 @@ pub enum ShardStage {
 /// How a shard counts against `shardsPerPod`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Occupancy {
-    /// Each replica takes a place.
+    /// Each replica takes a slot.
     Open,
-    /// The shard accepts records, but the pool needs no place for it: its reshard frees one by a merge.
+    /// The shard accepts records, but the pool needs no slot for it: its reshard frees one by a merge.
     Temporary,
     /// The shard is closed, or its children are about to replace it. It only uses bytes.
     Closed,
@@ -98,28 +108,70 @@ pub struct PlacedShard {
     pub leader: Option<PodName>,
     pub stage: ShardStage,
     pub occupancy: Occupancy,
-    /// Average bytes per second over the last minutes. 0 if unknown.
-    pub load: u64,
+    pub traffic: Traffic,
+    /// Whether a copy would take long, and a reshard may replace the shard instead.
+    pub is_renewable: bool,
+}
+
+/// The average bytes per second of a shard over the last minutes. 0 if unknown.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Traffic {
+    pub written: u64,
+    pub read: u64,
 }
 
 /// Bytes per second that weigh as much as one idle replica: an eighth of the write limit of an AWS shard.
 const LOAD_UNIT: u64 = 128 * 1024;
 
+/// 1, plus the load in whole units. Rounding keeps small changes of the load from moving replicas.
+fn weight_of(bytes_per_second: u64) -> u64 {
+    1 + (bytes_per_second.min(u32::MAX.into()) + LOAD_UNIT / 2) / LOAD_UNIT
+}
+
 impl PlacedShard {
-    /// Weight of one replica: 1, plus its load in whole units. Rounding keeps small changes of the load from moving
-    /// replicas. A closed shard weighs nothing.
+    /// Weight of one replica. Each takes all writes, and any of them may get the reads. A closed shard weighs nothing.
     pub(super) fn weight(&self) -> u64 {
         if self.is_closed() {
             return 0;
         }
-        1 + self.load.saturating_add(LOAD_UNIT / 2) / LOAD_UNIT
+        let read = self.traffic.read / u64::from(self.factor.max(1));
+        weight_of(self.traffic.written.saturating_add(read))
+    }
+
+    pub(super) fn leader_weight(&self) -> u64 {
+        weight_of(self.traffic.written.saturating_add(self.traffic.read))
+    }
+
+    /// Those of `pods` that the shard is on after its move. Replication factors are odd, so an even list with surplus
+    /// pods is a move, in which the last pod leaves and the one before it joins.
+    pub(super) fn destination_in<'a, T>(&self, pods: &'a [T]) -> &'a [T] {
+        let is_move = pods.len() > self.replica_count() && pods.len().is_multiple_of(2);
+        &pods[..pods.len() - usize::from(is_move)]
+    }
+
+    pub(super) fn destination(&self) -> &[PodName] {
+        self.destination_in(&self.replicas)
+    }
+
+    pub(super) fn is_moving(&self) -> bool {
+        self.destination().len() < self.replicas.len()
+    }
+
+    /// The pods that the shard's majority depends on: its voters, or its assigned pods while voters are missing or
+    /// being exchanged.
+    pub fn holders(&self) -> &[PodName] {
+        if self.voters.len() == self.destination().len() {
+            &self.voters
+        } else {
+            self.destination()
+        }
     }
 
     pub(super) fn is_closed(&self) -> bool {
         self.occupancy == Occupancy::Closed
     }
 
-    pub(super) fn takes_place(&self) -> bool {
+    pub(super) fn takes_slot(&self) -> bool {
         self.occupancy == Occupancy::Open
     }
 
@@ -145,13 +197,6 @@ pub struct DisplacedReplicas {
     pub lost: usize,
 }
 
-/// The number of replicas that the shards have when all are assigned.
-pub(super) fn replicas_of<'a>(shards: impl Iterator<Item = &'a PlacedShard>) -> u32 {
-    shards
-        .map(|shard| shard.factor)
-        .fold(0, u32::saturating_add)
-}
-
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pool {
     pub shards: Vec<PlacedShard>,
@@ -159,8 +204,10 @@ pub struct Pool {
     pub candidates: Vec<Candidate>,
     /// Pods with this ordinal or a higher one will be removed, and receive no replicas.
     pub target_pods: u32,
-    /// Places for replicas of open shards on each pod.
+    /// Slots for replicas of open shards on each pod.
     pub shards_per_pod: u32,
+    /// The number of zones over which the scheduler must spread the pods evenly. 0 if it only prefers that.
+    pub required_zones: u32,
 }
 
 impl Pool {
@@ -183,9 +230,29 @@ impl Pool {
         pods.iter().filter_map(|pod| self.index_of(pod)).collect()
     }
 
-    pub(super) fn has_health(&self, pod: &PodName, health: PodHealth) -> bool {
-        let index = self.index_of(pod);
-        index.is_some_and(|index| self.candidates[index].health == health)
+    pub(super) fn names_of(&self, indexes: &[usize]) -> Vec<PodName> {
+        let name = |index: &usize| self.candidates[*index].pod.clone();
+        indexes.iter().map(name).collect()
+    }
+
+    pub(super) fn is_up(&self, index: usize) -> bool {
+        self.candidates[index].health == PodHealth::Up
+    }
+
+    pub(super) fn are_up(&self, indexes: &[usize]) -> bool {
+        indexes.iter().all(|index| self.is_up(*index))
+    }
+
+    /// Whether no shard should wait for the pod.
+    pub(super) fn is_gone(&self, index: usize) -> bool {
+        let health = self.candidates[index].health;
+        matches!(health, PodHealth::Lost | PodHealth::Absent)
+    }
+
+    /// Whether most voters of `shard` answer.
+    pub(super) fn has_majority(&self, shard: &PlacedShard) -> bool {
+        let voters = self.indexes_of(&shard.voters).into_iter();
+        voters.filter(|index| self.is_up(*index)).count() * 2 > shard.voters.len()
     }
 
     /// Whether the pod may have replicas.
@@ -218,30 +285,25 @@ impl Pool {
             .count()
     }
 
-    /// Whether no replica is moving and every pod with replicas answers. Moves for balance require it.
-    pub(super) fn is_settled(&self) -> bool {
-        let assigned: Vec<_> = self
-            .shards
-            .iter()
-            .flat_map(|shard| self.indexes_of(&shard.replicas))
-            .collect();
-        let are_pods_settled = self
-            .candidates
-            .iter()
-            .enumerate()
-            .all(|(index, candidate)| {
-                let is_assigned = assigned.contains(&index);
-                match candidate.health {
-                    PodHealth::Up => self.stays(index) || !is_assigned,
-                    PodHealth::Unreachable => !self.stays(index) && !is_assigned,
-                    PodHealth::Lost => !is_assigned,
-                }
-            });
-        are_pods_settled
-            && self.shards.iter().all(|shard| match shard.stage {
-                ShardStage::Serving => shard.is_stable(),
-                ShardStage::Creating => false,
-                ShardStage::Retained => true,
-            })
+    /// Number of serving shards that would lose their majority with one zone, although the pool spans enough zones.
+    pub fn exposed_shards(&self) -> usize {
+        let zones = Zones::of(self);
+        let is_exposed = |shard: &&PlacedShard| {
+            let pods = self.indexes_of(shard.holders());
+            shard.stage == ShardStage::Serving
+                && pods.iter().any(|index| zones.is_exposed(*index, &pods))
+        };
+        self.shards.iter().filter(is_exposed).count()
+    }
+
+    /// The fewest new pods that can take load from each of the current ones. In three zones, a replica can move only
+    /// within its zone.
+    pub fn growth_step(&self) -> u32 {
+        let is_replicated = self.shards.iter().any(|shard| shard.factor > 1);
+        if is_replicated && Zones::of(self).spanned() == 3 {
+            3
+        } else {
+            1
+        }
     }
 }

@@ -1,18 +1,18 @@
-//! Computes how many pods a pool needs, and how many more replicas it can hold.
+//! Computes how many pods a pool needs.
+//!
+//! A `StatefulSet` adds and removes only its last pods, and the scheduler chooses their zones. So the size is the
+//! length of the shortest run of pods, from the first one on, whose zones have room for everything.
 
 use super::pod_loads::PodLoads;
-use super::pool::{
-    Candidate, PlacedShard, PodHealth, Pool, REPLICAS_PER_POD_MAX, Volume, is_nearly_full,
-    replicas_of,
-};
+use super::pool::{PlacedShard, PodHealth, Pool, REPLICAS_PER_POD_MAX, Volume};
+use super::room::{ByZone, Room};
+use super::zones::Zones;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PoolLimits {
     pub pods_min: u32,
     /// A pool has more pods only while they hold replicas.
     pub pods_max: u32,
-    /// Places for replicas of open shards on each pod.
-    pub shards_per_pod: u32,
 }
 
 /// What the size of a pool depends on, besides its shards and pods.
@@ -20,8 +20,8 @@ pub struct PoolLimits {
 pub struct Sizing {
     /// Pods in the current `StatefulSet`.
     pub current_pods: u32,
-    /// Replicas of the open shards that running reshards will still create.
-    pub planned_replicas: u32,
+    /// The slots for the shards that reshards and the autoscaler will still create.
+    pub future_slots: Room,
     /// Whether the previous plan emptied pods.
     pub is_draining: bool,
 }
@@ -31,185 +31,186 @@ pub struct Sizing {
 pub struct RequiredPods {
     /// The number of pods that may receive replicas.
     pub target: u32,
-    /// The number of pods that must exist for now. It includes every pod that has a replica, or may have one.
-    pub total: u32,
+    /// The number of pods up to the last one that has a replica, or may have one.
+    pub occupied: u32,
 }
 
-fn needed_places(shards: &[PlacedShard], sizing: Sizing) -> u32 {
-    replicas_of(shards.iter().filter(|shard| shard.takes_place()))
-        .saturating_add(sizing.planned_replicas)
+/// Something that the shards need, and how much of it the pool has at each size.
+struct Requirement {
+    need: Room,
+    /// By the number of pods.
+    offers: Vec<Room>,
 }
 
-/// The highest replication factor.
-fn factor_max<'a>(shards: impl Iterator<Item = &'a PlacedShard>) -> u32 {
-    shards.map(|shard| shard.factor).max().unwrap_or(0)
-}
-
-/// How many more replicas of open shards fit. If a pod is unreachable, the cluster may have no node for it or for more
-/// pods, so only the reachable ones count. Otherwise the pool can grow to its maximum.
-pub fn free_replicas(pool: &Pool, limits: PoolLimits, sizing: Sizing) -> u32 {
-    let count = |health| {
-        let current = pool.candidates.iter().take(sizing.current_pods as usize);
-        let count = current
-            .filter(|candidate| candidate.health == health)
-            .count();
-        u32::try_from(count).unwrap_or(u32::MAX)
-    };
-    let pods_max = limits.pods_max.max(limits.pods_min);
-    let usable = pods_max.saturating_sub(count(PodHealth::Lost));
-    let up = count(PodHealth::Up);
-    let pods = if up < sizing.current_pods {
-        up.min(usable)
-    } else {
-        usable
-    };
-    let assigned = pool
-        .shards
-        .iter()
-        .filter(|shard| !shard.replicas.is_empty());
-
-    // The last fifth is left for the shards that merges and accepted reshards create.
-    let room = (pods.saturating_mul(REPLICAS_PER_POD_MAX) / 5 * 4)
-        .saturating_sub(replicas_of(pool.shards.iter()));
-    if usable < factor_max(assigned.filter(|shard| shard.takes_place())) {
-        return 0;
+impl Requirement {
+    /// `amount` is what a pod offers, unless it is lost.
+    fn new(pool: &Pool, zones: &Zones, need: Room, amount: impl Fn(usize) -> u64) -> Self {
+        let offers = at_each_size(pool, zones, amount, ByZone::room);
+        Self { need, offers }
     }
-    let places = pods.saturating_mul(limits.shards_per_pod);
-    room.min(places.saturating_sub(needed_places(&pool.shards, sizing)))
+
+    fn pods_for(&self, need: Room) -> usize {
+        self.offers.partition_point(|offer| !offer.covers(need))
+    }
+
+    /// The size below which the pool must not shrink.
+    fn pods_to_keep(&self) -> usize {
+        self.pods_for(self.need)
+    }
+
+    /// The fewest pods that meet the need, or else as much of it as possible. If the scheduler keeps putting new pods
+    /// into the wrong zones, the pool stops at half as many again as even zones would need.
+    fn pods_to_have(&self, pods_max: usize) -> usize {
+        let even = self.pods_for(self.need.in_any_zone());
+        let limit = (even + (even / 2).max(3))
+            .min(pods_max)
+            .min(self.offers.len() - 1);
+        let millionths = |offer: &Room| offer.scaled(1_000_000, 1).times(self.need);
+        let best = millionths(&self.offers[limit]).min(1_000_000);
+        let useful = self.offers.partition_point(|it| millionths(it) < best);
+        useful.min(limit)
+    }
 }
 
-/// The fewest pods among which new shards find enough places, and enough pods that are not full. The result is at most
-/// the number of candidates.
-fn pods_with_room(pool: &Pool, places: u32) -> u32 {
-    let loads = PodLoads::of(pool);
-    let factor = factor_max(pool.shards.iter().filter(|shard| !shard.is_closed()));
-    let mut pods = 0;
-    let mut with_room = 0;
-    let mut found_places = 0_u32;
-    for index in 0..pool.candidates.len() {
-        if with_room >= factor && found_places >= places {
-            break;
+/// What `read` says about the sum of `amount` over the first 0, 1, 2… pods. Lost pods do not count.
+fn at_each_size<'a, T>(
+    pool: &Pool,
+    zones: &'a Zones,
+    amount: impl Fn(usize) -> u64,
+    read: impl Fn(&ByZone<'a>) -> T,
+) -> Vec<T> {
+    let mut sum = ByZone::new(zones);
+    let mut values = vec![read(&sum)];
+    for (index, pod) in pool.candidates.iter().enumerate() {
+        if pod.health != PodHealth::Lost {
+            sum.add(index, amount(index));
         }
-        pods += 1;
-        with_room += u32::from(!loads.is_full(index));
-        found_places = found_places.saturating_add(if loads.is_full(index) {
-            loads.replicas(index)
-        } else {
-            pool.shards_per_pod
-        });
+        values.push(read(&sum));
     }
-    pods
+    values
 }
 
-/// The fewest of the current pods that can take all bytes and replicas without getting full. A drain starts only with a
-/// fifth of that space to spare, because copies count twice for a while and must not end the drain. `None` while a
-/// volume is unknown.
-fn pods_for_data(pool: &Pool, sizing: Sizing) -> Option<u32> {
-    let current = || pool.candidates.iter().take(sizing.current_pods as usize);
-    if current().any(|pod| pod.health == PodHealth::Unreachable && pod.may_have_logs) {
-        return None;
+/// One shard with the highest replication factor.
+fn widest<'a>(shards: impl Iterator<Item = &'a PlacedShard>) -> Room {
+    Room::for_shards(1, shards.map(|shard| shard.factor).max().unwrap_or(0))
+}
+
+/// The fewest pods that can take all bytes and replicas without getting full. A drain starts only with a fifth of that
+/// space to spare, because copies count twice for a while and must not end the drain.
+fn pods_for_data(pool: &Pool, zones: &Zones, sizing: Sizing) -> usize {
+    let mut current = pool.candidates.iter().take(sizing.current_pods as usize);
+    if current.any(|pod| pod.health == PodHealth::Unreachable) {
+        return sizing.current_pods as usize;
     }
 
-    let fits = |used: u64, size: u64| {
-        let headroom = if sizing.is_draining { 0 } else { used / 4 };
-        !is_nearly_full(used.saturating_add(headroom), size)
-    };
-    let bytes = |pods: u32, of: fn(Volume) -> u64| {
-        let volumes = current().take(pods as usize).filter_map(|pod| pod.volume);
-        volumes.map(of).fold(0, u64::saturating_add)
-    };
-
-    let used = bytes(sizing.current_pods, |volume| volume.used_bytes);
-    let replicas = replicas_of(pool.shards.iter());
-    let enough = (0..sizing.current_pods).find(|&pods| {
+    let bytes = |index: usize, of: fn(Volume) -> u64| pool.candidates[index].volume.map_or(0, of);
+    let mut by_zone = ByZone::new(zones);
+    for index in 0..pool.candidates.len() {
+        by_zone.add(index, bytes(index, |volume| volume.used_bytes));
+    }
+    let used = match pool.shards.iter().map(|shard| shard.factor).max() {
         // The store of an empty pod uses some bytes too.
-        (replicas == 0 || fits(used, bytes(pods, Volume::size_bytes)))
-            && fits(
-                replicas.into(),
-                u64::from(pods) * u64::from(REPLICAS_PER_POD_MAX),
-            )
-    });
-    Some(enough.unwrap_or(sizing.current_pods))
+        None => Room::default(),
+        Some(1) => by_zone.room().in_any_zone(),
+        Some(_) => by_zone.room(),
+    };
+
+    let percent = if sizing.is_draining { 80 } else { 64 };
+    let size = |index| bytes(index, Volume::size_bytes);
+    let volumes = Requirement::new(pool, zones, used.scaled(100, percent), size);
+    let replicas = Room::needed_by(pool.shards.iter()).scaled(100, percent);
+    let memory = Requirement::new(pool, zones, replicas, |_| REPLICAS_PER_POD_MAX.into());
+    volumes.pods_to_keep().max(memory.pods_to_keep())
 }
 
-/// Computes the size of a pool.
+/// Computes the size of a pool that has no foreign candidates.
 ///
-/// * There are at least as many pods as the highest replication factor, and one more for each lost pod.
+/// * There are enough pods for the highest replication factor, and one more for each lost pod.
 /// * Full pods get no new shards. The pool grows instead, when there are new shards.
-/// * The pool shrinks from its current size only if the shards fill at most four fifths of the smaller pool. This
-///   avoids removing pods for a shard that is deleted and created again.
-pub fn required_pods(
-    shards: &[PlacedShard],
-    candidates: &[Candidate],
-    limits: PoolLimits,
-    sizing: Sizing,
-) -> RequiredPods {
-    let current_pods = sizing.current_pods;
-    let per_pod = limits.shards_per_pod.max(1);
-    let pool = Pool {
-        shards: shards.to_vec(),
-        candidates: candidates.to_vec(),
-        target_pods: current_pods,
-        shards_per_pod: per_pod,
+/// * The pool shrinks only if the shards fill at most four fifths of the smaller pool. This avoids removing pods for a
+///   shard that is deleted and created again. It does not shrink while a pod with data is unreachable.
+pub fn required_pods(pool: &Pool, limits: PoolLimits, sizing: Sizing) -> RequiredPods {
+    let current = &pool.candidates[..pool.candidates.len().min(sizing.current_pods as usize)];
+    let pods_max = limits.pods_max.max(limits.pods_min) as usize;
+    let loads = PodLoads::of(pool);
+    let zones = loads.zones.clone().with_forecast(pool, current.len());
+    let of_each_pod = |need, amount: u32| Requirement::new(pool, &zones, need, |_| amount.into());
+
+    let shards = || pool.shards.iter();
+    let not_closed = || shards().filter(|shard| !shard.is_closed());
+    let slots = Room::needed_by(shards().filter(|it| it.takes_slot())).plus(sizing.future_slots);
+    let always = [
+        of_each_pod(Room::for_shards(limits.pods_min, 1), 1),
+        of_each_pod(widest(shards()), 1),
+        of_each_pod(slots, pool.shards_per_pod),
+        of_each_pod(Room::needed_by(shards()), REPLICAS_PER_POD_MAX),
+    ];
+    let usable_slots = |index| {
+        if loads.is_full(index) {
+            loads.replicas(index).count
+        } else {
+            pool.shards_per_pod.into()
+        }
     };
+    let has_room = |index| u64::from(!loads.is_full(index));
+    let replicas = Room::needed_by(shards()).plus(sizing.future_slots);
+    let for_new_shards = [
+        Requirement::new(pool, &zones, slots, usable_slots),
+        Requirement::new(pool, &zones, widest(not_closed()), has_room),
+        of_each_pod(replicas.scaled(5, 4), REPLICAS_PER_POD_MAX),
+    ];
+    let busiest = Room::needed_by(not_closed()).combined(slots, u64::max);
+    let headroom = of_each_pod(busiest.scaled(5, 4), pool.shards_per_pod);
 
-    let places = needed_places(shards, sizing);
-    let not_closed = replicas_of(shards.iter().filter(|shard| !shard.is_closed())).max(places);
-    let with_headroom = not_closed.saturating_mul(5).div_ceil(4).div_ceil(per_pod);
-    let with_room = pods_with_room(&pool, places);
-    let for_data = pods_for_data(&pool, sizing);
-    let to_keep = with_headroom.max(with_room).max(for_data.unwrap_or(0));
-
-    let has_new_shards = shards.iter().any(|shard| shard.replicas.is_empty());
-    let needed = places
-        .div_ceil(per_pod)
-        .max(replicas_of(shards.iter()).div_ceil(REPLICAS_PER_POD_MAX))
-        .max(factor_max(shards.iter()))
-        .max(if has_new_shards { with_room } else { 0 })
-        .max(to_keep.min(current_pods))
-        .clamp(limits.pods_min, limits.pods_max.max(limits.pods_min));
-
-    let count = |pods: u32, matches: fn(PodHealth) -> bool| {
-        let first = candidates.iter().take(pods as usize);
-        let count = first.filter(|candidate| matches(candidate.health)).count();
-        u32::try_from(count).unwrap_or(u32::MAX)
-    };
-    let with_replacements = needed
-        .saturating_add(count(needed, |health| health == PodHealth::Lost))
-        .min(limits.pods_max.max(needed));
-
-    // The pool does not shrink while a pod is unreachable. Replacements are not added on top of the current pods,
-    // because those include the replacements that have started.
-    let kept = for_data.map_or(needed.max(current_pods.min(limits.pods_max)), |_| needed);
-    let current = kept.saturating_add(count(kept, |health| health != PodHealth::Up));
-    let target_pods = with_replacements.max(current.min(current_pods));
-
-    let assigned = shards
+    let has_new_shards =
+        sizing.future_slots != Room::default() || shards().any(|shard| shard.replicas.is_empty());
+    let to_have = always
         .iter()
-        .flat_map(|shard| shard.replicas.iter().chain(&shard.voters));
+        .chain(for_new_shards.iter().filter(|_| has_new_shards))
+        .map(|requirement| requirement.pods_to_have(pods_max))
+        .fold(limits.pods_min as usize, usize::max);
+    // A margin is no reason to keep asking for pods that have not started.
+    let last_started = current
+        .iter()
+        .rposition(|it| it.health != PodHealth::Absent);
+    let with_margin = pods_for_data(pool, &zones, sizing)
+        .max(headroom.pods_to_keep())
+        .min(last_started.map_or(0, |index| index + 1));
+    let to_keep = always
+        .iter()
+        .chain(&for_new_shards)
+        .map(Requirement::pods_to_keep)
+        .fold(with_margin, usize::max);
+    let mut target = to_have.max(to_keep.min(current.len())).min(pods_max);
+
+    // With uneven zones, the scheduler would refuse a pod of the largest zone after its restart.
+    if pool.required_zones > 0 {
+        let skews = at_each_size(pool, &zones, |_| 1, ByZone::skew);
+        let mut sizes = target..=pods_max.min(pool.candidates.len());
+        target = sizes.find(|size| skews[*size] <= 1).unwrap_or(target);
+    }
+
+    let assigned = shards().flat_map(|shard| shard.replicas.iter().chain(&shard.voters));
     let last_assigned = assigned.map(|pod| pod.ordinal() + 1).max().unwrap_or(0);
     // A removed pod was empty, though its claim remains.
-    let last_with_logs = candidates
-        .iter()
-        .take(current_pods as usize)
-        .rposition(|candidate| candidate.may_have_logs)
-        .map_or(0, |index| u32::try_from(index + 1).unwrap_or(u32::MAX));
+    let with_logs = current.iter().rfind(|candidate| candidate.may_have_logs);
     RequiredPods {
-        target: target_pods,
-        total: target_pods.max(last_assigned).max(last_with_logs),
+        target: u32::try_from(target).unwrap_or(u32::MAX),
+        occupied: last_assigned.max(with_logs.map_or(0, |last| last.pod.ordinal() + 1)),
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::moves_test::{candidates, shard_on};
+    use super::super::Candidate;
+    use super::super::moves_test::{self, candidates, pool, shard_on};
     use super::*;
 
     impl Sizing {
         pub(crate) fn of(current_pods: u32) -> Self {
             Self {
                 current_pods,
-                planned_replicas: 0,
+                future_slots: Room::default(),
                 is_draining: false,
             }
         }
@@ -221,32 +222,29 @@ mod tests {
         limits: PoolLimits,
         sizing: Sizing,
     ) -> (u32, u32) {
-        let pods = super::required_pods(shards, candidates, limits, sizing);
-        (pods.target, pods.total)
+        let mut pool = pool(shards.to_vec(), sizing.current_pods);
+        pool.candidates = moves_test::with_absent(candidates, 12);
+        let pods = super::required_pods(&pool, limits, sizing);
+        (pods.target, pods.target.max(pods.occupied))
     }
 
     const LIMITS: PoolLimits = PoolLimits {
         pods_min: 1,
         pods_max: 10,
-        shards_per_pod: 100,
     };
 
     #[test]
     fn the_number_of_pods_follows_the_shards_within_the_limits() {
-        for (count, shards_per_pod, pods_min, pods_max, expected) in [
-            (0, 100, 1, 10, 1),
-            (100, 100, 1, 10, 1),
-            (101, 100, 1, 10, 2),
-            (5000, 100, 1, 10, 10),
-            (4, 2, 3, 3, 3),
-            (0, 100, 0, 0, 0),
+        for (count, pods_min, pods_max, expected) in [
+            (0, 1, 10, 1),
+            (100, 1, 10, 1),
+            (101, 1, 10, 2),
+            (5000, 1, 10, 10),
+            (4, 3, 3, 3),
+            (0, 0, 0, 0),
         ] {
             let new_shards = vec![shard_on(1, &[], 1); count];
-            let limits = PoolLimits {
-                pods_min,
-                pods_max,
-                shards_per_pod,
-            };
+            let limits = PoolLimits { pods_min, pods_max };
             assert_eq!(
                 required_pods(&new_shards, &[], limits, Sizing::of(0)),
                 (expected, expected),
@@ -261,7 +259,7 @@ mod tests {
         let mut current = candidates(5);
         assert_eq!(required_pods(&three, &current, LIMITS, Sizing::of(5)).0, 3);
         current[1].health = PodHealth::Unreachable;
-        assert_eq!(required_pods(&three, &current, LIMITS, Sizing::of(5)).0, 4);
+        assert_eq!(required_pods(&three, &current, LIMITS, Sizing::of(5)).0, 5);
         assert_eq!(required_pods(&three, &current, LIMITS, Sizing::of(3)).0, 3);
     }
 
@@ -334,7 +332,6 @@ mod tests {
         let three = [shard_on(1, &[0, 1, 2], 3)];
         let mut current = candidates(4);
         current[1].health = PodHealth::Lost;
-        current[3].health = PodHealth::Lost;
         assert_eq!(
             required_pods(&three, &current, LIMITS, Sizing::of(4)),
             (4, 4)
@@ -351,7 +348,6 @@ mod tests {
         let fixed = PoolLimits {
             pods_min: 3,
             pods_max: 3,
-            ..LIMITS
         };
         assert_eq!(
             required_pods(&three, &current, fixed, Sizing::of(3)),

@@ -354,6 +354,10 @@ impl Catalog for HandoverCatalog {
         self.stored.opened_at()
     }
 
+    fn holds_back_reshard(&self, stream: &StreamName) -> bool {
+        self.stored.holds_back_reshard(stream)
+    }
+
     fn may_place_new_stream_on(&self, pod: &PodName) -> bool {
         self.stored.may_place_new_stream_on(pod)
     }

@@ -51,6 +51,9 @@ pub enum ReshardError {
     /// A fail-point of a test.
     #[error(transparent)]
     Injected(StoreError),
+    /// Not a failure. The reshard has changed nothing yet.
+    #[error("the reshard waits for free slots on the shard pods")]
+    HeldBack,
     #[error("other processes changed the stream {OVERTAKEN_MAX} times in a row")]
     Overtaken,
     #[error("the catalog is older than the logs: {0} has been open before")]
@@ -91,6 +94,9 @@ impl Executor {
             let Some(reshard) = stream.running_reshard() else {
                 return Ok(());
             };
+            if self.catalog.holds_back_reshard(name) {
+                return Err(ReshardError::HeldBack);
+            }
             // One half of a round can be overtaken while the other makes progress.
             if epoch.replace(stream.epoch) != Some(stream.epoch) {
                 overtaken = 0;

@@ -56,6 +56,14 @@ pub enum TaskError {
 }
 
 impl TaskError {
+    /// Whether the task has not failed, but waits for something that changes no snapshot.
+    pub(crate) fn is_wait(&self) -> bool {
+        matches!(
+            self,
+            Self::HasRecords | Self::Reshard(ReshardError::HeldBack)
+        )
+    }
+
     /// Whether this also happens while the pods of new shards start.
     pub(crate) fn may_wait_for_pods(&self) -> bool {
         matches!(

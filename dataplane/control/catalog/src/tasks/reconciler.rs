@@ -29,8 +29,8 @@ const RETRY_WAIT_MAX: Duration = Duration::from_secs(5);
 const CREATION_RETRY_WAIT_MAX: Duration = Duration::from_millis(500);
 /// The longest time between two checks of a stream with a future task. It bounds the delay after a clock jump.
 const RECHECK_INTERVAL_MAX: Duration = Duration::from_mins(1);
-/// The time between two checks of a closed shard that has expired by the wall clock, but may not be deleted yet.
-const EXPIRY_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The time between two checks of a task that waits, such as for the records of an expired shard to be deleted.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs the tasks of all streams.
 pub struct Reconciler {
@@ -214,10 +214,15 @@ impl Reconciler {
             self.closed_in_future.insert(context.uid, seen);
         }
         if let Some(task) = task {
-            self.start(context, task);
-        } else if let Some(time) = Task::due_at(&stream) {
+            return self.start(context, task);
+        }
+        // A task that has failed can be withdrawn. The stream would otherwise stay in its backoff for good.
+        if self.failures.remove(&context.uid).is_some() {
+            (self.on_attempt)(&context.name, None);
+        }
+        if let Some(time) = Task::due_at(&stream) {
             let wait = time.saturating_since(now);
-            let at = instant + wait.clamp(EXPIRY_POLL_INTERVAL, RECHECK_INTERVAL_MAX);
+            let at = instant + wait.clamp(POLL_INTERVAL, RECHECK_INTERVAL_MAX);
             let name = context.name;
             self.work_queue.insert(context.uid, Scheduled { name, at });
         }
@@ -251,23 +256,20 @@ impl Reconciler {
             Err(failure) => std::panic::resume_unwind(failure.into_panic()),
         };
         self.busy.remove(&context.uid);
-        let failure = outcome
-            .as_ref()
-            .err()
-            .filter(|error| !matches!(error, TaskError::HasRecords));
+        let failure = outcome.as_ref().err().filter(|error| !error.is_wait());
         (self.on_attempt)(&context.name, failure);
         let mut at = Instant::now();
         match outcome {
             Ok(()) => {
                 self.failures.remove(&context.uid);
             }
-            Err(TaskError::HasRecords) => {
+            Err(error) if error.is_wait() => {
                 self.failures.remove(&context.uid);
                 // A change of the stream during the task must not wait.
                 if self.work_queue.contains_key(&context.uid) {
                     return;
                 }
-                at += EXPIRY_POLL_INTERVAL;
+                at += POLL_INTERVAL;
             }
             Err(failure) => at += self.backoff(&context, &failure).min(retry_wait_max),
         }

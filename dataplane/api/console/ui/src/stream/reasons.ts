@@ -6,6 +6,7 @@ import { userName, shorten } from '../format';
 const BECAUSE: Record<string, string> = {
   WriteLoadHigh: 'because the write load was high',
   WriteLoadLow: 'because the write load was low',
+  Rebalance: 'to move load to other pods',
   WriteLoadUneven: 'because the write load was uneven',
   ConsumerLag: 'because a consumer was falling behind',
   ShardCountOutOfRange: 'because the number of shards was outside its limits',

@@ -1,4 +1,4 @@
-//! Average write rate of each shard over the last minutes, from counters that the pods report. It does no I/O.
+//! The average write or read rate of each shard over the last minutes, from counters that the pods report. It does no I/O.
 //!
 //! Placement balances replicas by these rates. Moving a replica costs more than a short burst, so the average changes
 //! slowly. It is kept in memory only: a new leader starts without rates, and does not rebalance until the pods have
@@ -18,26 +18,26 @@ const PERIOD_MIN: Duration = Duration::from_mins(1);
 #[derive(Debug)]
 pub(crate) struct PodCounters {
     pub(crate) pod: PodName,
-    /// The bytes that the pod has accepted since it started, by shard.
-    pub(crate) accepted_bytes: Vec<(ShardUid, u64)>,
+    /// The bytes that the pod has counted since it started, by shard.
+    pub(crate) bytes: Vec<(ShardUid, u64)>,
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct WriteRates {
-    /// Last counter in bytes by pod and shard. Only the leader of a shard counts.
+pub(crate) struct ByteRates {
+    /// Last counter in bytes by pod and shard.
     last_counters: HashMap<(PodName, ShardUid), u64>,
     shards: HashMap<ShardUid, Average>,
     updated_at: Option<Instant>,
 }
 
-/// Bytes, and the seconds in which they were written. Both decay at the same rate.
+/// Bytes, and the seconds in which they were counted. Both decay at the same rate.
 #[derive(Debug, Default)]
 struct Average {
     bytes: f64,
     seconds: f64,
 }
 
-impl WriteRates {
+impl ByteRates {
     /// Time since the last update. `None` before the first one.
     pub(crate) fn age(&self, now: Instant) -> Option<Duration> {
         Some(now.saturating_duration_since(self.updated_at?))
@@ -53,25 +53,21 @@ impl WriteRates {
             average.bytes *= decay;
             average.seconds = average.seconds * decay + elapsed;
         }
-        for PodCounters {
-            pod,
-            accepted_bytes,
-        } in counters
-        {
-            for (shard, count) in accepted_bytes {
+        for PodCounters { pod, bytes } in counters {
+            for (shard, count) in bytes {
                 let before = self.last_counters.insert((pod.clone(), *shard), *count);
                 let average = self.shards.entry(*shard).or_default();
                 // The first counter of a shard gives no rate: its period is unknown.
                 let Some(before) = before else { continue };
-                let written = count.checked_sub(before).unwrap_or(*count);
+                let added = count.checked_sub(before).unwrap_or(*count);
                 #[allow(clippy::cast_precision_loss)]
                 // Exact up to 2^53 bytes.
-                let written = written as f64;
-                average.bytes += written;
+                let added = added as f64;
+                average.bytes += added;
             }
         }
 
-        // Removes shards without recent writes. A missing shard has the rate 0.
+        // Removes shards without recent traffic. A missing shard has the rate 0.
         self.shards.retain(|_, average| {
             average.bytes >= 1.0 || average.seconds < PERIOD_MIN.as_secs_f64()
         });
@@ -79,7 +75,7 @@ impl WriteRates {
             .retain(|(_, shard), _| self.shards.contains_key(shard));
     }
 
-    /// Bytes per second written to the shard. 0 if unknown.
+    /// Bytes per second of the shard. 0 if unknown.
     pub(crate) fn bytes_per_second(&self, shard: ShardUid) -> u64 {
         let Some(average) = self.shards.get(&shard) else {
             return 0;
@@ -107,15 +103,15 @@ mod tests {
     }
 
     /// Updates from two pods every ten seconds, with the counter of shard 1. `None`: the pod does not answer.
-    fn after(updates: impl IntoIterator<Item = [Option<u64>; 2]>) -> WriteRates {
-        let mut rates = WriteRates::default();
+    fn after(updates: impl IntoIterator<Item = [Option<u64>; 2]>) -> ByteRates {
+        let mut rates = ByteRates::default();
         let start = Instant::now();
         for (step, answers) in (0_u32..).zip(updates) {
             let counters = answers.iter().zip(0..);
             let counters = counters.filter_map(|(count, ordinal)| {
                 Some(PodCounters {
                     pod: pod(ordinal),
-                    accepted_bytes: vec![(shard(1), (*count)?)],
+                    bytes: vec![(shard(1), (*count)?)],
                 })
             });
             let counters: Vec<_> = counters.collect();
@@ -124,7 +120,7 @@ mod tests {
         rates
     }
 
-    fn mib(rates: &WriteRates) -> u64 {
+    fn mib(rates: &ByteRates) -> u64 {
         (rates.bytes_per_second(shard(1)) + MIB / 2) / MIB
     }
 

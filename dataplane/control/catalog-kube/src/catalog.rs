@@ -80,6 +80,12 @@ impl KubernetesCatalog {
         *self.shared.synced.borrow()
     }
 
+    /// Like [`Catalog::subscribe`], for tasks that visit all shards. It skips moves of replicas, and reports such as the load of
+    /// a stream.
+    pub fn subscribe_to_contents(&self) -> watch::Receiver<()> {
+        self.shared.contents.subscribe()
+    }
+
     /// Stores the newest report of the backup, which comes from the state of the bucket.
     pub fn report_backup(&self, report: BackupReport) {
         self.backup.store(Some(Arc::new(report)));

@@ -38,6 +38,8 @@ struct ServerState {
     concurrent_patch: Option<(String, Value)>,
     /// An object that another client changes after each request.
     contended: Option<String>,
+    /// After this many more requests, another client changes all objects.
+    requests_before_conflict: Option<usize>,
     /// An object whose patches it refuses.
     forbidden: Option<String>,
     /// Whether it drops `spec.archive`, as with the CRDs of `743f1a3`.
@@ -59,6 +61,10 @@ impl Server {
         let (head, body) = request.into_parts();
         let body = body.collect().await.expect("a readable body").to_bytes();
         let body: Value = serde_json::from_slice(&body).unwrap_or_default();
+        self.0
+            .lock()
+            .expect("not poisoned")
+            .count_down_to_conflict();
         let (status, response) = self.handle(&head.method, head.uri.path(), body);
         let mut state = self.0.lock().expect("not poisoned");
         if let Some(path) = state.contended.clone() {
@@ -109,7 +115,7 @@ impl Server {
             },
             Method::DELETE => match state.objects.remove(&path) {
                 // An API server responds with the object only if finalizers keep it.
-                Some(object) if path.starts_with(QUEUES) => {
+                Some(object) if path.starts_with(QUEUES) || path.starts_with(RESHARDS) => {
                     let details = json!({ "uid": object["metadata"]["uid"] });
                     let status =
                         json!({ "kind": "Status", "status": "Success", "details": details });
@@ -129,6 +135,17 @@ impl Server {
 }
 
 impl ServerState {
+    fn count_down_to_conflict(&mut self) {
+        if self.requests_before_conflict == Some(0) {
+            for path in self.objects.clone().into_keys() {
+                self.patch(path, &json!({}));
+            }
+        }
+        self.requests_before_conflict = self
+            .requests_before_conflict
+            .and_then(|it| it.checked_sub(1));
+    }
+
     fn put(&mut self, path: String, mut object: Value) -> Value {
         self.version += 1;
         if self.has_old_crds {
@@ -154,6 +171,7 @@ fn refused(status: StatusCode) -> (StatusCode, Value) {
 
 const STREAMS: &str = "/apis/anabranch.dev/v1alpha1/namespaces/streams/datastreams";
 const QUEUES: &str = "/apis/anabranch.dev/v1alpha1/namespaces/streams/queues";
+const RESHARDS: &str = "/apis/anabranch.dev/v1alpha1/namespaces/streams/reshards";
 const SHARDS: &str = "/apis/anabranch.dev/v1alpha1/namespaces/streams/shards";
 
 /// Also for the role of a gateway, whose calls the wrapper only passes on.
@@ -196,6 +214,7 @@ fn list(catalog: &OperatorCatalog, server: &Server) {
     let shared = &catalog.reader().shared;
     shared.apply([Event::Stream(all(server, STREAMS))]);
     shared.apply([Event::Shard(all(server, SHARDS))]);
+    shared.apply([Event::Reshard(all(server, RESHARDS))]);
     shared.apply([Event::Queue(all(server, QUEUES))]);
     for kind in Kind::watched_by(shared.config.role) {
         shared.mark_listed(*kind);
@@ -665,3 +684,6 @@ mod queues;
 
 #[path = "reshard_writes_test.rs"]
 mod reshard_writes;
+
+#[path = "shard_changes_test.rs"]
+mod shard_changes;

@@ -16,7 +16,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use crate::error_text::with_causes;
-use crate::kind::Kind;
+use crate::kind::{Kind, ObjectId};
 use crate::objects::{Change, Event, Objects, compact};
 use crate::writes::{Verb, Write};
 
@@ -28,23 +28,6 @@ pub(crate) enum WriteError {
     Conflict,
     /// The API server rejects the write, or does not respond.
     Failed(String),
-}
-
-/// Identifies an object in the namespace.
-#[derive(Debug, PartialEq, Eq, Hash)]
-pub(crate) struct ObjectId {
-    kind: Kind,
-    name: String,
-}
-
-impl ObjectId {
-    /// The object that `write` changes.
-    pub(crate) fn of(write: &Write) -> Self {
-        Self {
-            kind: write.kind,
-            name: write.name.clone(),
-        }
-    }
 }
 
 /// The resource version of each object.
@@ -99,6 +82,19 @@ impl Api {
         kube::Api::namespaced(self.client.clone(), &self.namespace)
     }
 
+    /// The current version of the object that `write` changes. `None` if it cannot be read.
+    pub(crate) async fn read(&self, write: &Write) -> Option<Event> {
+        let name = &write.name;
+        match write.kind {
+            Kind::Stream => read_one(&self.streams, name).await.map(Event::Stream),
+            Kind::Shard => read_one(&self.shards, name).await.map(Event::Shard),
+            Kind::Reshard => read_one(&self.reshards, name).await.map(Event::Reshard),
+            Kind::Account => read_one(&self.accounts, name).await.map(Event::Account),
+            Kind::Queue => read_one(&self.queues, name).await.map(Event::Queue),
+            Kind::Consumer => read_one(&self.consumers, name).await.map(Event::Consumer),
+        }
+    }
+
     /// Executes one write. Returns the response of the API server as an event, like those of a watch.
     pub(crate) async fn write(
         &self,
@@ -147,9 +143,17 @@ fn versions(objects: &Objects, writes: &[Write]) -> Versions {
             Kind::Queue => objects.queues.members.get(name)?.resource_version(),
             Kind::Account => objects.account.get(name)?.resource_version(),
         };
-        Some((ObjectId::of(write), version?))
+        Some((write.object(), version?))
     });
     known.collect()
+}
+
+async fn read_one<T>(api: &kube::Api<T>, name: &str) -> Option<Change<T>>
+where
+    T: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned,
+{
+    let object = api.get(name).await.ok()?;
+    Some(Change::Applied(Box::new(compact(object))))
 }
 
 /// Sends one write with the known version of its object, and notes the new version in `versions`.
@@ -167,7 +171,7 @@ where
         + DeserializeOwned,
 {
     let name = &write.name;
-    let key = ObjectId::of(write);
+    let key = write.object();
     let version = versions.get(&key).cloned();
     let params = PatchParams {
         field_manager: Some(FIELD_MANAGER.to_owned()),
@@ -190,10 +194,6 @@ where
             let body = Patch::Merge(with_version(body, version.as_deref()));
             api.patch_status(name, &params, &body).await
         }
-        Verb::Amend(body) if body["status"].is_null() => {
-            api.patch(name, &params, &Patch::Merge(body)).await
-        }
-        Verb::Amend(body) => api.patch_status(name, &params, &Patch::Merge(body)).await,
         Verb::RemoveFinalizer => {
             let Some(object) = api.get_opt(name).await.map_err(failed)? else {
                 return Ok(None);
@@ -223,7 +223,7 @@ where
                 // An object with finalizers still exists, with a deletion time. The watch reports its removal.
                 Ok(response) => Ok(response.either(
                     |object| Some(Change::Applied(Box::new(object))),
-                    |status| deleted_queue(write, status),
+                    |status| awaited_deletion(write, status),
                 )),
                 Err(error) if is_status(&error, 404) => Ok(None),
                 Err(error) => Err(write_error(error)),
@@ -237,9 +237,11 @@ where
     Ok(Some(Change::Applied(Box::new(object))))
 }
 
-/// The snapshot after `DeleteQueue` must not have the queue, because the caller then removes its state.
-fn deleted_queue<T>(write: &Write, response: Status) -> Option<Change<T>> {
-    let details = response.details.filter(|_| write.kind == Kind::Queue)?;
+/// The deletions that the next snapshot must show: the caller of `DeleteQueue` then removes the queue's state, and a withdrawn
+/// reshard must not begin.
+fn awaited_deletion<T>(write: &Write, response: Status) -> Option<Change<T>> {
+    let is_awaited = matches!(write.kind, Kind::Queue | Kind::Reshard);
+    let details = response.details.filter(|_| is_awaited)?;
     Some(Change::DeletedUnreadable(Box::new(ObjectMeta {
         name: Some(write.name.clone()),
         uid: Some(details.uid),

@@ -12,6 +12,15 @@ pub(crate) const NUMBER_ANNOTATION: &str = "anabranch.dev/reshard-number";
 /// Velero puts this label on everything that it restores.
 const VELERO_LABEL: &str = "velero.io/restore-name";
 
+/// A custom resource with an invalid field.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{kind} {name}: {problem}")]
+pub(crate) struct InvalidObject {
+    pub kind: &'static str,
+    pub name: String,
+    pub problem: String,
+}
+
 /// The stream name of a `DataStream` object. None if it is invalid.
 pub(crate) fn stream_name(object: &DataStream) -> Option<StreamName> {
     let name = match &object.spec.stream_name {

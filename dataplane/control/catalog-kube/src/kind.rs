@@ -1,8 +1,10 @@
 //! The kinds of Kubernetes objects that make up the catalog.
 
+use serde::{Deserialize, Serialize};
+
 use crate::config::Role;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) enum Kind {
     Stream,
     Shard,
@@ -42,4 +44,11 @@ impl Kind {
             Self::Account => "ConfigMap",
         }
     }
+}
+
+/// Identifies an object in the namespace.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub(crate) struct ObjectId {
+    pub kind: Kind,
+    pub name: String,
 }

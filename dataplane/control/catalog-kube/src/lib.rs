@@ -27,18 +27,22 @@ mod fields;
 mod issuer_keys;
 mod kind;
 mod known_names;
+mod lineage;
 mod merge_patch;
 mod object_name;
 mod objects;
 mod operator;
 mod owner;
+mod parsed_shard;
 mod pipes;
+mod placed_shards;
 mod pod_addresses;
 mod projection;
 mod release_tls;
 mod rendering;
 mod secrets;
 mod shared;
+mod stream_update;
 mod token_review;
 mod view;
 mod watch_objects;
@@ -60,16 +64,17 @@ pub use issuer_keys::issuer_keys;
 pub use kube::Client;
 pub use operator::{
     Archives, Archiving, Assignment, HEALTH_WRITES_MAX, Health, Import, KnownQueue,
-    OperatorCatalog, PoolShard, QueueAcceptance, QueueObject, Queues, Recovery, Replicas, Reshards,
-    Restored, RetainedShard, ShardHealthUpdate, ShardObjects, ShardOrigin, Streams, VoterReport,
+    OperatorCatalog, QueueAcceptance, QueueObject, Queues, Recovery, Replicas, Reshards, Restored,
+    RetainedShard, ShardHealthUpdate, ShardObjects, ShardOrigin, Streams, VoterReport,
 };
 pub use pipes::Pipes;
+pub use placed_shards::PoolShard;
 pub use pod_addresses::follow_pod_addresses;
 pub use release_tls::follow_tls_removal;
 pub use secrets::{LabelledSecret, fill_secret, follow_secret, follow_secrets};
 pub use token_review::TokenReviews;
 pub use watch_objects::follow_all;
-pub use writes::Placements;
+pub use writes::{Placements, shard_count_after};
 
 /// Creates a client with the service account of the pod, or with the `KUBECONFIG`. Its requests have a deadline.
 pub async fn connect() -> Result<kube::Client, Box<dyn std::error::Error + Send + Sync>> {

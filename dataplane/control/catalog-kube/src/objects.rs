@@ -5,6 +5,7 @@
 //! back. [`crate::projection`] interprets the objects.
 
 mod queues;
+mod shards;
 
 use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -18,7 +19,9 @@ use kube::ResourceExt;
 
 pub(crate) use self::queues::Claim;
 use self::queues::QueueObjects;
+use self::shards::IndexedShards;
 use crate::fields::time;
+use crate::kind::{Kind, ObjectId};
 use crate::object_name::shard_object;
 
 /// Objects of one kind, by name.
@@ -27,7 +30,7 @@ pub(crate) type ByName<T> = BTreeMap<String, T>;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Objects {
     pub streams: ByName<DataStream>,
-    pub shards: Members<Shard>,
+    pub shards: IndexedShards,
     pub reshards: Members<Reshard>,
     pub consumers: Members<StreamConsumer>,
     pub queues: QueueObjects,
@@ -113,6 +116,32 @@ pub(crate) enum Change<T> {
     },
 }
 
+impl<T: kube::Resource> Change<T> {
+    /// The name of the changed object. `None` for a list.
+    fn name(&self) -> Option<String> {
+        match self {
+            Self::Applied(object) | Self::Deleted(object) => Some(object.name_any()),
+            Self::DeletedUnreadable(meta) => meta.name.clone(),
+            Self::Replaced { .. } => None,
+        }
+    }
+}
+
+impl Event {
+    /// The changed object. `None` for a list.
+    pub(crate) fn object(&self) -> Option<ObjectId> {
+        let (kind, name) = match self {
+            Self::Stream(change) => (Kind::Stream, change.name()?),
+            Self::Shard(change) => (Kind::Shard, change.name()?),
+            Self::Reshard(change) => (Kind::Reshard, change.name()?),
+            Self::Consumer(change) => (Kind::Consumer, change.name()?),
+            Self::Queue(change) => (Kind::Queue, change.name()?),
+            Self::Account(change) => (Kind::Account, change.name()?),
+        };
+        Some(ObjectId { kind, name })
+    }
+}
+
 impl Objects {
     /// Applies an event. Returns the `DataStream` objects whose stream may have changed.
     pub(crate) fn apply(&mut self, event: Event) -> BTreeSet<String> {
@@ -129,18 +158,7 @@ impl Objects {
         }
         match event {
             Event::Stream(change) => apply(&mut self.streams, change, ResourceExt::name_any),
-            Event::Shard(change) => {
-                let is_only_health = match &change {
-                    Change::Applied(after) => self
-                        .shards
-                        .get(&after.name_any())
-                        .is_some_and(|before| differs_only_in_health(self, before, after)),
-                    _ => false,
-                };
-                let mut touched = self.shards.apply(change, |shard| &shard.spec.stream);
-                touched.retain(|_| !is_only_health);
-                touched
-            }
+            Event::Shard(change) => self.shards.apply(change),
             Event::Reshard(change) => self.reshards.apply(change, |reshard| &reshard.spec.stream),
             Event::Consumer(change) => self.consumers.apply(change, |it| &it.spec.stream),
             Event::Queue(change) => self.queues.apply(change),
@@ -165,7 +183,7 @@ impl Objects {
     }
 
     pub(crate) fn shards_of(&self, stream: &str) -> impl Iterator<Item = &Shard> {
-        self.shards.of(stream)
+        self.shards.members.of(stream)
     }
 
     pub(crate) fn reshards_of(&self, stream: &str) -> impl Iterator<Item = &Reshard> {
@@ -184,19 +202,14 @@ impl<T: kube::Resource<DynamicType = ()>> Members<T> {
         change: Change<T>,
         stream_of: fn(&T) -> &String,
     ) -> BTreeSet<String> {
-        let names: Vec<_> = match &change {
-            Change::Applied(object) | Change::Deleted(object) => vec![object.name_any()],
-            Change::DeletedUnreadable(meta) => meta.name.iter().cloned().collect(),
-            Change::Replaced { .. } => Vec::new(),
-        };
-        for name in &names {
-            if let Some(before) = self.all.get(name)
-                && let Some(members) = self.by_stream.get_mut(stream_of(before))
-            {
-                members.remove(name);
-                if members.is_empty() {
-                    self.by_stream.remove(stream_of(before));
-                }
+        let name = change.name();
+        if let Some(name) = &name
+            && let Some(before) = self.all.get(name)
+            && let Some(members) = self.by_stream.get_mut(stream_of(before))
+        {
+            members.remove(name);
+            if members.is_empty() {
+                self.by_stream.remove(stream_of(before));
             }
         }
         let is_list = matches!(change, Change::Replaced { .. });
@@ -208,11 +221,11 @@ impl<T: kube::Resource<DynamicType = ()>> Members<T> {
                 members.insert(name.clone(), Arc::clone(object));
             }
         }
-        for name in names {
-            if let Some(object) = self.all.get(&name) {
-                let members = self.by_stream.entry(stream_of(object).clone()).or_default();
-                members.insert(name, Arc::clone(object));
-            }
+        if let Some(name) = name
+            && let Some(object) = self.all.get(&name)
+        {
+            let members = self.by_stream.entry(stream_of(object).clone()).or_default();
+            members.insert(name, Arc::clone(object));
         }
         touched
     }
@@ -224,6 +237,15 @@ impl<T: kube::Resource<DynamicType = ()>> Members<T> {
 
     pub(crate) fn get(&self, name: &str) -> Option<&T> {
         self.all.get(name).map(Arc::as_ref)
+    }
+
+    /// Like [`Self::get`], for a caller that keeps the object.
+    pub(crate) fn shared(&self, name: &str) -> Option<Arc<T>> {
+        self.all.get(name).cloned()
+    }
+
+    pub(crate) fn all_shared(&self) -> Vec<Arc<T>> {
+        self.all.values().cloned().collect()
     }
 
     pub(crate) fn values(&self) -> impl Iterator<Item = &T> {
@@ -317,32 +339,6 @@ fn is_newer<T: kube::Resource<DynamicType = ()>>(object: &T, known: &T) -> bool 
 
 fn version<T: kube::Resource<DynamicType = ()>>(object: &T) -> Option<u64> {
     object.resource_version()?.parse().ok()
-}
-
-/// Whether the stream is the same with either version of its shard. A new snapshot costs every process time in proportion
-/// to the size of the stream, and one pod changes the health of all its shards at once.
-fn differs_only_in_health(objects: &Objects, before: &Shard, after: &Shard) -> bool {
-    if after.spec.archive.is_some_and(|it| it.closed_at.is_some()) {
-        // The projection does not need its status.
-        return before.spec == after.spec;
-    }
-    let has_derived_opening = parents_closed_at(objects, after).is_some();
-    let mut before = before.clone();
-    before
-        .metadata
-        .resource_version
-        .clone_from(&after.metadata.resource_version);
-    if let (Some(before), Some(after)) = (&mut before.status, &after.status) {
-        before.leader.clone_from(&after.leader);
-        before.voters.clone_from(&after.voters);
-        before.conditions.clone_from(&after.conditions);
-        before.phase = after.phase;
-        before.share.clone_from(&after.share);
-        if has_derived_opening {
-            before.opened_at = after.opened_at;
-        }
-    }
-    before == *after
 }
 
 /// When the last parent of a child was closed. `None` while one is open, and if one has no object.

@@ -30,7 +30,7 @@ pub use health::{HEALTH_WRITES_MAX, Health, ShardHealthUpdate};
 pub use import::Import;
 pub use queues::{KnownQueue, QueueAcceptance, QueueObject, Queues};
 pub use recovery::{Recovery, Restored, RetainedShard, ShardObjects, ShardOrigin};
-pub use replicas::{Assignment, PoolShard, Replicas, VoterReport};
+pub use replicas::{Assignment, Replicas, VoterReport};
 pub use reshards::Reshards;
 pub use streams::Streams;
 

@@ -87,7 +87,7 @@ impl Server {
                 object["metadata"]["creationTimestamp"] = json!("2023-11-14T22:13:20Z");
                 object
             }
-            Verb::Patch(body) | Verb::PatchStatus(body) | Verb::Amend(body) => {
+            Verb::Patch(body) | Verb::PatchStatus(body) => {
                 let mut object = self.objects[&key].clone();
                 apply_merge_patch(&mut object, body);
                 object
@@ -226,8 +226,8 @@ impl TestCatalog {
             &PlainNames,
             &NewStreamDefaults::default(),
         );
-        for write in all.iter().take(writes_max) {
-            self.server.write(write);
+        for write in all.into_iter().take(writes_max) {
+            self.server.write(&write);
             self.refresh();
         }
     }

@@ -1,13 +1,13 @@
-//! Counts the writes of a reshard, with those of the reports about its shards.
+//! Tests the writes of a reshard: their number, their conflicts, and its withdrawal.
 
 use std::collections::HashMap;
 
-use anabranch_domain::ShardUid;
-use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::{
-    BeginOperations, FinishOperations, FinishedOperation, NewOperation, StreamBecameActive,
+    BeginOperations, ChangeError, FinishOperations, FinishedOperation, NewOperation, SplitShard,
+    StreamBecameActive, StreamStatus,
 };
 use anabranch_domain::reshard::{next_batch, next_operations};
+use anabranch_domain::{HashKey, ShardUid, Timestamp};
 use anabranch_process::Entropy as _;
 
 use super::*;
@@ -116,7 +116,10 @@ impl Operator {
 
     /// The commits of one round of the executor.
     async fn round(&self) {
-        let stream = self.stream();
+        self.round_on(&self.stream()).await.expect("written");
+    }
+
+    async fn round_on(&self, stream: &Stream) -> Result<(), CatalogError> {
         let reshard = stream.running_reshard().expect("a reshard");
         let entropy = SystemEntropy::new();
         let new = |operation: anabranch_domain::reshard::Operation| NewOperation {
@@ -125,9 +128,10 @@ impl Operator {
                 .collect(),
             operation,
         };
-        let operations = next_operations(&stream, reshard).into_iter().map(new);
+        let operations = next_operations(stream, reshard).into_iter().map(new);
         let operations: Vec<_> = operations.collect();
-        if !operations.is_empty() {
+        let begins = !operations.is_empty();
+        if begins {
             let children = operations.iter().flat_map(|it| &it.child_uids);
             let placements: HashMap<_, _> = children.map(|uid| (*uid, pods())).collect();
             let begin = BeginOperations {
@@ -137,7 +141,7 @@ impl Operator {
                 operations,
             };
             let committed = self.catalog.commit_placed(begin.into(), placements);
-            committed.await.expect("written");
+            committed.await?;
         }
         let finished = next_batch(reshard).iter().map(|it| FinishedOperation {
             epoch: it.epoch,
@@ -149,9 +153,46 @@ impl Operator {
             reshard: reshard.id,
             finished: finished.collect(),
         };
-        if !finish.finished.is_empty() {
-            self.commit(finish).await;
+        if !finish.finished.is_empty() || !begins {
+            self.catalog.commit(finish.into()).await?;
         }
+        Ok(())
+    }
+
+    /// Like the executor, it plans again if a commit finds that its work is already done.
+    async fn finish_reshard(&self) {
+        for _ in 0..8 {
+            let stream = self.stream();
+            if stream.running_reshard().is_none() {
+                return;
+            }
+            match self.round_on(&stream).await {
+                Ok(())
+                | Err(CatalogError::Refused(
+                    ChangeError::StaleOperation { .. }
+                    | ChangeError::ReshardNotRunning { .. }
+                    | ChangeError::ShardNotOpen { .. },
+                )) => {}
+                Err(failure) => panic!("{failure}"),
+            }
+        }
+        panic!("the reshard does not end: {:?}", self.stream().reshards);
+    }
+
+    async fn withdraw(&self) -> bool {
+        let name = self.stream().name.clone();
+        self.catalog
+            .reshards()
+            .withdraw(&name)
+            .await
+            .expect("written")
+    }
+
+    /// Another process, with AWS's limits.
+    fn other(&self, role: Role) -> OperatorCatalog {
+        let other = catalog_with(&self.server, role, Limits::aws());
+        list(&other, &self.server);
+        other
     }
 }
 
@@ -184,16 +225,151 @@ async fn doubling_a_stream_takes_at_most_three_writes_for_each_new_shard() {
     assert!(writes <= 3 * 256, "{writes} writes");
 }
 
+/// A request that gives a stream of two shards `target` shards.
+fn request_for(target: u32) -> Change {
+    let stream = "clicks".parse().expect("a name");
+    let reason = String::new();
+    let shard = ShardId::FIRST;
+    let adjacent = ShardId::new(1).expect("an index");
+    match target {
+        1 => Change::from(MergeShards {
+            stream,
+            shard,
+            adjacent,
+            reason,
+        }),
+        3 => Change::from(SplitShard {
+            stream,
+            shard,
+            new_starting_hash_key: HashKey::new(7),
+            reason,
+        }),
+        _ => Change::from(UpdateShardCount {
+            stream,
+            target,
+            reason,
+        }),
+    }
+}
+
+/// Runs a reshard from its request to its end. Returns false if it ends before the conflict.
+async fn reshard_with_conflict(role: Role, target: u32, requests_before: usize) -> bool {
+    let case = format!("{role:?}, {target} shards, request {requests_before}");
+    let operator = Operator::with_shards(2).await;
+    let server = &operator.server;
+    server
+        .0
+        .lock()
+        .expect("not poisoned")
+        .requests_before_conflict = Some(requests_before);
+    operator
+        .other(role)
+        .commit(request_for(target))
+        .await
+        .expect(&case);
+    let object = server.object(&format!("{STREAMS}/clicks"));
+    if role == Role::Gateway {
+        assert_eq!(object["spec"]["shards"], target, "{case}");
+    } else {
+        assert_eq!(object["status"]["nextReshard"], 1, "{case}");
+        let reshard = server.object(&format!("{RESHARDS}/clicks-0"));
+        assert_eq!(reshard["status"]["shardCountBefore"], 2, "{case}");
+    }
+    list(&operator.catalog, server);
+    operator.finish_reshard().await;
+    assert_eq!(operator.stream().open_shard_count(), target, "{case}");
+    assert_eq!(operator.stream().reshards.len(), 1, "{case}");
+    let state = server.0.lock().expect("not poisoned");
+    state.requests_before_conflict.is_none()
+}
+
 #[tokio::test]
-async fn a_reshard_begins_once_although_another_client_changes_its_stream() {
-    // A reshard to the current count is complete at once.
-    for target in [4, 2] {
+async fn a_reshard_succeeds_whichever_write_meets_a_conflict() {
+    for role in [Role::Gateway, Role::Operator] {
+        for target in 1..=4 {
+            let mut requests = 0;
+            while reshard_with_conflict(role, target, requests).await {
+                requests += 1;
+            }
+            assert!(requests >= 3, "only {requests} writes were tested");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_reshard_is_accepted_although_the_patch_of_its_stream_is_denied() {
+    for role in [Role::Gateway, Role::Operator] {
         let operator = Operator::with_shards(2).await;
         let stream = format!("{STREAMS}/clicks");
-        operator.server.0.lock().expect("not poisoned").contended = Some(stream);
-        operator.scale(target).await;
-        assert_eq!(operator.stream().reshards.len(), 1);
+        operator.server.0.lock().expect("not poisoned").forbidden = Some(stream);
+        let after = operator.other(role).commit(request_for(4)).await;
+        let status = after.expect("accepted").streams["clicks"].status;
+        assert_eq!(status, StreamStatus::Updating);
     }
+}
+
+#[tokio::test]
+async fn a_follow_up_writes_no_outdated_field() {
+    let operator = Operator::with_shards(2).await;
+    let path = format!("{STREAMS}/clicks");
+    let newer = json!({ "status": { "epoch": 7 } });
+    operator.server.handle(&Method::PATCH, &path, newer);
+    operator.scale(4).await;
+    assert_eq!(operator.server.object(&path)["status"]["epoch"], 7);
+}
+
+#[tokio::test]
+async fn a_reshard_is_either_withdrawn_or_begun() {
+    let operator = Operator::with_shards(2).await;
+    assert!(!operator.withdraw().await, "there is none");
+    let gateway = operator.other(Role::Gateway);
+    gateway.commit(request_for(4)).await.expect("accepted");
+    list(&operator.catalog, &operator.server);
+    let waiting = operator.stream();
+    assert!(operator.withdraw().await);
+    assert_eq!(operator.stream().status, StreamStatus::Active);
+
+    operator.scale(4).await;
+    let late = operator.round_on(&waiting).await;
+    assert!(matches!(
+        late,
+        Err(CatalogError::Refused(ChangeError::ReshardNotRunning { .. }))
+    ));
+    assert_eq!(operator.stream().shards.len(), 2);
+    operator.round().await;
+    assert!(!operator.withdraw().await, "it has children");
+    operator.finish_reshard().await;
+    assert_eq!(operator.stream().open_shard_count(), 4);
+}
+
+#[tokio::test]
+async fn a_withdrawn_reshard_of_a_user_stays_as_failed() {
+    let operator = Operator::with_shards(2).await;
+    let spec = json!({ "stream": "clicks", "uniform": { "targetShardCount": 4 } });
+    let object = json!({ "metadata": { "name": "grow" }, "spec": spec });
+    operator.server.handle(&Method::POST, RESHARDS, object);
+    list(&operator.catalog, &operator.server);
+    let reshards = operator.catalog.reshards();
+    reshards.accept_reshard("grow").await.expect("written");
+    assert!(operator.withdraw().await);
+    assert_eq!(operator.stream().status, StreamStatus::Active);
+    operator.scale(3).await;
+    operator.finish_reshard().await;
+    let withdrawn = operator.server.object(&format!("{RESHARDS}/grow"));
+    assert_eq!(withdrawn["status"]["phase"], "Failed");
+}
+
+#[tokio::test]
+async fn deleting_a_waiting_reshard_withdraws_it() {
+    let operator = Operator::with_shards(2).await;
+    operator.scale(4).await;
+    let waiting = operator.stream();
+    let path = format!("{RESHARDS}/clicks-0");
+    operator.server.handle(&Method::DELETE, &path, Value::Null);
+    list(&operator.catalog, &operator.server);
+    assert_eq!(operator.stream().status, StreamStatus::Active);
+    operator.round_on(&waiting).await.expect_err("too late");
+    assert_eq!(operator.stream().shards.len(), 2);
 }
 
 #[tokio::test]

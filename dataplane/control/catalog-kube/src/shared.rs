@@ -22,8 +22,9 @@ use crate::config::{CatalogConfig, Role};
 use crate::kind::Kind;
 use crate::known_names::KnownNames;
 use crate::objects::Event;
+use crate::stream_update::{Difference, put_stream};
 use crate::view::View;
-use crate::writes::{Placements, place_new_shards, writes};
+use crate::writes::{Placements, Write, place_new_shards, writes};
 use crate::{account, projection};
 
 /// Attempts of a change whose objects other writers change at the same time.
@@ -32,6 +33,12 @@ const CONFLICTS_MAX: u32 = 8;
 const CONFLICT_BACKOFF: Backoff =
     Backoff::new(Duration::from_millis(10), Duration::from_millis(250));
 
+/// The [writes of a change](crate::writes::ChangeWrites), with the object versions on which it was validated.
+struct Attempt {
+    deciding: Planned,
+    follow_ups: Vec<Write>,
+}
+
 pub(crate) struct Shared {
     pub api: Api,
     pub config: CatalogConfig,
@@ -39,6 +46,8 @@ pub(crate) struct Shared {
     view: Mutex<View>,
     pub newest: ArcSwap<Snapshot>,
     pub version: watch::Sender<u64>,
+    /// Like `version`, but silent if only replicas or reports have changed.
+    pub contents: watch::Sender<()>,
     /// Whether the snapshot is usable: all kinds were listed, or the state cache was loaded.
     pub synced: watch::Sender<bool>,
     /// Held from the validation of a change to its last write.
@@ -64,6 +73,7 @@ impl Shared {
             view: Mutex::new(view),
             version: watch::Sender::new(snapshot.version),
             newest: ArcSwap::from_pointee(snapshot),
+            contents: watch::Sender::new(()),
             synced: watch::Sender::new(false),
             write_lock: tokio::sync::Mutex::new(()),
         }
@@ -82,7 +92,7 @@ impl Shared {
         for event in events {
             let is_account = matches!(event, Event::Account(_));
             has_new_voters |= view.objects.changes_voters(&event);
-            touched.append(&mut view.objects.apply(event));
+            touched.append(&mut view.apply(event));
             if is_account {
                 self.publish_account(&view);
             }
@@ -93,7 +103,7 @@ impl Shared {
         }
         self.publish(&mut view, &names);
         // The snapshot does not have the voters, but the next step of a move waits for them.
-        if has_new_voters {
+        if has_new_voters && self.config.role == Role::Operator {
             self.version.send_modify(|_| {});
         }
     }
@@ -126,27 +136,33 @@ impl Shared {
             return;
         }
         let mut snapshot = Snapshot::clone(&self.newest.load());
+        let mut has_new_contents = false;
         for name in names {
-            let next = match view.object_of_stream(name) {
-                None => Some(snapshot.without_stream(name)),
-                // Clients see a stream before it has a UID and shards. The operator has no task for it yet.
-                Some(object)
-                    if self.config.role == Role::Operator && !view.is_initialized(&object) =>
-                {
-                    Some(snapshot.without_stream(name))
-                }
-                Some(object) => with_current_stream(view, &object, &snapshot),
+            // Clients see a stream before it has a UID and shards. The operator has no task for it yet.
+            let is_shown =
+                |object: &String| self.config.role != Role::Operator || view.is_initialized(object);
+            let difference = if let Some(object) = view.object_of_stream(name).filter(is_shown) {
+                put_current_stream(view, &object, &mut snapshot)
+            } else {
+                snapshot = snapshot.without_stream(name);
+                Some(Difference::Indexes)
             };
-            if let Some(next) = next {
-                snapshot = next;
+            has_new_contents |= difference.is_none_or(|it| it >= Difference::Contents);
+            if difference.is_some() {
                 view.inconsistent.remove(name);
             } else {
                 view.inconsistent.insert(name.clone());
             }
         }
         let version = snapshot.version;
-        self.newest.store(Arc::new(snapshot));
+        if version != self.newest.load().version {
+            self.newest.store(Arc::new(snapshot));
+        }
+        // Subscribers also read fields of the objects that no snapshot has.
         self.version.send_replace(version);
+        if has_new_contents {
+            self.contents.send_replace(());
+        }
     }
 
     /// Commits a change, and creates its new shards with their `placements`. Runs it in a task, so that all of its writes are made
@@ -179,13 +195,19 @@ impl Shared {
         let _guard = self.write_lock.lock().await;
         let mut backoff = CONFLICT_BACKOFF;
         for _ in 0..CONFLICTS_MAX {
-            let mut planned = self.plan(&change)?;
-            place_new_shards(&mut planned.writes, &placements);
-            match self.execute_in_stages(planned).await {
-                Ok(()) => return Ok(self.newest.load_full()),
+            let Attempt {
+                mut deciding,
+                follow_ups,
+            } = self.plan(&change)?;
+            place_new_shards(&mut deciding.writes, &placements);
+            match self.execute_in_stages(deciding).await {
+                Ok(()) => {
+                    self.execute_follow_ups(follow_ups).await;
+                    return Ok(self.newest.load_full());
+                }
                 Err(WriteError::Conflict) => {
                     debug!("conflicting update of custom resources, retrying");
-                    // The operator reconciles again by itself, and a pause would hold up its other streams.
+                    // The operator has read the conflicting objects again.
                     if self.config.role != Role::Operator {
                         tokio::time::sleep(backoff.next_delay()).await;
                     }
@@ -197,9 +219,9 @@ impl Shared {
         Err(CatalogError::Unavailable(text))
     }
 
-    /// Validates the change and returns its writes. Each write carries the object version of the same view, so the API
+    /// Validates the change and returns its writes. Each deciding write carries the object version of the same view, so the API
     /// server refuses it if the object has changed since.
-    fn plan(&self, change: &Change) -> Result<Planned, CatalogError> {
+    fn plan(&self, change: &Change) -> Result<Attempt, CatalogError> {
         let view = self.view();
         let before = self.newest.load();
         let (after, touched) = before.apply(change, self.clock.now())?;
@@ -225,24 +247,24 @@ impl Shared {
             &names,
             &self.config.new_streams,
         );
-        Ok(Planned::on(&view.objects, planned))
+        Ok(Attempt {
+            deciding: Planned::on(&view.objects, planned.deciding),
+            follow_ups: planned.follow_ups,
+        })
     }
 }
 
-/// `snapshot` with the stream of `object` as its objects now describe it. `None` if they are invalid or inconsistent.
-fn with_current_stream(view: &View, object: &str, snapshot: &Snapshot) -> Option<Snapshot> {
-    let mut stream = match projection::stream(&view.objects, object) {
+/// Puts the stream of `object` into `snapshot`, as its objects now describe it. `None` if they are invalid or inconsistent.
+fn put_current_stream(view: &View, object: &str, snapshot: &mut Snapshot) -> Option<Difference> {
+    let stream = match projection::stream(&view.objects, object) {
         Ok(stream) => stream,
         Err(invalid) => {
             warn!(%invalid, "invalid custom resource, using its previous version");
             return None;
         }
     };
-    if let Some(before) = snapshot.streams.get(&stream.name) {
-        projection::share_shards(before, &mut stream);
-    }
-    match snapshot.with_stream(stream) {
-        Ok(next) => Some(next),
+    match put_stream(snapshot, stream) {
+        Ok(difference) => Some(difference),
         // Expected between two writes of a stream's creation. The next event resolves it.
         Err(broken) => {
             debug!(object, %broken, "inconsistent custom resources, using their previous version");

@@ -1,6 +1,6 @@
 //! Holds one process's cached view of the objects in its namespace, and tracks which `DataStream` owns each stream name.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use anabranch_catalog::CatalogError;
 use anabranch_crds::DataStream;
@@ -10,9 +10,9 @@ use anabranch_domain::{ShardId, StreamName};
 use kube::ResourceExt as _;
 
 use crate::fields::stream_name;
-use crate::kind::Kind;
+use crate::kind::{Kind, ObjectId};
 use crate::object_name::shard_object;
-use crate::objects::Objects;
+use crate::objects::{Event, Objects};
 
 const NO_QUEUES: &str =
     "Queue objects cannot be listed: apply the CRDs and the roles of this release";
@@ -34,9 +34,26 @@ pub(crate) struct View {
     /// Streams whose objects are inconsistent, so that the snapshot has an older version. The operator does not change
     /// them.
     pub inconsistent: BTreeSet<StreamName>,
+    /// The objects that have changed since the last export for the state cache. `None` if the next export needs all objects.
+    pub unexported: Option<HashSet<ObjectId>>,
 }
 
 impl View {
+    /// Applies an event. Returns the `DataStream` objects whose stream may have changed.
+    pub(crate) fn apply(&mut self, event: Event) -> BTreeSet<String> {
+        let object = event.object();
+        let touched = self.objects.apply(event);
+        if !touched.is_empty() {
+            match (&mut self.unexported, object) {
+                (Some(unexported), Some(object)) => {
+                    unexported.insert(object);
+                }
+                _ => self.unexported = None,
+            }
+        }
+        touched
+    }
+
     /// The `DataStream` object that owns a stream name: the oldest one with that name.
     pub(crate) fn object_of_stream(&self, name: &StreamName) -> Option<String> {
         let objects = self.objects_of.get(name)?;

@@ -129,7 +129,7 @@ pub(crate) fn is_watching(shared: &Shared) -> bool {
     failed_at.is_none_or(|at| at.elapsed() > RETRY_DELAY_MAX + Duration::from_secs(1))
 }
 
-/// A new snapshot costs time in proportion to the size of the changed streams. After one, events are collected for this many
+/// A new routing table costs time in proportion to the size of its stream. After a snapshot, events are collected for this many
 /// times as long, so a change of hundreds of shards takes a tenth of a core in each process.
 const PAUSE_FACTOR: u32 = 9;
 const PAUSE_MAX: Duration = Duration::from_millis(500);

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::config::{NewStreamDefaults, Role};
 use crate::fields::NUMBER_ANNOTATION;
-use crate::kind::Kind;
+use crate::kind::{Kind, ObjectId};
 use crate::merge_patch::merge_patch;
 use crate::object_name::{object_name, shard_object};
 use crate::{account, rendering};
@@ -29,9 +29,6 @@ pub(crate) enum Verb {
     Patch(Value),
     /// A merge patch of the status.
     PatchStatus(Value),
-    /// A merge patch of spec or status without an object version. An earlier write has made its change take effect, so a
-    /// conflict must not have that change planned again.
-    Amend(Value),
     Delete,
     /// Remove the finalizer of Anabranch.
     RemoveFinalizer,
@@ -45,6 +42,15 @@ pub(crate) struct Write {
     /// The `DataStream` object that it belongs to.
     pub stream: String,
     pub verb: Verb,
+}
+
+impl Write {
+    pub(crate) fn object(&self) -> ObjectId {
+        ObjectId {
+            kind: self.kind,
+            name: self.name.clone(),
+        }
+    }
 }
 
 /// Names of existing objects, and other facts that the snapshot does not have.
@@ -62,6 +68,28 @@ pub(crate) trait Names {
     fn is_shown_as_open(&self, shard: &str) -> bool;
 }
 
+/// The writes of one change, divided at the write with which it takes effect.
+///
+/// For example, a reshard runs as soon as its object exists. If a conflict at a later write had the change planned again, the
+/// domain would refuse it because of that very reshard.
+pub(crate) struct ChangeWrites {
+    /// They carry the versions of their objects. After a conflict, the change is planned again.
+    pub deciding: Vec<Write>,
+    /// They record a change that has taken effect, and cannot fail it. They carry no version, so they contain only the fields
+    /// that the change alters.
+    pub follow_ups: Vec<Write>,
+}
+
+impl IntoIterator for ChangeWrites {
+    type Item = Write;
+    type IntoIter = std::vec::IntoIter<Write>;
+
+    fn into_iter(mut self) -> Self::IntoIter {
+        self.deciding.append(&mut self.follow_ups);
+        self.deciding.into_iter()
+    }
+}
+
 /// The writes for all objects in `touched`.
 pub(crate) fn writes(
     before: &Snapshot,
@@ -70,19 +98,25 @@ pub(crate) fn writes(
     role: Role,
     names: &dyn Names,
     new: &NewStreamDefaults,
-) -> Vec<Write> {
+) -> ChangeWrites {
     let mut planner = Planner {
         before,
         after,
         names,
         writes: Vec::new(),
+        first_follow_up: None,
     };
     match role {
         Role::Gateway => planner.write_specs(touched, new),
         Role::Operator => planner.write_statuses(touched),
         Role::ShardPod => {}
     }
-    planner.writes
+    let mut deciding = planner.writes;
+    let follow_ups = deciding.split_off(planner.first_follow_up.unwrap_or(deciding.len()));
+    ChangeWrites {
+        deciding,
+        follow_ups,
+    }
 }
 
 /// A stream in the snapshots before and after a change. `None` where it does not exist.
@@ -97,9 +131,16 @@ struct Planner<'a> {
     after: &'a Snapshot,
     names: &'a dyn Names,
     writes: Vec<Write>,
+    /// An index of `writes`. `None` if the change needs all of them to take effect.
+    first_follow_up: Option<usize>,
 }
 
 impl<'a> Planner<'a> {
+    /// Notes that the change takes effect with the writes so far.
+    fn mark_effective(&mut self) {
+        self.first_follow_up.get_or_insert(self.writes.len());
+    }
+
     fn push(&mut self, kind: Kind, name: String, stream: &str, verb: Verb) {
         let stream = stream.to_owned();
         self.writes.push(Write {
@@ -181,12 +222,6 @@ impl<'a> Planner<'a> {
                 ObjectKey::Shard(..) => {}
             }
         }
-        // The first write makes the change take effect, so the later ones must not fail with a conflict.
-        for write in self.writes.iter_mut().skip(1) {
-            if let Verb::Patch(body) | Verb::PatchStatus(body) = &mut write.verb {
-                write.verb = Verb::Amend(body.take());
-            }
-        }
     }
 
     fn write_account(&mut self) {
@@ -236,12 +271,13 @@ impl<'a> Planner<'a> {
                     self.push(Kind::Stream, object.clone(), &object, Verb::Delete);
                     return;
                 }
+                self.write_queues(&object, old, new);
                 if let Some(patch) = stream_patch(old, new) {
                     self.push(Kind::Stream, object.clone(), &object, Verb::Patch(patch));
+                    self.mark_effective();
                 }
                 let uses = merge_patch(&rendering::recent_uses(old), &rendering::recent_uses(new));
                 self.patch_status(Kind::Stream, &object, &object, uses);
-                self.write_queues(&object, old, new);
             }
             (_, None) => {}
         }
@@ -279,6 +315,7 @@ impl<'a> Planner<'a> {
         });
         let name = format!("{stream}-{number}");
         self.push(Kind::Reshard, name, &stream, Verb::Create(object));
+        self.mark_effective();
     }
 
     /// Plans the writes of the operator: first the shards that are not closed, then the closed ones, and then all other objects.
@@ -384,7 +421,10 @@ impl<'a> Planner<'a> {
             (_, Some(new)) => {
                 let old = before.map(|old| rendering::stream_status(old, &self.before.account));
                 let new = rendering::stream_status(new, &self.after.account);
-                let status = (old.as_ref() != Some(&new)).then_some(new);
+                let status = match old {
+                    Some(old) if self.first_follow_up.is_some() => merge_patch(&old, &new),
+                    _ => (old.as_ref() != Some(&new)).then_some(new),
+                };
                 self.patch_status(Kind::Stream, &stream, &stream, status);
             }
             (Some(_), None) => {
@@ -464,8 +504,8 @@ fn is_deleting(consumer: &Consumer) -> bool {
     consumer.status == ConsumerStatus::Deleting
 }
 
-/// The shard count after the reshard, for the spec of the stream.
-fn shard_count_after(stream: &Stream, reshard: &Reshard) -> u32 {
+/// The number of open shards after a reshard that has not begun.
+pub fn shard_count_after(stream: &Stream, reshard: &Reshard) -> u32 {
     match &reshard.kind {
         ReshardKind::Split { .. } => stream.open_shard_count() + 1,
         ReshardKind::Merge { .. } => stream.open_shard_count().saturating_sub(1),

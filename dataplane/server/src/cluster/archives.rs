@@ -161,7 +161,7 @@ impl Archiver {
 
     /// Runs until dropped. Without a bucket, it ends once the copy is empty, because no more shards can be archived.
     pub(super) async fn run(mut self) {
-        let mut versions = self.catalog.subscribe();
+        let mut versions = self.catalog.subscribe_to_contents();
         loop {
             versions.mark_unchanged();
             if self.catalog.is_listed() {

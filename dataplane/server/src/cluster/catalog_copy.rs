@@ -20,7 +20,7 @@ const ROUND_PAUSE: Duration = Duration::from_millis(250);
 
 /// Stores the catalog's entries of the local shards on the volume. Runs until dropped.
 pub(super) async fn copy_catalog(catalog: Arc<KubernetesCatalog>, manifest: Arc<ShardManifest>) {
-    let mut versions = catalog.subscribe();
+    let mut versions = catalog.subscribe_to_contents();
     loop {
         versions.mark_unchanged();
         let mut current = Vec::new();

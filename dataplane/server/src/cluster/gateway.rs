@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use anabranch_access::Caller;
 use anabranch_catalog_kube::{
-    BucketStates, CatalogConfig, CatalogObjects, ChannelPipes, Client, KubernetesCatalog,
-    NewStreamDefaults, Role, TokenReviews, follow_pod_addresses,
+    BucketStates, CatalogConfig, ChannelPipes, Client, KubernetesCatalog, NewStreamDefaults, Role,
+    TokenReviews, follow_pod_addresses,
 };
 use anabranch_channels::Channels;
 use anabranch_client::command::{Failure, Outcome};
@@ -25,7 +25,7 @@ use tracing::{info, warn};
 use super::GatewayOptions;
 use super::access::create_authenticator;
 use super::generated_secrets::GeneratedSecret;
-use super::state_cache::{CATALOG, PODS, save_catalog};
+use super::state_cache::{PODS, save_catalog, saved_catalog};
 use super::token_key::follow_token_key;
 use crate::gateways::{self, Backend, ServiceParts};
 use crate::listeners::{admin_connections, bind};
@@ -124,7 +124,7 @@ async fn run_until_stop(options: &GatewayOptions) -> anyhow::Result<()> {
 async fn load_catalog(options: &GatewayOptions, catalog: &KubernetesCatalog) {
     while !catalog.wait_until_synced(CATALOG_SYNC_TIMEOUT).await {
         warn!("waiting for the Kubernetes API to list the streams");
-        if let Some(cached) = options.state_cache().load::<CatalogObjects>(CATALOG) {
+        if let Some(cached) = options.state_dir.as_deref().and_then(saved_catalog) {
             catalog.load_cached(cached);
         }
     }
@@ -213,7 +213,7 @@ fn follow_cluster(
                 .await;
         });
     }
-    let saving = save_catalog(options.state_cache(), Arc::clone(catalog));
+    let saving = save_catalog(options.state_dir.clone(), Arc::clone(catalog));
     tasks.spawn_finite("catalog cache", saving);
 }
 

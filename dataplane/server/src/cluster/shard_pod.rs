@@ -7,7 +7,6 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::{
     BucketStates, CatalogConfig, Client, KubernetesCatalog, NewStreamDefaults, Role,
     follow_pod_addresses,
@@ -368,7 +367,11 @@ fn watch_catalog(
 
 /// Applies the shard settings in the specs of the streams whenever the catalog changes.
 async fn apply_shard_settings(catalog: Arc<KubernetesCatalog>, served: Arc<ServedShards>) {
-    let mut versions = catalog.subscribe();
+    let mut versions = catalog.subscribe_to_contents();
+    // The watch may have listed the streams before this task began.
+    if catalog.is_synced() {
+        versions.mark_changed();
+    }
     while versions.changed().await.is_ok() {
         served.set_limits(catalog.shard_limits(served.default_limits()));
         served

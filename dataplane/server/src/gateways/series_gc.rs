@@ -16,6 +16,8 @@ use tokio_util::sync::CancellationToken;
 
 /// Minimum time between two checks, because each check visits all shards.
 const CHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
+/// A large catalog is checked less often, so that the CPU time of the checks does not grow with it.
+const CHECK_INTERVAL_PER_SHARD: Duration = Duration::from_millis(1);
 
 /// How much longer than the put time limit a request may run after it read the catalog.
 const REQUEST_TIME_MARGIN: Duration = Duration::from_secs(5);
@@ -26,7 +28,8 @@ pub(super) async fn remove_deleted_series(services: Arc<Services>, stop: Cancell
         let mut versions = services.catalog.subscribe();
         while versions.changed().await.is_ok() {
             remove_deleted(&services);
-            sleep(CHECK_INTERVAL_MIN).await;
+            let interval = check_interval(&services.snapshot());
+            sleep(interval).await;
             let recheck_after = services.put_time_limit + REQUEST_TIME_MARGIN;
             if let Err(_nothing_changed) = timeout(recheck_after, versions.changed()).await {
                 remove_deleted(&services);
@@ -36,6 +39,11 @@ pub(super) async fn remove_deleted_series(services: Arc<Services>, stop: Cancell
         }
     };
     stop.run_until_cancelled(checks).await;
+}
+
+fn check_interval(snapshot: &Snapshot) -> Duration {
+    let shards: usize = snapshot.streams.values().map(|it| it.shards.len()).sum();
+    CHECK_INTERVAL_MIN.max(CHECK_INTERVAL_PER_SHARD * u32::try_from(shards).unwrap_or(u32::MAX))
 }
 
 fn remove_deleted(services: &Services) {

@@ -10,7 +10,6 @@ use anabranch_domain::ShardUid;
 use anabranch_domain::quota::ShardLimits;
 
 use crate::catalog::KubernetesCatalog;
-use crate::projection;
 
 impl KubernetesCatalog {
     /// The limits of all shards. `default` replaces limits that the spec does not change from AWS's value.
@@ -19,11 +18,8 @@ impl KubernetesCatalog {
         let mut limits = HashMap::new();
         for (name, stream) in &view.objects.streams {
             let own = effective_limits(stream.spec.shard_limits, default);
-            let shards = view
-                .objects
-                .shards_of(name)
-                .filter_map(|shard| projection::shard(shard).ok());
-            limits.extend(shards.map(|shard| (shard.uid, own)));
+            let uids = view.objects.shards_of(name).filter_map(uid_of);
+            limits.extend(uids.map(|uid| (uid, own)));
         }
         limits
     }
@@ -36,8 +32,7 @@ impl KubernetesCatalog {
             .iter()
             .filter(|(_, stream)| stream.spec.durability == Durability::Memory)
             .flat_map(|(name, _)| view.objects.shards_of(name))
-            .filter_map(|object| projection::shard(object).ok())
-            .map(|shard| shard.uid)
+            .filter_map(uid_of)
             .collect()
     }
 
@@ -48,11 +43,14 @@ impl KubernetesCatalog {
         for (name, stream) in &view.objects.streams {
             let text = stream.spec.local_retention.as_deref();
             if let Some(retention) = text.and_then(quantity::duration) {
-                let shards = view.objects.shards_of(name);
-                let uids = shards.filter_map(|shard| shard.spec.uid.parse::<ShardUid>().ok());
+                let uids = view.objects.shards_of(name).filter_map(uid_of);
                 retentions.extend(uids.map(|uid| (uid, retention)));
             }
         }
         retentions
     }
+}
+
+fn uid_of(shard: &anabranch_crds::Shard) -> Option<ShardUid> {
+    shard.spec.uid.parse().ok()
 }

@@ -1,6 +1,6 @@
 //! Writes the `Shard` objects of archived shards (ADR 31).
 //!
-//! `spec.archive` alone archives a shard: [`crate::projection`] then ignores its replicas. They are removed in a later write, so
+//! `spec.archive` alone archives a shard: [`crate::parsed_shard`] then ignores its replicas. They are removed in a later write, so
 //! nothing changes if an outdated CRD makes the API server prune the field.
 
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::kind::Kind;
 use crate::shared::Shared;
 use crate::view::View;
 use crate::writes::{Verb, Write};
-use crate::{projection, rendering};
+use crate::{parsed_shard, rendering};
 
 /// The number of shards that are written under one hold of the write lock, for which a reshard may wait.
 const WRITES_MAX: usize = 64;
@@ -86,7 +86,7 @@ impl Archives {
             .shards
             .values()
             .filter_map(|it| it.spec.archive);
-        archives.any(|archive| projection::archive(archive).has_records())
+        archives.any(|archive| parsed_shard::archive(archive).has_records())
     }
 
     async fn write_shards(&self, plan: impl Fn(&View) -> Vec<Write>) -> Result<(), CatalogError> {
@@ -112,7 +112,7 @@ fn write(object: &ShardObject, verb: Verb) -> Write {
 fn archiving(view: &View, request: &Archiving<'_>) -> Option<Write> {
     let expected = request.shard;
     let object = view.shard(request.stream, expected.id)?;
-    let known = projection::stored_shard(object).ok()?;
+    let known = parsed_shard::stored_shard(object).ok()?;
     let is_same = known.uid == expected.uid
         && known.archive == expected.archive
         && known.replicas == expected.replicas;
@@ -147,7 +147,7 @@ fn clearing(view: &View, object: &ShardObject) -> Vec<Write> {
         .as_ref()
         .is_none_or(|it| it.closed_at.is_none())
         && is_restore_complete()
-        && let Ok(shard) = projection::stored_shard(object)
+        && let Ok(shard) = parsed_shard::stored_shard(object)
         && shard.status.is_closed()
     {
         let patch = json!({ "status": rendering::shard_status(&shard) });

@@ -79,15 +79,18 @@ impl Health {
         let planned = || {
             let view = self.shared.view();
             let snapshot = self.shared.newest.load();
-            let outdated = view.objects.shards.values().filter(|shard| {
-                let stream = view.name_of.get(&shard.spec.stream);
-                let is_retained = stream.is_none_or(|name| !snapshot.streams.contains_key(name));
-                is_retained
-                    && shard
-                        .status
-                        .as_ref()
-                        .is_some_and(|status| !status.conditions.is_empty())
+            let retained = view.objects.shards.streams().filter(|object| {
+                let stream = view.name_of.get(*object);
+                stream.is_none_or(|name| !snapshot.streams.contains_key(name))
             });
+            let outdated = retained
+                .flat_map(|object| view.objects.shards_of(object))
+                .filter(|shard| {
+                    shard
+                        .status
+                        .iter()
+                        .any(|status| !status.conditions.is_empty())
+                });
             let patch = json!({ "leader": null, "conditions": null });
             let planned = outdated.map(|it| status_write(&view, it, &patch));
             planned.take(HEALTH_WRITES_MAX).collect::<Vec<_>>()

@@ -55,7 +55,8 @@ impl Import {
             let view = self.shared.view();
             let names = KnownNames::of(&view, &self.shared.config);
             let key = [ObjectKey::Stream(stream.name.clone())];
-            let mut creation = writes(&empty, &after, &key, Role::Gateway, &names, defaults);
+            let mut creation =
+                writes(&empty, &after, &key, Role::Gateway, &names, defaults).deciding;
             creation.retain(|_| view.object_of(&stream.name).is_none());
             for write in &mut creation {
                 if let Verb::Create(object) = &mut write.verb {

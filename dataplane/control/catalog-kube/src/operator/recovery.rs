@@ -28,7 +28,7 @@ use crate::operator::reshards::outdated_reshards;
 use crate::shared::Shared;
 use crate::view::View;
 use crate::writes::{Names as _, Verb, Write};
-use crate::{fields, projection, rendering};
+use crate::{fields, parsed_shard, rendering};
 
 pub use adopt_orphans::RetainedShard;
 pub use restore::Restored;
@@ -65,12 +65,14 @@ impl Recovery {
     /// The shards that an existing `DataStream` uses or is creating. All other logs are orphaned.
     pub fn shards_in_use(&self) -> HashSet<ShardUid> {
         let view = self.shared.view();
-        view.objects
-            .shards
-            .values()
-            .filter(|shard| is_in_use(&view, shard))
-            .filter_map(|shard| shard.spec.uid.parse().ok())
-            .collect()
+        let mut uids = HashSet::new();
+        for stream in view.objects.streams.keys() {
+            let uses_all = view.is_initialized(stream);
+            let shards = view.objects.shards_of(stream);
+            let used = shards.filter(|shard| uses_all || is_in_use(&view, shard));
+            uids.extend(used.filter_map(|shard| shard.spec.uid.parse::<ShardUid>().ok()));
+        }
+        uids
     }
 
     /// All `Shard` objects, by stream name.
@@ -158,7 +160,7 @@ fn shard_objects(view: &View, object: &DataStream) -> Option<ShardObjects> {
             return None;
         }
         found.are_own |= is_created_for(shard, object);
-        let mut stored = projection::stored_shard(shard).ok()?;
+        let mut stored = parsed_shard::stored_shard(shard).ok()?;
         // The status of a child follows the closing of its parents.
         stored.opened_at = stored
             .opened_at

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use anabranch_catalog::CatalogError;
 use anabranch_crds::shard_pool::set_name;
-use anabranch_domain::catalog::Shard;
 use anabranch_domain::{PodName, ShardId, StreamName};
 use kube::ResourceExt as _;
 use serde_json::json;
@@ -13,28 +12,13 @@ use serde_json::json;
 use crate::client::{Planned, ignore_conflict};
 use crate::kind::Kind;
 use crate::operator::common_writes::status_write;
-use crate::projection;
+use crate::placed_shards::PoolShard;
 use crate::shared::Shared;
 use crate::view::View;
 use crate::writes::{Verb, Write};
 
 /// The shards that one call moves to another pool, so that a large stream does not delay the reconcile of the others.
 const POOL_CHANGES_MAX: usize = 100;
-
-/// A shard in a pool, of an existing or a deleted stream.
-#[derive(Debug, Clone, PartialEq)]
-pub struct PoolShard {
-    pub stream: String,
-    /// Its replicas move to this pool if they are in another one.
-    pub pool: String,
-    /// Includes the assigned replicas.
-    pub shard: Shard,
-    /// Voters according to the shard status.
-    pub voters: Vec<PodName>,
-    /// Leader according to the shard status.
-    pub leader: Option<PodName>,
-    pub is_closed: bool,
-}
 
 /// A change of the pods of a shard.
 #[derive(Debug, Clone, Copy)]
@@ -91,26 +75,13 @@ impl Replicas {
     pub fn shards_in_pool(&self, pool: &str) -> Vec<PoolShard> {
         let view = self.shared.view();
         let set = set_name(pool);
-        let is_of_pool = |pod: &String| pod.rsplit_once('-').is_some_and(|(of, _)| of == set);
-        let members = view.objects.shards.values().filter(|object| {
-            let voters = object.status.iter().flat_map(|status| &status.voters);
-            object.spec.archive.is_none()
-                && (object.spec.pool == pool
-                    || object.spec.replicas.iter().chain(voters).any(is_of_pool))
-        });
-        let read = members.filter_map(|object| {
-            let status = object.status.as_ref();
-            let voters = status.map_or(&[][..], |status| &status.voters);
-            Some(PoolShard {
-                stream: object.spec.stream_name.clone(),
-                pool: object.spec.pool.clone(),
-                shard: projection::shard(object).ok()?,
-                voters: voters.iter().filter_map(|pod| pod.parse().ok()).collect(),
-                leader: status.and_then(|status| status.leader.as_ref()?.parse().ok()),
-                is_closed: status.is_some_and(|status| status.closed_at.is_some()),
-            })
-        });
-        read.collect()
+        let shards = &view.objects.shards;
+        shards
+            .streams()
+            .filter_map(|stream| shards.placed(stream)?.by_set.get(&set))
+            .flatten()
+            .map(|placed| PoolShard::clone(placed))
+            .collect()
     }
 
     /// Whether [`Self::report_voters`] has something to write for `report`.
@@ -141,21 +112,17 @@ impl Replicas {
     /// The voters of each shard of a stream, from the shard status. An archived shard has none.
     pub fn reported_voters(&self, stream: &StreamName) -> BTreeMap<ShardId, Vec<PodName>> {
         let view = self.shared.view();
-        let Some(object) = view.object_of_stream(stream) else {
-            return BTreeMap::new();
-        };
-        view.objects
-            .shards_of(&object)
-            .filter(|it| it.spec.archive.is_none())
-            .filter_map(|shard| {
-                let names = &shard.status.as_ref()?.voters;
-                let voters = names.iter().filter_map(|pod| pod.parse().ok());
-                Some((shard.spec.shard_id.parse().ok()?, voters.collect()))
-            })
+        let object = view.object_of_stream(stream);
+        let placed = object.and_then(|object| view.objects.shards.placed(&object));
+        placed
+            .into_iter()
+            .flat_map(|placed| &placed.all)
+            .map(|placed| (placed.shard.id, placed.voters.clone()))
             .collect()
     }
 
-    /// Assigns shards to other pods. An assignment is skipped if its shard is no longer on the pods in `from`.
+    /// Assigns shards to other pods, concurrently. An assignment is skipped if its shard is no longer on the pods in `from`, or
+    /// if its write meets a conflict.
     pub async fn assign_replicas(
         &self,
         assignments: &[Assignment<'_>],
@@ -179,7 +146,7 @@ impl Replicas {
             });
             Planned::on(&view.objects, writes.collect())
         };
-        ignore_conflict(self.shared.execute_in_stages(planned).await)
+        ignore_conflict(self.shared.execute_in_any_order(planned).await)
     }
 
     /// Gives the shards of a stream to `pool`, unless their current pool `is_paused`. That pool then moves the replicas.

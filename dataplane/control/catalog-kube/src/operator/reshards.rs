@@ -1,4 +1,4 @@
-//! Accepts or rejects the `Reshard` objects that users create, and deletes those that must not be executed.
+//! Accepts or rejects the `Reshard` objects that users create, and ends those that must not be executed.
 
 use std::sync::Arc;
 
@@ -8,13 +8,14 @@ use anabranch_crds::{DataStream, Reshard, labels};
 use anabranch_domain::StreamName;
 use anabranch_domain::catalog::{
     Change, MergeShards, ReshardId, ReshardKind, ScaleStream, SetShardBoundaries, SplitShard,
+    Stream,
 };
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::{Resource as _, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::client::{Planned, ignore_conflict};
-use crate::fields::{accepted_number, is_restored};
+use crate::fields::{NUMBER_ANNOTATION, accepted_number, is_restored};
 use crate::kind::Kind;
 use crate::operator::common_writes::deletion;
 use crate::shared::Shared;
@@ -146,6 +147,26 @@ impl Reshards {
         }
     }
 
+    /// Ends the running reshard of `stream` if it has no child shard yet, so that the stream is active again. Returns false if
+    /// there is no such reshard, or if another client has just changed its objects.
+    ///
+    /// Operations begin under the same write lock. So either this call sees their children, or their commit is refused.
+    pub async fn withdraw(&self, stream: &StreamName) -> Result<bool, CatalogError> {
+        let _guard = self.shared.write_lock.lock().await;
+        let planned = {
+            let view = self.shared.view();
+            let snapshot = self.shared.newest.load();
+            let known = snapshot.streams.get(stream);
+            let Some(writes) = known.and_then(|it| withdrawal(&view, it)) else {
+                return Ok(false);
+            };
+            Planned::on(&view.objects, writes)
+        };
+        let written = self.shared.execute(planned).await;
+        let is_withdrawn = written.is_ok();
+        ignore_conflict(written).map(|()| is_withdrawn)
+    }
+
     /// The names of all `Reshard` objects that are neither accepted nor rejected yet.
     pub fn pending_reshards(&self) -> Vec<String> {
         let view = self.shared.view();
@@ -174,6 +195,40 @@ impl Reshards {
         let reshard = reshards.find(|reshard| accepted_number(reshard) == Some(id.number()))?;
         Some(reshard.object_ref(&()))
     }
+}
+
+/// The writes that end the running reshard of `stream`. `None` if it may have begun an operation.
+fn withdrawal(view: &View, stream: &Stream) -> Option<Vec<Write>> {
+    let reshard = stream.running_reshard()?;
+    let owner = view.object_of_stream(&stream.name)?;
+    let mut objects = view.objects.reshards_of(&owner);
+    let object = objects.find(|it| accepted_number(it) == Some(reshard.id.number()))?;
+    // The status still lists the operations that were finished just before a crash.
+    let has_begun = !reshard.running.is_empty()
+        || reshard.operations_done > 0
+        || object.status.iter().any(|it| !it.running.is_empty());
+    if has_begun || view.inconsistent.contains(&stream.name) {
+        return None;
+    }
+    // Without this write, the next reshard could get the same number.
+    let numbering = json!({ "status": { "nextReshard": stream.next_reshard.number() } });
+    let ending = if object.annotations().contains_key(NUMBER_ANNOTATION) {
+        Verb::Delete
+    } else {
+        // A user's object stays, because a deployment tool would create it again.
+        let message = "it was withdrawn before it changed any shard";
+        Verb::PatchStatus(json!({ "status": { "phase": "Failed", "message": message } }))
+    };
+    let write = |kind, name, verb| Write {
+        kind,
+        name,
+        stream: owner.clone(),
+        verb,
+    };
+    Some(vec![
+        write(Kind::Stream, owner.clone(), Verb::PatchStatus(numbering)),
+        write(Kind::Reshard, object.name_any(), ending),
+    ])
 }
 
 /// Whether the reshard is neither accepted nor rejected yet.

@@ -107,22 +107,9 @@ impl Streams {
     /// Deletes restored reshards, and shards of an interrupted split whose siblings were never created. The write lock
     /// ensures that no split is being written at the same time.
     pub async fn delete_orphaned(&self, object: &str) -> Result<(), CatalogError> {
-        let _guard = self.shared.write_lock.lock().await;
-        let planned = {
+        let planned = || {
             let view = self.shared.view();
-            let snapshot = self.shared.newest.load();
-            let name = view.name_of.get(object).filter(|name| {
-                !view.inconsistent.contains(*name)
-                    && view.object_of_stream(name).as_deref() == Some(object)
-            });
-            let visible = name.and_then(|name| Some(snapshot.streams.get(name)?.shards.len()));
-            // The usual case: the snapshot has all objects. It parses none of them.
-            let orphaned = if visible == Some(view.objects.shards_of(object).count()) {
-                Vec::new()
-            } else {
-                projection::orphaned(&view.objects, object)
-            };
-            let writes = orphaned
+            let writes = projection::orphaned(&view.objects, object)
                 .into_iter()
                 .map(|name| deletion(Kind::Shard, name, object));
             let stream = view.objects.streams.get(object);
@@ -131,7 +118,12 @@ impl Streams {
                 .flat_map(|it| restored_reshards(&view, it));
             Planned::on(&view.objects, writes.chain(restored).collect())
         };
-        ignore_conflict(self.shared.execute(planned).await)
+        // The usual case. It does not wait for the write lock.
+        if planned().writes.is_empty() {
+            return Ok(());
+        }
+        let _guard = self.shared.write_lock.lock().await;
+        ignore_conflict(self.shared.execute(planned()).await)
     }
 
     /// Removes the finalizer of a `DataStream` object, so that Kubernetes can delete it.

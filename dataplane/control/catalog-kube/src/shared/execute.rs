@@ -5,8 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anabranch_catalog::CatalogError;
 use futures_util::stream::{self, StreamExt as _};
+use tracing::warn;
 
-use crate::client::{ObjectId, Planned, Versions, WriteError, ignore_conflict};
+use crate::client::{Planned, Versions, WriteError, ignore_conflict};
+use crate::config::Role;
 use crate::kind::Kind;
 use crate::objects::Event;
 use crate::shared::Shared;
@@ -14,8 +16,8 @@ use crate::writes::{Verb, Write};
 
 /// Writes of one stage that are in flight. etcd commits them with one fsync.
 const CONCURRENT_WRITES_MAX: usize = 16;
-/// The same limit while nothing else runs in the namespace.
-const CONCURRENT_IMPORTS_MAX: usize = 48;
+/// The same limit for writes whose order does not matter.
+const UNORDERED_WRITES_MAX: usize = 48;
 
 /// The writes to one object, in order.
 type Chain = Vec<Write>;
@@ -80,38 +82,42 @@ impl Shared {
     }
 
     /// Executes writes in their [`stages`].
-    ///
-    /// A reshard runs once its object exists. A later conflict is not reported, because the change must not be planned again.
-    /// The operator completes the statuses when it reconciles.
     pub(crate) async fn execute_in_stages(&self, mut planned: Planned) -> Result<(), WriteError> {
-        let mut has_created_reshard = false;
         for stage in stages(planned.writes) {
-            let first = &stage[0][0];
-            let creates_reshard =
-                first.kind == Kind::Reshard && matches!(first.verb, Verb::Create(_));
-            let written = self.execute_stage(stage, &mut planned.versions, CONCURRENT_WRITES_MAX);
-            match written.await {
-                Err(WriteError::Conflict) if has_created_reshard => break,
-                outcome => outcome?,
-            }
-            has_created_reshard |= creates_reshard;
+            self.execute_stage(stage, &mut planned.versions, CONCURRENT_WRITES_MAX)
+                .await?;
         }
         Ok(())
     }
 
-    /// Executes the writes to different objects concurrently. This suits reports, and the shards of a stream that no process
+    /// Executes the [follow-ups](crate::writes::ChangeWrites::follow_ups) of a change.
+    pub(crate) async fn execute_follow_ups(&self, writes: Vec<Write>) {
+        for write in writes {
+            let object = write.name.clone();
+            let kind = write.kind.name();
+            let planned = Planned {
+                writes: vec![write],
+                versions: Versions::new(),
+            };
+            if let Err(WriteError::Failed(failure)) = self.execute(planned).await {
+                warn!(kind, object, failure, "object not updated after a change");
+            }
+        }
+    }
+
+    /// Executes the writes to different objects concurrently. This suits reports, assignments, and the shards of a stream that no process
     /// sees yet.
     pub(crate) async fn execute_in_any_order(
         &self,
         mut planned: Planned,
     ) -> Result<(), WriteError> {
         let chains = chains(planned.writes);
-        self.execute_stage(chains, &mut planned.versions, CONCURRENT_IMPORTS_MAX)
+        self.execute_stage(chains, &mut planned.versions, UNORDERED_WRITES_MAX)
             .await
     }
 
     /// Makes writes to different shards at the same time. Their responses make one snapshot. Up to
-    /// [`CONCURRENT_IMPORTS_MAX`] writes all start before the first can fail, so a rejected one skips no other.
+    /// [`UNORDERED_WRITES_MAX`] writes all start before the first can fail, so a rejected one skips no other.
     pub(crate) async fn execute_all(&self, planned: Vec<Planned>) -> Result<(), CatalogError> {
         let mut all = Planned {
             writes: Vec::new(),
@@ -135,7 +141,7 @@ impl Shared {
         let has_failed = AtomicBool::new(false);
         let mut pending = Vec::new();
         for chain in chains {
-            let key = ObjectId::of(&chain[0]);
+            let key = chain[0].object();
             let own = versions.get(&key).map(|version| (key, version.clone()));
             pending.push(self.execute_chain(chain, HashMap::from_iter(own), &has_failed));
         }
@@ -175,6 +181,13 @@ impl Shared {
                 Err(error) => {
                     let is_failure = matches!(error, WriteError::Failed(_));
                     has_failed.fetch_or(is_failure, Ordering::Relaxed);
+                    // The operator does not wait for its watch, because a pause would hold up its other streams.
+                    // But it must not plan again at once beside another process that creates the same shards.
+                    let creates_shard =
+                        write.kind == Kind::Shard && matches!(write.verb, Verb::Create(_));
+                    if !is_failure && !creates_shard && self.config.role == Role::Operator {
+                        events.extend(self.api.read(write).await);
+                    }
                     return ChainResult {
                         events,
                         versions,

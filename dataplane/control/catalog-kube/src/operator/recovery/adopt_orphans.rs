@@ -27,7 +27,7 @@ use crate::operator::recovery::Recovery;
 use crate::operator::reshards::outdated_reshards;
 use crate::view::View;
 use crate::writes::{Verb, Write};
-use crate::{projection, rendering};
+use crate::{parsed_shard, projection, rendering};
 
 /// A shard of a deleted stream.
 #[derive(Debug, Clone, PartialEq)]
@@ -69,7 +69,7 @@ impl Recovery {
                 stream: shard.spec.stream_name.parse().map_err(|_| {
                     unreadable(format!("Shard {}: invalid streamName", shard.name_any()))
                 })?,
-                shard: projection::stored_shard(shard)
+                shard: parsed_shard::stored_shard(shard)
                     .map_err(|invalid| unreadable(invalid.to_string()))?,
             })
         });
@@ -118,7 +118,7 @@ fn adoption(
     let members: Vec<_> = view.objects.shards_of(&name).collect();
     let read = members
         .iter()
-        .map(|object| projection::shard(object))
+        .map(|object| parsed_shard::shard(object))
         .collect::<Result<Vec<_>, _>>()
         .map_err(|unreadable| unreadable.to_string())?;
     if read.iter().map(|shard| shard.uid).collect::<BTreeSet<_>>() != *seen {
@@ -139,7 +139,7 @@ fn adoption(
         ..object.status.clone().unwrap_or_default()
     });
     let mut stream = projection::stream_of(&view.objects, &known).map_err(|it| it.to_string())?;
-    let running_operations = projection::running_operations(&view.objects, &name);
+    let running_operations = view.objects.shards.lineage(&name).running();
     stream.status = if running_operations.is_empty() {
         StreamStatus::Active
     } else {

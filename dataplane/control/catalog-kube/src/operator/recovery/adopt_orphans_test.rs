@@ -58,7 +58,7 @@ fn adopted(view: &View) -> Result<Vec<Write>, String> {
         "us-east-1".parse().expect("a valid region"),
     );
     let shards = view.objects.shards_of("clicks");
-    let seen = shards.map(|it| projection::shard(it).expect("a valid shard").uid);
+    let seen = shards.map(|it| parsed_shard::shard(it).expect("a valid shard").uid);
     let object = view.objects.streams["clicks"].clone();
     adoption(view, &object, &seen.collect(), None, &account)
 }

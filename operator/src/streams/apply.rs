@@ -1,4 +1,4 @@
-//! Creates a stream or adopts its retained records, and writes its status.
+//! Creates a stream or adopts its retained records, withdraws an unwanted reshard, and writes its status.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -25,7 +25,7 @@ use super::moving::observe_move;
 use super::observe::stream_health;
 use super::own_pool::reopen_own_pool;
 use super::placement::{PlacementSpec, desired_pool};
-use super::plan::Decision;
+use super::plan::{Decision, applied_shards, has_unwanted_reshard};
 use super::status::{
     ObservedHealth, PoolProblem, conditions, has_unaccepted_loss, with_health, without_stream,
 };
@@ -182,6 +182,22 @@ fn is_owned(object: &ObjectMeta, owner: &ObjectMeta) -> bool {
         && owners.any(|reference| Some(&reference.uid) == owner.uid.as_ref())
 }
 
+/// Withdraws the waiting reshard of the object `name`, if its spec no longer wants it. The next reconcile follows the spec.
+async fn withdraw_unwanted_reshard(streams: &StreamController, name: &str) -> anyhow::Result<()> {
+    let catalog = &streams.context.catalog;
+    if let Some(stream) = catalog.stream_of(name)
+        && stream.status == StreamStatus::Updating
+        && let Some(object) = catalog.object(name)
+        && has_unwanted_reshard(&object, &stream, SystemClock.now())
+        && catalog.reshards().withdraw(&stream.name).await?
+    {
+        let text = "withdrew a waiting reshard, because the spec asks for another number of shards";
+        let message = EventMessage::normal("ReshardWithdrawn", "Reshard", text.to_owned());
+        streams.context.emit(&object, message);
+    }
+    Ok(())
+}
+
 /// Writes the status of the object `name`. `generation` is that of the spec on which `decision` and `pools` are based.
 pub(super) async fn write_status(
     streams: &StreamController,
@@ -190,6 +206,8 @@ pub(super) async fn write_status(
     decision: &Decision,
     pools: Option<&Conditions>,
 ) -> anyhow::Result<()> {
+    withdraw_unwanted_reshard(streams, name).await?;
+
     // The reconcile may have changed the object, and may have taken long. So the status is based on the current state.
     let Some(object) = &streams.context.catalog.object(name) else {
         return Ok(());
@@ -338,11 +356,13 @@ async fn patch_status(
     let is_autoscaling_off = report
         .as_ref()
         .is_some_and(|report| report.status.is_none());
-    if is_autoscaling_off {
-        conditions.retain(|condition| !AUTOSCALER_CONDITIONS.contains(&condition.kind));
-    }
-
     let report = report.unwrap_or_default();
+    if is_autoscaling_off {
+        let is_reported = |kind| report.conditions.iter().any(|update| update.kind == kind);
+        conditions.retain(|condition| {
+            !AUTOSCALER_CONDITIONS.contains(&condition.kind) || is_reported(condition.kind)
+        });
+    }
     for update in report.conditions {
         record(&mut conditions, update, object.metadata.generation, now);
     }
@@ -395,12 +415,8 @@ async fn patch_status(
         status["consumerLag"] = json!(consumer_lag);
     }
 
-    let applied = match decision {
-        Decision::Create => object.spec.shards,
-        Decision::RecordShardCount(shards) | Decision::Reshard(shards) => Some(*shards),
-        _ => None,
-    };
-    if applied.is_some() && applied != previous.applied_shards {
+    let applied = applied_shards(object, stream, decision);
+    if applied != previous.applied_shards {
         status["appliedShards"] = json!(applied);
     }
 

@@ -48,13 +48,18 @@ impl Task {
             }
             StreamStatus::Active | StreamStatus::Updating => {}
         }
-        if stream.running_reshard().is_some() {
+        let reshard = stream.running_reshard();
+        if reshard.is_some_and(|it| !it.running.is_empty()) {
             return Some(Self::Reshard);
         }
         let new = consumers(stream, ConsumerStatus::Creating);
         let deregistered = consumers(stream, ConsumerStatus::Deleting);
         if !(new.is_empty() && deregistered.is_empty()) {
             return Some(Self::UpdateConsumers { new, deregistered });
+        }
+        // A reshard without running operations may wait long for pods, so it comes after the consumers.
+        if reshard.is_some() {
+            return Some(Self::Reshard);
         }
         // A shard that was closed longer ago than the retention period has no unexpired record.
         let expired = stream

@@ -130,6 +130,13 @@ fn each_state_has_its_task() {
         (created(), Some(Task::Activate { shards: of_created })),
         (active(), None),
         (merging(), Some(Task::Reshard)),
+        (
+            apply(&merging(), consumer()),
+            Some(Task::UpdateConsumers {
+                new: vec!["app".parse().expect("a valid name")],
+                deregistered: Vec::new(),
+            }),
+        ),
         (merged(), None),
         (
             apply(&active(), consumer()),

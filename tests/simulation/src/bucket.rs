@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::catalog::SimulatedCatalog;
 use crate::clock::MachineClock;
+use crate::scenario::Scenario;
 use crate::seeded_random::SeededRandom;
 use crate::trace;
 
@@ -102,9 +103,14 @@ impl SimulatedBucket {
         pod: &PodName,
         registry: &Arc<ShardRegistry>,
         random: &SeededRandom,
+        scenario: Scenario,
     ) {
         let settings = TierSettings {
-            local_retention: TIERING_AHEAD + random.millis(1_000..=8_000),
+            local_retention: match scenario {
+                // No replica trims, so each read from the bucket is that of a replica that has moved.
+                Scenario::Moves => Duration::from_hours(24),
+                _ => TIERING_AHEAD + random.millis(1_000..=8_000),
+            },
             memory_bytes: 1 << random.within(18..=24),
             chunk_bytes: 1 << random.within(11..=15),
         };

@@ -84,6 +84,17 @@ impl FaultKind {
         match scenario {
             Scenario::Mixed => None,
             Scenario::Handover => Some(&[]),
+            Scenario::Moves => Some(&[
+                Self::MoveReplica,
+                Self::MoveReplica,
+                Self::MoveReplica,
+                Self::MoveReplica,
+                Self::MoveReplica,
+                Self::LoseDisk,
+                Self::Crash,
+                Self::Partition,
+                Self::Split,
+            ]),
             Scenario::PowerLoss => Some(&[
                 Self::PowerLoss,
                 Self::PowerLoss,
@@ -174,7 +185,10 @@ impl Faults {
         let kinds = FaultKind::of(state.scenario).map_or(kinds, <[FaultKind]>::to_vec);
         trace::note(|| format!("faults: {kinds:?}"));
         Self {
-            interval_ms_max: random.within(300..=4_000),
+            interval_ms_max: match state.scenario {
+                Scenario::Moves => 1_500,
+                _ => random.within(300..=4_000),
+            },
             state,
             pod_hosts,
             gateways,
@@ -606,6 +620,16 @@ impl Faults {
         kept.swap_remove(self.random.below(count));
         let pods = self.state.catalog.some_pods(&kept, count);
         self.assign_pods(shard.id, pods);
+    }
+
+    /// Moves each shard to the pods that have no replica of it, so that only the bucket keeps its old records.
+    pub(crate) fn move_all_replicas(&self) {
+        let stream = self.state.catalog.stream().expect("the stream exists");
+        for shard in stream.shards.values() {
+            let mut others = self.state.pods.clone();
+            others.retain(|pod| !shard.replicas.contains(pod));
+            self.assign_pods(shard.id, others);
+        }
     }
 
     /// Changes the number of replicas of every shard from one to three, or from three to one.

@@ -123,7 +123,7 @@ impl PodHost {
 
         pod.register_shards()?;
         if let Some(bucket) = &self.bucket {
-            bucket.connect(&self.name, registry, &self.random);
+            bucket.connect(&self.name, registry, &self.random, scenario);
         }
         self.start_maintenance(&pod, scenario);
         let connections = network::incoming().await?;

@@ -104,10 +104,16 @@ impl Simulation<'_> {
             .max_message_latency(Duration::from_millis(latency_ms_max))
             .tcp_capacity(4_096)
             .build();
-        let has_five = !matches!(plan.scenario, Scenario::Mixed | Scenario::Handover)
-            && seed.is_multiple_of(2);
+        let has_five = !matches!(
+            plan.scenario,
+            Scenario::Mixed | Scenario::Handover | Scenario::Moves
+        ) && seed.is_multiple_of(2);
         let replicas = if has_five { 5 } else { 3 };
-        let pods: Vec<PodName> = (0..replicas + random.below(2))
+        let spare_pods = match plan.scenario {
+            Scenario::Moves => replicas,
+            _ => random.below(2),
+        };
+        let pods: Vec<PodName> = (0..replicas + spare_pods)
             .map(|ordinal| format!("pool-{ordinal}").parse().expect("a pod's name"))
             .collect();
         let has_one = plan.scenario == Scenario::Mixed && random.below(5) == 0;
@@ -166,6 +172,7 @@ impl Simulation<'_> {
             disasters: Disasters::default(),
             fault_duration: match plan.size {
                 _ if plan.scenario == Scenario::Handover => Duration::ZERO,
+                _ if plan.scenario == Scenario::Moves => Duration::from_secs(30),
                 Size::Small => random.millis(5_000..=30_000),
                 Size::ManyShards => random.millis(5_000..=10_000),
             },
@@ -245,6 +252,14 @@ impl Simulation<'_> {
             "moving replicas to the desired pods",
             SharedState::are_replicas_stable,
         )?;
+        if self.state.scenario == Scenario::Moves {
+            self.faults.move_all_replicas();
+            self.run_until(
+                RECOVERY_MAX,
+                "replacing all replicas",
+                SharedState::are_replicas_stable,
+            )?;
+        }
         trace::note(|| "recovered".to_owned());
         self.state.enter(Phase::Audit);
         self.run_until(AUDIT_MAX, "reading all records", |state| {

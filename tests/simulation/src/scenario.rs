@@ -14,4 +14,6 @@ pub(crate) enum Scenario {
     FailedWrites,
     /// The executor of a split and of a merge stops at one of its steps
     Handover,
+    /// Replicas move, and leave in the bucket what the other volumes still have
+    Moves,
 }

@@ -76,8 +76,8 @@ impl SharedState {
             size,
             scenario,
         } = plan;
-        let has_bucket =
-            scenario == Scenario::Mixed && size == Size::Small && seed.is_multiple_of(3);
+        let has_bucket = scenario == Scenario::Moves
+            || (scenario == Scenario::Mixed && size == Size::Small && seed.is_multiple_of(3));
         Arc::new(Self {
             seed,
             size,

@@ -30,6 +30,11 @@ fn failed_writes_lose_no_record() {
     holds("failed-writes", 1..=2);
 }
 
+#[test]
+fn replicas_that_leave_records_in_the_bucket_lose_none() {
+    holds("moves", 1..=2);
+}
+
 /// Seed 7 stops a merge between its two parents, and crashes a leader. The ten seeds have each step with and without a crash.
 #[test]
 fn puts_and_reads_continue_wherever_the_executor_stops() {

@@ -169,7 +169,8 @@ def has_seen(file: Path, stream: str, shards: int) -> bool:
     """Whether a gateway has written down that a stream is active and its shards open."""
     if not file.exists():
         return False
-    seen = json.loads(file.read_text())
+    lines = [json.loads(line) for line in file.read_text().split("\n")[:-1]]
+    seen = {kind: {it["metadata"]["name"]: it for line in lines for it in line[kind]}.values() for kind in ("streams", "shards")}
     active = [it for it in seen["streams"] if it["metadata"]["name"] == stream and it["status"]["phase"] == "Active"]
     phases = [it["status"]["phase"] for it in seen["shards"] if it["spec"]["stream"] == stream]
     return len(active) == 1 and phases == ["Open"] * shards

@@ -10,7 +10,6 @@ import pytest
 from e2e.installation import Installation, LightLoad
 from e2e.node_loss import shard_names
 from e2e.production import install_production
-from e2e.test_autoscaling import reshards
 from e2e.test_replication import THREE, voters_of_each
 from e2e.test_rollouts import evict, pods, replaced
 from e2e.zones import VoterHistory, is_exposed
@@ -91,13 +90,16 @@ def test_a_split_without_a_free_node_waits_and_holds_up_nothing(full: Installati
 
         full.kubectl("create", "quota", "few-pods", "--hard=pods=3")
         full.until("the quota applies", lambda: full.get("quota", "few-pods")["status"]["used"])
-        earlier = {it["metadata"]["uid"] for it in reshards(full, "full")}
         full.kinesis().update_shard_count(StreamName="full", TargetShardCount=more, ScalingType="UNIFORM_SCALING")
         until_limited(full, NO_QUOTA)
-        (waiting,) = (it["metadata"]["name"] for it in reshards(full, "full") if it["metadata"]["uid"] not in earlier)
-        full.kubectl("delete", "reshard", waiting, "--timeout=60s")
+        full.patch("datastream", "full", {"shards": SLOTS})
         until_unlimited(full, SLOTS)
         full.kubectl("delete", "quota", "few-pods")
+
+        full.apply("Reshard", "more", {"stream": "full", "uniform": {"targetShardCount": more}})
+        until_limited(full, NO_NODE)
+        full.kubectl("delete", "reshard", "more", "--timeout=60s")
+        until_unlimited(full, SLOTS)
 
         full.patch("datastream", "full", {"autoscaling": {"minShards": more, "maxShards": more}})
         until_limited(full, NO_NODE)

@@ -231,7 +231,9 @@ impl Autoscaling {
         let mut decision = state.autoscaler.decide(&target, observation, sketches, now);
         let demand = Demand {
             shards: state.shards_to_request(&decision.plan, &target, now),
-            renews_shards: !target.is_dry_run && may_renew(stream, &target.policy),
+            renews_shards: !target.is_dry_run
+                && !free.pools.holds_back(stream)
+                && may_renew(stream, &target.policy),
         };
         free.demands.insert(stream.uid, demand);
         if demand.renews_shards

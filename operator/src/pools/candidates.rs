@@ -9,7 +9,6 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
 
 use super::claims::{has_volume, is_blank, listed_streams, shard_pod_of};
-use super::controller::PoolTimeouts;
 use super::observe::ObservedPool;
 use super::placement::{Candidate, PlacedShard, PodHealth, PodRole, ShardStage, Volume};
 use crate::resources::set_name;
@@ -21,6 +20,15 @@ const CREATION_TIME_MAX: Duration = Duration::from_secs(10);
 const START_TIME_MAX: Duration = Duration::from_mins(1);
 /// The most pods that one plan adds. It bounds the work for a pool whose maximum is huge.
 const GROWTH_MAX: u32 = 1_000;
+
+/// Delays before replicas move.
+#[derive(Debug, Clone, Copy)]
+pub struct PoolTimeouts {
+    /// How long a pod must have answered before it takes part in balancing. `None` disables it.
+    pub rebalance_after: Option<Duration>,
+    /// How long a pod must be lost before its replicas are replaced on other pods. `None` disables it.
+    pub replace_after: Option<Duration>,
+}
 
 /// What is known about one pod.
 struct PodFacts<'a> {
@@ -35,6 +43,10 @@ struct PodFacts<'a> {
 impl PodFacts<'_> {
     fn node(&self) -> Option<&String> {
         self.pod?.spec.as_ref()?.node_name.as_ref()
+    }
+
+    fn scheduling_failure(&self) -> Option<String> {
+        start_failure(self.pod.filter(|_| self.node().is_none())?)
     }
 
     fn claim_phase(&self) -> Option<&str> {
@@ -154,14 +166,35 @@ pub(super) struct Candidates {
     pub(super) stuck: BTreeMap<PodName, String>,
     /// Why a pod with data has no node, if there is such a pod.
     pub(super) unscheduled: Option<String>,
+    /// The pods without data that have got a node after waiting for one.
+    pub(super) latecomers: Vec<PodName>,
 }
 
 /// Since when a pod has been in each state. `None` if it is not in that state.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 struct Timers {
     up: Option<Instant>,
     absent: Option<Instant>,
     seems_lost: Option<Instant>,
+    /// The following fields are about the `Pod` object with this UID.
+    uid: Option<String>,
+    recreated: Option<Instant>,
+    has_waited_for_node: bool,
+}
+
+impl Timers {
+    fn follow_object(&mut self, facts: &PodFacts<'_>, now: Instant) {
+        if let Some(uid) = facts.pod.and_then(Pod::uid)
+            && self
+                .uid
+                .replace(uid.clone())
+                .is_some_and(|before| before != uid)
+        {
+            self.recreated = Some(now);
+            self.has_waited_for_node = false;
+        }
+        self.has_waited_for_node |= facts.scheduling_failure().is_some();
+    }
 }
 
 /// Starts or stops `timer`, and returns for how long it has run.
@@ -219,7 +252,8 @@ impl PodHealthTracker {
             let is_blank = facts
                 .claim
                 .is_none_or(|claim| is_blank(claim, &observed.pool));
-            let has_no_data = if named.assigned.contains(&name) {
+            let is_assigned = named.assigned.contains(&name);
+            let has_no_data = if is_assigned {
                 is_blank && facts.node().is_none()
             } else {
                 is_blank || !facts.is_current
@@ -236,8 +270,15 @@ impl PodHealthTracker {
             candidates
                 .stuck
                 .extend(obstacle.map(|text| (name.clone(), text)));
+            timers.follow_object(&facts, now);
+            // A node that returns lets its pod be created again. That pod goes before its own replacement.
+            let may_return = is_assigned
+                && timers
+                    .recreated
+                    .zip(timeouts.replace_after)
+                    .is_some_and(|(at, delay)| now < at + delay.min(START_TIME_MAX));
             let health = match loss_reason {
-                Some(reason) if has_lasted(lost_for, timeouts.replace_after) => {
+                Some(reason) if has_lasted(lost_for, timeouts.replace_after) && !may_return => {
                     let pod = name.clone();
                     candidates.lost.push(LostPod { pod, reason });
                     PodHealth::Lost
@@ -247,12 +288,18 @@ impl PodHealthTracker {
                 _ => PodHealth::Unreachable,
             };
             if health == PodHealth::Unreachable
-                && facts.node().is_none()
-                && let Some(reason) = facts.pod.and_then(start_failure)
+                && let Some(reason) = facts.scheduling_failure()
             {
                 candidates.unscheduled = Some(format!(
                     "pod {name} needs a node before the pool adds pods ({reason})"
                 ));
+            }
+            if timers.has_waited_for_node
+                && facts.node().is_some()
+                && has_no_data
+                && !facts.has_logs()
+            {
+                candidates.latecomers.push(name.clone());
             }
 
             candidates.all.push(Candidate {

@@ -213,3 +213,46 @@ fn a_pod_is_steady_when_it_has_answered_without_a_break() {
         assert_eq!((pod.health, pod.is_steady), (health, is_steady));
     }
 }
+
+/// The candidates after the pod has gone through `states`, each with the UID of its object.
+fn after_states(claim: &str, role: &str, states: &[(&str, &str)]) -> Candidates {
+    let mut tracker = PodHealthTracker::default();
+    let start = Instant::now();
+    let mut last = Candidates::default();
+    for (step, (state, uid)) in (0..).zip(states) {
+        let mut observed = pool(state, claim, role);
+        observed.pods[0].metadata.uid = Some((*uid).to_owned());
+        last = tracker.candidates(&observed, &BTreeMap::new(), TIMEOUTS, start + LONG * step);
+    }
+    last
+}
+
+#[test]
+fn a_lost_pod_that_is_created_again_gets_a_chance_at_its_node() {
+    let states = [
+        ("terminating", "1"),
+        ("terminating", "1"),
+        ("unschedulable", "2"),
+        ("unschedulable", "2"),
+    ];
+    for (count, health) in [(2, Lost), (3, Unreachable), (4, Lost)] {
+        let found = after_states("used", "voter", &states[..count]);
+        assert_eq!(found.all[0].health, health);
+        assert_eq!(found.unscheduled.is_some(), health == Unreachable);
+    }
+}
+
+#[test]
+fn only_an_empty_pod_that_has_waited_for_its_node_has_to_give_it_up() {
+    let states = [
+        ("unschedulable", "1"),
+        ("scheduled", "1"),
+        ("scheduled", "2"),
+    ];
+    assert_eq!(
+        after_states("emptied", "unused", &states[..2]).latecomers,
+        [name()]
+    );
+    assert_eq!(after_states("emptied", "unused", &states).latecomers, []);
+    assert_eq!(after_states("used", "voter", &states[..2]).latecomers, []);
+}

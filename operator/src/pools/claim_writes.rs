@@ -107,22 +107,9 @@ impl PoolController {
         plan: &Plan,
     ) -> kube::Result<()> {
         for pod in &plan.replacement.discarded {
-            let found = observed
-                .pods
-                .iter()
-                .find(|candidate| candidate.name_any() == pod.as_str());
             // Kubernetes keeps a claim until its pod is gone, and then creates both again.
-            if self.delete_claim(observed, pod).await?
-                && let Some(found) =
-                    found.filter(|found| found.metadata.deletion_timestamp.is_none())
-            {
-                let params = delete_only(found.uid(), None);
-                has_succeeded(
-                    self.context
-                        .api::<Pod>()
-                        .delete(pod.as_str(), &params)
-                        .await,
-                )?;
+            if self.delete_claim(observed, pod).await? {
+                self.delete_pod(observed, pod).await?;
             }
         }
 
@@ -148,6 +135,26 @@ impl PoolController {
             let patch = Patch::Merge(json!({ "metadata": { "ownerReferences": null } }));
             let params = PatchParams::default();
             has_succeeded(pools.patch(&pool.name_any(), &params, &patch).await)?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the pod `name`, unless it has been deleted since it was observed.
+    pub(super) async fn delete_pod(
+        &self,
+        observed: &ObservedPool,
+        name: &PodName,
+    ) -> kube::Result<()> {
+        let found = observed
+            .pods
+            .iter()
+            .find(|pod| pod.name_any() == name.as_str());
+        if let Some(pod) = found.filter(|pod| pod.metadata.deletion_timestamp.is_none()) {
+            let pods = self.context.api::<Pod>();
+            has_succeeded(
+                pods.delete(name.as_str(), &delete_only(pod.uid(), None))
+                    .await,
+            )?;
         }
         Ok(())
     }

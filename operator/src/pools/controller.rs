@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anabranch_shard_api::{RemoteHealth, RemoteLogs, RemoteReplicas};
 use parking_lot::Mutex;
 use serde_json::Value;
 
-use super::candidates::PodHealthTracker;
+use super::candidates::{PodHealthTracker, PoolTimeouts};
 use super::capacity::Capacity;
 use super::children::PlacingCatalog;
 use super::metrics::PoolMetrics;
@@ -19,15 +19,6 @@ use crate::resources::ShardPodSettings;
 use crate::rollouts::RolloutTracker;
 
 const FIELD_MANAGER: &str = "anabranch-operator-pools";
-
-/// Delays before replicas move.
-#[derive(Debug, Clone, Copy)]
-pub struct PoolTimeouts {
-    /// How long a pod must have answered before it takes part in balancing. `None` disables it.
-    pub rebalance_after: Option<Duration>,
-    /// How long a pod must be lost before its replicas are replaced on other pods. `None` disables it.
-    pub replace_after: Option<Duration>,
-}
 
 pub struct PoolController {
     /// Shared with the autoscaler.

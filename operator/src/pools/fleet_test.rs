@@ -122,7 +122,15 @@ impl Fleet {
         for pod in self.pods.iter().filter(|it| it.health != PodHealth::Lost) {
             pod.zone.inspect(|zone| used[*zone] += 1);
         }
-        for pod in self.pods.iter_mut().filter(|it| it.zone.is_none()) {
+        // Kubernetes schedules pods that are created together in any order.
+        let mut waiting: Vec<_> = self
+            .pods
+            .iter_mut()
+            .enumerate()
+            .filter(|(_, pod)| pod.zone.is_none())
+            .collect();
+        waiting.sort_by_key(|(ordinal, _)| ordinal % 3);
+        for (_, pod) in waiting {
             let free = (0..used.len()).filter(|zone| used[*zone] < self.nodes[*zone]);
             pod.zone = free.min_by_key(|zone| used[*zone]);
             if let Some(zone) = pod.zone {
@@ -334,7 +342,7 @@ fn a_pool_grows_by_zone_to_300_pods_and_shrinks_back() {
         assert_eq!(fleet.pods.len(), pods);
     }
     assert_eq!(fleet.replicas_by_pod(), [SLOTS as usize; 300]);
-    for (kept, pods) in [(64, 60), (4, 6), (3, 3)] {
+    for (kept, pods) in [(16, 15), (4, 6), (3, 3)] {
         let shards = &mut fleet.observed.shards;
         shards.drain(..shards.len() - kept);
         assert_eq!(fleet.settle().pods, pods);
@@ -443,4 +451,15 @@ fn a_pool_with_required_zones_shrinks_only_to_even_zones() {
         pod.zone = Some(zone);
     }
     assert_eq!(fleet.settle().pods, 7);
+}
+
+#[test]
+fn a_new_zone_takes_the_place_of_a_lost_one() {
+    let mut fleet = Fleet::new(&[9, 9, 9, 0], SLOTS);
+    fleet.observed.pool.spec.pods.required_zones = Some(3);
+    fleet.grow(8, 3);
+    fleet.nodes = vec![9, 9, 0, 9];
+    fleet.set_zone(2, PodHealth::Lost);
+    let last = fleet.settle();
+    assert_eq!((last.pods, last.moves.lost_replicas), (8, 0));
 }

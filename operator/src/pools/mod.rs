@@ -29,6 +29,7 @@ mod fleet_test;
 #[cfg(test)]
 mod relocation_test;
 
+pub use candidates::PoolTimeouts;
 pub use capacity::{Capacity, Demand, FreeCapacity};
 #[cfg(test)]
 pub(crate) use claims::fixture as claim_fixture;
@@ -37,7 +38,7 @@ pub use claims::{
     pod_of_claim, shard_pod_of,
 };
 pub use conditions::Conditions;
-pub use controller::{PoolController, PoolTimeouts};
+pub use controller::PoolController;
 pub use metrics::PoolMetrics;
 #[cfg(test)]
 pub(crate) use occupancy::tests as stream_fixture;

@@ -19,8 +19,8 @@ use kube::api::ListParams;
 use kube::core::DeserializeGuard;
 use tracing::warn;
 
+use super::capacity::Demand;
 use super::claims::{last_zone, pod_of_claim};
-use super::controller::PoolController;
 use super::occupancy::{StreamOccupancy, awaited_slots, occupancy, taken_slots};
 use super::placement::{Occupancy, PlacedShard, Room, ShardStage, Traffic};
 use super::traffic::{age, measured_traffic, stream_traffic};
@@ -152,19 +152,20 @@ impl ObservedPool {
 
 /// Reads all pools of the namespace. `skip` gets the name and the error of each pool that this release cannot read.
 pub(super) async fn observe(
-    controller: &PoolController,
+    context: &Context,
+    demand: impl Fn(&Stream) -> Demand,
     placements: &BTreeMap<String, PlacementSpec>,
     skip: impl Fn(&str, &str),
 ) -> Result<ObservedPools, kube::Error> {
-    let mut pools = read_objects(&controller.context, skip).await?;
-    let catalog = &controller.context.catalog;
+    let mut pools = read_objects(context, skip).await?;
+    let catalog = &context.catalog;
     let snapshot = catalog.snapshot();
     let streams = placements.iter().map(|(name, placement)| {
         let created = snapshot.stream(name);
         let stream = PoolStream {
             pool: &placement.pool,
             factor: placement.factor,
-            created: created.map(|stream| CreatedStream::new(controller, stream)),
+            created: created.map(|stream| CreatedStream::new(context, stream, demand(stream))),
         };
         (name, stream)
     });
@@ -290,17 +291,15 @@ struct CreatedStream<'a> {
 }
 
 impl<'a> CreatedStream<'a> {
-    fn new(controller: &PoolController, stream: &'a Stream) -> Self {
+    fn new(context: &Context, stream: &'a Stream, demand: Demand) -> Self {
         let now = SystemClock.now();
-        let demand = controller.capacity.demand(stream.uid);
         let for_load = demand.shards.saturating_sub(taken_slots(stream));
         Self {
             stream,
             occupancy: occupancy(stream),
-            traffic: stream_traffic(stream, measured_traffic(&controller.context.disks), now),
+            traffic: stream_traffic(stream, measured_traffic(&context.disks), now),
             wanted_shards: awaited_slots(stream).max(for_load),
-            // A new replica does not copy what the bucket has.
-            renews_shards: demand.renews_shards && controller.pod_settings.bucket.is_none(),
+            renews_shards: demand.renews_shards,
             now,
         }
     }

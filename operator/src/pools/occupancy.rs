@@ -5,10 +5,12 @@
 
 use std::collections::BTreeMap;
 
+use anabranch_catalog_kube::shard_count_after;
 use anabranch_domain::ShardUid;
-use anabranch_domain::catalog::{ReshardKind, ShardStatus, Stream};
+use anabranch_domain::catalog::{ShardStatus, Stream};
 
 use super::placement::Occupancy;
+use crate::recovery::FORCED_RECOVERY;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct StreamOccupancy {
@@ -64,19 +66,11 @@ pub(super) fn awaited_slots(stream: &Stream) -> u32 {
 /// The number of open shards when the running reshard has finished. `None` if no reshard is running.
 fn shard_count_after_reshard(stream: &Stream) -> Option<u32> {
     let reshard = stream.running_reshard().filter(|_| stream.is_serving())?;
-    let open = stream.open_shard_count();
-    Some(match &reshard.kind {
-        ReshardKind::Split { .. } => open + 1,
-        ReshardKind::Merge { .. } => open.saturating_sub(1),
-        ReshardKind::Uniform { target } => *target,
-        ReshardKind::Boundaries { added, removed } => {
-            let starts = stream.open_shards.iter().map(|(range, _)| range.start());
-            let others = starts.filter(|key| {
-                added.binary_search(key).is_err() && removed.binary_search(key).is_err()
-            });
-            u32::try_from(others.count() + added.len()).unwrap_or(u32::MAX)
-        }
-    })
+    // A recovery merges its halves again, and puts fail until it has ended.
+    if reshard.trigger() == Some(FORCED_RECOVERY) {
+        return Some(stream.open_shard_count());
+    }
+    Some(shard_count_after(stream, reshard))
 }
 
 #[cfg(test)]
@@ -213,6 +207,23 @@ pub(crate) mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn a_forced_recovery_needs_no_free_slot() {
+        let mut snapshot = with_shards(1);
+        let split = SetShardBoundaries {
+            stream: name(),
+            added: vec![HashKey::new(100)],
+            removed: Vec::new(),
+            decided_on: None,
+            reason: FORCED_RECOVERY.to_owned(),
+        };
+        apply(&mut snapshot, split);
+        assert_eq!(awaited_slots(&snapshot.streams[&name()]), 0);
+        step(&mut snapshot, &mut (1_000..).map(ShardUid::from_bits));
+        let shards = occupancy(&snapshot.streams[&name()]).shards;
+        assert!(shards.values().all(|it| *it != Occupancy::Open));
     }
 
     proptest! {

@@ -32,6 +32,8 @@ pub(super) struct Plan {
     pub(super) awaits_pods: bool,
     /// Why the pool does not get the pods that it needs.
     pub(super) obstacle: Option<String>,
+    /// Empty pods to delete, so that a pod with data gets their node.
+    pub(super) evicted: Vec<PodName>,
     /// The pods without data that do not start.
     pub(super) stuck_pods: BTreeSet<PodName>,
     pub(super) moves: Moves,
@@ -125,6 +127,25 @@ fn limits(observed: &ObservedPool) -> PoolLimits {
     }
 }
 
+/// The number of pods to ask for now, on the way to the target.
+///
+/// Pods that are created together get their zones in any order. If the first two of six shared a zone, the pool could
+/// never shrink to three. So pods come in waves that leave the zones even, and each wave waits for its nodes.
+fn next_wave(pool: &Pool, own: &Candidates, current_pods: u32) -> u32 {
+    let zones = pool.required_zones.max(placement::growth_step(pool));
+    let mut current = own.all.iter().take(current_pods as usize);
+    // An autoscaler of nodes should see all that is missing.
+    if zones == 1 || !own.stuck.is_empty() {
+        pool.target_pods
+    } else if current.any(|pod| pod.health == PodHealth::Absent && pod.node.is_none()) {
+        pool.target_pods.min(current_pods)
+    } else {
+        let wave = 1 + current_pods / 8;
+        pool.target_pods
+            .min((current_pods + wave).next_multiple_of(zones))
+    }
+}
+
 /// Plans the next step for one pool. `foreign` are the pods of other pools from which streams arrive.
 pub(super) fn plan(
     observed: &ObservedPool,
@@ -159,7 +180,14 @@ pub(super) fn plan(
     if yielding.is_some() {
         pool.target_pods = required.occupied;
     }
-    let pods = pool.target_pods.max(required.occupied);
+    let evicted = own
+        .unscheduled
+        .as_ref()
+        .map_or(&[][..], |_| &own.latecomers);
+    for pod in evicted {
+        pool.candidates[pod.ordinal() as usize].health = PodHealth::Absent;
+    }
+    let pods = next_wave(&pool, own, current_pods).max(required.occupied);
 
     let staying = || own.all.iter().take(pool.target_pods as usize);
     let obstacle = yielding.or_else(|| staying().find_map(|it| own.stuck.get(&it.pod).cloned()));
@@ -192,12 +220,13 @@ pub(super) fn plan(
         is_growing,
         awaits_pods,
         obstacle,
+        evicted: evicted.to_vec(),
         stuck_pods: own.stuck.keys().cloned().collect(),
         moves: Moves {
             leaving_replicas: displaced.leaving,
             leaving_pods,
             moving_shards: pool.moving_shards(),
-            exposed_shards: pool.exposed_shards(),
+            exposed_shards: placement::exposed_shards(&pool),
             lost_replicas: displaced.lost,
             lost_pods: own.lost.clone(),
             ..Moves::default()

@@ -10,7 +10,7 @@ use anabranch_crds::condition::{
     Condition, ConditionStatus, ConditionType, ConditionUpdate, Reason, find,
 };
 use anabranch_crds::{ShardPool, Time, labels};
-use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_domain::{PodName, ShardUid};
 use anabranch_process::{Clock as _, SystemClock};
 use anyhow::Context as _;
@@ -21,7 +21,7 @@ use tokio::time::timeout;
 use tracing::{info, instrument, warn};
 
 use super::candidates::{Candidates, foreign_candidates};
-use super::capacity::{CountedCapacity, PoolCapacity};
+use super::capacity::{CountedCapacity, Demand, PoolCapacity};
 use super::children::ReconciledPools;
 use super::claim_writes::LISTING_STREAMS;
 use super::conditions::Conditions;
@@ -29,7 +29,7 @@ use super::controller::PoolController;
 use super::limits::limit;
 use super::observe::{ObservedPool, ObservedPools, observe};
 use super::overload::{GROW_AFTER, LoadPlan, PoolLoad, plan_for_load};
-use super::placement::{Occupancy, Room};
+use super::placement::{Occupancy, PodHealth, Room, growth_step};
 use super::plan::{Plan, PoolHistory, plan};
 use super::replacement::{desired_class, is_class_changed, is_outdated};
 use super::status::{Outcome, VolumeState};
@@ -72,6 +72,13 @@ impl PoolController {
         }
         let latest = disks.latest();
         latest.filter(|report| report.finished_at.elapsed() < DISK_REPORT_AGE_MAX)
+    }
+
+    fn demand(&self, stream: &Stream) -> Demand {
+        let mut demand = self.capacity.demand(stream.uid);
+        // A new replica does not copy what the bucket has, which is cheaper than a reshard.
+        demand.renews_shards &= self.pod_settings.bucket.is_none();
+        demand
     }
 
     fn observe_pods(&self, observed: &ObservedPool, report: Option<&DiskReport>) -> Candidates {
@@ -134,7 +141,7 @@ pub async fn reconcile(
     let ObservedPools {
         pools: mut observed,
         snapshot,
-    } = match observe(pools, placements, skip).await {
+    } = match observe(context, |stream| pools.demand(stream), placements, skip).await {
         Ok(observed) => observed,
         Err(failure) => {
             warn!(%failure, "list of pools failed, retrying");
@@ -327,6 +334,11 @@ async fn apply_pool(
         set = Some(applied.context("apply the StatefulSet")?);
     }
 
+    for pod in &plan.evicted {
+        let deleted = pools.delete_pod(observed, pod).await;
+        deleted.context("delete an empty pod")?;
+    }
+
     let checked = without_used_children(&pools.logs, snapshot, &plan.placements).await;
     for held in checked.held {
         warn!(stream = %held.stream, reason = held.reason, "child shards not assigned to pods, retrying");
@@ -366,7 +378,8 @@ async fn apply_set(
 /// Decides whether the pool needs more pods because its pods are overloaded.
 fn load_plan(observed: &ObservedPool, plan: &Plan, report: Option<&DiskReport>) -> LoadPlan {
     let pods = observed.current_pods();
-    let current = || plan.pool.candidates.iter().take(pods as usize);
+    let existing = plan.pool.candidates.iter().take(pods as usize);
+    let current = || existing.clone().filter(|pod| pod.health != PodHealth::Lost);
     let open = observed
         .shards
         .iter()
@@ -382,10 +395,10 @@ fn load_plan(observed: &ObservedPool, plan: &Plan, report: Option<&DiskReport>) 
             .filter(is_overloaded)
             .collect(),
         write_bytes_per_second: open.map(|shard| shard.traffic.written).sum(),
-        pods,
+        pods: current().map(|_| 1).sum(),
         pods_min,
         pods_max,
-        step: plan.pool.growth_step(),
+        step: growth_step(&plan.pool),
         is_steady: plan.pods == pods && current().all(|candidate| candidate.is_steady),
         is_balanced: plan.placements.is_empty()
             && plan.renewals.is_empty()

@@ -19,7 +19,7 @@ use kube::ResourceExt as _;
 
 use super::claims::{has_volume, pod_of_claim, shard_pod_of};
 use super::observe::ObservedPool;
-use super::placement::{Candidate, PodHealth, PodRole, Pool, ShardStage};
+use super::placement::{Candidate, PodHealth, PodRole, Pool, ShardStage, growth_step};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Replacement {
@@ -115,7 +115,7 @@ fn is_empty(observed: &ObservedPool, candidate: &Candidate) -> bool {
 /// Plans the next step of the replacement, and sets the role of each candidate of `pool`.
 pub(super) fn plan_replacement(observed: &ObservedPool, pool: &mut Pool) -> Replacement {
     let current_pods = observed.current_pods();
-    let spare_count = pool.growth_step() as usize;
+    let spare_count = growth_step(pool) as usize;
     let candidates = &mut pool.candidates;
     let class = desired_class(observed);
     let mut plan = Replacement::default();

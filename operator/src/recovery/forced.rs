@@ -8,7 +8,7 @@ use futures_util::future::try_join_all;
 use tracing::error;
 
 use super::controller::RecoveryController;
-use super::majority::{ForcedShard, NewLog, Step, TRIGGER, describe, next_step};
+use super::majority::{ForcedShard, NewLog, Step, TRIGGER, describe, lost_majorities, next_step};
 use super::volumes::Volumes;
 
 impl RecoveryController {
@@ -19,6 +19,20 @@ impl RecoveryController {
         stream: &Stream,
         volumes: &Volumes,
     ) -> anyhow::Result<()> {
+        // Another reshard that has not begun may wait for slots for any length of time.
+        let catalog = &self.context.catalog;
+        let other = stream
+            .running_reshard()
+            .filter(|it| it.trigger() != Some(TRIGGER));
+        let mut withdrawn = None;
+        if other.is_some()
+            && !lost_majorities(stream, volumes).is_empty()
+            && catalog.reshards().withdraw(&stream.name).await?
+        {
+            withdrawn = catalog.snapshot().streams.get(&stream.name).cloned();
+        }
+        let stream = withdrawn.as_deref().unwrap_or(stream);
+
         match next_step(stream, volumes) {
             Step::Force(shards) => {
                 let mut forced = Vec::new();

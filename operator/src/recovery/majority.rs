@@ -12,7 +12,7 @@ use anabranch_shard_api::{Closing, StoredLog};
 use super::volumes::Volumes;
 
 /// The trigger of the reshards that replace recovered shards.
-pub(super) const TRIGGER: &str = "ForcedRecovery";
+pub const TRIGGER: &str = "ForcedRecovery";
 /// A message names this many shards, and counts the others.
 const NAMED_MAX: usize = 4;
 const TWO: NonZeroU32 = NonZeroU32::new(2).expect("not zero");

@@ -30,5 +30,6 @@ pub(crate) mod reconcile_test;
 mod recovery_test;
 
 pub use controller::RecoveryController;
+pub use majority::TRIGGER as FORCED_RECOVERY;
 pub use rebuild::Start;
 pub use used_children::without_used_children;

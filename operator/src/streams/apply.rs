@@ -183,7 +183,10 @@ fn is_owned(object: &ObjectMeta, owner: &ObjectMeta) -> bool {
 }
 
 /// Withdraws the waiting reshard of the object `name`, if its spec no longer wants it. The next reconcile follows the spec.
-async fn withdraw_unwanted_reshard(streams: &StreamController, name: &str) -> anyhow::Result<()> {
+pub(super) async fn withdraw_unwanted_reshard(
+    streams: &StreamController,
+    name: &str,
+) -> anyhow::Result<()> {
     let catalog = &streams.context.catalog;
     if let Some(stream) = catalog.stream_of(name)
         && stream.status == StreamStatus::Updating
@@ -206,8 +209,6 @@ pub(super) async fn write_status(
     decision: &Decision,
     pools: Option<&Conditions>,
 ) -> anyhow::Result<()> {
-    withdraw_unwanted_reshard(streams, name).await?;
-
     // The reconcile may have changed the object, and may have taken long. So the status is based on the current state.
     let Some(object) = &streams.context.catalog.object(name) else {
         return Ok(());

@@ -13,7 +13,7 @@ use kube::ResourceExt as _;
 use serde_json::json;
 use tracing::{info, instrument, warn};
 
-use super::apply::{create_or_adopt, write_health, write_status};
+use super::apply::{create_or_adopt, withdraw_unwanted_reshard, write_health, write_status};
 use super::controller::StreamController;
 use super::encryption::note_encryption;
 use super::internal_state::{follow_factor, highest_factor};
@@ -270,6 +270,7 @@ async fn reconcile_stream(
     let api = streams.context.api();
     restore_finalizer(&api, object).await?;
     note_encryption(&api, object).await?;
+    withdraw_unwanted_reshard(streams, &name).await?;
     if let (Decision::None, Some(pool), Some(all)) = (&decision, &object.spec.pool, pools)
         && !all.contains_key(pool)
     {

@@ -504,16 +504,18 @@ fn is_deleting(consumer: &Consumer) -> bool {
     consumer.status == ConsumerStatus::Deleting
 }
 
-/// The number of open shards after a reshard that has not begun.
+/// The number of open shards when the running `reshard` has finished.
 pub fn shard_count_after(stream: &Stream, reshard: &Reshard) -> u32 {
     match &reshard.kind {
         ReshardKind::Split { .. } => stream.open_shard_count() + 1,
         ReshardKind::Merge { .. } => stream.open_shard_count().saturating_sub(1),
         ReshardKind::Uniform { target } => *target,
         ReshardKind::Boundaries { added, removed } => {
-            let count = |keys: &[_]| u32::try_from(keys.len()).unwrap_or(u32::MAX);
-            let more = stream.open_shard_count().saturating_add(count(added));
-            more.saturating_sub(count(removed))
+            let starts = stream.open_shards.iter().map(|(range, _)| range.start());
+            let others = starts.filter(|key| {
+                added.binary_search(key).is_err() && removed.binary_search(key).is_err()
+            });
+            u32::try_from(others.count() + added.len()).unwrap_or(u32::MAX)
         }
     }
 }

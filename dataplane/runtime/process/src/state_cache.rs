@@ -21,10 +21,6 @@ impl StateCache {
         Self { directory }
     }
 
-    pub fn is_disabled(&self) -> bool {
-        self.directory.is_none()
-    }
-
     /// Saves a value, replacing the previous one. A failure is only logged.
     pub fn save(&self, name: &str, value: &impl Serialize) {
         let Some(directory) = &self.directory else {

@@ -31,7 +31,7 @@ pub use pool::{
 };
 pub use pool_size::{PoolLimits, RequiredPods, Sizing, required_pods};
 pub use room::Room;
-pub use zones::Zones;
+pub use zones::{Zones, exposed_shards, growth_step};
 
 #[cfg(test)]
 mod capacity_test;

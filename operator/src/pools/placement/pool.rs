@@ -2,8 +2,6 @@
 
 use anabranch_domain::{PodName, ShardUid};
 
-use super::zones::Zones;
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PodHealth {
     /// The pod answers.
@@ -283,27 +281,5 @@ impl Pool {
         serving
             .filter(|shard| !shard.voters.is_empty() && !shard.is_stable())
             .count()
-    }
-
-    /// Number of serving shards that would lose their majority with one zone, although the pool spans enough zones.
-    pub fn exposed_shards(&self) -> usize {
-        let zones = Zones::of(self);
-        let is_exposed = |shard: &&PlacedShard| {
-            let pods = self.indexes_of(shard.holders());
-            shard.stage == ShardStage::Serving
-                && pods.iter().any(|index| zones.is_exposed(*index, &pods))
-        };
-        self.shards.iter().filter(is_exposed).count()
-    }
-
-    /// The fewest new pods that can take load from each of the current ones. In three zones, a replica can move only
-    /// within its zone.
-    pub fn growth_step(&self) -> u32 {
-        let is_replicated = self.shards.iter().any(|shard| shard.factor > 1);
-        if is_replicated && Zones::of(self).spanned() == 3 {
-            3
-        } else {
-            1
-        }
     }
 }

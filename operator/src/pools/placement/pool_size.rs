@@ -186,7 +186,8 @@ pub fn required_pods(pool: &Pool, limits: PoolLimits, sizing: Sizing) -> Require
     // With uneven zones, the scheduler would refuse a pod of the largest zone after its restart.
     if pool.required_zones > 0 {
         let skews = at_each_size(pool, &zones, |_| 1, ByZone::skew);
-        let mut sizes = target..=pods_max.min(pool.candidates.len());
+        let largest = current.len().max(target + zones.spanned());
+        let mut sizes = target..=largest.min(pods_max).min(pool.candidates.len());
         target = sizes.find(|size| skews[*size] <= 1).unwrap_or(target);
     }
 

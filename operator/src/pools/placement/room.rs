@@ -37,7 +37,8 @@ impl Room {
             .partition(|index| pool.candidates[*index].health == PodHealth::Lost);
         let in_lost_zones = lost.iter().filter(|index| {
             let zone = zones.of_pod(**index);
-            zones.is_rule_in_force() && zone.is_some() && zones.count_in(zone, &usable) == 0
+            let is_spanned = zone.is_some_and(|zone| zone < zones.spanned());
+            zones.is_rule_in_force() && is_spanned && zones.count_in(zone, &usable) == 0
         });
         let mut offered = ByZone::new(zones);
         for index in usable.iter().chain(in_lost_zones) {
@@ -133,7 +134,7 @@ impl<'a> ByZone<'a> {
 
     /// The difference between the largest zone and the smallest.
     pub(super) fn skew(&self) -> u64 {
-        let amounts = || self.amounts.values().copied();
+        let amounts = || self.amounts.values().take(self.zones.spanned()).copied();
         amounts().max().unwrap_or(0) - amounts().min().unwrap_or(0)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::pool::{PodHealth, PodRole, Pool};
+use super::pool::{PlacedShard, PodHealth, PodRole, Pool, ShardStage};
 
 /// With fewer zones, one of them has a majority of each shard wherever the replicas are.
 const ZONES_MIN: usize = 3;
@@ -27,7 +27,12 @@ impl Zones {
             .candidates
             .iter()
             .filter(|pod| pod.role != PodRole::Foreign && pod.health != PodHealth::Absent);
-        let used: BTreeSet<_> = own.filter_map(|pod| pod.zone.as_ref()).collect();
+        let alive = own.clone().filter(|pod| pod.health != PodHealth::Lost);
+        let mut used: BTreeSet<_> = alive.filter_map(|pod| pod.zone.as_ref()).collect();
+        // A zone whose pods are all lost counts for as long as the pool cannot do without it.
+        if used.len() < ZONES_MIN {
+            used.extend(own.filter_map(|pod| pod.zone.as_ref()));
+        }
         let spanned = match used.len() {
             0 => 0,
             count => count.max(pool.required_zones as usize),
@@ -99,5 +104,27 @@ impl Zones {
             }
         }
         self
+    }
+}
+
+/// Number of serving shards that would lose their majority with one zone, although the pool spans enough zones.
+pub fn exposed_shards(pool: &Pool) -> usize {
+    let zones = Zones::of(pool);
+    let is_exposed = |shard: &&PlacedShard| {
+        let pods = pool.indexes_of(shard.holders());
+        shard.stage == ShardStage::Serving
+            && pods.iter().any(|index| zones.is_exposed(*index, &pods))
+    };
+    pool.shards.iter().filter(is_exposed).count()
+}
+
+/// The fewest new pods that can take load from each of the current ones. In three zones, a replica can move only
+/// within its zone.
+pub fn growth_step(pool: &Pool) -> u32 {
+    let is_replicated = pool.shards.iter().any(|shard| shard.factor > 1);
+    if is_replicated && Zones::of(pool).spanned() == 3 {
+        3
+    } else {
+        1
     }
 }

@@ -200,7 +200,15 @@ impl Reconciler {
         let seen = closed_in_future(&stream, &seen_before, now);
         let retention = Duration::from_hours(u64::from(stream.retention_hours));
         let horizon = self.clock.horizon(retention);
-        let task = Task::of(&stream, horizon.plus(retention)).or_else(|| {
+        let trusted_now = horizon.plus(retention);
+        let task = match Task::of(&stream, trusted_now) {
+            // The reshard may be waiting for the room that expired shards take.
+            Some(Task::Reshard) if self.executor.catalog.holds_back_reshard(&stream.name) => {
+                Task::expiry(&stream, trusted_now).or(Some(Task::Reshard))
+            }
+            task => task,
+        }
+        .or_else(|| {
             // A shard whose closing time is in the future expires by the time at which it was first seen closed.
             let shards: Vec<_> = stream
                 .shards

@@ -61,6 +61,11 @@ impl Task {
         if reshard.is_some() {
             return Some(Self::Reshard);
         }
+        Self::expiry(stream, now)
+    }
+
+    /// The deletion of the expired shards, if there are any.
+    pub fn expiry(stream: &Stream, now: Timestamp) -> Option<Self> {
         // A shard that was closed longer ago than the retention period has no unexpired record.
         let expired = stream
             .shards

@@ -83,7 +83,7 @@ demo: binaries ## Send a year of flights through a stream during reshards and ch
 	@tests/demo/demo.sh
 
 .PHONY: demo-cluster
-demo-cluster: binaries ## Watch a stream with three replicas follow its load on a new Kubernetes cluster, and check every record (root)
+demo-cluster: binaries ## Watch a pool in three zones grow, lose a zone and shrink, and check every record (root)
 	@tests/demo/cluster.sh
 
 .PHONY: example

@@ -154,9 +154,9 @@ spec:
                 default: Manual
                 description: |-
                   What started the reshard, in one word. `Manual`: a user created this object. `SpecChanged`: `spec.shards` of the
-                  `DataStream` changed. `WriteLoadHigh`, `WriteLoadLow`, `WriteLoadUneven`, `ConsumerLag` or `ShardCountOutOfRange`: the
-                  autoscaler. `Adopted`: it was in progress when an earlier stream of the same name was deleted. Any other word is an action
-                  of the Kinesis API, such as `UpdateShardCount`.
+                  `DataStream` changed. `WriteLoadHigh`, `WriteLoadLow`, `WriteLoadUneven`, `ConsumerLag`, `ShardCountOutOfRange` or
+                  `Rebalance`: the autoscaler. `Adopted`: it was in progress when an earlier stream of the same name was deleted. Any other word
+                  is an action of the Kinesis API, such as `UpdateShardCount`.
                 maxLength: 64
                 pattern: ^[A-Z][A-Za-z]*$
                 type: string
@@ -262,7 +262,7 @@ spec:
                 default: Pending
                 description: |-
                   `Pending`: not started, because another reshard of the stream is running. `Running`: splits and merges are in progress.
-                  `Done`: finished. `Failed`: rejected, and `message` says why.
+                  `Done`: finished. `Failed`: rejected or withdrawn, and `message` says why.
                 enum:
                 - Pending
                 - Running

@@ -20,7 +20,7 @@ pub struct ReshardStatus {
     #[schemars(length(max = 32))]
     pub conditions: Vec<Condition>,
     /// `Pending`: not started, because another reshard of the stream is running. `Running`: splits and merges are in progress.
-    /// `Done`: finished. `Failed`: rejected, and `message` says why.
+    /// `Done`: finished. `Failed`: rejected or withdrawn, and `message` says why.
     #[serde(default)]
     pub phase: ReshardPhase,
     /// Number of the reshard in the stream, assigned when it starts.

@@ -432,6 +432,14 @@ data:
               summary: 'Stream {{ $labels.stream }} has too few caught-up replicas in {{ $value }} of its shards'
               runbook: docs/runbooks/under-replicated.md
               console: '/console/pods'
+          - alert: AnabranchShardsExposed
+            expr: max by (namespace, pool) (anabranch_operator_shards_exposed) > 0
+            for: 2m
+            labels: {severity: warning}
+            annotations:
+              summary: '{{ $value }} shards of pool {{ $labels.pool }} would lose their majority with one zone'
+              runbook: docs/runbooks/shards-exposed.md
+              console: '/console/pods'
           - alert: AnabranchNoMajority
             expr: max by (namespace, stream) (anabranch_operator_shards_unavailable) > 0
             for: 2m
@@ -630,10 +638,10 @@ rules:
   - apiGroups: [apps]
     resources: [deployments]
     verbs: [get, list, create, patch, delete]
-  # Events.
+  # Events. Only an event says why a StatefulSet cannot create a pod.
   - apiGroups: [events.k8s.io]
     resources: [events]
-    verbs: [create, patch]
+    verbs: [list, create, patch]
   # Shard pods and their Services, NetworkPolicies and disruption budgets.
   - apiGroups: [apps]
     resources: [statefulsets]
@@ -1162,7 +1170,7 @@ spec:
         app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: prometheus
       annotations:
-        checksum/config: 9ad222d65ad3436282af0298d1ef69969677084f0236fa6a7889c3b65c1959c8
+        checksum/config: 5680746756b0dc95f17558fa54ce3ddceaecc15d70121fac91c1229f701f6642
     spec:
       automountServiceAccountToken: false
       imagePullSecrets:

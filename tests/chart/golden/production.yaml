@@ -464,10 +464,10 @@ rules:
   - apiGroups: [apps]
     resources: [deployments]
     verbs: [get, list, create, patch, delete]
-  # Events.
+  # Events. Only an event says why a StatefulSet cannot create a pod.
   - apiGroups: [events.k8s.io]
     resources: [events]
-    verbs: [create, patch]
+    verbs: [list, create, patch]
   # Shard pods and their Services, NetworkPolicies and disruption budgets.
   - apiGroups: [apps]
     resources: [statefulsets]
@@ -1489,6 +1489,14 @@ spec:
           annotations:
             summary: 'Stream {{ $labels.stream }} has too few caught-up replicas in {{ $value }} of its shards'
             runbook: docs/runbooks/under-replicated.md
+            console: '/console/pods'
+        - alert: AnabranchShardsExposed
+          expr: max by (namespace, pool) (anabranch_operator_shards_exposed) > 0
+          for: 2m
+          labels: {severity: warning}
+          annotations:
+            summary: '{{ $value }} shards of pool {{ $labels.pool }} would lose their majority with one zone'
+            runbook: docs/runbooks/shards-exposed.md
             console: '/console/pods'
         - alert: AnabranchNoMajority
           expr: max by (namespace, stream) (anabranch_operator_shards_unavailable) > 0

@@ -496,10 +496,10 @@ rules:
   - apiGroups: [apps]
     resources: [deployments]
     verbs: [get, list, create, patch, delete]
-  # Events.
+  # Events. Only an event says why a StatefulSet cannot create a pod.
   - apiGroups: [events.k8s.io]
     resources: [events]
-    verbs: [create, patch]
+    verbs: [list, create, patch]
   # Shard pods and their Services, NetworkPolicies and disruption budgets.
   - apiGroups: [apps]
     resources: [statefulsets]

@@ -3,6 +3,7 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
+use anabranch_domain::names::INTERNAL_PREFIX;
 use anabranch_domain::{ShardPhase, Timestamp};
 use anabranch_raft::Journal;
 use anabranch_shard_api::proto::refused::Reason;
@@ -115,11 +116,18 @@ impl ShardServer {
     ) -> Result<Option<pb::Refused>, Malformed> {
         let uid = messages::uid_from(&request.uid)?;
         let registry = &self.served.registry;
+        let is_internal = self
+            .manifest
+            .get(uid)
+            .is_some_and(|shard| shard.stream.starts_with(INTERNAL_PREFIX));
         if !request.is_final
-            && let (Some(tier), Some(shard)) = (registry.tier(), registry.get(uid))
+            && !is_internal
+            && let Some(tier) = registry.tier()
+            && let Some(shard) = registry.known(uid)
             && !Box::pin(tier.release_log(shard.group())).await
         {
-            let reason = "the log has records that are missing in the bucket, and their upload is not complete";
+            let reason =
+                "the log stays, because the bucket cannot be listed or lacks some of its records";
             return Ok(Some(refused(Reason::Failed, reason)));
         }
         let deletion = async {

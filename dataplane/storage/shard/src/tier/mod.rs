@@ -107,6 +107,8 @@ struct State {
     losses: HashMap<ShardUid, Evidence>,
     /// The shards that a backup round has rewound, with the leader's term. The newest restore point shows a rewind only later.
     rewound: HashMap<ShardUid, Option<u64>>,
+    /// The first index of a chunk that was uploaded into a gap, until it has been read back.
+    unverified_gaps: HashMap<ShardUid, u64>,
     /// The findings of each shard that has any.
     unreadable: HashMap<ShardUid, Vec<Finding>>,
     /// When the next audit of a shard is due.

@@ -15,6 +15,7 @@ use anabranch_store::LogError;
 use tokio::time::timeout;
 use tracing::warn;
 
+use super::upload::has_local_records;
 use super::{Tier, TierError, local};
 
 /// How long a step of a move waits for the bucket. It is less than the operator waits for the step.
@@ -84,38 +85,55 @@ impl Tier {
         Ok(Some(InBucket { last_index, newest }))
     }
 
-    /// Uploads the entries of a removed replica that are missing before a chunk, because the remaining replicas may have left
-    /// them in the bucket. Returns whether the log may be deleted. It stays only for a gap that was seen, and that it can fill.
+    /// Whether the log of a removed replica may be deleted. The remaining replicas may have left its entries in the bucket, so
+    /// it stays until a listing shows no gap. Do not ask for the log of an internal shard, which each replica has in full.
     pub(crate) async fn release_log(&self, group: &Group) -> bool {
+        match timeout(TIMEOUT, self.fill_all_gaps(group)).await {
+            Ok(Ok(is_complete)) => is_complete,
+            // A log that is damaged, or has another history, can fill no gap.
+            Ok(Err(TierError::Diverged(_) | TierError::Log(LogError::Destroyed))) => true,
+            Ok(Err(TierError::Log(error))) => error.is_damage(),
+            Ok(Err(TierError::Bucket(_))) | Err(_) => false,
+        }
+    }
+
+    /// Uploads the local entries that are missing before a chunk. Returns whether no such gap is left.
+    async fn fill_all_gaps(&self, group: &Group) -> Result<bool, TierError> {
         let journal = group.journal();
         let shard = journal.shard();
-        if self.last_offload_round(shard).is_none() {
-            return true;
+        journal.load().await?;
+        if !has_local_records(group).await? {
+            return Ok(true);
         }
-        let mut has_gap = false;
-        let filling = async {
-            let mut rest = journal.visible().ok_or(LogError::Reloading)?;
-            loop {
-                let chunks = self
-                    .bucket
-                    .whole_chunks(shard, rest.start, CHUNKS_PAGE)
-                    .await?;
-                let end = covered_end(&chunks, rest.start);
-                if end > rest.start {
-                    rest.start = end;
-                } else if chunks.first().is_some_and(|it| it.end_index <= rest.end) {
-                    has_gap = true;
-                    self.fill_gap(group, rest.start, &chunks).await?;
-                } else {
-                    return Ok(());
+        let is_paused = || self.state.lock().paused.is_some();
+        let mut rest = journal.visible().ok_or(LogError::Reloading)?;
+        while !rest.is_empty() {
+            let chunks = self
+                .bucket
+                .whole_chunks(shard, rest.start, CHUNKS_PAGE)
+                .await?;
+            let Some(next) = chunks.first() else {
+                break;
+            };
+            let unverified = self.state.lock().unverified_gaps.get(&shard).copied();
+            for chunk in &chunks {
+                if Some(chunk.first_index) == unverified && chunk.end_index <= rest.end {
+                    if is_paused() {
+                        return Ok(false);
+                    }
+                    self.verify_or_replace(group, *chunk).await?;
                 }
             }
-        };
-        match timeout(TIMEOUT, filling).await {
-            Err(_) | Ok(Err(TierError::Bucket(_) | TierError::Log(LogError::Reloading))) => {
-                !has_gap
+
+            let end = covered_end(&chunks, rest.start);
+            if end > rest.start {
+                rest.start = end;
+            } else if next.end_index <= rest.end && !is_paused() {
+                self.fill_gap(group, rest.start, &chunks).await?;
+            } else {
+                return Ok(false);
             }
-            Ok(Ok(()) | Err(TierError::Log(_) | TierError::Diverged(_))) => true,
         }
+        Ok(true)
     }
 }

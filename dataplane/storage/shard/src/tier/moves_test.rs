@@ -72,7 +72,7 @@ async fn everything_is_copied_in_a_pause_in_an_outage_and_for_replicated_state()
     for faults in [DOWN, hangs] {
         server.backend.set_faults(faults);
         assert_eq!(first_copied(&server).await, 0);
-        assert!(server.tier().release_log(server.shard().group()).await);
+        assert!(!server.tier().release_log(server.shard().group()).await);
     }
     server.backend.set_faults(Faults::default());
     assert!(first_copied(&server).await > 0);
@@ -123,6 +123,33 @@ async fn a_removed_replica_keeps_its_log_until_it_has_filled_the_gaps() {
         covered_end(&chunks_in(&server.backend), 0),
         covered_end(&chunks, 0)
     );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gap_keeps_the_log_after_a_restart_and_is_not_filled_in_a_pause() {
+    let (server, chunks) = uploaded().await;
+    let server = server.restarted().await;
+    server.tier().pause(Some("not claimed".to_owned()));
+    assert!(server.tier().release_log(server.shard().group()).await);
+    server.backend.remove(&chunks[0].to_string());
+    assert!(!server.tier().release_log(server.shard().group()).await);
+    assert_eq!(chunks_in(&server.backend), chunks[1..]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_interrupted_upload_into_a_gap_is_read_back_before_the_log_is_released() {
+    let (server, chunks) = uploaded().await;
+    let intact = server.backend.objects();
+    let first = chunks[1].first_index;
+    server
+        .tier()
+        .state
+        .lock()
+        .unverified_gaps
+        .insert(SHARD, first);
+    damage(&server.backend, chunks[1]);
+    assert!(server.tier().release_log(server.shard().group()).await);
+    assert_eq!(server.backend.objects(), intact);
 }
 
 /// Three pods with a bucket and a local retention of a day.

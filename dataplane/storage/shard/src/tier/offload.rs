@@ -192,7 +192,8 @@ impl Tier {
         Ok(self.bucket.chunks(shard, first, PAGE).await?.into())
     }
 
-    /// Uploads the entries from `first` to the next chunk, if there is one. The leader may no longer have them.
+    /// Uploads one chunk of the entries from `first` to the next chunk, if there is one, and reads it back. The leader may no
+    /// longer have them.
     pub(super) async fn fill_gap(
         &self,
         group: &Group,
@@ -203,8 +204,12 @@ impl Tier {
         if let Some(next) = chunks.first().filter(|it| it.end_index <= end) {
             local::check_same_log(group, next).await?;
             warn!(shard = %next.shard, index = first, "chunk missing in the bucket, uploading it again");
-            self.put_chunk(group, first..next.first_index, None, u64::MAX)
+            self.state.lock().unverified_gaps.insert(next.shard, first);
+            let chunk = self
+                .put_chunk(group, first..next.first_index, None, u64::MAX)
                 .await?;
+            self.verify(group.journal(), chunk).await?;
+            self.state.lock().unverified_gaps.remove(&next.shard);
         }
         Ok(())
     }
@@ -250,10 +255,7 @@ impl Tier {
         let Some((chunk, error)) = damaged else {
             return Ok(None);
         };
-        warn!(%error, "uploading a chunk again");
-        let previous_time = (chunk.first_index == first).then_some(chunk.previous_time);
-        self.put_chunk(group, first..chunk.end_index, previous_time, u64::MAX)
-            .await?;
+        self.replace_chunk(group, *chunk, &error).await?;
         Err(error.into())
     }
 

@@ -171,6 +171,9 @@ impl Tier {
         state.progress.retain(|shard, _| known.contains(shard));
         state.entry_keys.retain(|shard, _| known.contains(shard));
         state.losses.retain(|shard, _| known.contains(shard));
+        state
+            .unverified_gaps
+            .retain(|shard, _| known.contains(shard));
         state.rewound.retain(|shard, _| known.contains(shard));
 
         let backlog = |progress: &Progress| match progress.stalled {

@@ -8,7 +8,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use anabranch_bucket::build_chunk;
+use anabranch_bucket::{BucketError, build_chunk};
 use anabranch_domain::tiering::{ChunkName, Space, TierPolicy, Waiting};
 use anabranch_domain::{ShardPhase, Timestamp};
 use anabranch_raft::{Group, Journal};
@@ -266,14 +266,28 @@ impl Tier {
     }
 
     /// Reads `chunk` back. If it is damaged, uploads its local entries again.
-    async fn verify_or_replace(&self, group: &Group, chunk: ChunkName) -> Result<(), TierError> {
-        let journal = group.journal();
-        match self.verify(journal, chunk).await {
+    pub(super) async fn verify_or_replace(
+        &self,
+        group: &Group,
+        chunk: ChunkName,
+    ) -> Result<(), TierError> {
+        match self.verify(group.journal(), chunk).await {
             Err(TierError::Bucket(error)) if error.is_damage() => {
-                tracing::warn!(%error, "uploading a chunk again");
+                self.replace_chunk(group, chunk, &error).await
             }
-            verified => return verified.map(drop),
+            verified => verified.map(drop),
         }
+    }
+
+    /// Uploads the local entries of a damaged `chunk` again, and reads them back.
+    pub(super) async fn replace_chunk(
+        &self,
+        group: &Group,
+        chunk: ChunkName,
+        error: &BucketError,
+    ) -> Result<(), TierError> {
+        tracing::warn!(%error, "uploading a chunk again");
+        let journal = group.journal();
         let start = journal.visible().ok_or(LogError::Reloading)?.start;
         let mut first = start.max(chunk.first_index);
         while first < chunk.end_index {

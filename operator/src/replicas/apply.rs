@@ -100,6 +100,9 @@ impl ReplicaController {
             }
             ReplicaAction::RemoveLogs { pods, voters } => {
                 if self.change_replicas(target, &voters).await? {
+                    let Ok(_permit) = self.removals.try_acquire() else {
+                        return Ok(StepOutcome::Idle);
+                    };
                     for pod in &pods {
                         self.remote.remove(target, pod).await?;
                         info!(%stream, %shard, %pod, "removed replica");

@@ -9,11 +9,13 @@ use anabranch_domain::catalog::Shard;
 use anabranch_domain::{ShardUid, StreamName};
 use anabranch_shard_api::{RemoteHealth, RemoteReplicas};
 use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 
 use super::plan::{Goal, Group, ReplicaAction, next_action};
 use super::pod_disks::PodDisks;
 use super::transfer_cooldown::TransferCooldown;
 use super::voters::VoterWriter;
+use super::work_queue::STEPS_PER_POD_MAX;
 use crate::context::Context;
 
 pub struct ReplicaController {
@@ -26,6 +28,8 @@ pub struct ReplicaController {
     pub(super) factors: Mutex<HashMap<StreamName, u32>>,
     /// The shards whose leader has not confirmed the end of a change. They may have a learner, which no report shows.
     pub(super) unconfirmed: Mutex<HashSet<ShardUid>>,
+    /// Limits the removals of logs. They can wait for the bucket, and must leave room for the other steps of a pod.
+    pub(super) removals: Semaphore,
 }
 
 impl ReplicaController {
@@ -45,6 +49,7 @@ impl ReplicaController {
             transfer_cooldown: Mutex::new(TransferCooldown::new(lead_after)),
             factors: Mutex::default(),
             unconfirmed: Mutex::new(moving.map(|shard| shard.uid).collect()),
+            removals: Semaphore::new(STEPS_PER_POD_MAX / 2),
             context,
         }
     }

@@ -77,6 +77,8 @@ pub(super) enum ReplicaAction {
 /// * While a pod that is to vote does not answer, nothing changes. It may come back soon, and replacing it now would mean
 ///   fewer copies in the meantime. Only the pods of placeholders join, because that adds copies.
 /// * A leader that leaves first transfers its leadership, because it would keep its own vote beside the new one.
+///   `may_lead` rejects the target of the last attempt, so another successor is tried after a failure.
+/// * Leftover logs come last, because their pods keep them while the bucket fails.
 /// * A voter without a log results from a creation that was interrupted. It is removed first and joins again as a new
 ///   replica: otherwise it could vote as if it had never acknowledged any entry.
 /// * **Invariant:** a log is removed only from a disk that is not assigned and does not vote, and only when the voters
@@ -130,7 +132,7 @@ pub(super) fn next_action(
         let successor = desired
             .iter()
             .filter(|replica| replica.pod != *leader && voter_nodes.contains(&replica.node))
-            .min_by_key(|replica| lagging.contains(&replica.pod));
+            .min_by_key(|replica| (!may_lead(&replica.pod), lagging.contains(&replica.pod)));
         if let Some(successor) = successor {
             return ReplicaAction::TransferLeadership(successor.clone());
         }
@@ -147,19 +149,17 @@ pub(super) fn next_action(
         })
         .map(|(pod, _)| pod.clone())
         .collect();
-    if !leftover_logs.is_empty() {
-        return ReplicaAction::RemoveLogs {
-            pods: leftover_logs,
-            voters: desired,
-        };
-    }
-    match desired.into_iter().next() {
+    match desired.first() {
         Some(first)
             if first.pod != *leader && !lagging.contains(&first.pod) && may_lead(&first.pod) =>
         {
-            ReplicaAction::TransferLeadership(first)
+            ReplicaAction::TransferLeadership(first.clone())
         }
-        _ => ReplicaAction::None,
+        _ if leftover_logs.is_empty() => ReplicaAction::None,
+        _ => ReplicaAction::RemoveLogs {
+            pods: leftover_logs,
+            voters: desired,
+        },
     }
 }
 

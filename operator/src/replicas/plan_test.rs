@@ -42,7 +42,7 @@ fn next_action(pods: &[PodName], voters: &[ReplicaId], disks: &ShardDisks) -> Re
     plan::next_action(&goal, &group, |_| true)
 }
 
-/// A shard during a cooldown. Each letter is a pod, and the first voter leads.
+/// The state of a shard. Each letter is a pod, and the first voter leads.
 #[derive(Clone, Copy)]
 struct Case {
     spec: &'static str,
@@ -51,6 +51,7 @@ struct Case {
     logs: &'static str,
     silent: &'static str,
     lagging: &'static str,
+    may_lead: &'static str,
     needs_confirmation: bool,
 }
 
@@ -61,6 +62,7 @@ const MOVE: Case = Case {
     logs: "ABCD",
     silent: "",
     lagging: "",
+    may_lead: "",
     needs_confirmation: false,
 };
 
@@ -95,7 +97,7 @@ fn action(case: Case) -> ReplicaAction {
         lagging: &named(case.lagging),
         disks: &disks,
     };
-    plan::next_action(&goal, &group, |_| false)
+    plan::next_action(&goal, &group, |pod| named(case.may_lead).contains(pod))
 }
 
 fn change(join: &str, desired: &str) -> ReplicaAction {
@@ -152,6 +154,28 @@ fn a_leader_that_leaves_transfers_to_a_remaining_voter_first() {
     case.voters = "BAC";
     assert_eq!(action(case), transfer("A"));
     case.lagging = "A";
+    assert_eq!(action(case), transfer("C"));
+}
+
+#[test]
+fn a_leader_that_leaves_tries_another_successor_after_a_failure() {
+    for may_lead in ["A", "C"] {
+        let case = Case {
+            voters: "BAC",
+            may_lead,
+            ..MOVE
+        };
+        assert_eq!(action(case), transfer(may_lead));
+    }
+}
+
+#[test]
+fn a_leftover_log_does_not_hold_up_a_leadership_transfer() {
+    let case = Case {
+        spec: "CAB",
+        may_lead: "C",
+        ..MOVE
+    };
     assert_eq!(action(case), transfer("C"));
 }
 

@@ -11,7 +11,9 @@ use anabranch_domain::catalog::Shard;
 use anabranch_domain::{Backoff, PodName, ReplicaId, ShardUid, StreamName};
 
 const CONCURRENT_STEPS_PER_POD: usize = 4;
-/// A step that takes longer no longer keeps others from starting. The deadlines of its calls end it.
+/// The limit that includes slow steps.
+pub(super) const STEPS_PER_POD_MAX: usize = 32;
+/// A step that takes longer counts only against [`STEPS_PER_POD_MAX`]. The deadlines of its calls end it.
 const SLOW_AFTER: Duration = Duration::from_secs(1);
 /// The pauses between the steps of a change. A short log is copied at once, and a long one needs few calls.
 const STEP_BACKOFF: Backoff = Backoff::new(Duration::from_millis(25), Duration::from_secs(1));
@@ -88,6 +90,16 @@ struct PodQueue {
     running: HashMap<ShardUid, Instant>,
 }
 
+impl PodQueue {
+    fn has_room(&self, now: Instant) -> bool {
+        let recent = self
+            .running
+            .values()
+            .filter(|start| now < **start + SLOW_AFTER);
+        self.running.len() < STEPS_PER_POD_MAX && recent.count() < CONCURRENT_STEPS_PER_POD
+    }
+}
+
 #[derive(Default)]
 pub(super) struct WorkQueue {
     by_pod: BTreeMap<PodName, PodQueue>,
@@ -132,8 +144,7 @@ impl WorkQueue {
     pub(super) fn start_due(&mut self, now: Instant) -> Vec<Work> {
         let mut started = Vec::new();
         self.by_pod.retain(|_, queue| {
-            queue.running.retain(|_, start| now < *start + SLOW_AFTER);
-            while queue.running.len() < CONCURRENT_STEPS_PER_POD
+            while queue.has_room(now)
                 && let Some(first) = queue.waiting.first_entry()
                 && let (due, uid) = *first.key()
                 && due <= now
@@ -203,6 +214,15 @@ mod tests {
         assert_eq!(started.len(), CONCURRENT_STEPS_PER_POD);
         queue.finish(started.remove(0), StepOutcome::Idle, later);
         assert_eq!(queue.start_due(later).len(), 1);
+    }
+
+    #[test]
+    fn the_slow_steps_of_a_pod_have_a_limit() {
+        let now = Instant::now();
+        let mut queue = WorkQueue::default();
+        (0..100).for_each(|uid| queue.push(work(uid, 0, now)));
+        let started = (0..100).flat_map(|round| queue.start_due(now + SLOW_AFTER * round));
+        assert_eq!(started.count(), STEPS_PER_POD_MAX);
     }
 
     #[test]

@@ -1017,6 +1017,19 @@ fn a_surplus_leader_transfers_leadership_before_its_removal() {
 }
 
 #[test]
+fn adding_a_replica_that_does_not_answer_fails() {
+    let mut cluster = Cluster::bootstrapped_with(1, ShardLimits::default());
+    cluster.append("a");
+    cluster.kill(1);
+    let desired = [cluster.replica(0), cluster.replica(1)];
+    let changed = cluster.run(
+        0,
+        |shard| async move { shard.change_replicas(&desired).await },
+    );
+    changed.expect_err("the pod is down");
+}
+
+#[test]
 fn a_leader_is_replaced_by_one_joint_consensus() {
     let cluster = Cluster::bootstrapped_with(2, ShardLimits::default());
     let mut appended = vec![cluster.append("a")];

@@ -60,7 +60,7 @@ impl MembershipChange<'_> {
             return Ok(is_committed);
         }
         if let Some(new) = desired.iter().find(|it| !members.contains(&it.node)) {
-            self.add_learner(new, in_bucket.await).await?;
+            self.add_learner(new, in_bucket).await?;
             return Ok(false);
         }
         for replica in desired.iter().filter(|it| !voters.contains(&it.node)) {
@@ -99,17 +99,22 @@ impl MembershipChange<'_> {
     async fn add_learner(
         self,
         new: &ReplicaId,
-        in_bucket: Option<InBucket>,
+        in_bucket: impl Future<Output = Option<InBucket>>,
     ) -> Result<(), LogError> {
-        if let Some(in_bucket) = in_bucket
-            && let Some(leader) = self.lead().await?.leader
-        {
-            match joining::state_of(self.0, new).await {
-                JoinState::Joining => first_snapshot::send(self.0, leader, new, in_bucket).await,
-                // A former voter keeps its log.
-                JoinState::Joined => {}
-                // As a learner, the replica would get the whole log once it answers. The next step asks again.
-                JoinState::Unknown => return Ok(()),
+        match joining::state_of(self.0, new).await {
+            JoinState::Joining => {
+                if let Some(in_bucket) = in_bucket.await
+                    && let Some(leader) = self.lead().await?.leader
+                {
+                    first_snapshot::send(self.0, leader, new, in_bucket).await;
+                }
+            }
+            // A former voter keeps its log.
+            JoinState::Joined => {}
+            // As a learner, the replica would get the whole log once it answers.
+            JoinState::Unknown => {
+                let reason = format!("the new replica on {} does not answer the leader", new.pod);
+                return Err(LogError::Raft(reason));
             }
         }
         // An idle group may have stopped during the waits for the bucket and the replica.

@@ -7,8 +7,7 @@ use std::time::{Duration, Instant};
 
 use anabranch_domain::catalog::{Handover, Shard, ShardStatus, Snapshot, Stream};
 use anabranch_domain::health::{
-    PodReport, ShardHealth, ShardQuestion, VoterState, Writes, assess_indexed, has_logs,
-    shards_with_logs,
+    PodReport, ShardHealth, ShardQuestion, VoterState, Writes, assess, has_logs, shards_with_logs,
 };
 use anabranch_domain::{PodName, ShardId, ShardUid, StreamName, Timestamp};
 
@@ -149,7 +148,7 @@ impl Tracker {
                     known_voters: known_voters.map_or(&[], Vec::as_slice),
                     committed_before: before.map_or(highest, |before| highest.min(*before)),
                 };
-                let health = assess_indexed(&question, &index);
+                let health = assess(&question, &index);
 
                 let Assessment { faults, writes } = self.faults_of(shard, &health, now);
                 let is_lasting =

@@ -55,8 +55,10 @@ pub(super) fn taken_slots(stream: &Stream) -> u32 {
 
 /// The number of shards that the reshard of `stream` adds, if it has not begun. It has no slots for them yet.
 pub(super) fn awaited_slots(stream: &Stream) -> u32 {
-    let reshard = stream.running_reshard();
-    if reshard.is_none_or(|reshard| !reshard.running.is_empty() || reshard.operations_done > 0) {
+    let Some(reshard) = stream.running_reshard() else {
+        return 0;
+    };
+    if reshard.has_begun() {
         return 0;
     }
     let after = shard_count_after_reshard(stream).unwrap_or(0);

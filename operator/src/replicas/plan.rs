@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anabranch_domain::{PodName, ReplicaId};
 
+use crate::pools::placement::is_move;
+
 /// The disk of a pod, as far as one shard is concerned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct ShardDisk {
@@ -29,10 +31,7 @@ impl Goal<'_> {
     /// The pod that a replica moves away from. A move from B to D changes the list from `A B C` to `A C D B`, and then
     /// to `A C D`.
     fn leaving(&self) -> Option<&PodName> {
-        let count = self.pods.len();
-        self.pods
-            .last()
-            .filter(|_| count.is_multiple_of(2) && count > self.factor as usize)
+        self.pods.last().filter(|_| is_move(self.pods, self.factor))
     }
 
     /// The pods that are to vote. A fourth voter could give one zone half of the votes. A single replica keeps its vote

@@ -92,7 +92,7 @@ pub(super) fn has_unwanted_reshard(object: &DataStream, stream: &Stream, now: Ti
     let Some(reshard) = stream.running_reshard() else {
         return false;
     };
-    if has_begun(reshard) || now < reshard.created.plus(WAITING_AFTER) {
+    if reshard.has_begun() || now < reshard.created.plus(WAITING_AFTER) {
         return false;
     }
     let target = shard_count_after(stream, reshard);
@@ -116,7 +116,7 @@ pub(super) fn applied_shards(
         && let Some(target) = object.spec.shards
         && has_unapplied_shards(object, reshard)
     {
-        if !has_begun(reshard) && shard_count_after(stream, reshard) == target {
+        if !reshard.has_begun() && shard_count_after(stream, reshard) == target {
             return None;
         }
         if reshard.kind == (ReshardKind::Uniform { target }) {
@@ -139,10 +139,6 @@ fn has_unapplied_shards(object: &DataStream, running: &Reshard) -> bool {
 
 fn recorded_shards(object: &DataStream) -> Option<u32> {
     object.status.as_ref()?.applied_shards
-}
-
-fn has_begun(reshard: &Reshard) -> bool {
-    !reshard.running.is_empty() || reshard.operations_done > 0
 }
 
 #[cfg(test)]

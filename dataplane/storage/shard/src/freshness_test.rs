@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::Shard;
-use anabranch_domain::health::{ShardHealth, ShardQuestion, Writes, assess};
+use anabranch_domain::health::{ReportIndex, ShardHealth, ShardQuestion, Writes, assess};
 use anabranch_domain::quota::Limits;
 use anabranch_shard_api::{ReadFrom, ShardClient as _};
 use tokio::time::{sleep, timeout};
@@ -139,5 +139,5 @@ async fn health(cluster: &Cluster, shard: &Shard) -> ShardHealth {
         known_voters: &[],
         committed_before: 0,
     };
-    assess(&question, &pods)
+    assess(&question, &ReportIndex::new(&pods))
 }

@@ -27,7 +27,7 @@ pub use change::{MoveCause, PlacementChange, PlannedMoves};
 pub use moves::plan_moves;
 pub use pool::{
     Candidate, DisplacedReplicas, Occupancy, PlacedShard, PodHealth, PodRole, Pool, ShardStage,
-    Traffic, Volume,
+    Traffic, Volume, is_move,
 };
 pub use pool_size::{PoolLimits, RequiredPods, Sizing, required_pods};
 pub use room::Room;

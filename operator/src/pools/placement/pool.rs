@@ -17,6 +17,12 @@ pub enum PodHealth {
 /// Replicas that a pool takes for each of its pods, closed ones included. Each needs memory until it expires.
 pub(super) const REPLICAS_PER_POD_MAX: u32 = 2_500;
 
+/// Whether the assigned `pods` of a shard describe a move, in which the last pod leaves and the one before it joins.
+/// Replication factors are odd, so that is an even list with surplus pods.
+pub fn is_move<T>(pods: &[T], factor: u32) -> bool {
+    pods.len() > factor as usize && pods.len().is_multiple_of(2)
+}
+
 /// Whether `used` is more than four fifths of `size`. A pod counts as full then, because its open shards still grow.
 pub(super) fn is_nearly_full(used: u64, size: u64) -> bool {
     u128::from(used) * 5 > u128::from(size) * 4
@@ -140,11 +146,9 @@ impl PlacedShard {
         weight_of(self.traffic.written.saturating_add(self.traffic.read))
     }
 
-    /// Those of `pods` that the shard is on after its move. Replication factors are odd, so an even list with surplus
-    /// pods is a move, in which the last pod leaves and the one before it joins.
+    /// Those of `pods` that the shard is on after its move.
     pub(super) fn destination_in<'a, T>(&self, pods: &'a [T]) -> &'a [T] {
-        let is_move = pods.len() > self.replica_count() && pods.len().is_multiple_of(2);
-        &pods[..pods.len() - usize::from(is_move)]
+        &pods[..pods.len() - usize::from(is_move(pods, self.factor))]
     }
 
     pub(super) fn destination(&self) -> &[PodName] {

@@ -203,10 +203,8 @@ fn withdrawal(view: &View, stream: &Stream) -> Option<Vec<Write>> {
     let owner = view.object_of_stream(&stream.name)?;
     let mut objects = view.objects.reshards_of(&owner);
     let object = objects.find(|it| accepted_number(it) == Some(reshard.id.number()))?;
-    // The status still lists the operations that were finished just before a crash.
-    let has_begun = !reshard.running.is_empty()
-        || reshard.operations_done > 0
-        || object.status.iter().any(|it| !it.running.is_empty());
+    // The status can list operations whose shards the watch has not delivered yet.
+    let has_begun = reshard.has_begun() || object.status.iter().any(|it| !it.running.is_empty());
     if has_begun || view.inconsistent.contains(&stream.name) {
         return None;
     }

@@ -116,6 +116,11 @@ impl Reshard {
             .then_some(word)
     }
 
+    /// Whether a split or merge is running or done.
+    pub fn has_begun(&self) -> bool {
+        !self.running.is_empty() || self.operations_done > 0
+    }
+
     /// The running operation with this epoch.
     pub fn operation(&self, epoch: u64) -> Option<&RunningOperation> {
         self.running

@@ -17,13 +17,8 @@ pub struct ShardQuestion<'a> {
     pub committed_before: u64,
 }
 
-/// Like [`assess_indexed`], for a caller with a single shard. Pods that did not answer are missing in `pods`.
-pub fn assess(shard: &ShardQuestion<'_>, pods: &BTreeMap<PodName, PodReport>) -> ShardHealth {
-    assess_indexed(shard, &ReportIndex::new(pods))
-}
-
 /// The health of a shard that existed before the pods were asked.
-pub fn assess_indexed(shard: &ShardQuestion<'_>, pods: &ReportIndex<'_>) -> ShardHealth {
+pub fn assess(shard: &ShardQuestion<'_>, pods: &ReportIndex<'_>) -> ShardHealth {
     let mut voters = Vec::new();
     // The replicas that can take part in an election.
     let mut usable = BTreeMap::new();

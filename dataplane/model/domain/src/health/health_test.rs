@@ -82,7 +82,7 @@ impl Group {
             known_voters: &[],
             committed_before,
         };
-        assess(&question, &self.pods)
+        assess(&question, &ReportIndex::new(&self.pods))
     }
 
     fn health(&self) -> ShardHealth {
@@ -284,7 +284,10 @@ fn a_moving_replica_on_an_unreachable_pod_is_not_lost() {
         known_voters: &[pod(0)],
         committed_before: 0,
     };
-    assert_eq!(assess(&question, &pods).writes, Writes::NoMajority);
+    assert_eq!(
+        assess(&question, &ReportIndex::new(&pods)).writes,
+        Writes::NoMajority
+    );
 }
 
 #[test]

@@ -4,7 +4,7 @@
 //! PodReport of each pod that answers ─► assess ─► ShardHealth ─► conditions, metrics, status, rollouts, budgets
 //! ```
 //!
-//! **Invariant:** only [`assess_indexed`] decides. It needs nothing from a running Raft group, so asking does not start an idle
+//! **Invariant:** only [`assess`] decides. It needs nothing from a running Raft group, so asking does not start an idle
 //! one.
 
 mod assess;
@@ -19,7 +19,7 @@ mod health_test;
 
 use std::time::Duration;
 
-pub use assess::{ShardQuestion, assess, assess_indexed};
+pub use assess::{ShardQuestion, assess};
 pub use expected_logs::{has_logs, pods_with_replicas, shards_with_logs};
 pub use readiness::{AssignedShard, CatchUp, catch_up};
 pub use report::{PodReport, ReplicaReport};

@@ -15,7 +15,7 @@ pub fn next_operations(stream: &Stream, reshard: &Reshard) -> Vec<Operation> {
     if matches!(reshard.status, ReshardStatus::Done { .. }) {
         return Vec::new();
     }
-    let is_untouched = reshard.running.is_empty() && reshard.operations_done == 0;
+    let is_untouched = !reshard.has_begun();
     match &reshard.kind {
         &ReshardKind::Split {
             shard,

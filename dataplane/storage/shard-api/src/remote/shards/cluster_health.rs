@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anabranch_domain::catalog::{Shard, Snapshot};
 use anabranch_domain::health::{
-    ReportIndex, ShardHealth, ShardQuestion, VoterState, Writes, assess_indexed, shards_with_logs,
+    ReportIndex, ShardHealth, ShardQuestion, VoterState, Writes, assess, shards_with_logs,
 };
 use anabranch_domain::{Backoff, PodName, Timestamp};
 use futures_util::future::join_all;
@@ -90,7 +90,7 @@ impl HealthObserver {
                     known_voters: &[],
                     committed_before: *committed,
                 };
-                (shard.uid, assess_indexed(&question, &reports))
+                (shard.uid, assess(&question, &reports))
             });
             health.shards = assessed.collect();
             drop(reports);

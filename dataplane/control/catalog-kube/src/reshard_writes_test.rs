@@ -273,7 +273,9 @@ async fn reshard_with_conflict(role: Role, target: u32, requests_before: usize) 
     } else {
         assert_eq!(object["status"]["nextReshard"], 1, "{case}");
         let reshard = server.object(&format!("{RESHARDS}/clicks-0"));
-        assert_eq!(reshard["status"]["shardCountBefore"], 2, "{case}");
+        // The second request is the first status, which a conflict drops.
+        let has_status = reshard["status"]["shardCountBefore"] == 2;
+        assert_eq!(has_status, requests_before != 1, "{case}");
     }
     list(&operator.catalog, server);
     operator.finish_reshard().await;
@@ -316,6 +318,17 @@ async fn a_follow_up_writes_no_outdated_field() {
     operator.server.handle(&Method::PATCH, &path, newer);
     operator.scale(4).await;
     assert_eq!(operator.server.object(&path)["status"]["epoch"], 7);
+}
+
+#[tokio::test]
+async fn a_delayed_first_status_does_not_restart_a_finished_reshard() {
+    let operator = Operator::with_shards(2).await;
+    let server = &operator.server;
+    let path = format!("{RESHARDS}/clicks-0");
+    let done = json!({ "status": { "phase": "Done" } });
+    server.0.lock().expect("not poisoned").concurrent_patch = Some((path.clone(), done));
+    operator.scale(4).await;
+    assert_eq!(server.object(&path)["status"]["phase"], "Done");
 }
 
 #[tokio::test]

@@ -201,8 +201,8 @@ impl Shared {
             } = self.plan(&change)?;
             place_new_shards(&mut deciding.writes, &placements);
             match self.execute_in_stages(deciding).await {
-                Ok(()) => {
-                    self.execute_follow_ups(follow_ups).await;
+                Ok(versions) => {
+                    self.execute_follow_ups(follow_ups, versions).await;
                     return Ok(self.newest.load_full());
                 }
                 Err(WriteError::Conflict) => {

@@ -75,8 +75,8 @@ pub(crate) trait Names {
 pub(crate) struct ChangeWrites {
     /// They carry the versions of their objects. After a conflict, the change is planned again.
     pub deciding: Vec<Write>,
-    /// They record a change that has taken effect, and cannot fail it. They carry no version, so they contain only the fields
-    /// that the change alters.
+    /// They record a change that has taken effect, and cannot fail it. The status of a new `Reshard` is dropped after a
+    /// conflict. The others carry no version, so they contain only the fields that the change alters.
     pub follow_ups: Vec<Write>,
 }
 

@@ -95,7 +95,7 @@ impl Archives {
             let view = self.shared.view();
             Planned::on(&view.objects, plan(&view))
         };
-        ignore_conflict(self.shared.execute_in_stages(planned).await)
+        ignore_conflict(self.shared.execute_in_stages(planned).await.map(drop))
     }
 }
 

@@ -53,7 +53,7 @@ impl Streams {
             .iter()
             .filter(|it| it.kind == Kind::Shard)
             .count();
-        ignore_conflict(self.shared.execute_in_stages(planned).await)?;
+        ignore_conflict(self.shared.execute_in_stages(planned).await.map(drop))?;
         info!(object, shards, "created the shards of a new stream");
         Ok(())
     }

@@ -81,23 +81,30 @@ impl Shared {
         Ok(())
     }
 
-    /// Executes writes in their [`stages`].
-    pub(crate) async fn execute_in_stages(&self, mut planned: Planned) -> Result<(), WriteError> {
+    /// Executes writes in their [`stages`]. Returns the new versions of their objects.
+    pub(crate) async fn execute_in_stages(
+        &self,
+        mut planned: Planned,
+    ) -> Result<Versions, WriteError> {
         for stage in stages(planned.writes) {
             self.execute_stage(stage, &mut planned.versions, CONCURRENT_WRITES_MAX)
                 .await?;
         }
-        Ok(())
+        Ok(planned.versions)
     }
 
-    /// Executes the [follow-ups](crate::writes::ChangeWrites::follow_ups) of a change.
-    pub(crate) async fn execute_follow_ups(&self, writes: Vec<Write>) {
+    /// Executes the [follow-ups](crate::writes::ChangeWrites::follow_ups) of a change. `versions` are those that its deciding
+    /// writes have returned.
+    pub(crate) async fn execute_follow_ups(&self, writes: Vec<Write>, mut versions: Versions) {
+        // A delayed first status must not undo the progress of a reshard. A `DataStream` has many writers, so a version would
+        // often lose its follow-up.
+        versions.retain(|object, _| object.kind == Kind::Reshard);
         for write in writes {
             let object = write.name.clone();
             let kind = write.kind.name();
             let planned = Planned {
                 writes: vec![write],
-                versions: Versions::new(),
+                versions: versions.clone(),
             };
             if let Err(WriteError::Failed(failure)) = self.execute(planned).await {
                 warn!(kind, object, failure, "object not updated after a change");

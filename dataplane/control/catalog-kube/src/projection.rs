@@ -175,12 +175,14 @@ fn reshards(
         };
         let is_done = status.phase == ReshardPhase::Done;
         let kind = reshard_kind(object).ok_or_else(invalid)?;
-        // A conflict or a crash can lose the count after the parents were closed. The operation must not begin again.
+        // A conflict or a crash can lose the count after the parents were closed. The reshard must still count as begun.
         let operations_done_min = match kind {
             ReshardKind::Split { shard, .. } | ReshardKind::Merge { shard, .. } => {
                 u32::from(lineage.is_closed(shard))
             }
-            ReshardKind::Uniform { .. } | ReshardKind::Boundaries { .. } => 0,
+            ReshardKind::Uniform { .. } | ReshardKind::Boundaries { .. } => {
+                u32::from(!status.running.is_empty() && lineage.running().is_empty())
+            }
         };
         let reshard = Reshard {
             id: ReshardId::new(number),

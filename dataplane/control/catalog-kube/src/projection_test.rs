@@ -371,6 +371,18 @@ fn a_split_into_sixteen_survives_a_crash_after_each_write() {
 }
 
 #[test]
+fn a_reshard_counts_as_begun_after_a_crash_while_its_parents_close() {
+    for writes_max in 0..2 * 16 + 4 {
+        let mut catalog = TestCatalog::new(1);
+        catalog.split_into_sixteen();
+        catalog.step(usize::MAX);
+        catalog.step(writes_max);
+        let (_, reshard) = catalog.stream().reshards.get_max().expect("a reshard");
+        assert!(reshard.has_begun(), "{writes_max}");
+    }
+}
+
+#[test]
 fn the_boundaries_of_a_reshard_may_have_any_order() {
     let mut catalog = TestCatalog::new(1);
     catalog.split_into_sixteen();

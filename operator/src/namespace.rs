@@ -312,8 +312,12 @@ impl Namespace {
         tasks.spawn("pipe controller", pipes.run());
         tasks.monitor_queues(&context, shards, metrics.queues.clone());
 
-        let streams =
-            StreamController::new(Arc::clone(&context), entropy, consumer_lags.for_status);
+        let streams = StreamController::new(
+            Arc::clone(&context),
+            entropy,
+            consumer_lags.for_status,
+            Arc::clone(&pools.capacity),
+        );
         let autoscaling = Autoscaling::new(
             context,
             Arc::new(SystemClock),

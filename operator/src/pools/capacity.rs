@@ -52,12 +52,19 @@ pub struct FreeCapacity {
     pub pools: BTreeMap<String, PoolCapacity>,
     /// The streams whose next reshard has got its slots.
     admitted: HashSet<StreamUid>,
+    /// The streams whose pool was counted, and has too few slots for their next reshard.
+    lacking: HashSet<StreamUid>,
 }
 
 impl FreeCapacity {
     /// Whether the reshard of `stream` waits for slots.
     pub fn holds_back(&self, stream: &Stream) -> bool {
         awaited_slots(stream) > 0 && !self.admitted.contains(&stream.uid)
+    }
+
+    /// Like [`Self::holds_back`], but false while the pool has not been counted.
+    pub fn lacks_slots_for(&self, stream: &Stream) -> bool {
+        self.lacking.contains(&stream.uid)
     }
 
     /// Takes the slots for `shards` more shards.
@@ -115,6 +122,8 @@ impl Capacity {
             if awaited <= free.shards(placement) {
                 free.take(placement, awaited);
                 free.admitted.insert(stream.uid);
+            } else if free.pools.contains_key(&placement.pool) {
+                free.lacking.insert(stream.uid);
             }
         }
         free

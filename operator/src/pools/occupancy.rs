@@ -203,7 +203,10 @@ pub(crate) mod tests {
             loop {
                 let free = capacity.free(&snapshot);
                 assert_eq!(free.shards(&placement), left);
-                assert_eq!(free.holds_back(&snapshot.streams[&name()]), fitting < 2);
+                let stream = &snapshot.streams[&name()];
+                assert_eq!(free.holds_back(stream), fitting < 2);
+                assert_eq!(free.lacks_slots_for(stream), fitting < 2);
+                assert!(!Capacity::default().free(&snapshot).lacks_slots_for(stream));
                 if fitting < 2 || !step(&mut snapshot, &mut uids) {
                     break;
                 }

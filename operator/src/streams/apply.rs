@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use anabranch_catalog::StatusSource as _;
+use anabranch_catalog::{Catalog as _, StatusSource as _};
 use anabranch_catalog_kube::RetainedShard;
 use anabranch_crds::condition::{ConditionStatus, ConditionType, Reason, find, record};
 use anabranch_crds::data_stream::{AutoscalingStatus, DataStreamStatus, StreamCounts, StreamPhase};
@@ -182,7 +182,8 @@ fn is_owned(object: &ObjectMeta, owner: &ObjectMeta) -> bool {
         && owners.any(|reference| Some(&reference.uid) == owner.uid.as_ref())
 }
 
-/// Withdraws the waiting reshard of the object `name`, if its spec no longer wants it. The next reconcile follows the spec.
+/// Withdraws the reshard of the object `name`, if it does not fit its pool and the spec no longer wants it. The next reconcile
+/// follows the spec.
 pub(super) async fn withdraw_unwanted_reshard(
     streams: &StreamController,
     name: &str,
@@ -192,6 +193,10 @@ pub(super) async fn withdraw_unwanted_reshard(
         && stream.status == StreamStatus::Updating
         && let Some(object) = catalog.object(name)
         && has_unwanted_reshard(&object, &stream, SystemClock.now())
+        && streams
+            .capacity
+            .free(&catalog.snapshot())
+            .lacks_slots_for(&stream)
         && catalog.reshards().withdraw(&stream.name).await?
     {
         let text = "withdrew a waiting reshard, because the spec asks for another number of shards";

@@ -9,6 +9,7 @@ use crate::apply_cache::ApplyCache;
 use crate::autoscaling::StatusCache;
 use crate::consumers::ConsumerLagStatus;
 use crate::context::Context;
+use crate::pools::Capacity;
 use crate::recovery::RecoveryController;
 
 pub struct StreamController {
@@ -17,6 +18,7 @@ pub struct StreamController {
     pub autoscaling_reports: Arc<StatusCache>,
     /// The source of `status.consumerLag`.
     pub(super) consumer_lags: Arc<ConsumerLagStatus>,
+    pub(super) capacity: Arc<Capacity>,
     /// The source of UIDs.
     pub(super) entropy: Arc<dyn Entropy>,
     pub(super) logs: RemoteLogs,
@@ -29,10 +31,12 @@ impl StreamController {
         context: Arc<Context>,
         entropy: Arc<dyn Entropy>,
         consumer_lags: Arc<ConsumerLagStatus>,
+        capacity: Arc<Capacity>,
     ) -> Self {
         Self {
             autoscaling_reports: Arc::default(),
             consumer_lags,
+            capacity,
             entropy,
             logs: RemoteLogs::new(Arc::clone(&context.pods)),
             recovery: RecoveryController::new(Arc::clone(&context)),

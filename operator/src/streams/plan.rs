@@ -8,8 +8,7 @@ use anabranch_crds::{DataStream, DesiredStream};
 use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::{Reshard, ReshardKind, Stream, StreamMode, StreamStatus};
 
-/// A reshard that has not begun by then is waiting. A younger one is not compared with the spec, because a gateway writes
-/// `spec.shards` after the `Reshard`.
+/// A younger reshard is not compared with the spec, because a gateway writes `spec.shards` after the `Reshard`.
 const WAITING_AFTER: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -87,7 +86,7 @@ fn reshard(object: &DataStream, stream: &Stream, spec: &DesiredStream) -> Decisi
     Decision::Reshard(desired)
 }
 
-/// Whether the stream has a waiting reshard that its spec no longer wants.
+/// Whether the stream has a reshard that has not begun, and that its spec no longer wants.
 pub(super) fn has_unwanted_reshard(object: &DataStream, stream: &Stream, now: Timestamp) -> bool {
     let Some(reshard) = stream.running_reshard() else {
         return false;

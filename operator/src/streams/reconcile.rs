@@ -234,6 +234,13 @@ fn current_pool(object: &DataStream) -> Option<&String> {
     object.status.as_ref()?.pool.as_ref()
 }
 
+fn is_pool_paused(pools: &Conditions, pool: &str) -> bool {
+    let reconciled = pools
+        .get(pool)
+        .and_then(|conditions| find(conditions, ConditionType::Reconciled));
+    reconciled.is_some_and(|condition| condition.reason == Reason::Paused)
+}
+
 /// Takes the next step for one object. Returns `None` if no status is to be written for the decision.
 #[instrument(skip_all, fields(namespace = streams.context.namespace, stream = object.name_any()))]
 async fn reconcile_stream(
@@ -284,12 +291,7 @@ async fn reconcile_stream(
         && !matches!(decision, Decision::InvalidSpec(_) | Decision::Release)
         && all.contains_key(&desired_pool(object))
     {
-        let is_paused = |pool: &str| {
-            let reconciled = all
-                .get(pool)
-                .and_then(|conditions| find(conditions, ConditionType::Reconciled));
-            reconciled.is_some_and(|condition| condition.reason == Reason::Paused)
-        };
+        let is_paused = |pool: &str| is_pool_paused(all, pool);
         catalog
             .replicas()
             .assign_pool(&stream.name, &desired_pool(object), is_paused)

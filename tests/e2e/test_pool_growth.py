@@ -101,7 +101,7 @@ def test_a_split_without_a_free_node_waits_and_holds_up_nothing(full: Installati
         full.kubectl("delete", "reshard", "more", "--timeout=60s")
         until_unlimited(full, SLOTS)
 
-        full.patch("datastream", "full", {"autoscaling": {"minShards": more, "maxShards": more}})
+        full.patch("datastream", "full", {"shards": None, "autoscaling": {"minShards": more, "maxShards": more}})
         until_limited(full, NO_NODE)
         evicted = "shared-shards-0"
         full.until("a drain takes a pod", lambda: evict(full, evicted))

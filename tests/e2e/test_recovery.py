@@ -298,7 +298,7 @@ def test_a_released_volume_is_enough_with_a_claim_made_by_hand(installation: Ins
     lose_objects(installation, "released")
     installation.kubectl("delete", "pvc", "data-released-shards-0", "--timeout=90s")
 
-    installation.kubectl("patch", "pv", volume, "--type=merge", "--patch", '{"spec":{"claimRef":null}}')
+    installation.patch("pv", volume, {"claimRef": {"uid": None, "resourceVersion": None}})
     installation.cluster.kubectl.apply(
         json.dumps(claim | {"metadata": {"name": "data-released-shards-0"}, "status": {}}), "--namespace", installation.namespace
     )

@@ -117,7 +117,8 @@ def test_a_claim_that_is_restored_beyond_the_pods_of_a_running_pool_is_read(inst
     installation.stream("earlier", 1, pool="green", deletionPolicy="Delete")
     installation.kubectl("delete", "pvc", "data-late-shards-0", "--timeout=90s")
 
-    installation.kubectl("patch", "pv", volume, "--type=merge", "--patch", '{"spec":{"claimRef":null}}')
+    # Without a reference, the next claim of any other story would get the volume.
+    installation.patch("pv", volume, {"claimRef": {"name": "data-green-shards-1", "uid": None, "resourceVersion": None}})
     restored = claim | {"metadata": {"name": "data-green-shards-1"}, "status": {}}
     installation.cluster.kubectl.apply(json.dumps(restored), "--namespace", installation.namespace)
     installation.apply("DataStream", "late", {"shards": 1, "pool": "green", "deletionPolicy": "Delete", **ONE})

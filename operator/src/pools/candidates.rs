@@ -45,6 +45,14 @@ impl PodFacts<'_> {
         self.pod?.spec.as_ref()?.node_name.as_ref()
     }
 
+    /// Whether the pod has started on a volume that it has reported before.
+    fn has_run(&self) -> bool {
+        let phase = self
+            .pod
+            .and_then(|pod| pod.status.as_ref()?.phase.as_deref());
+        self.is_current && phase == Some("Running") && self.claim.and_then(listed_streams).is_some()
+    }
+
     fn scheduling_failure(&self) -> Option<String> {
         start_failure(self.pod.filter(|_| self.node().is_none())?)
     }
@@ -258,7 +266,8 @@ impl PodHealthTracker {
             } else {
                 is_blank || !facts.is_current
             };
-            let is_absent = !is_up && has_no_data && !named.voting.contains(&name);
+            let is_absent =
+                !is_up && !facts.has_run() && has_no_data && !named.voting.contains(&name);
             // A volume ties even an empty pod to a node or a zone, so another pod may start where this one does not.
             let can_be_lost = !is_up && (!is_absent || facts.claim.is_some_and(has_volume));
             let loss_reason = facts.loss_reason().filter(|_| can_be_lost);

@@ -23,6 +23,7 @@ fn pod(state: &str) -> Option<Pod> {
     match state {
         "missing" => return None,
         "terminating" => pod["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z"),
+        "running" => pod["status"]["phase"] = json!("Running"),
         "unschedulable" => {
             pod["spec"]["nodeName"] = Value::Null;
             pod["status"]["conditions"] = json!([
@@ -114,6 +115,15 @@ fn a_silent_pod_is_absent_without_data_and_lost_only_after_the_delay_and_with_a_
             "scheduled",
             "unread",
             "assigned",
+            Unreachable,
+            Unreachable,
+            false,
+        ),
+        ("running", "unread", "unused", Absent, Absent, false),
+        (
+            "running",
+            "emptied",
+            "unused",
             Unreachable,
             Unreachable,
             false,

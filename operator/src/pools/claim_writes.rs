@@ -12,7 +12,7 @@ use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
 use serde_json::{Value, json};
 use tracing::{info, warn};
 
-use super::claims::{has_volume, pod_of_claim, streams_patch};
+use super::claims::{has_volume, listed_streams, pod_of_claim, streams_patch};
 use super::controller::PoolController;
 use super::observe::ObservedPool;
 use super::plan::Plan;
@@ -25,7 +25,7 @@ pub(super) const LISTING_STREAMS: &str = "listing the streams on a claim";
 
 impl PoolController {
     /// Lists on each claim the streams whose logs are on its volume, or will be after the `placements`. The list
-    /// outlasts the pod and the pool, so it must not lag behind the volume. If the patch of a claim fails, this
+    /// outlasts the pod and the pool, so it must not lag behind the volume. If the patch of a list fails, this
     /// therefore removes the placements on its pod. The claim also keeps the zone for the time that its pod is down.
     pub(super) async fn list_streams(
         &self,
@@ -60,6 +60,7 @@ impl PoolController {
                 .filter(|_| is_bound);
             let assigned = assigned.remove(&pod).unwrap_or_default();
             let mut patch = streams_patch(claim, disk.map(|disk| &disk.streams), &assigned);
+            let is_list_outdated = patch.is_some() && listed_streams(claim).is_some();
             if let Some(zone) = observed.zones.get(&pod).filter(|_| disk.is_some())
                 && claim.annotations().get(labels::ZONE) != Some(zone)
             {
@@ -74,7 +75,7 @@ impl PoolController {
                 self.context
                     .failures
                     .record_pool(&pool, LISTING_STREAMS, &with_causes(&failure));
-                placements.retain(|(_, pods)| !pods.contains(&pod));
+                placements.retain(|(_, pods)| !(is_list_outdated && pods.contains(&pod)));
             }
         }
     }

@@ -8,7 +8,7 @@ pub enum PodHealth {
     Up,
     /// The pod does not answer, but it can come back: it is restarting, or cut off.
     Unreachable,
-    /// The pod does not answer and has no data. It may not exist yet, and may never start.
+    /// The pod has not started and has no data. It may not exist yet, and may never start.
     Absent,
     /// The pod has not answered for a long time, and its node or volume is lost.
     Lost,

@@ -21,7 +21,7 @@ from bench.comparison import runs
 GAIN_MIN = 0.05
 #: Of the CPU time of all JVMs.
 COMPILER_SHARE_MAX = 0.05
-SECONDS_MAX = 300
+SECONDS_MAX = 600
 #: The rule compares two windows of steps, which grow with the warm-up.
 WINDOW_STEPS_MIN = 2
 WINDOW_STEPS_MAX = 5

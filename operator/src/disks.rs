@@ -21,12 +21,15 @@ use parking_lot::Mutex;
 use tracing::debug;
 
 use crate::byte_rates::{ByteRates, PodCounters};
+use crate::routine::stretched;
 
 /// More than the pods of a zone, so that its outage costs a refresh one timeout.
 const CONCURRENT_REQUESTS: usize = 128;
 /// A report that is younger is returned without new requests.
 const REUSE_WITHIN: Duration = Duration::from_millis(250);
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
+/// An older report does not say which pods are up or overloaded.
+const REPORT_AGE_MAX: Duration = Duration::from_secs(15);
 /// Interval between reads of the traffic counters.
 const RATE_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -102,13 +105,20 @@ impl DiskMonitor {
     pub async fn run(self: Arc<Self>) {
         loop {
             self.refresh().await;
-            tokio::time::sleep(REFRESH_INTERVAL).await;
+            tokio::time::sleep(stretched(REFRESH_INTERVAL, &self.catalog.snapshot())).await;
         }
     }
 
     /// The last report, of any age. `None` before the first one.
     pub fn latest(&self) -> Option<Arc<DiskReport>> {
         self.latest.lock().clone()
+    }
+
+    /// The last report, unless it is too old to act on.
+    pub fn recent(&self) -> Option<Arc<DiskReport>> {
+        self.latest().filter(|report| {
+            report.finished_at.elapsed() < stretched(REPORT_AGE_MAX, &report.catalog_before)
+        })
     }
 
     /// Average bytes per second written to the shard over the last minutes. 0 if unknown.

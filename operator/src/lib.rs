@@ -51,6 +51,7 @@ mod removal;
 pub mod replicas;
 pub mod resources;
 mod rollouts;
+mod routine;
 mod run;
 pub mod streams;
 

@@ -44,6 +44,7 @@ use crate::queues::QueueController;
 use crate::removal::Removal;
 use crate::replicas::ReplicaController;
 use crate::resources::ShardPodSettings;
+use crate::routine::stretched;
 use crate::streams::{self, StreamController};
 
 /// Interval between reconciles without a change of the custom resources. Pods change without one.
@@ -128,6 +129,8 @@ impl Tasks {
         };
         let catalog = Arc::clone(&context.catalog);
         let snapshot = move || catalog.snapshot();
+        let health = Arc::clone(&context.health);
+        let outages = move || health.latest().map(|report| report.outages());
 
         let outputs = LagOutputs {
             for_status: Arc::default(),
@@ -140,7 +143,7 @@ impl Tasks {
             for_scaling.replace(known_lags(lags));
         };
 
-        let monitoring = monitor.run(snapshot, report, self.shutdown.clone());
+        let monitoring = monitor.run(snapshot, outages, report, self.shutdown.clone());
         self.group.spawn_graceful("consumer monitor", monitoring);
         outputs
     }
@@ -464,7 +467,7 @@ async fn reconcile_streams_and_pools(
         let interval = if pools.awaits_pods() {
             AWAITING_INTERVAL
         } else {
-            RECONCILE_INTERVAL
+            stretched(RECONCILE_INTERVAL, &catalog.snapshot())
         };
         tokio::select! {
             _ = timeout(interval, versions.changed()) => {}

@@ -29,8 +29,6 @@ use crate::events::EventMessage;
 use crate::pools::{Demand, FreeCapacity};
 use crate::streams::PlacementSpec;
 
-/// An older report does not say which pods are overloaded.
-const DISK_REPORT_AGE_MAX: Duration = Duration::from_secs(15);
 /// Names the work in the text of a failure.
 const WORK: &str = "starting a reshard of the autoscaler";
 const WAITING: &str = "a reshard waits";
@@ -167,12 +165,7 @@ impl Autoscaling {
         });
         let shards: BTreeMap<_, _> = open.collect();
 
-        let report = self
-            .context
-            .disks
-            .latest()
-            .filter(|report| report.finished_at.elapsed() < DISK_REPORT_AGE_MAX);
-        let overloaded = report.and_then(|report| {
+        let overloaded = self.context.disks.recent().and_then(|report| {
             let pods = shards
                 .values()
                 .flat_map(|shard| &shard.pods)

@@ -1,4 +1,4 @@
-//! Asks every shard pod for its report at a fixed interval, and publishes the health of all shards.
+//! Asks every shard pod for its report at intervals, and publishes the health of all shards.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,13 +12,15 @@ use anabranch_domain::health::pods_with_replicas;
 use anabranch_process::{Clock as _, SystemClock};
 use anabranch_shard_api::{KnownAddresses, RemoteHealth, ShardPods};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::{sleep, sleep_until, timeout_at};
 use tracing::debug;
 
 use super::HealthReport;
 use super::tracker::{Answer, Tracker};
+use crate::routine::stretched;
 
+/// It is stretched while no shard has a fault or changes.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// The interval while there are new shards, whose stream becomes ready only with a report.
 const INTERVAL_MIN: Duration = Duration::from_millis(250);
@@ -29,7 +31,7 @@ const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
 /// The first round has no earlier answers, so it waits until every request has ended.
 const FIRST_ROUND_TIMEOUT: Duration = Duration::from_secs(10);
 /// An older report counts as missing.
-const REPORT_AGE_MAX: Duration = Duration::from_secs(15);
+const REPORT_AGE_MAX: Duration = Duration::from_secs(25);
 const ADDRESS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const ADDRESS_POLLS_MAX: u32 = 20;
 
@@ -38,6 +40,7 @@ pub struct HealthMonitor {
     remote: RemoteHealth,
     addresses: Arc<KnownAddresses>,
     latest: watch::Sender<Option<Arc<HealthReport>>>,
+    report_wanted: Notify,
 }
 
 impl HealthMonitor {
@@ -51,6 +54,7 @@ impl HealthMonitor {
             remote: RemoteHealth::new(pods),
             addresses,
             latest: watch::Sender::new(None),
+            report_wanted: Notify::new(),
         }
     }
 
@@ -58,6 +62,11 @@ impl HealthMonitor {
     pub fn latest(&self) -> Option<Arc<HealthReport>> {
         let latest = self.latest.borrow().clone();
         latest.filter(|report| report.observed_since.elapsed() < REPORT_AGE_MAX)
+    }
+
+    /// Says that a controller waits for the next report, so that the interval until then is not stretched.
+    pub fn request_report(&self) {
+        self.report_wanted.notify_one();
     }
 
     /// Reports a change when a lasting fault begins or ends, or a shard is observed for the first time.
@@ -94,7 +103,13 @@ impl HealthMonitor {
             let known_voters = |stream: &_| self.catalog.replicas().reported_voters(stream);
             let now = Instant::now();
             let wall_clock = SystemClock.now();
-            self.publish(tracker.report(&self.catalog.snapshot(), known_voters, now, wall_clock));
+            let report = tracker.report(&self.catalog.snapshot(), known_voters, now, wall_clock);
+            let mut longest = if report.is_calm() && waiting.is_empty() {
+                stretched(INTERVAL, &catalog)
+            } else {
+                INTERVAL
+            };
+            self.publish(report);
 
             // Wait for the next round, and record the answers that arrive late.
             let shards = catalog
@@ -110,9 +125,10 @@ impl HealthMonitor {
                 .values()
                 .any(|it| has_new_shards(&tracker, it));
             loop {
-                let interval = if is_urgent { shortest } else { INTERVAL };
+                let interval = if is_urgent { shortest } else { longest };
                 tokio::select! {
                     () = sleep_until(start + interval) => break,
+                    () = self.report_wanted.notified() => longest = INTERVAL,
                     Some((pod, answer)) = requests.next() => {
                         waiting.remove(&pod);
                         tracker.record(pod, answer);
@@ -124,7 +140,7 @@ impl HealthMonitor {
                     }
                 }
             }
-            round_timeout = ROUND_TIMEOUT;
+            round_timeout = stretched(ROUND_TIMEOUT, &catalog).min(INTERVAL);
         }
     }
 

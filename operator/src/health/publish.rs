@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use anabranch_catalog::Catalog as _;
 use anabranch_catalog_kube::{HEALTH_WRITES_MAX, ShardHealthUpdate, with_causes};
 use anabranch_crds::Time;
 use anabranch_crds::condition::{ConditionStatus, ConditionType, ConditionUpdate, find};
@@ -18,6 +19,7 @@ use tracing::warn;
 use super::conditions::of_shard;
 use super::{HealthMetrics, HealthReport, ObservedShard};
 use crate::context::Context;
+use crate::routine::stretched;
 
 /// Names the work in the text of a failure.
 const WORK: &str = "writing the status of a Shard";
@@ -101,10 +103,19 @@ impl HealthPublisher {
                 } else {
                     self.context.failures.end(None, WORK);
                 }
-                sleep(INTERVAL).await;
+                sleep(self.pause(&up_to_date)).await;
             }
         };
         join!(metrics, statuses);
+    }
+
+    fn pause(&self, up_to_date: &UpToDate) -> Duration {
+        let report = self.context.health.latest();
+        if report.is_some_and(|report| up_to_date.shards.len() < report.shards.len()) {
+            INTERVAL
+        } else {
+            stretched(INTERVAL, &self.context.catalog.snapshot())
+        }
     }
 
     fn update_metrics(&self, report: &HealthReport) {

@@ -7,6 +7,7 @@ use std::time::Instant;
 use anabranch_domain::catalog::Shard;
 use anabranch_domain::health::{PodReport, ReportIndex, ShardHealth, Writes};
 use anabranch_domain::{PodName, ReplicaId, ShardUid, StreamName};
+use anabranch_shard_api::ClusterHealth;
 
 #[derive(Debug, Clone)]
 pub struct HealthReport {
@@ -113,6 +114,28 @@ impl HealthReport {
     /// Indexes the answers by shard. This visits every replica.
     pub fn index(&self) -> ReportIndex<'_> {
         ReportIndex::new(self.pods.iter().map(|(pod, report)| (pod, &**report)))
+    }
+
+    /// Whether every shard is observed, has no fault, and takes no part in a handover.
+    pub(super) fn is_calm(&self) -> bool {
+        let is_calm = |shard: &ObservedShard| {
+            shard.health.writes == Writes::Accepted
+                && shard.health.is_fully_replicated()
+                && shard.handover.is_none()
+        };
+        self.unobserved.is_empty() && self.shards.values().all(is_calm)
+    }
+
+    /// The health of the shards that accept no writes.
+    pub fn outages(&self) -> ClusterHealth {
+        let shards = self.shards.iter();
+        let refusing = shards.filter(|(_, it)| it.health.writes != Writes::Accepted);
+        ClusterHealth {
+            shards: refusing
+                .map(|(uid, it)| (*uid, it.health.clone()))
+                .collect(),
+            ..ClusterHealth::default()
+        }
     }
 
     pub fn is_reachable(&self, pod: &PodName) -> bool {

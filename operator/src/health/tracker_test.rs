@@ -19,6 +19,18 @@ fn a_busy_shard_whose_replicas_never_agree_is_healthy() {
 }
 
 #[test]
+fn the_first_round_with_a_fault_ends_the_calm_and_only_a_lost_majority_is_an_outage() {
+    let mut observer = Observer::new();
+    assert!(observer.rounds(2).is_calm());
+    observer.pods.remove(&pod(2));
+    let degraded = observer.rounds(1);
+    assert!(!degraded.is_calm());
+    assert!(!degraded.outages().is_down(SHARD));
+    observer.pods.remove(&pod(1));
+    assert!(observer.rounds(1).outages().is_down(SHARD));
+}
+
+#[test]
 fn a_fault_blocks_a_stop_at_once_and_is_reported_when_it_lasts() {
     let mut observer = Observer::new();
     observer.rounds(2);

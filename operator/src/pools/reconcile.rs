@@ -50,8 +50,6 @@ const APPLYING: &str = "applying the ShardPool";
 const PLACING_CHILDREN: &str = "assigning child shards to pods";
 const WRITING_STATUS: &str = "writing the status";
 
-/// Disks from an older report count as unknown.
-const DISK_REPORT_AGE_MAX: Duration = Duration::from_secs(15);
 /// How long a reconcile waits for a new report.
 const DISK_REPORT_WAIT_MAX: Duration = Duration::from_secs(2);
 
@@ -70,8 +68,7 @@ impl PoolController {
         if self.is_growing.swap(false, Ordering::Relaxed) || disks.latest().is_none() {
             let _ = timeout(DISK_REPORT_WAIT_MAX, disks.refresh()).await;
         }
-        let latest = disks.latest();
-        latest.filter(|report| report.finished_at.elapsed() < DISK_REPORT_AGE_MAX)
+        disks.recent()
     }
 
     fn demand(&self, stream: &Stream) -> Demand {

@@ -64,6 +64,9 @@ impl PoolController {
             pod.is_spare = plan.stuck_pods.contains(&pod.name);
         }
         let is_current = health.observed_since > unchanged_since;
+        if !is_current {
+            self.context.health.request_report();
+        }
         let step = (may_restart && is_observed(set))
             .then(|| next_step(&pods, is_in_progress(observed), is_current));
 

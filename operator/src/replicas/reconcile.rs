@@ -23,6 +23,7 @@ use super::plan::{Group, ReplicaAction};
 use super::voters::voters_with_disk;
 use super::work_queue::{StepOutcome, Work, WorkQueue};
 use crate::health::HealthReport;
+use crate::routine::stretched;
 
 /// Names the work in the text of a failure.
 const WORK: &str = "changing replicas";
@@ -38,6 +39,8 @@ struct Checked {
     catalog: Arc<Snapshot>,
     /// When all shards were last checked.
     all_at: Option<Instant>,
+    /// Whether a shard has needed a step since then.
+    is_busy: bool,
 }
 
 impl ReplicaController {
@@ -52,6 +55,7 @@ impl ReplicaController {
         let mut checked = Checked {
             catalog: self.context.catalog.snapshot(),
             all_at: None,
+            is_busy: false,
         };
         let mut ticks = interval(TICK);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -85,6 +89,7 @@ impl ReplicaController {
             self.context.failures.record(stream, WORK, &with_causes(&failure), now);
             StepOutcome::Failed
         });
+        self.context.health.request_report();
         queue.finish(work, outcome, now);
     }
 
@@ -95,14 +100,16 @@ impl ReplicaController {
         };
         let now = Instant::now();
         let catalog = self.context.catalog.snapshot();
-        let interval = if queue.is_empty() {
-            CHECK_INTERVAL
+        checked.is_busy |= !queue.is_empty();
+        let interval = if checked.is_busy {
+            stretched(BUSY_CHECK_INTERVAL, &catalog)
         } else {
-            BUSY_CHECK_INTERVAL
+            stretched(CHECK_INTERVAL, &catalog)
         };
         if checked.all_at.is_none_or(|at| at + interval <= now) {
             checked.all_at = Some(now);
             self.check_all(&catalog, &report, queue, now);
+            checked.is_busy = !queue.is_empty();
         } else {
             let changes = stream_changes(&checked.catalog, &catalog).into_iter();
             let streams = changes.filter_map(|change| match change {

@@ -166,7 +166,7 @@ impl RunningServer {
         let report = move |measured: &[ConsumerLag], _: &[_]| lags.replace(known_lags(measured));
         tasks.spawn_graceful(
             "consumer monitor",
-            consumers.run(snapshot, report, tasks.stop_token()),
+            consumers.run(snapshot, || None, report, tasks.stop_token()),
         );
 
         let queues = QueueMonitor {

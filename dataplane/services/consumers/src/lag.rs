@@ -98,11 +98,22 @@ pub async fn measure(
     clock: &dyn Clock,
 ) -> Result<Vec<ConsumerLag>, StateError> {
     let health = shards.health(snapshot, clock.now()).await;
+    measure_given(&health, snapshot, shards, states, clock).await
+}
+
+/// Like [`measure`], for a caller that has observed the `health` already.
+pub(crate) async fn measure_given(
+    health: &ClusterHealth,
+    snapshot: &Snapshot,
+    shards: &dyn ShardClient,
+    states: &dyn StateClient,
+    clock: &dyn Clock,
+) -> Result<Vec<ConsumerLag>, StateError> {
     if let Some(tables) = health.tables_if_down(snapshot) {
         return Err(StateError::Unavailable(tables.describe_faults()));
     }
     let leases = leases(snapshot, states).await?;
-    Ok(measure_with(snapshot, shards, &health, &leases, clock.now()).await)
+    Ok(measure_with(snapshot, shards, health, &leases, clock.now()).await)
 }
 
 async fn measure_with(

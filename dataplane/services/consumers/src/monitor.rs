@@ -5,13 +5,13 @@ use std::time::{Duration, Instant};
 
 use anabranch_domain::catalog::Snapshot;
 use anabranch_process::Clock;
-use anabranch_shard_api::{ShardClient, StateClient};
+use anabranch_shard_api::{ClusterHealth, ShardClient, StateClient};
 use anabranch_wire::pipe_state::PipeEntries;
 use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
-use crate::lag::{ConsumerLag, measure};
+use crate::lag::{ConsumerLag, measure_given};
 use crate::metrics::ConsumerMetrics;
 use crate::mirror::{MirrorLag, pipe_entries};
 
@@ -28,9 +28,11 @@ pub struct ConsumerMonitor {
 
 impl ConsumerMonitor {
     /// Measures at regular intervals until `stop` is cancelled, and calls `report` with the results.
+    /// `known_health` saves a question to all pods, if the caller knows which shards are down.
     pub async fn run(
         self,
         snapshot: impl Fn() -> Arc<Snapshot> + Send,
+        known_health: impl Fn() -> Option<ClusterHealth> + Send,
         mut report: impl FnMut(&[ConsumerLag], &[MirrorLag]) + Send,
         stop: CancellationToken,
     ) {
@@ -42,7 +44,12 @@ impl ConsumerMonitor {
             loop {
                 ticks.tick().await;
                 let snapshot = snapshot();
-                match measure(&snapshot, &*self.shards, &*self.states, &*self.clock).await {
+                let shards = &*self.shards;
+                let health = match known_health() {
+                    Some(known) => Arc::new(known),
+                    None => shards.health(&snapshot, self.clock.now()).await,
+                };
+                match measure_given(&health, &snapshot, shards, &*self.states, &*self.clock).await {
                     Ok(measured) => {
                         lags = measured;
                         match pipe_entries(&snapshot, &*self.states).await {

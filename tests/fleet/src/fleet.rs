@@ -205,6 +205,12 @@ impl Fleet {
         disk.agreements.remove(&parsed.uid);
         disk.logs.entry(parsed.uid).or_insert_with(|| shard.clone());
         self.check_zones(parsed.uid);
+
+        let voters = &self.groups[&parsed.uid].voters;
+        let is_running = |voter: &pb::Replica| self.is_running(parsed.uid, voter);
+        let running = voters.iter().filter(|voter| is_running(voter)).count();
+        let can_commit = voters.first().is_some_and(is_running) && 2 * running > voters.len();
+        self.group(parsed.uid).is_created |= can_commit;
         Ok(())
     }
 

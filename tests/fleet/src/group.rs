@@ -17,6 +17,8 @@ pub(crate) struct Group {
     pub epoch: u64,
     pub children: Vec<u32>,
     pub overloaded_at: Option<Timestamp>,
+    /// Whether the first leader and a majority have got the log. The operator completes only a creation without records.
+    pub is_created: bool,
     leader: Option<String>,
     /// The value of [`Self::open_for`] at the last change of the leader.
     elected_after: Duration,
@@ -36,6 +38,7 @@ impl Group {
             epoch: 0,
             children: Vec::new(),
             overloaded_at: None,
+            is_created: false,
             elected_after: Duration::ZERO,
             earlier_terms: HashMap::new(),
             opened_at: None,
@@ -89,7 +92,11 @@ impl Group {
 
     pub(crate) fn high_watermark(&self) -> pb::HighWatermark {
         let open_for = self.open_for();
-        let records = load::counts(open_for).accepted_records;
+        let records = if self.is_created {
+            load::counts(open_for).accepted_records
+        } else {
+            0
+        };
         pb::HighWatermark {
             phase: self.phase().into(),
             next_ordinal: records,

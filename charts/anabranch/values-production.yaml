@@ -6,7 +6,6 @@
 operator:
   replicas: 2
   resources:
-    requests: {cpu: 200m, memory: 512Mi}
     limits: {memory: 768Mi}
 
 gateway:

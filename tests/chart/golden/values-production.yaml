@@ -1095,8 +1095,8 @@ spec:
             limits:
               memory: 768Mi
             requests:
-              cpu: 200m
-              memory: 512Mi
+              cpu: 10m
+              memory: 64Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -77,6 +77,7 @@ def test_leases_and_checkpoints_are_written_on_a_low_disk(server, new_stream):
     kinesis, tables = k.client(server.restart()), k.client(server, "dynamodb")
     with k.refused("InternalFailure"):
         kinesis.put_record(StreamName=stream, PartitionKey="a", Data=b"more")
+    assert f'anabranch_stream_put_failed_records_total{{stream="{stream}"}} 1\n' in server.metrics()
     health = Console(server).call("DescribeStreamStatus", StreamName=stream)["Health"]
     assert health["Text"] == "Free disk space is below the reserve, so records are rejected."
     command = [binary(), "put", stream, f"--endpoint-url=http://127.0.0.1:{server.port}", "--retries=0"]

@@ -41,6 +41,10 @@ impl PoolMetrics {
             moves: IntCounterVec::new(moves, &["cause"])?,
             displaced: IntGaugeVec::new(displaced, &["pool", "pod_state", "pod_is"])?,
         };
+        // `rate()` misses the increment with which a series appears.
+        for cause in ["replace", "drain", "balance", "leaders"] {
+            metrics.moves.with_label_values(&[cause]);
+        }
         registry.register(Box::new(metrics.moves.clone()))?;
         registry.register(Box::new(metrics.displaced.clone()))?;
         registry.register(Box::new(metrics.exposed.clone()))?;

@@ -13,6 +13,8 @@ mod audit;
 mod aws_services;
 mod credentials;
 mod fanout;
+#[cfg(test)]
+mod fixture;
 mod http;
 mod metrics;
 mod operations;

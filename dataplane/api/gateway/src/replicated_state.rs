@@ -101,62 +101,16 @@ async fn stream(services: &Services, deadline: Instant) -> Result<Arc<Stream>, S
 
 #[cfg(test)]
 mod tests {
-    use anabranch_catalog::{LocalCatalog, LocalStatus};
-    use anabranch_domain::catalog::Account;
-    use anabranch_domain::quota::Limits;
-    use anabranch_process::{SystemClock, SystemEntropy};
-    use anabranch_shard_api::{KeyFile, PodAddresses, RemoteShards, RemoteState, ShardPods};
-    use anabranch_store::MemoryStore;
-    use anabranch_wire::opaque_token::TokenKey;
+    use anabranch_shard_api::PodAddresses;
 
     use super::*;
-    use crate::{CallRates, Metrics, Subscriptions};
 
     #[tokio::test(start_paused = true)]
     async fn the_stream_is_not_created_while_the_level_of_a_pod_is_unknown() {
         let silent = std::net::TcpListener::bind("127.0.0.1:0").expect("bound");
         let address = silent.local_addr().expect("bound").to_string();
         let pods = PodAddresses::Listed(vec![("pool-0".parse().expect("a name"), address)]);
-        let pods = ShardPods::new(pods);
-        let states = Arc::new(RemoteState::new(Arc::clone(&pods)));
-        let shards = Arc::new(RemoteShards::new(pods, KeyFile::none().ring()));
-        let account = Account::new(
-            "000000000000".parse().expect("an account"),
-            "us-east-1".parse().expect("a region"),
-        );
-        let store = Arc::new(MemoryStore::new());
-        let clock = Arc::new(SystemClock);
-        let catalog = LocalCatalog::open(store, clock.clone(), account, Limits::unlimited());
-        let catalog = Arc::new(catalog.expect("opened"));
-        let entropy = Arc::new(SystemEntropy::new());
-        let services = Services {
-            queues: anabranch_queues::Queues::new(
-                catalog.clone(),
-                shards.clone(),
-                states.clone(),
-                clock.clone(),
-                entropy.clone(),
-            ),
-            catalog,
-            status: Arc::new(LocalStatus::default()),
-            pipes: None,
-            channels: None,
-            subscriptions: Subscriptions::new(1),
-            token_key: Arc::new(TokenKey::new(&[7; TokenKey::LEN]).into()),
-            keys: Arc::new(KeyFile::none()),
-            clock,
-            entropy,
-            metrics: Metrics::register(&prometheus::Registry::new()).expect("registered"),
-            states,
-            shards,
-            lags: anabranch_consumers::LagCache::default(),
-            invocation_ids: crate::InvocationIds::default(),
-            responses: crate::ResponseBudget::new(1 << 20),
-            offers_tables: true,
-            routine_changes: crate::RoutineChanges::default(),
-            calls: CallRates::unlimited(),
-            put_time_limit: TIME_LIMIT,
-        };
+        let services = crate::fixture::services(pods);
         let error = stream(&services, Instant::now() + TIME_LIMIT)
             .await
             .expect_err("not created");

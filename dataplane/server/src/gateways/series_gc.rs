@@ -1,4 +1,4 @@
-//! Removes the metric series and rate limiters of deleted streams and shards.
+//! Removes the metric series and rate limiters of deleted streams and shards, and announces new streams to the metrics.
 //!
 //! Compares the tracked streams and shards with the catalog, not two versions of the catalog: a stream that was created
 //! and deleted between two checks is in neither version. Checks after each catalog change, at most once per second.
@@ -26,7 +26,9 @@ const REQUEST_TIME_MARGIN: Duration = Duration::from_secs(5);
 pub(super) async fn remove_deleted_series(services: Arc<Services>, stop: CancellationToken) {
     let checks = async {
         let mut versions = services.catalog.subscribe();
+        versions.mark_changed();
         while versions.changed().await.is_ok() {
+            announce_streams(&services);
             remove_deleted(&services);
             let interval = check_interval(&services.snapshot());
             sleep(interval).await;
@@ -44,6 +46,13 @@ pub(super) async fn remove_deleted_series(services: Arc<Services>, stop: Cancell
 fn check_interval(snapshot: &Snapshot) -> Duration {
     let shards: usize = snapshot.streams.values().map(|it| it.shards.len()).sum();
     CHECK_INTERVAL_MIN.max(CHECK_INTERVAL_PER_SHARD * u32::try_from(shards).unwrap_or(u32::MAX))
+}
+
+fn announce_streams(services: &Services) {
+    let snapshot = services.snapshot();
+    for stream in snapshot.streams.keys().filter(|name| !name.is_internal()) {
+        services.metrics.streams.announce(stream);
+    }
 }
 
 fn remove_deleted(services: &Services) {

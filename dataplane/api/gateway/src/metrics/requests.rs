@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anabranch_process::LATENCY_BUCKETS_SECONDS;
-use anabranch_wire::Action;
+use anabranch_wire::{Action, ErrorKind};
 use prometheus::{
     Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, Opts, Registry,
 };
@@ -64,6 +64,11 @@ impl RequestMetrics {
         };
         for cause in ["delay", "memory", "responses"] {
             metrics.overload_throttled.with_label_values(&[cause]);
+        }
+        // `rate()` misses the increment with which a series appears.
+        for action in [Action::PutRecord, Action::PutRecords, Action::GetRecords] {
+            let labels = [action.name(), ErrorKind::InternalFailure.name()];
+            metrics.requests.with_label_values(&labels);
         }
         registry.register(Box::new(metrics.overload_throttled.clone()))?;
         registry.register(Box::new(metrics.requests.clone()))?;

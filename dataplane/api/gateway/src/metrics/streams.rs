@@ -13,7 +13,8 @@ use prometheus::{
 #[derive(Debug, Clone)]
 pub struct StreamMetrics {
     families: Arc<Families>,
-    by_stream: Arc<Mutex<HashMap<StreamName, Arc<StreamCounters>>>>,
+    /// `None` for a stream that has had no request.
+    by_stream: Arc<Mutex<HashMap<StreamName, Option<Arc<StreamCounters>>>>>,
 }
 
 #[derive(Debug)]
@@ -73,12 +74,28 @@ impl StreamMetrics {
 
     pub fn of(&self, stream: &StreamName) -> Arc<StreamCounters> {
         let mut by_stream = self.by_stream.lock();
-        if let Some(counters) = by_stream.get(stream) {
+        if let Some(Some(counters)) = by_stream.get(stream) {
             return Arc::clone(counters);
         }
         let counters = Arc::new(self.families.counters(stream.as_str()));
-        by_stream.insert(stream.clone(), Arc::clone(&counters));
+        by_stream.insert(stream.clone(), Some(Arc::clone(&counters)));
         counters
+    }
+
+    pub(crate) fn count_failed(&self, stream: &StreamName, records: usize) {
+        self.of(stream).put_failed.inc_by(records as u64);
+    }
+
+    /// Exports the failed records as 0, because `rate()` misses the increment with which a series appears. The other series wait
+    /// for the first request, so that an idle stream costs one series.
+    pub fn announce(&self, stream: &StreamName) {
+        let mut by_stream = self.by_stream.lock();
+        if !by_stream.contains_key(stream) {
+            self.families
+                .put_failed
+                .with_label_values(&[stream.as_str()]);
+            by_stream.insert(stream.clone(), None);
+        }
     }
 
     /// Removes the series of all streams for which `exists` returns false. Calls `exists` while holding the lock of
@@ -226,5 +243,20 @@ mod tests {
             0,
             "a new stream with the same name starts at 0"
         );
+    }
+
+    #[test]
+    fn an_idle_stream_has_one_series_until_it_is_deleted() {
+        let registry = Registry::new();
+        let metrics = StreamMetrics::register(&registry).expect("nothing else is registered");
+        metrics.announce(&"idle".parse().expect("a name"));
+        let families = registry.gather();
+        assert_eq!(families.len(), 1);
+        assert_eq!(
+            families[0].name(),
+            "anabranch_stream_put_failed_records_total"
+        );
+        metrics.retain(|_| false);
+        assert!(registry.gather().is_empty());
     }
 }

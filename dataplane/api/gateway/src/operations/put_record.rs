@@ -30,7 +30,7 @@ pub(crate) async fn execute(
         return Err(ApiError::new(ErrorKind::InvalidArgumentException, message));
     }
     let record = validate(services, account, &stream, input)?;
-    let encryption_key = put::encryption_key(services, &stream)?;
+    let encryption_key = put::key_for_records(services, &stream, 1, dry_run)?;
     put::refuse_dry_run(Action::PutRecord, dry_run)?;
     let mut outcomes = put::store(
         services,

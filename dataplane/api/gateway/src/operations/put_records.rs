@@ -30,7 +30,7 @@ pub(crate) async fn execute(
     let dry_run = input.dry_run;
     let wants_leadership = input.wants_leadership == Some(true);
     let records = validate(services, &stream, input)?;
-    let encryption_key = put::encryption_key(services, &stream)?;
+    let encryption_key = put::key_for_records(services, &stream, records.len(), dry_run)?;
     put::refuse_dry_run(Action::PutRecords, dry_run)?;
     let outcomes = put::store(services, sender, producer, &stream, encryption_key, records).await?;
     let mut output = create_output(snapshot.account.id, &stream, &outcomes);

@@ -130,6 +130,20 @@ pub(crate) fn encryption_key(
     }
 }
 
+/// Like [`encryption_key`]. Without the key, the `records` count as failed, unless the put is a dry run.
+pub(crate) fn key_for_records(
+    services: &Services,
+    stream: &Stream,
+    records: usize,
+    dry_run: Option<bool>,
+) -> Result<Option<Arc<RecordKey>>, ApiError> {
+    let key = encryption_key(services, stream);
+    if key.is_err() && dry_run != Some(true) {
+        services.metrics.streams.count_failed(&stream.name, records);
+    }
+    key
+}
+
 /// The AWS message for records and reads that exceed a limit of a shard.
 pub(crate) fn throttled_text(account: AccountId, stream: &Stream, shard: ShardId) -> String {
     format!(
@@ -156,6 +170,10 @@ pub(crate) async fn store(
     records: Vec<KeyedRecord>,
 ) -> Result<Vec<Outcome>, ApiError> {
     if services.status.is_superseded() {
+        services
+            .metrics
+            .streams
+            .count_failed(&stream.name, records.len());
         let text =
             "The backup of this installation was restored elsewhere. Send the records there.";
         return Err(ApiError::new(ErrorKind::InternalFailure, text));

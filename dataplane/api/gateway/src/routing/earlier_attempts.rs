@@ -43,6 +43,9 @@ pub(super) async fn look_up(
     let mut waiting = BTreeSet::new();
     let mut failed = BTreeSet::new();
     for (AskedShard { shard, open }, result) in asked.values().zip(results) {
+        if let Err(error) = &result {
+            tracker.note_error(shard.id, error);
+        }
         match result {
             Ok(runs) => stored.extend(outcomes_of(stream, shard, &runs, tracker)),
             Err(_) if shard.status.is_closed() && !waits_for_closed => {}

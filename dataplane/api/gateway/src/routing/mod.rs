@@ -12,6 +12,7 @@ mod earlier_attempts;
 mod invocation;
 mod key_order;
 mod put_tracker;
+mod running_put;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -33,6 +34,7 @@ pub(crate) use put_tracker::{Outcome, PutTracker};
 use tokio::time::{Instant, timeout_at};
 use tracing::warn;
 
+use self::running_put::RunningPut;
 use crate::services::Services;
 
 /// The pause after the first attempt. It doubles up to [`RETRY_PAUSE_MAX`]. A catalog change ends a pause early.
@@ -78,18 +80,23 @@ pub(crate) async fn put(
             received: services.now(),
         });
     let predecessors = key_order::predecessors(stream, &records);
-    let mut tracker = PutTracker::new(records, producer, predecessors, encryption_key);
+    let mut put = RunningPut {
+        services,
+        stream: Arc::clone(stream),
+        tracker: PutTracker::new(records, producer, predecessors, encryption_key),
+        began,
+    };
     let mut unclear = Vec::new();
-    let mut stream = Arc::clone(stream);
     let mut backoff = Backoff::new(RETRY_PAUSE_MIN, RETRY_PAUSE_MAX);
     loop {
         // Subscribe before the attempt, so that a catalog change during the attempt ends the pause.
         let mut changes = services.catalog.subscribe();
+        let tracker = &mut put.tracker;
         let decided = tracker.decided();
-        unclear = attempt(services, &stream, call, &mut tracker, unclear).await;
+        unclear = attempt(services, &put.stream, call, tracker, unclear).await;
         let is_done = tracker.is_done() && unclear.is_empty();
         if is_done || Instant::now() >= deadline {
-            return Ok(tracker.finish());
+            return Ok(put.finish());
         }
         if tracker.has_waiting() && tracker.decided() > decided {
             // The predecessors of waiting records may have their outcomes now.
@@ -99,7 +106,11 @@ pub(crate) async fn put(
         // After a catalog change or the pause, the next attempt uses the newest catalog.
         let _ = timeout_at(again_at, changes.changed()).await;
         let snapshot = services.snapshot();
-        stream = Arc::clone(snapshot.still_serving(&stream).ok_or(DeletedDuringPut)?);
+        let Some(current) = snapshot.still_serving(stream) else {
+            put.discard();
+            return Err(DeletedDuringPut);
+        };
+        put.stream = Arc::clone(current);
     }
 }
 
@@ -137,6 +148,9 @@ async fn attempt(
         set_throttled(&mut part, &result.throttled, tracker, &mut counts);
         if matches!(result.outcome, Some(Err(AppendError::Closed { .. }))) {
             services.catalog.note_closed(stream, part.shard.id);
+        }
+        if let Some(Err(error)) = &result.outcome {
+            tracker.note_error(part.shard.id, error);
         }
         match result.outcome {
             None => {}

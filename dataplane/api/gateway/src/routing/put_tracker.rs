@@ -3,11 +3,12 @@
 //! Outcomes are in the order of the records in the request, regardless of shards and attempts. Invariant: every record
 //! gets exactly one outcome.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::{SequenceNumber, ShardId};
-use anabranch_shard_api::KeyedRecord;
+use anabranch_shard_api::{AppendError, KeyedRecord};
 use anabranch_status::misrouted::{Producer, PutEntry, is_misrouted, marked};
 use anabranch_store::entry::RecordKey;
 use anabranch_wire::Blob;
@@ -47,6 +48,8 @@ pub(crate) struct PutTracker {
     predecessors: Vec<Option<usize>>,
     /// Whether a pending record was held back for its predecessor.
     has_waiting: bool,
+    /// The last error of each shard.
+    errors: BTreeMap<ShardId, AppendError>,
 }
 
 impl PutTracker {
@@ -64,6 +67,7 @@ impl PutTracker {
             pending: (0..records.len()).collect(),
             predecessors,
             has_waiting: false,
+            errors: BTreeMap::new(),
             records,
         }
     }
@@ -188,9 +192,26 @@ impl PutTracker {
         self.pending.is_empty()
     }
 
-    /// The outcomes in the order of the request. Pending records count as failed.
-    pub(crate) fn finish(self) -> Vec<Outcome> {
-        self.outcomes
+    pub(crate) fn note_error(&mut self, shard: ShardId, error: &AppendError) {
+        self.errors.insert(shard, error.clone());
+    }
+
+    pub(crate) fn errors(&self) -> &BTreeMap<ShardId, AppendError> {
+        &self.errors
+    }
+
+    /// The records that are neither stored nor throttled so far.
+    pub(crate) fn unsuccessful(&self) -> impl Iterator<Item = &KeyedRecord> {
+        let all = self.outcomes.iter().zip(&self.records);
+        all.filter_map(|(outcome, record)| match outcome {
+            Some(Outcome::Stored { .. } | Outcome::Throttled { .. }) => None,
+            Some(Outcome::StorageLow | Outcome::Failed) | None => Some(record),
+        })
+    }
+
+    /// Takes the outcomes, in the order of the request. Pending records count as failed.
+    pub(crate) fn finish(&mut self) -> Vec<Outcome> {
+        std::mem::take(&mut self.outcomes)
             .into_iter()
             .map(|outcome| outcome.unwrap_or(Outcome::Failed))
             .collect()
@@ -199,27 +220,10 @@ impl PutTracker {
 
 #[cfg(test)]
 mod tests {
-    use anabranch_domain::catalog::{Account, Change, CreateStream, Snapshot, StreamMode};
-    use anabranch_domain::lineage::OpenShards;
-    use anabranch_domain::quota::Limits;
-    use anabranch_domain::{HashKey, HashKeyRange, Record, ShardUid, StreamUid, Timestamp};
-    use bytes::Bytes;
+    use anabranch_domain::{HashKey, HashKeyRange, Record};
 
     use super::*;
-
-    fn records(count: usize) -> Vec<KeyedRecord> {
-        vec![
-            KeyedRecord {
-                hash_key: HashKey::MIN,
-                record: Record {
-                    partition_key: Some("k".into()),
-                    explicit_hash_key: None,
-                    data: Bytes::from_static(b"data"),
-                },
-            };
-            count
-        ]
-    }
+    use crate::fixture::{records, two_shards};
 
     fn throttled() -> Outcome {
         Outcome::Throttled {
@@ -261,33 +265,8 @@ mod tests {
 
     #[test]
     fn a_pending_record_fails() {
-        let tracker = PutTracker::new(records(1), Producer::Unknown, Vec::new(), None);
+        let mut tracker = PutTracker::new(records(1), Producer::Unknown, Vec::new(), None);
         assert_eq!(tracker.finish(), [Outcome::Failed]);
-    }
-
-    /// Two shards. The second has the upper half of the hash keys.
-    fn two_shards() -> Stream {
-        let account = Account::new(
-            "000000000000".parse().expect("an account"),
-            "us-east-1".parse().expect("a region"),
-        );
-        let create = CreateStream {
-            name: "clicks".parse().expect("a name"),
-            uid: StreamUid::from_bits(1),
-            mode: StreamMode::Provisioned,
-            shard_uids: vec![ShardUid::from_bits(10), ShardUid::from_bits(11)],
-            tags: std::collections::BTreeMap::new(),
-            max_record_size_kib: None,
-            warm_throughput_mibps: None,
-            record_distribution: None,
-        };
-        let (snapshot, _) = Snapshot::new(account, Limits::unlimited())
-            .apply(&Change::from(create), Timestamp::from_secs(1_700_000_000))
-            .expect("accepted");
-        let mut stream = Stream::clone(snapshot.stream("clicks").expect("it was created"));
-        let ranges = stream.shards.values().map(|it| (it.range, it.id));
-        stream.open_shards = Arc::new(OpenShards::new(ranges).expect("they cover all keys"));
-        stream
     }
 
     /// Members with the keys `b`, in the upper half of the hash keys, and `c`, in the lower half.

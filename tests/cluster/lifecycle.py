@@ -8,7 +8,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from cluster import addons, binaries, certificates, cgroups, control_plane, images, network, node, processes
+from cluster import addons, binaries, certificates, cgroups, control_plane, disks, images, network, node, processes
 from cluster.kubectl import Kubectl
 from cluster.state import State
 
@@ -49,6 +49,8 @@ def down(state: State) -> None:
     control_plane.stop(state)
     for name in processes.recorded(state):
         processes.kill(state, name)
+    for disk in disks.existing(state):
+        disk.remove()
     cgroups.remove(state)
     network.down(state)
     shutil.rmtree(state.directory)

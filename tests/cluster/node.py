@@ -7,7 +7,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from cluster import certificates, cgroups, images, network, processes
+from cluster import certificates, cgroups, disks, images, network, processes
 from cluster.state import Node, State
 
 BOOT = Path(__file__).with_name("node.sh")
@@ -53,6 +53,9 @@ def power_on(state: State, binaries: Path, *nodes: Node) -> None:
 
 def halt(state: State, node: Node) -> None:
     """The kernel kills what is in a pid namespace with its first process, and only then is that process gone."""
+    # A process that waits for a frozen disk would not die.
+    for disk in disks.existing(state):
+        disk.thaw()
     outside = processes.pid(state, node.name)
     first = processes.child_of(outside) if outside else None
     if first:

@@ -13,7 +13,7 @@ mkdir -p "$DISK/var/lib/volumes" "$DISK/var/log" "$DISK/var/tmp"
 # Left over from before the node was killed: a real /run would have been lost with the memory.
 find "$DISK/run" -mindepth 1 -delete 2>/dev/null || true
 mkdir -p "$DISK/run/sysctl"
-mount --bind "$VOLUMES" "$DISK/var/lib/volumes"
+mount --rbind "$VOLUMES" "$DISK/var/lib/volumes"
 mount --rbind "$DISK/var" /var
 mount --bind "$DISK/run" /run
 

@@ -23,6 +23,7 @@ ZONE = "topology.kubernetes.io/zone"
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
 #: Where node.sh mounts the folder of the volumes.
 ON_NODES = "/var/lib/volumes"
+ANY_NODE = {"key": "kubernetes.io/os", "operator": "In", "values": ["linux"]}
 CLAIMS, VOLUMES = "/api/v1/persistentvolumeclaims", "/api/v1/persistentvolumes"
 TIMEOUT_SECONDS = 60
 RETRY_SECONDS = 1
@@ -115,7 +116,7 @@ def allowed_nodes(api: Api, claim: dict) -> dict:
     """The zone of the claim's first pod, or all zones if the claim has not waited for a pod."""
     selected = claim["metadata"]["annotations"].get(SELECTED_NODE)
     if selected is None:
-        return {"key": "kubernetes.io/os", "operator": "In", "values": ["linux"]}
+        return ANY_NODE
     labels = api.call("GET", f"/api/v1/nodes/{selected}")["metadata"]["labels"]
     return {"key": ZONE, "operator": "In", "values": [labels[ZONE]]}
 

@@ -28,8 +28,8 @@ case "${1:?usage: packages.sh build|run|test|lints|pipes|java|cluster|console|di
     command -v mvn >/dev/null && command -v javac >/dev/null || packages+=(default-jdk-headless maven)
     ;;
   # runc starts the containers; nft is what kube-proxy and the port mapping speak to; openssl makes the certificates;
-  # binutils strips what goes into the image; busybox is what the tests' own pods run.
-  cluster) packages=(runc conntrack nftables iptables iproute2 openssl util-linux binutils busybox-static ca-certificates tzdata) ;;
+  # binutils strips what goes into the image; busybox is what the tests' own pods run; e2fsprogs formats disks that can hang.
+  cluster) packages=(runc conntrack nftables iptables iproute2 openssl util-linux e2fsprogs binutils busybox-static ca-certificates tzdata) ;;
   # fonts-inter and pngquant are for the pictures only.
   console) packages=(chromium fonts-inter pngquant) ;;
   dist) packages=(gcc-aarch64-linux-gnu g++-aarch64-linux-gnu qemu-user-static) ;;

@@ -1,14 +1,20 @@
-"""A full pod gets company, and its shards are not split."""
+"""An overloaded pod gets company. Its shards are not split, and keep their leader."""
 
 from __future__ import annotations
 
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from e2e.installation import Installation
+from e2e.leaders import accepted_records
 from e2e.test_autoscaling import reshards
 from harness.traffic import THROTTLED, spread
+
+FLOOD_PRODUCERS = 6
+#: Each has almost 10 MB, so this bounds the disk space.
+FLOOD_CALLS = 80
 
 
 # An overload ends after five seconds without a throttled put. Beside other stories, one of these calls can take longer.
@@ -44,3 +50,28 @@ def test_a_pool_grows_for_an_overloaded_pod(installation: Installation) -> None:
     installation.until("it has as many shards as before", lambda: installation.has_shards("bulky", 16))
     assert pods() == 2
     assert installation.get("pod", "tight-shards-0")["status"]["containerStatuses"][0]["restartCount"] == 0
+
+
+@pytest.mark.exclusive
+@pytest.mark.nightly
+def test_an_overloaded_leader_keeps_leading(installation: Installation) -> None:
+    """The shard has no limit, so only its pod throttles. With one shard, the operator has no leaderships to balance."""
+    pool = {"minReplicas": 3, "maxReplicas": 3, "storage": {"size": "4Gi"}, "resources": {"limits": {"memory": "160Mi"}}}
+    installation.pool("strained", pool)
+    limits = {"writeBytesPerSecond": "Unlimited", "writeRecordsPerSecond": "Unlimited"}
+    installation.stream("flooded", 1, pool="strained", replication={"factor": 3}, shardLimits=limits, deletionPolicy="Delete")
+    kinesis = installation.kinesis(attempts=1)
+    records = [{"PartitionKey": str(it), "Data": bytes(20_000)} for it in range(490)]
+
+    def outcomes(_: int) -> set[str]:
+        try:
+            results = kinesis.put_records(StreamName="flooded", Records=records)["Records"]
+        except kinesis.exceptions.ProvisionedThroughputExceededException:
+            return {THROTTLED}
+        return {it.get("ErrorCode", "stored") for it in results}
+
+    with ThreadPoolExecutor(FLOOD_PRODUCERS) as producers:
+        seen = set().union(*producers.map(outcomes, range(FLOOD_CALLS)))
+    accepted = [accepted_records(installation, f"strained-shards-{ordinal}", "flooded") for ordinal in range(3)]
+    assert accepted.count(0) == 2, f"the leader has changed: {accepted}"
+    assert seen == {"stored", THROTTLED}

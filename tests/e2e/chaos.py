@@ -2,29 +2,40 @@
 
 `test_chaos.py` does one round of each fault, this as many as it is told to. A stream with three copies of each record on
 three nodes; producers and readers note when each call began and ended; `harness/history.py` judges. With many shards, the
-producers put batches, so that all shards are busy during each fault.
+producers put batches, so that all shards are busy during each fault. With few, a KCL application reads too, and its lease
+table is on the same three pods.
 """
 
 from __future__ import annotations
 
 import argparse
 import collections
+import contextlib
 import json
 import os
 import random
+import secrets
 import signal
 import sys
+import tempfile
 import threading
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
+from pathlib import Path
 
 from cluster.lifecycle import KUBELET_SECONDS
-from e2e.installation import Installation, install, process_of
+from e2e.chaos_partial import PartialFaults
+from e2e.gateway_load import create_table
+from e2e.installation import Installation, process_of
 from e2e.node_loss import node_of, node_to_lose, operators_node, shard_names
+from e2e.reader import LARGE_RECORD_BYTES, Reader
+from e2e.three_pods import ThreePods, three_pods
 from harness.cluster import Cluster
 from harness.conditions import ReadyWatch, disagreements
-from harness.history import History, Put, Read, check, lost, staleness
+from harness.history import History, Put, check, lost, staleness
+from harness.waiting import eventually
+from upgrade.consumer import Consumer
 
 #: Between two faults: what is broken is whole again before the next.
 PAUSE_SECONDS = 3
@@ -36,8 +47,11 @@ BATCH_RECORDS = 100
 BATCH_PAUSE_SECONDS = 0.3
 #: An SDK does not repeat the failed records of a batch. The producers do, as often as boto3 repeats a call.
 BATCH_ATTEMPTS = 5
-#: The default. With it, the replicas of a node that is off stay on their pods.
-KEEP_PODS = "placement.replaceAfterSeconds=600"
+#: With few shards: the partition keys of a producer, and which of its records are large. The numbers have no common factor.
+KEYS = 16
+LARGE_EVERY = 5
+#: For a reader to reach the end of the stream, after the last put.
+CATCH_UP_SECONDS = 600
 
 
 @dataclass(frozen=True)
@@ -52,9 +66,10 @@ class Stream:
     def name(self) -> str:
         return "chaos-wide" if self.is_wide else "chaos"
 
-    @property
-    def pods(self) -> list[str]:
-        return [f"{self.name}-shards-{ordinal}" for ordinal in range(3)]
+
+def key_of(data: str) -> str:
+    producer, count = data.split(":")
+    return f"k{producer}-{int(count) % KEYS}"
 
 
 class Clients:
@@ -101,11 +116,12 @@ class Clients:
     def _produce(self, kinesis, producer: int) -> None:
         count = 0
         while not self._no_more_puts.is_set():
-            key, data = f"k{producer}-{count % 16}", f"{producer}:{count}"
+            data = f"{producer}:{count}"
+            padded = data if count % LARGE_EVERY else data.ljust(LARGE_RECORD_BYTES)
             count += 1
             began = time.monotonic()
             try:
-                answer = kinesis.put_record(StreamName=self._stream, PartitionKey=key, Data=data)
+                answer = kinesis.put_record(StreamName=self._stream, PartitionKey=key_of(data), Data=padded)
             except Exception as error:  # noqa: BLE001  an SDK that gave up: the story is about it
                 self._note_failure("put", error)
                 continue
@@ -144,47 +160,32 @@ class Clients:
             time.sleep(0.05 * 2**attempt)
         raise RuntimeError(f"{len(failed)} records failed {BATCH_ATTEMPTS} times: {sorted(set(failed.values()))}")
 
-    def _shard_ids(self, kinesis) -> list[str]:
-        pages = [kinesis.list_shards(StreamName=self._stream)]
-        while token := pages[-1].get("NextToken"):
-            pages.append(kinesis.list_shards(NextToken=token))
-        return [shard["ShardId"] for page in pages for shard in page["Shards"]]
+    def _read(self, kinesis, name: str) -> None:
+        reader = Reader(name, kinesis, self._stream, self.history)
 
-    def _read(self, kinesis, reader: str) -> None:
-        iterators: dict[str, str | None] = {}
-        while True:
-            is_last = self._read_to_the_end.is_set()
-            is_at_end = True
+        def poll() -> bool:
             try:
-                for shard_id in self._shard_ids(kinesis):
-                    if shard_id not in iterators:
-                        where = {"ShardId": shard_id, "ShardIteratorType": "TRIM_HORIZON"}
-                        iterators[shard_id] = kinesis.get_shard_iterator(StreamName=self._stream, **where)["ShardIterator"]
-                    if iterators[shard_id] is None:
-                        continue
-                    began = time.monotonic()
-                    answer = kinesis.get_records(ShardIterator=iterators[shard_id])
-                    ended = time.monotonic()
-                    records = tuple((int(it["SequenceNumber"]), it["Data"].decode()) for it in answer["Records"])
-                    at_tip = answer["MillisBehindLatest"] == 0
-                    self.history.read(Read(reader, shard_id, records, at_tip, began, ended))
-                    iterators[shard_id] = answer.get("NextShardIterator")
-                    is_at_end &= at_tip and not records
+                return reader.poll()
             except Exception as error:  # noqa: BLE001
                 self._note_failure("read", error)
-                is_at_end = False
                 time.sleep(0.2)
-            if is_last and is_at_end:
-                return
-            time.sleep(0.1)
+                return False
+
+        while not self._read_to_the_end.wait(0.1):
+            poll()
+        try:
+            eventually(poll, seconds=CATCH_UP_SECONDS, what=f"{name} is at the end")
+        except AssertionError as error:
+            self._note_failure("read", error)
 
 
 class Faults:
-    def __init__(self, installation: Installation, stream: Stream, chance: random.Random) -> None:
+    def __init__(self, site: ThreePods, stream: Stream, chance: random.Random) -> None:
+        self.site = site
         self.stream = stream
-        self.installation = installation
+        self.installation = site.installation
         self.chance = chance
-        self.kubectl = installation.kubectl
+        self.kubectl = site.installation.kubectl
 
     def all(self) -> dict[str, Callable[[], None]]:
         return {
@@ -196,20 +197,19 @@ class Faults:
             "the API server is away for five seconds": self.stop_api,
             "the operator is killed": self.kill_operator,
             "the pods are restarted one by one": self.restart,
-            "shards are split and merged": self.reshard,
             "the operator's node is turned off during a reshard": self.lose_operators_node_in_reshard,
             "shards are split and merged while a node is off": self.reshard_without_a_node,
         }
 
     def is_whole(self) -> bool:
-        """Whether every shard has three voters, a leader and three pods that are ready."""
+        """Whether the three pods are ready, and every shard has three voters, also that of the lease table."""
         # The `Shard` objects of a wide stream follow later, and listing them keeps the API server busy.
         if self.stream.is_wide and self.installation.condition(self.stream.name, "Degraded").get("status") != "False":
             return False
-        shards = self.installation.get("shards", "--selector", f"anabranch.dev/stream={self.stream.name}")["items"]
+        shards = self.installation.get("shards")["items"]
         alive = [it for it in shards if it["status"].get("phase") not in ("Closed", "Expired")]
         readiness = "jsonpath={.items[*].status.containerStatuses[*].ready}"
-        ready = self.kubectl("get", "pods", *self.stream.pods, "--output", readiness)
+        ready = self.kubectl("get", "pods", *self.site.pods, "--output", readiness)
         return ready.split() == ["true"] * 3 and all(len(it["status"].get("voters", [])) == 3 for it in alive)
 
     def until_whole(self) -> None:
@@ -223,7 +223,7 @@ class Faults:
         time.sleep(PAUSE_SECONDS)
 
     def _pod(self) -> str:
-        return self.chance.choice(self.stream.pods)
+        return self.chance.choice(self.site.pods)
 
     def _pid(self) -> int | None:
         return process_of(self._pod())
@@ -247,7 +247,8 @@ class Faults:
         self.installation.cluster.heal(node)
 
     def lose_disk(self) -> None:
-        pod = self._pod()
+        # The first pod keeps the disk that can hang.
+        pod = self.chance.choice(self.site.pods[1:])
         self.kubectl("delete", "pvc", f"data-{pod}", "--wait=false")
         self.kubectl("delete", "pod", pod, "--grace-period=0", "--force")
         # Two disks of three at once lose records, and until the operator has looked at the new one it is not known for one.
@@ -263,11 +264,8 @@ class Faults:
         self.kubectl("delete", "pod", "--selector", "app.kubernetes.io/component=operator", "--grace-period=0", "--force")
 
     def restart(self) -> None:
-        self.kubectl("rollout", "restart", f"statefulset/{self.stream.name}-shards")
-        self.installation.until_rolled_out(self.stream.name)
-
-    def reshard(self) -> None:
-        self._until_shards(self._scale())
+        self.kubectl("rollout", "restart", f"statefulset/{self.site.pool}-shards")
+        self.installation.until_rolled_out(self.site.pool)
 
     def lose_operators_node_in_reshard(self) -> None:
         with node_to_lose(self.installation, operators_node(self.installation)) as node:
@@ -280,19 +278,22 @@ class Faults:
         self._until_shards(shards)
 
     def reshard_without_a_node(self) -> None:
-        nodes = {node_of(self.installation, pod) for pod in self.stream.pods} - {operators_node(self.installation)}
+        nodes = {node_of(self.installation, pod) for pod in self.site.pods} - {operators_node(self.installation)}
         with node_to_lose(self.installation, self.chance.choice(sorted(nodes))) as node:
             self.installation.cluster.kill_node(node)
-            self.reshard()
+            self._until_shards(self._scale())
 
     def _scale(self) -> int:
         """Asks for another number of shards, and returns it."""
         name, all_shards = self.stream.name, self.stream.shards
+        # A split leaves `spec.shards` as it is, and the operator acts only on a change of it.
+        found = self.installation.get("datastream", name)
+        requested = found["spec"]["shards"]
         if self.stream.is_wide:
             # Merges every pair, or splits every shard again.
-            shards = all_shards // 2 if self.installation.has_shards(name, all_shards) else all_shards
+            shards = all_shards // 2 if requested == all_shards else all_shards
         else:
-            shards = self.chance.choice([count for count in (2, 3, 4) if not self.installation.has_shards(name, count)])
+            shards = self.chance.choice(sorted({2, 3, 4} - {requested, found["status"]["shards"]["open"]}))
         self.kubectl("scale", f"datastream/{name}", f"--replicas={shards}")
         return shards
 
@@ -300,30 +301,63 @@ class Faults:
         self.installation.until(f"{shards} shards", lambda: self.installation.has_shards(self.stream.name, shards), 180)
 
 
-def run(installation: Installation, rounds: int, seed: int, shards: int = FEW_SHARDS) -> dict:
+def installed(cluster: Cluster, stream: Stream) -> contextlib.AbstractContextManager[ThreePods]:
+    """The pool's name is unique on the machine, because processes are found by the names of their pods."""
+    room = f"pool.shardsPerPod={max(100, 2 * stream.shards)},pool.resources.limits=null"
+    return three_pods(cluster, f"chaos-{secrets.token_hex(2)}", "--set", room)
+
+
+def kcl_contradictions(consumer: Consumer, history: History) -> list[str]:
+    """After a lost lease or checkpoint, the KCL repeats records. But it skips none, and first gets those of a key in order."""
+    keys = {put.number: key_of(put.data) for put in history.puts}
+    try:
+        eventually(lambda: keys.keys() <= set(consumer.numbers()), seconds=CATCH_UP_SECONDS, pause=2)
+    except AssertionError:
+        return [f"the KCL lacks {len(keys.keys() - set(consumer.numbers()))} records: {consumer.log.read_text()[-3000:]}"]
+    first_reads = [number for number in dict.fromkeys(consumer.numbers()) if number in keys]
+    # The sort is stable, so it keeps the order within each key.
+    is_in_order = sorted(first_reads, key=keys.get) == sorted(keys, key=keys.get)
+    return [] if is_in_order else ["the KCL got the records of a partition key out of order"]
+
+
+def run(site: ThreePods, stream: Stream, rounds: int, seed: int) -> dict:
     """Each fault once a round, in another order each. What the judge finds is in the answer."""
-    chance, stream = random.Random(seed), Stream(shards)
-    # All replicas stay on three pods.
-    pods = {"podTemplate": {"shardsPerPod": 2 * shards}} if stream.is_wide else {}
-    # Two readers that look often; what they may is not what this is about.
-    installation.stream(stream.name, shards, replication={"factor": 3}, shardLimits={"readCallsPerSecond": "Unlimited"}, **pods)
-    faults = Faults(installation, stream, chance)
+    site.stream(stream.name, stream.shards)
+    if stream.is_wide:
+        return _run_rounds(site, stream, rounds, seed, consumer=None)
+    # The first table creates the shard of all tables, which must exist before the first fault.
+    create_table(site.installation.client("dynamodb"))
+    with tempfile.TemporaryDirectory() as folder, Consumer(site.installation, stream.name, Path(folder)) as consumer:
+        return _run_rounds(site, stream, rounds, seed, consumer)
+
+
+def _run_rounds(site: ThreePods, stream: Stream, rounds: int, seed: int, consumer: Consumer | None) -> dict:
+    installation = site.installation
+    chance = random.Random(seed)
+    faults = Faults(site, stream, chance)
+    partial = PartialFaults(site, stream.name, chance)
     done: collections.Counter[str] = collections.Counter()
     slowest: dict[str, float] = {}
     nodes_lost = installation.cluster.nodes_lost()
     with Clients(installation, stream) as clients, ReadyWatch(lambda: installation.condition(stream.name, "Ready")) as watch:
         faults.until_whole()
         for _ in range(rounds):
-            names = list(faults.all())
+            names = [*faults.all(), *partial.all()]
             chance.shuffle(names)
             for name in names:
                 clients.slowest_seconds, clients.fault = 0, name
-                faults.all()[name]()
+                if name in faults.all():
+                    faults.all()[name]()
+                else:
+                    if consumer:
+                        installation.until("the KCL reads", consumer.numbers, 300)
+                    partial.split_during(partial.all()[name], clients.acknowledgements)
                 faults.until_whole()
                 done[name] += 1
                 slowest[name] = max(slowest.get(name, 0), clients.slowest_seconds)
                 print(f"chaos: {name}; slowest put {clients.slowest_seconds:.2f} s", file=sys.stderr, flush=True)
     history = clients.history
+    of_kcl = kcl_contradictions(consumer, history) if consumer else []
     return {
         "seed": seed,
         "faults": dict(done),
@@ -334,7 +368,7 @@ def run(installation: Installation, rounds: int, seed: int, shards: int = FEW_SH
         "failures": clients.failures,
         # More than the faults that turn a node off point to the test cluster.
         "nodesLost": max(0, installation.cluster.nodes_lost() - nodes_lost),
-        "contradictions": check(history) + disagreements(watch.samples, clients.acknowledgements()),
+        "contradictions": check(history) + of_kcl + disagreements(watch.samples, clients.acknowledgements()),
         "lost": [f"{put.shard} {put.number} {put.data}" for put in lost(history)],
         "staleSeconds": round(staleness(history), 3),
     }
@@ -347,13 +381,14 @@ def main() -> int:
     arguments.add_argument("--shards", type=int, default=FEW_SHARDS, help="with more than two, the producers put batches")
     chosen = arguments.parse_args()
     cluster = Cluster.made()
-    try:
-        report = run(install(cluster, "anabranch", "--set", KEEP_PODS), chosen.rounds, chosen.seed, chosen.shards)
-    except BaseException:
-        print(f"chaos: logs and objects are in {cluster.keep('chaos')}", file=sys.stderr)
-        raise
-    finally:
-        Cluster.end()
+    stream = Stream(chosen.shards)
+    with contextlib.ExitStack() as teardown:
+        teardown.callback(Cluster.end)
+        try:
+            report = run(teardown.enter_context(installed(cluster, stream)), stream, chosen.rounds, chosen.seed)
+        except BaseException:
+            print(f"chaos: logs and objects are in {cluster.keep('chaos')}", file=sys.stderr)
+            raise
     print(json.dumps(report, indent=2))
     return 1 if report["contradictions"] or report["lost"] or report["failures"] else 0
 

@@ -2,37 +2,39 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Iterator
 
 import pytest
 
 from e2e import chaos
-from e2e.installation import Installation
+from harness.cluster import Cluster
+
+pytestmark = [pytest.mark.nightly, pytest.mark.exclusive, pytest.mark.timeout(3600)]
 
 
 @pytest.fixture(autouse=True)
-def kept_pods(installation: Installation) -> Iterator[None]:
-    installation.upgrade(chaos.KEEP_PODS)
-    yield
-    installation.run_helm("rollback").check_returncode()
+def whole_again() -> None:
+    """Each test has an installation of its own."""
 
 
-@pytest.mark.nightly
-@pytest.mark.exclusive
-@pytest.mark.timeout(3600)
-def test_what_clients_see_through_every_fault_could_be_one_log(installation: Installation) -> None:
-    assert installation.cluster.state.exists
-    report = chaos.run(installation, rounds=1, seed=7)
+@pytest.fixture
+def teardown() -> Iterator[contextlib.ExitStack]:
+    """Keeps the installation until the logs of a failure are saved."""
+    with contextlib.ExitStack() as stack:
+        yield stack
+
+
+def test_what_clients_see_through_every_fault_could_be_one_log(cluster: Cluster, teardown: contextlib.ExitStack) -> None:
+    stream = chaos.Stream(chaos.FEW_SHARDS)
+    report = chaos.run(teardown.enter_context(chaos.installed(cluster, stream)), stream, rounds=1, seed=7)
     print(report)
     assert report["contradictions"] == [] and report["lost"] == [] and report["failures"] == []
 
 
-@pytest.mark.nightly
-@pytest.mark.exclusive
-@pytest.mark.timeout(3600)
-def test_hundreds_of_busy_shards_lose_nothing_through_every_fault(installation: Installation) -> None:
-    assert installation.cluster.state.exists
-    report = chaos.run(installation, rounds=1, seed=11, shards=300)
+def test_hundreds_of_busy_shards_lose_nothing_through_every_fault(cluster: Cluster, teardown: contextlib.ExitStack) -> None:
+    stream = chaos.Stream(300)
+    report = chaos.run(teardown.enter_context(chaos.installed(cluster, stream)), stream, rounds=1, seed=11)
     print(report)
     assert report["shardsWithPuts"] >= 300
     assert report["contradictions"] == [] and report["lost"] == [] and report["failures"] == []

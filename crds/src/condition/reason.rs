@@ -70,6 +70,8 @@ pub enum Reason {
     ReconcileFailed,
     /// A shard of the pool has a voter that is down or behind.
     UnderReplicated,
+    /// The network between two shard pods, or from a gateway to a shard pod, does not work.
+    BrokenLink,
     /// Volumes have logs with the name of the stream that it does not use.
     OrphanedLogs,
     /// A replicated shard would lose its majority with one zone.

@@ -10,6 +10,7 @@
 //!
 //! * `interface` has the traits, and the values that cross them.
 //! * `pods` has [`ShardPods`], the pool of connections to the shard pods.
+//! * `relay` runs in each shard pod, and passes calls on to a pod that their caller cannot reach.
 //! * `remote` has one gRPC client for each purpose, such as records, logs or health. All clients of a process share one pool.
 //! * The public modules convert values to gRPC messages and back. The shard pods use them too.
 //! * `key_file` and `key_rotation` provide the keys that encrypt records at rest.
@@ -17,6 +18,7 @@
 pub mod append_messages;
 pub mod backup_messages;
 pub mod calls;
+mod gateway_reports;
 mod interface;
 mod key_file;
 mod key_rotation;
@@ -24,8 +26,12 @@ pub mod load_reports;
 pub mod messages;
 mod pods;
 pub mod proto;
+mod relay;
+#[cfg(test)]
+mod relay_test;
 mod remote;
 
+pub use gateway_reports::GatewayReports;
 pub use interface::append::Append;
 pub use interface::call::{CallAttempt, CallPart, ReceivedAttempt};
 pub use interface::client::{AppendResult, Freshness, ReadMode, Reader, ShardClient, ShardTraffic};
@@ -46,7 +52,9 @@ pub use key_rotation::KeyRotation;
 pub use messages::{Malformed, refused};
 pub use pods::ShardPods;
 pub use pods::addresses::PodAddresses;
+pub use pods::channel::PodChannel;
 pub use pods::known_addresses::KnownAddresses;
+pub use relay::Relay;
 pub use remote::archives::{ArchiveCheck, ArchivedShard, RemoteArchives, with_serving_pods};
 pub use remote::backup::{PodBucket, RemoteBackup};
 pub use remote::health::{Disk, PodAnswer, RemoteHealth};

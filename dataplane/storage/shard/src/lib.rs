@@ -80,6 +80,8 @@ mod failure_test;
 #[cfg(test)]
 mod freshness_test;
 #[cfg(test)]
+mod gateway_reports_test;
+#[cfg(test)]
 #[path = "../../store/tests/golden_file.rs"]
 mod golden_file;
 #[cfg(test)]
@@ -92,6 +94,8 @@ mod load_reports_test;
 mod model_test;
 #[cfg(test)]
 mod problems_test;
+#[cfg(test)]
+mod progress_test;
 #[cfg(test)]
 mod read_index_test;
 #[cfg(test)]

@@ -81,6 +81,10 @@ impl ShardMetrics {
     pub fn register(registry: &Registry) -> Result<Self, prometheus::Error> {
         let by_role = |name: &str, help: &str| {
             let family = IntCounterVec::new(Opts::new(name, help), &["role"])?;
+            // `rate()` misses the increment with which a series appears.
+            for role in [Role::Leader, Role::Follower] {
+                family.with_label_values(&[role.as_str()]);
+            }
             registry.register(Box::new(family.clone()))?;
             Ok::<_, prometheus::Error>(family)
         };

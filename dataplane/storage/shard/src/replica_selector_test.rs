@@ -86,7 +86,8 @@ pub(crate) fn has_read(registry: &Registry, role: &str) -> bool {
     let mut reads = families
         .iter()
         .filter(|family| family.name() == "anabranch_replica_reads_total")
-        .flat_map(prometheus::proto::MetricFamily::get_metric);
+        .flat_map(prometheus::proto::MetricFamily::get_metric)
+        .filter(|one| one.get_counter().get_value() > 0.0);
     reads.any(|one| one.get_label().iter().any(|label| label.value() == role))
 }
 

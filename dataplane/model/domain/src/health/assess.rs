@@ -182,6 +182,9 @@ fn usable_replica(
     let has_disk = node.is_none_or(|node| node == pod.node);
     let log = pod.replicas.get(&shard).filter(|_| has_disk);
     let replica = log.ok_or(VoterState::LogLost)?.as_ref();
+    if pod.is_disk_stalled {
+        return Err(VoterState::DiskStalled);
+    }
     if pod.loading.contains(&shard) && !pod.is_unwritable {
         return Err(VoterState::Starting);
     }

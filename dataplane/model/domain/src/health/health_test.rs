@@ -427,3 +427,56 @@ fn the_index_finds_the_logs_of_each_shard() {
     assert_eq!(holders(higher), [0, 2]);
     assert!(holders(absent).is_empty());
 }
+
+fn links(group: &Group) -> Option<String> {
+    BrokenLink::describe_all(broken_links(&ReportIndex::new(&group.pods)).iter())
+}
+
+#[test]
+fn a_pod_with_a_hanging_disk_is_no_successor_and_keeps_the_others_from_stopping() {
+    let group = Group::of(3).with_pods(&[2], |it| it.is_disk_stalled = true);
+    let health = group.with_silence(&[0, 1], &[2]).health();
+    assert_eq!(health.writes, Writes::Accepted);
+    assert_eq!(health.describe_faults(), "p-2 has a hanging disk");
+    assert_eq!(health.successors(&pod(0)), [replica_id(1)]);
+    assert_eq!(stoppable(&health), [2]);
+}
+
+#[test]
+fn a_link_is_blamed_only_if_both_its_pods_work() {
+    let cut = || Group::of(3).with_silence(&[1], &[2]);
+    assert_eq!(
+        links(&cut()).as_deref(),
+        Some("the link from p-1 to p-2 is broken")
+    );
+    for end in [1, 2] {
+        for group in [
+            cut().without(&[end]),
+            cut().with_pods(&[end], |it| it.is_disk_stalled = true),
+            cut().with_pods(&[end], |it| it.is_unwritable = true),
+            cut().with_pods(&[end], |it| it.loading = [SHARD].into()),
+        ] {
+            assert_eq!(links(&group), None);
+        }
+    }
+}
+
+#[test]
+fn the_link_of_a_gateway_is_named_once() {
+    let gateway = GatewayReport {
+        name: "g".to_owned(),
+        relayed_pods: [pod(2)].into(),
+        ..GatewayReport::default()
+    };
+    let group = Group::of(3).with_pods(&[0, 1], |it| it.gateways.push(gateway.clone()));
+    assert_eq!(
+        links(&group).as_deref(),
+        Some("the link from gateway g to p-2 is broken")
+    );
+}
+
+#[test]
+fn most_links_between_two_zones_are_only_counted() {
+    let text = links(&Group::of(7).with_silence(&[0, 1, 2], &[3, 4, 5])).expect("links");
+    assert!(text.ends_with("p-1 to p-5 is broken, and 3 more"), "{text}");
+}

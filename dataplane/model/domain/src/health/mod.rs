@@ -9,6 +9,7 @@
 
 mod assess;
 mod expected_logs;
+mod links;
 mod readiness;
 mod report;
 mod report_index;
@@ -21,8 +22,9 @@ use std::time::Duration;
 
 pub use assess::{ShardQuestion, assess};
 pub use expected_logs::{has_logs, pods_with_replicas, shards_with_logs};
+pub use links::{BrokenLink, LinkSource, broken_links};
 pub use readiness::{AssignedShard, CatchUp, catch_up};
-pub use report::{PodReport, ReplicaReport};
+pub use report::{GatewayReport, PodReport, ReplicaReport};
 pub use report_index::{ReportIndex, ReportedLog};
 pub use shard_health::{ShardHealth, Voter, VoterState, Writes};
 

@@ -14,7 +14,9 @@ pub struct PodReport {
     pub is_storage_low: bool,
     /// Whether writes to the disk fail.
     pub is_unwritable: bool,
-    /// The other voters of its shards that do not answer this pod. Earlier releases report none.
+    /// Whether a write to the disk has neither completed nor failed for seconds.
+    pub is_disk_stalled: bool,
+    /// The other voters of its shards with which this pod completes no work. Earlier releases report none.
     pub silent_peers: BTreeSet<PodName>,
     /// Every log on the disk. `None` for one that the pod cannot read, or has not read yet.
     pub replicas: BTreeMap<ShardUid, Option<ReplicaReport>>,
@@ -22,6 +24,27 @@ pub struct PodReport {
     pub loading: BTreeSet<ShardUid>,
     /// The key IDs with which the pod can encrypt. `None` if it has a default key, or is of an earlier release.
     pub key_ids: Option<Vec<String>>,
+    /// What gateways with a fault have recently told this pod.
+    pub gateways: Vec<GatewayReport>,
+}
+
+/// The faults that only a gateway itself can observe.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct GatewayReport {
+    /// The name of the gateway's pod.
+    pub name: String,
+    /// The shard pods that answer the gateway only through another pod.
+    pub relayed_pods: BTreeSet<PodName>,
+    /// For each stream with recently failed puts, the shard of the last one.
+    pub failing_shards: BTreeSet<ShardUid>,
+    /// Whether the gateway misses changes in the Kubernetes API.
+    pub is_stale: bool,
+}
+
+impl GatewayReport {
+    pub fn has_fault(&self) -> bool {
+        self.is_stale || !self.relayed_pods.is_empty() || !self.failing_shards.is_empty()
+    }
 }
 
 /// The state of a shard according to one of its replicas.

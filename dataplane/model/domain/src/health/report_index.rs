@@ -42,6 +42,10 @@ impl<'a> ReportIndex<'a> {
         self.pods.get(pod).copied()
     }
 
+    pub(super) fn pods(&self) -> impl Iterator<Item = (&'a PodName, &'a PodReport)> {
+        self.pods.iter().map(|(pod, report)| (*pod, *report))
+    }
+
     /// All logs of `shard`, also those on pods that it is not assigned to.
     pub fn logs_of(&self, shard: ShardUid) -> &[ReportedLog<'a>] {
         let rest = &self.logs[self.logs.partition_point(|log| log.shard < shard)..];

@@ -35,6 +35,8 @@ pub enum VoterState {
     Disconnected,
     /// Its pod has not read the log yet.
     Starting,
+    /// A write to its pod's disk has neither completed nor failed for seconds.
+    DiskStalled,
     /// Its pod cannot read the log, or cannot write to its disk.
     Failed,
     /// Its pod does not answer.
@@ -151,6 +153,7 @@ impl fmt::Display for VoterState {
             Self::Behind => "is behind",
             Self::Disconnected => "is cut off from the leader",
             Self::Starting => "is starting",
+            Self::DiskStalled => "has a hanging disk",
             Self::Failed => "cannot use its log",
             Self::Unreachable => "is unreachable",
             Self::LogLost => "has lost its log",

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::feature_level::PodLevels;
+use anabranch_domain::health::GatewayReport;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::shard_state::StoredRun;
@@ -124,6 +125,10 @@ pub trait ShardClient: fmt::Debug + Send + Sync {
     async fn health(&self, _catalog: &Snapshot, _now: Timestamp) -> Arc<crate::ClusterHealth> {
         Arc::default()
     }
+
+    /// Adds the broken links of this gateway to `report`, and makes it a part of the health that others observe. A gateway calls
+    /// this every few seconds.
+    async fn report_faults(&self, _report: GatewayReport) {}
 
     /// Shards with rate limiters or metrics in this process.
     fn tracked(&self) -> HashSet<ShardUid> {

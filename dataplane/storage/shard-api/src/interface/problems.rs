@@ -53,6 +53,14 @@ impl ServerProblem {
         )
     }
 
+    /// A warning, because shards with other replicas go on. A shard that it stops has an error of its own.
+    pub fn of_stalled_disk() -> Self {
+        Self::warning(
+            "The process has a hanging disk: its writes neither complete nor fail.".to_owned(),
+            "Check the volume, and the kernel log of its machine. Only shards with a majority of their replicas on other disks accept puts.",
+        )
+    }
+
     pub fn of_missing_key(key: KeyFingerprint) -> Self {
         Self::error(
             format!("Records cannot be read, because the key file lacks their key {key}."),

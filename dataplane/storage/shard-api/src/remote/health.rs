@@ -10,6 +10,7 @@ use futures_util::TryFutureExt as _;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use tonic::{Response, Status};
 
+use crate::gateway_reports::report_from;
 use crate::pods::commands::SILENT;
 use crate::pods::responses::{ShardResponse as _, describe, within};
 use crate::pods::{Client, ShardPods};
@@ -122,10 +123,12 @@ impl RemoteHealth {
             free_bytes: described.disk_free_bytes,
             is_storage_low: described.is_storage_low,
             is_unwritable: described.is_unwritable,
+            is_disk_stalled: described.is_disk_stalled,
             silent_peers: silent_peers.filter_map(|pod| pod.parse().ok()).collect(),
             replicas: replicas.collect(),
             loading,
             key_ids: described.key_ids.map(|it| it.ids),
+            gateways: described.gateways.iter().map(report_from).collect(),
         };
         Ok(PodAnswer {
             report,

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use anabranch_domain::catalog::{Shard, Snapshot};
 use anabranch_domain::health::{
-    ReportIndex, ShardHealth, ShardQuestion, VoterState, Writes, assess, shards_with_logs,
+    ReportIndex, ShardHealth, ShardQuestion, VoterState, Writes, assess, broken_links,
+    shards_with_logs,
 };
 use anabranch_domain::{Backoff, PodName, Timestamp};
 use futures_util::future::join_all;
@@ -93,6 +94,7 @@ impl HealthObserver {
                 (shard.uid, assess(&question, &reports))
             });
             health.shards = assessed.collect();
+            health.broken_links = broken_links(&reports);
             drop(reports);
             if Instant::now() >= deadline || !health.shards.values().any(may_recover_soon) {
                 return health;

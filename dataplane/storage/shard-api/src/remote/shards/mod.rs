@@ -6,6 +6,7 @@
 mod appends;
 mod cluster_health;
 mod earlier_attempts;
+mod fault_reports;
 mod levels;
 mod problems;
 mod read_retries;
@@ -17,6 +18,7 @@ use std::time::Duration;
 
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::feature_level::PodLevels;
+use anabranch_domain::health::GatewayReport;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::shard_state::StoredRun;
 use anabranch_domain::{
@@ -29,10 +31,12 @@ use tonic::Status;
 use tracing::debug;
 
 use self::cluster_health::HealthObserver;
+use self::fault_reports::FaultReporter;
 use self::problems::MissingKeys;
 use super::archives::with_serving_pods;
 use super::loads::RemoteLoads;
 use crate::messages::{self, BatchError};
+use crate::pods::channel::LongPoll;
 use crate::pods::responses::{ShardResponse as _, describe};
 use crate::{
     AppendError, AppendResult, CallAttempt, ClusterHealth, Freshness, Put, PutPart, ReadBatch,
@@ -68,6 +72,7 @@ pub struct RemoteShards {
     missing_keys: MissingKeys,
     loads: RemoteLoads,
     health: HealthObserver,
+    faults: FaultReporter,
 }
 
 impl RemoteShards {
@@ -76,6 +81,7 @@ impl RemoteShards {
         Self {
             keys: ArcSwap::from_pointee(keys),
             missing_keys: MissingKeys::default(),
+            faults: FaultReporter::default(),
             loads: RemoteLoads::new(Arc::clone(&pods)),
             health: HealthObserver::new(Arc::clone(&pods)),
             pods,
@@ -347,7 +353,9 @@ impl ShardClient for RemoteShards {
             .next_lag_check()
             .map_or(deadline, |at| deadline.min(at));
         let wait = deadline.saturating_duration_since(Instant::now());
-        let request = high_watermark_request(&stream.name, shard, Some(end_index), wait);
+        let message = high_watermark_request(&stream.name, shard, Some(end_index), wait);
+        let mut request = tonic::Request::new(message);
+        request.extensions_mut().insert(LongPoll);
         let response = async {
             let mut client = match selector.pod() {
                 Some(pod) => self.pods.client(pod)?,
@@ -383,6 +391,10 @@ impl ShardClient for RemoteShards {
 
     async fn load_sketch(&self, shard: &Shard, now: Timestamp) -> Option<LoadSketch> {
         self.loads.sketch_of(shard, now).await
+    }
+
+    async fn report_faults(&self, report: GatewayReport) {
+        self.faults.send(&self.pods, report).await;
     }
 
     async fn health(&self, catalog: &Snapshot, now: Timestamp) -> Arc<ClusterHealth> {

@@ -55,6 +55,7 @@ pub(crate) fn services(pods: PodAddresses) -> Services {
         lags: anabranch_consumers::LagCache::default(),
         invocation_ids: crate::InvocationIds::default(),
         responses: crate::ResponseBudget::new(1 << 20),
+        failed_puts: crate::FailedPuts::default(),
         offers_tables: true,
         routine_changes: crate::RoutineChanges::default(),
         calls: CallRates::unlimited(),

@@ -12,6 +12,7 @@ pub mod admin_key_file;
 mod audit;
 mod aws_services;
 mod credentials;
+mod failed_puts;
 mod fanout;
 #[cfg(test)]
 mod fixture;
@@ -33,6 +34,7 @@ pub use audit::{AuditedCall, RoutineChanges};
 pub use credentials::{
     AccessKey, CredentialsFile, IssuerKeys, IssuerKeysFile, KeySource, SharedKeys, WebIdentity,
 };
+pub use failed_puts::FailedPuts;
 pub use fanout::{EventStream, Subscriptions, store_positions};
 pub use http::{AdminKey, Authenticator, BodyBudget, Gateway, PutAdmission};
 pub use metrics::Metrics;

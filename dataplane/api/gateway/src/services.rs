@@ -8,14 +8,17 @@ use anabranch_catalog::{Catalog, StatusSource};
 use anabranch_channels::Channels;
 use anabranch_consumers::{ConsumerLag, LagCache, measure};
 use anabranch_domain::catalog::Snapshot;
+use anabranch_domain::health::GatewayReport;
 use anabranch_domain::{StreamArn, StreamName, Timestamp};
 use anabranch_process::{Clock, Entropy};
 use anabranch_queues::Queues;
 use anabranch_shard_api::{KeyFile, ShardClient, StateClient};
+use anabranch_status::GatewayView;
 use anabranch_wire::{ApiError, ErrorKind};
 use tokio::time::{Instant, sleep};
 
 use crate::audit::RoutineChanges;
+use crate::failed_puts::FailedPuts;
 use crate::fanout::Subscriptions;
 use crate::metrics::Metrics;
 use crate::request::call_limits::CallRates;
@@ -61,6 +64,7 @@ pub struct Services {
     pub calls: CallRates,
     /// Keeps changes that workers repeat from flooding the audit log.
     pub routine_changes: RoutineChanges,
+    pub failed_puts: FailedPuts,
     /// Recognizes the retries of an SDK call.
     pub invocation_ids: InvocationIds,
     /// Limits the memory of responses that clients have not received yet.
@@ -70,6 +74,16 @@ pub struct Services {
 }
 
 impl Services {
+    /// The faults of this gateway, apart from those of its links.
+    pub fn fault_report(&self, name: String) -> GatewayReport {
+        GatewayReport {
+            name,
+            failing_shards: self.failed_puts.shards(),
+            is_stale: GatewayView::of(&*self.status).is_stale(),
+            ..GatewayReport::default()
+        }
+    }
+
     /// The newest committed version of the catalog.
     pub fn snapshot(&self) -> Arc<Snapshot> {
         self.catalog.snapshot()

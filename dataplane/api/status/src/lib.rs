@@ -9,6 +9,9 @@
 
 mod backup;
 mod details;
+#[cfg(test)]
+mod faults_test;
+mod gateways;
 mod health;
 mod history;
 mod hot_keys;
@@ -34,6 +37,7 @@ use anabranch_domain::quota::ShardLimits;
 use anabranch_shard_api::ShardClient;
 pub use backup::describe_backup;
 pub use details::describe_stream;
+pub use gateways::GatewayView;
 pub use history::{HistoryRange, describe_history};
 pub use hot_keys::KeyNames;
 pub use overview::{consider_possible_consumers, consumers, list_streams};
@@ -78,20 +82,37 @@ pub struct Readers<'a> {
 }
 
 impl Sources<'_> {
-    /// What is wrong with pods, shards, the internal streams and the operator.
+    /// What is wrong with pods, links, gateways, shards, the internal streams and the operator.
     async fn server_problems(&self, readers: &Readers<'_>) -> Servers {
         let (health, mut problems) = tokio::join!(
             self.shards.health(self.snapshot, self.now),
             self.shards.server_problems(self.snapshot)
         );
-        problems.extend(pods::shard_problems(self.snapshot, &health));
+        let view = GatewayView::of(self.status);
+        let excused = view.excused_pods(&health);
+        problems.retain(|problem| {
+            problem
+                .pod
+                .as_ref()
+                .is_none_or(|pod| !excused.contains(pod))
+        });
+        problems.extend(pods::shard_problems(self.snapshot, &health, &excused));
         problems.extend(servers::unknown_keys(self.snapshot, self.keys));
         let is_operator_down = self.status.is_operator_down();
         if is_operator_down {
             problems.extend(servers::abandoned_handovers(self.snapshot, &health.closed));
         }
-        let mut shared = servers::of_tables(self.snapshot, &problems, readers.unavailable);
-        shared.extend(is_operator_down.then(servers::operator_down));
+        // These come last, because the others are their causes.
+        problems.extend(gateways::failed_puts(&health).into_values());
+        let mut shared = view.problems(&health);
+        shared.extend(servers::of_tables(
+            self.snapshot,
+            &problems,
+            readers.unavailable,
+        ));
+        if is_operator_down && !view.is_stale() {
+            shared.push(servers::operator_down());
+        }
         if let Some(report) = self.status.backup() {
             shared.extend(backup::problems(&report, self.audience, self.now));
         }
@@ -100,6 +121,7 @@ impl Sources<'_> {
             problems,
             shared,
             of_queues,
+            broken_links: health.broken_links.clone(),
         }
     }
 

@@ -1,15 +1,17 @@
 //! Shard pods, their disks and their replicas. Pure.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
-use anabranch_domain::health::{ShardHealth, VoterState, Writes};
+use anabranch_domain::health::{BrokenLink, ShardHealth, Voter, VoterState, Writes};
 use anabranch_domain::names::{QUEUES_STREAM, TABLES_STREAM};
 use anabranch_domain::{PodName, Timestamp};
 use anabranch_shard_api::{ClusterHealth, ServerProblem};
 
+use crate::gateways::{GatewayView, failed_puts};
+use crate::health::sentence;
 use crate::shapes::{Level, PodList, PodStatus, Replica, ShardFault};
 
 /// This many of the worst faults are listed. The others are only counted.
@@ -26,14 +28,17 @@ pub enum PodSelection {
 /// Lists the pods, with their replicas of `streams` and the faults of these shards.
 pub fn list_pods(
     cluster: &ClusterHealth,
+    view: &GatewayView,
     streams: &[Arc<Stream>],
     selection: PodSelection,
     now: Timestamp,
 ) -> PodList {
+    let excused = view.excused_pods(cluster);
+    let mut failed_puts = failed_puts(cluster);
     let mut pods = BTreeMap::new();
     if selection == PodSelection::All {
         let all = cluster.pods.keys().chain(cluster.unreachable.keys());
-        pods.extend(all.map(|pod| (pod, pod_status(cluster, pod))));
+        pods.extend(all.map(|pod| (pod, pod_status(cluster, pod, &excused))));
     }
     let mut faults = Vec::new();
     for stream in streams {
@@ -44,12 +49,17 @@ pub fn list_pods(
             for voter in &health.voters {
                 let pod = pods
                     .entry(&voter.pod)
-                    .or_insert_with(|| pod_status(cluster, &voter.pod));
+                    .or_insert_with(|| pod_status(cluster, &voter.pod, &excused));
                 pod.replicas += 1;
                 pod.caught_up += u32::from(voter.state == VoterState::CaughtUp);
                 pod.leaders += u32::from(health.leader.as_ref() == Some(&voter.pod));
             }
-            faults.extend(problem(stream, shard, health).map(|problem| ShardFault {
+            let of_replicas = problem(stream, shard, health, &excused);
+            let both = of_replicas
+                .into_iter()
+                .chain(failed_puts.remove(&shard.uid));
+            let worst = both.min_by_key(|problem| !problem.is_error);
+            faults.extend(worst.map(|problem| ShardFault {
                 stream_name: stream.name.as_str().to_owned(),
                 shard_id: shard.id.to_string(),
                 level: if problem.is_error {
@@ -75,7 +85,12 @@ pub fn list_pods(
     faults.sort_by_key(|fault| Reverse(fault.level));
     let fault_count = faults.len() as u64;
     faults.truncate(FAULTS_MAX);
+    let mut problems = view.problems(cluster);
+    if selection == PodSelection::OfStreams && streams.is_empty() {
+        problems.clear();
+    }
     PodList {
+        problems,
         now: now.as_millis(),
         pods: pods.into_iter().map(|(_, pod)| pod).collect(),
         faults,
@@ -84,18 +99,31 @@ pub fn list_pods(
 }
 
 /// The status of a pod, before its replicas are counted.
-fn pod_status(cluster: &ClusterHealth, pod: &PodName) -> PodStatus {
+fn pod_status(cluster: &ClusterHealth, pod: &PodName, excused: &BTreeSet<&PodName>) -> PodStatus {
     let report = cluster.pods.get(pod);
     let (level, state) = match (report, cluster.unreachable.get(pod)) {
+        (None, _) if excused.contains(pod) => {
+            let state = "It answers the other pods, but this gateway may have its old address";
+            (Level::Warning, state.to_owned())
+        }
         (None, Some(why)) => (Level::Error, format!("Unreachable: {why}")),
         (None, None) => (Level::Error, "Unreachable".to_owned()),
         (Some(report), _) if report.is_unwritable => {
             (Level::Error, "Writes to its disk fail".to_owned())
         }
+        (Some(report), _) if report.is_disk_stalled => {
+            (Level::Error, format!("{pod} {}", VoterState::DiskStalled))
+        }
         (Some(report), _) if report.is_storage_low => {
             (Level::Error, "Its disk is almost full".to_owned())
         }
-        (Some(_), _) => (Level::Ok, "Healthy".to_owned()),
+        (Some(_), _) => {
+            let links = cluster.broken_links.iter().filter(|link| link.to == *pod);
+            match BrokenLink::describe_all(links) {
+                Some(links) => (Level::Warning, sentence(&links)),
+                None => (Level::Ok, "Healthy".to_owned()),
+            }
+        }
     };
     PodStatus {
         pod_name: pod.as_str().to_owned(),
@@ -126,18 +154,37 @@ pub(crate) fn replicas(cluster: &ClusterHealth, shard: &Shard) -> Vec<Replica> {
     replicas.collect()
 }
 
-pub(crate) fn shard_problems(catalog: &Snapshot, cluster: &ClusterHealth) -> Vec<ServerProblem> {
+pub(crate) fn shard_problems(
+    catalog: &Snapshot,
+    cluster: &ClusterHealth,
+    excused: &BTreeSet<&PodName>,
+) -> Vec<ServerProblem> {
     let mut problems = Vec::new();
     for stream in catalog.streams.values() {
         problems.extend(stream.shards.values().filter_map(|shard| {
-            Some(problem(stream, shard, cluster.shards.get(&shard.uid)?)?.in_shard(shard.uid))
+            let health = cluster.shards.get(&shard.uid)?;
+            Some(problem(stream, shard, health, excused)?.in_shard(shard.uid))
         }));
     }
     problems
 }
 
 /// The problem of a shard's replicas, if they have one. A full disk is reported as a problem of its pod.
-fn problem(stream: &Stream, shard: &Shard, health: &ShardHealth) -> Option<ServerProblem> {
+fn problem(
+    stream: &Stream,
+    shard: &Shard,
+    health: &ShardHealth,
+    excused: &BTreeSet<&PodName>,
+) -> Option<ServerProblem> {
+    let is_excused = |voter: &Voter| excused.contains(&voter.pod);
+    let mut lagging = health
+        .voters
+        .iter()
+        .filter(|voter| voter.state != VoterState::CaughtUp);
+    if !health.is_fully_replicated() && lagging.all(is_excused) {
+        return None;
+    }
+
     let effect = match stream.name.as_str() {
         TABLES_STREAM => "leases and checkpoints fail",
         QUEUES_STREAM => "receives and acknowledgements fail for the queues in this shard",

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use anabranch_domain::catalog::{Snapshot, Stream};
+use anabranch_domain::health::BrokenLink;
 use anabranch_domain::names::{QUEUES_STREAM, TABLES_STREAM};
 use anabranch_domain::{ShardId, ShardUid};
 use anabranch_shard_api::{KeyFile, ServerProblem};
 
+use crate::health::sentence;
 use crate::shapes::{Level, Problem, Screen};
 
 const TABLES_ADVICE: &str = "Pipes and consumers with lease tables store their positions there. Puts and gets of streams do not need \
@@ -18,14 +20,17 @@ const QUEUES_ADVICE: &str = "Queues store there which records are in flight, ack
     the volume if another pod has an intact replica, and otherwise restore a backup. If most volumes are lost, \
     `kubectl describe datastream -l anabranch.dev/internal` names the command that recovers from the others.";
 
+const LINK_ADVICE: &str = "Both ends run. Check what is between them: routes, NetworkPolicies, firewalls, the MTU and the certificates.";
+
 /// What is wrong outside the streams.
 pub(crate) struct Servers {
     /// The problems of pods and shards.
     pub(crate) problems: Vec<ServerProblem>,
-    /// The problems of the tables, the backup and the operator. Every stream has them: only the tables know which streams have consumers.
+    /// The problems of the gateways, the tables, the backup and the operator. Every stream has them: only the tables know which streams have consumers.
     pub(crate) shared: Vec<Problem>,
     /// The problems of the internal stream of the queues. Only streams with queues have them.
     pub(crate) of_queues: Vec<Problem>,
+    pub(crate) broken_links: BTreeSet<BrokenLink>,
 }
 
 /// A problem for each open shard of the streams whose key id has no key in `keys`.
@@ -182,11 +187,25 @@ pub(crate) fn with_problems(
             problems.push(problem(worst));
         }
     }
+    problems.extend(of_links(stream, &servers.broken_links));
     problems.extend(others);
     problems.extend(harmless);
     problems.extend(servers.shared.iter().cloned());
     problems.sort_by_key(|problem| std::cmp::Reverse(problem.level));
     problems
+}
+
+/// One problem for all broken links of the pods of `stream`.
+fn of_links(stream: &Stream, broken: &BTreeSet<BrokenLink>) -> Option<Problem> {
+    let pods = stream.shards.values().flat_map(|it| &it.replicas).collect();
+    let links = BrokenLink::describe_all(broken.iter().filter(|it| it.is_among(&pods)))?;
+    Some(Problem {
+        level: Level::Warning,
+        text: sentence(&links),
+        advice: LINK_ADVICE.to_owned(),
+        screen: Screen::Stream,
+        name: None,
+    })
 }
 
 fn text(server: &ServerProblem) -> String {
@@ -224,17 +243,17 @@ fn by_cause<'a>(
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use anabranch_domain::catalog::{Account, CreateStream, StreamBecameActive, StreamMode};
     use anabranch_domain::quota::Limits;
     use anabranch_domain::{StreamName, StreamUid, Timestamp};
 
     use super::*;
 
-    const SHARD: ShardUid = ShardUid::from_bits(1);
-    const NOW: Timestamp = Timestamp::from_secs(1_700_000_000);
+    pub(crate) const SHARD: ShardUid = ShardUid::from_bits(1);
+    pub(crate) const NOW: Timestamp = Timestamp::from_secs(1_700_000_000);
 
-    fn catalog() -> Snapshot {
+    pub(crate) fn catalog() -> Snapshot {
         let id = "000000000000".parse().expect("an account");
         let account = Account::new(id, "us-east-1".parse().expect("a region"));
         let name: StreamName = "clicks".parse().expect("a name");
@@ -261,6 +280,7 @@ mod tests {
             problems,
             shared: Vec::new(),
             of_queues: Vec::new(),
+            broken_links: BTreeSet::new(),
         };
         let own = Problem {
             level,

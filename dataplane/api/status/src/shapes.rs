@@ -502,6 +502,9 @@ pub struct PodList {
     pub faults: Vec<ShardFault>,
     /// The number of all of them.
     pub fault_count: u64,
+    /// What is wrong with gateways.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub problems: Vec<Problem>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

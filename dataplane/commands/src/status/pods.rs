@@ -35,6 +35,10 @@ pub(super) fn describe(list: &PodList) -> String {
     if left_out > 0 {
         parts.push(format!("… and {} more shards", group_digits(left_out)));
     }
+    for problem in &list.problems {
+        let level = level_prefix(problem.level);
+        parts.push(format!("{level}{}", stdout.field(&problem.text)));
+    }
     parts.join("\n\n")
 }
 

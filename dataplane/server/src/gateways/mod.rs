@@ -13,8 +13,8 @@ use anabranch_catalog::{Catalog, HandoverCatalog, StatusSource};
 use anabranch_channels::Channels;
 use anabranch_consumers::LagCache;
 use anabranch_gateway::{
-    CallRates, InvocationIds, Metrics, ResponseBudget, RoutineChanges, Services, Subscriptions,
-    TokenKeys, reseal_pipe_state, store_positions,
+    CallRates, FailedPuts, InvocationIds, Metrics, ResponseBudget, RoutineChanges, Services,
+    Subscriptions, TokenKeys, reseal_pipe_state, store_positions,
 };
 use anabranch_net::{RELOAD_INTERVAL, Source, WatchedFile};
 use anabranch_process::{Clock, Entropy, Tasks};
@@ -32,6 +32,7 @@ use crate::process::Process;
 
 /// How long a put waits for a reshard. Longer than any reshard takes, and shorter than the read timeout of every SDK.
 const PUT_TIME_LIMIT: Duration = Duration::from_secs(10);
+const FAULT_REPORT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Where a gateway finds streams, records and replicated state: in its own process, or in a cluster.
 pub struct Backend {
@@ -111,6 +112,7 @@ pub fn assemble(parts: ServiceParts, metrics: &Registry) -> anyhow::Result<Arc<S
         offers_tables: parts.offers_tables,
         calls: parts.calls,
         lags: LagCache::default(),
+        failed_puts: FailedPuts::default(),
         invocation_ids: InvocationIds::default(),
         routine_changes: RoutineChanges::default(),
         put_time_limit: PUT_TIME_LIMIT,
@@ -135,6 +137,20 @@ pub fn maintain_state(services: &Arc<Services>, tasks: &Tasks) {
 
     let resealing = reseal_pipe_state(Arc::clone(services), tasks.stop_token());
     tasks.spawn("pipe state encryption", resealing);
+}
+
+/// The name of this gateway's pod, which container runtimes use as its host name.
+pub(crate) fn own_name() -> String {
+    std::env::var("HOSTNAME").unwrap_or_else(|_| format!("process-{}", std::process::id()))
+}
+
+/// Makes the faults of this gateway known to the other gateways and the operator. Runs until dropped.
+pub(crate) async fn report_faults(services: Arc<Services>) {
+    loop {
+        let report = services.fault_report(own_name());
+        services.shards.report_faults(report).await;
+        tokio::time::sleep(FAULT_REPORT_INTERVAL).await;
+    }
 }
 
 /// Reads a file, and starts the task that reloads it when it changes.

@@ -14,7 +14,7 @@ use anabranch_status::shapes::{
     Pipe, PodList, ShardDetails, StreamDetails, StreamHistory, StreamList,
 };
 use anabranch_status::{
-    Audience, HistoryRange, KeyNames, PodSelection, Readers, Sources, VisibleQueue,
+    Audience, GatewayView, HistoryRange, KeyNames, PodSelection, Readers, Sources, VisibleQueue,
     consider_possible_consumers, describe_history, describe_shard, describe_stream, list_pods,
     list_streams,
 };
@@ -194,7 +194,8 @@ pub(super) async fn pods(services: &Services, access: &Access<'_>) -> PodList {
     } else {
         PodSelection::OfStreams
     };
-    list_pods(&health, &visible, selection, now)
+    let gateways = GatewayView::of(&*services.status);
+    list_pods(&health, &gateways, &visible, selection, now)
 }
 
 pub(super) async fn describe(

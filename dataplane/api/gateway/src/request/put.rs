@@ -111,7 +111,7 @@ pub(crate) fn kms() -> Text {
 
 /// The key that encrypts new records of `stream`. `None` if the stream is not encrypted. A missing key is an error, so
 /// that no record of an encrypted stream is stored as plain text.
-pub(crate) fn encryption_key(
+fn encryption_key(
     services: &Services,
     stream: &Stream,
 ) -> Result<Option<Arc<RecordKey>>, ApiError> {

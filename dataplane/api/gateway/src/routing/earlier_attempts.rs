@@ -9,11 +9,9 @@ use std::sync::Arc;
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::shard_state::{RecentCalls, StoredRun};
 use anabranch_domain::{SequenceNumber, ShardId, Timestamp};
-use anabranch_net::LogLimit;
 use anabranch_shard_api::Retry;
-use tracing::warn;
 
-use super::{Call, FAILURE_LOG_INTERVAL, Outcome, PutTracker};
+use super::{Call, Outcome, PutTracker};
 use crate::services::Services;
 
 /// A shard that may have stored pending records.
@@ -50,10 +48,6 @@ pub(super) async fn look_up(
             Ok(runs) => stored.extend(outcomes_of(stream, shard, &runs, tracker)),
             Err(_) if shard.status.is_closed() && !waits_for_closed => {}
             Err(error) if !shard.status.is_closed() && error.retry() == Retry::Never => {
-                static FAILURES: LogLimit = LogLimit::every(FAILURE_LOG_INTERVAL);
-                if let Some(unlogged) = FAILURES.count() {
-                    warn!(stream = %stream.name, shard = %shard.id, %error, unlogged, "lookup of a retried call failed");
-                }
                 failed.insert(shard.id);
             }
             Err(_) => waiting.extend(open),

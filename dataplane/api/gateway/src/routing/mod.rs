@@ -21,7 +21,6 @@ use std::time::Duration;
 use anabranch_domain::catalog::Stream;
 use anabranch_domain::shard_state::AppendToken;
 use anabranch_domain::{Backoff, SequenceNumber, ShardId, Timestamp};
-use anabranch_net::LogLimit;
 pub(crate) use anabranch_shard_api::KeyedRecord;
 use anabranch_shard_api::{
     AppendError, Appended, Attempt, CallAttempt, Put, PutPart, ReceivedAttempt, Retry,
@@ -32,7 +31,6 @@ pub(crate) use invocation::Sender;
 pub use invocation::{Invocation, InvocationIds};
 pub(crate) use put_tracker::{Outcome, PutTracker};
 use tokio::time::{Instant, timeout_at};
-use tracing::warn;
 
 use self::running_put::RunningPut;
 use crate::services::Services;
@@ -41,8 +39,6 @@ use crate::services::Services;
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(20);
 /// The longest pause, and so the longest delay until a put reaches a restarted pod.
 const RETRY_PAUSE_MAX: Duration = Duration::from_millis(320);
-/// The time between warnings about failed puts. A full disk fails every shard of every call.
-const FAILURE_LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The stream was deleted during the put, together with its records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -165,7 +161,7 @@ async fn attempt(
             {
                 unclear.push(part);
             }
-            Some(appended) => set_outcome(stream, &part, appended, tracker, &mut counts),
+            Some(appended) => set_outcome(&part, appended, tracker, &mut counts),
         }
     }
     counts.add_to_metrics(services, stream);
@@ -268,7 +264,6 @@ fn set_throttled(
 }
 
 fn set_outcome(
-    stream: &Stream,
     part: &PutPart,
     appended: Result<Appended, AppendError>,
     tracker: &mut PutTracker,
@@ -295,10 +290,6 @@ fn set_outcome(
             tracker.put_back(part.places.iter().copied());
         }
         Err(failed) => {
-            static FAILURES: LogLimit = LogLimit::every(FAILURE_LOG_INTERVAL);
-            if let Some(unlogged) = FAILURES.count() {
-                warn!(stream = %stream.name, shard = %shard.id, records = part.places.len(), %failed, unlogged, "append failed");
-            }
             let outcome = match (failed, part.attempt) {
                 // If the attempt is repeated, the earlier one may have written the records.
                 (AppendError::StorageLow, Attempt::First) => Outcome::StorageLow,

@@ -32,10 +32,27 @@ impl RunningPut<'_> {
     }
 
     fn note_failures(&self) {
-        let records = self.tracker.unsuccessful().count();
-        if records > 0 {
-            let metrics = &self.services.metrics.streams;
-            metrics.count_failed(&self.stream.name, records);
+        let Self {
+            services,
+            stream,
+            tracker,
+            ..
+        } = self;
+        let Some(first) = tracker.unsuccessful().next() else {
+            return;
+        };
+        let records = tracker.unsuccessful().count();
+        services.metrics.streams.count_failed(&stream.name, records);
+
+        // After a reshard, the error can be that of a parent. A child has a higher ID than its parents.
+        let cause = tracker
+            .errors()
+            .iter()
+            .rev()
+            .filter_map(|(id, error)| Some((stream.shards.get(id)?, error)))
+            .min_by_key(|(shard, _)| !shard.range.contains(first.hash_key));
+        if let Some((shard, error)) = cause {
+            services.failed_puts.note(stream, shard, records, error);
         }
     }
 }
@@ -88,6 +105,8 @@ mod tests {
         let put = super::super::put(&services, None, Producer::Other, &stream, None, records(2));
         assert_eq!(put.await, Ok(vec![Outcome::Failed; 2]));
         assert_eq!(counted(&services), 2);
+        let shard = stream.shards[&ShardId::FIRST].uid;
+        assert_eq!(services.failed_puts.shards(), [shard].into());
     }
 
     #[tokio::test(start_paused = true)]

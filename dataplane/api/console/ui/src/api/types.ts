@@ -295,6 +295,7 @@ export type PodList = {
   Pods: Pod[];
   Faults: { StreamName: string; ShardId: string; Level: Level; Text: string }[];
   FaultCount: number;
+  Problems?: Problem[];
 };
 
 export type Backup = { AgeSeconds: number | null; CheckAgeSeconds: number | null; Error: string | null };

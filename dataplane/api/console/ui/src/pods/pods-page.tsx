@@ -7,6 +7,7 @@ import { Heading } from '../components/heading';
 import { LevelMark } from '../components/level';
 import { bytes, count, shortShardId } from '../format';
 import { to } from '../router';
+import { Problems } from '../stream/problems';
 
 const INTERNAL_PREFIX = 'anabranch.internal.';
 const INTERNAL_TITLES: Record<string, string> = {
@@ -21,6 +22,7 @@ export function PodsPage() {
       <Heading title="Pods" />
       {error && <ErrorNotice error={error} />}
       {data?.Pods.length === 0 && <p class="empty">There is no shard pod that you may see. A single server has none.</p>}
+      <Problems stream="" problems={data?.Problems ?? []} />
       <div class="column">
         {data && data.Pods.length > 0 && <PodTable pods={data.Pods} />}
         {data && data.FaultCount > 0 && <Faults list={data} />}

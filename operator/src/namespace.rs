@@ -351,7 +351,7 @@ impl Namespace {
         let pod_name = &self.process.options.pod_name;
         let (events, send_events) =
             EventRecorder::new(client.clone(), pod_name, tasks.shutdown.clone());
-        let pods = ShardPods::with_connector(
+        let pods = ShardPods::relaying(
             connector_for(self.tls.as_ref()),
             PodAddresses::Known(Arc::clone(addresses)),
         );

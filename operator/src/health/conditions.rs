@@ -3,10 +3,12 @@
 use std::collections::BTreeSet;
 
 use anabranch_crds::Time;
-use anabranch_crds::condition::{Condition, ConditionType, ConditionUpdate, Reason, find, record};
-use anabranch_domain::health::{VoterState, Writes};
+use anabranch_crds::condition::{
+    Condition, ConditionStatus, ConditionType, ConditionUpdate, Reason, find, record,
+};
+use anabranch_domain::health::{BrokenLink, VoterState, Writes};
 
-use super::{ObservedShard, ShardWithFactor};
+use super::{HealthReport, ObservedShard, ShardWithFactor};
 
 /// Shards or pods named in a message. More are counted.
 const NAMED_MAX: usize = 20;
@@ -97,6 +99,35 @@ pub(crate) fn under_replication<'a>(
     Some(format!(
         "too few replicas are reachable and caught up: {counts} ({cause}). Keep the other pods and their volumes until this ends"
     ))
+}
+
+/// Describes the broken links of the pods of `shards`. `None` if there is none.
+pub(crate) fn broken_links<'a>(
+    shards: impl Iterator<Item = &'a ObservedShard>,
+    report: &HealthReport,
+) -> Option<String> {
+    if report.broken_links.is_empty() {
+        return None;
+    }
+    let pods = shards
+        .flat_map(|observed| &observed.shard.replicas)
+        .collect();
+    let links = report.broken_links.iter().filter(|it| it.is_among(&pods));
+    BrokenLink::describe_all(links)
+}
+
+/// Adds the result of [`broken_links`] to the condition `Degraded`. Another fault keeps its reason.
+pub(crate) fn with_links(degraded: ConditionUpdate, links: Option<&str>) -> ConditionUpdate {
+    let Some(links) = links else {
+        return degraded;
+    };
+    if degraded.status == ConditionStatus::True {
+        let text = format!("{links}; {}", degraded.message);
+        ConditionUpdate::holds(degraded.kind, degraded.reason, text)
+    } else {
+        let text = format!("{links}: check the network between their nodes");
+        ConditionUpdate::holds(degraded.kind, Reason::BrokenLink, text)
+    }
 }
 
 /// The conditions of a `Shard` object. `Degraded` is left out while a voter has a fault that has not lasted yet.

@@ -126,8 +126,12 @@ impl Observer {
         self.awaiting.extend(children);
     }
 
+    pub(crate) fn report_of(&mut self, ordinal: u64) -> &mut PodReport {
+        self.pods.get_mut(&pod(ordinal)).expect("a pod")
+    }
+
     pub(crate) fn replica(&mut self, ordinal: u64) -> &mut ReplicaReport {
-        let report = self.pods.get_mut(&pod(ordinal)).expect("a pod");
+        let report = self.report_of(ordinal);
         let replica = report.replicas.get_mut(&SHARD).and_then(Option::as_mut);
         replica.expect("a replica")
     }

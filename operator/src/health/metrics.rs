@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anabranch_domain::health::Writes;
 use parking_lot::Mutex;
-use prometheus::{IntGaugeVec, Opts, Registry};
+use prometheus::{IntGauge, IntGaugeVec, Opts, Registry};
 
 use super::ShardWithFactor;
 
@@ -14,6 +14,7 @@ pub struct HealthMetrics {
     under_replicated: IntGaugeVec,
     unavailable: IntGaugeVec,
     lost: IntGaugeVec,
+    pub(super) broken_links: IntGauge,
     /// The streams that have series.
     streams: Arc<Mutex<BTreeSet<String>>>,
 }
@@ -37,8 +38,13 @@ impl HealthMetrics {
             under_replicated: IntGaugeVec::new(under_replicated, labels)?,
             unavailable: IntGaugeVec::new(unavailable, labels)?,
             lost: IntGaugeVec::new(lost, labels)?,
+            broken_links: IntGauge::new(
+                "anabranch_operator_broken_links",
+                "Network links that do not work, between two shard pods or from a gateway to a shard pod",
+            )?,
             streams: Arc::default(),
         };
+        registry.register(Box::new(metrics.broken_links.clone()))?;
         for gauge in metrics.gauges() {
             registry.register(Box::new(gauge.clone()))?;
         }

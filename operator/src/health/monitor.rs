@@ -196,9 +196,9 @@ impl HealthMonitor {
             })
         }
         self.latest.send_if_modified(|latest| {
-            let is_same = latest
-                .as_ref()
-                .is_some_and(|previous| faults(previous).eq(faults(&report)));
+            let is_same = latest.as_ref().is_some_and(|previous| {
+                faults(previous).eq(faults(&report)) && previous.broken_links == report.broken_links
+            });
             *latest = Some(Arc::new(report));
             !is_same
         });

@@ -119,6 +119,8 @@ impl HealthPublisher {
     }
 
     fn update_metrics(&self, report: &HealthReport) {
+        let links = i64::try_from(report.broken_links.len()).unwrap_or(i64::MAX);
+        self.metrics.broken_links.set(links);
         let factors = self.context.catalog.replicas().replication_factors();
         let shards = report.shards.values();
         self.metrics.update(

@@ -5,7 +5,9 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use anabranch_domain::catalog::Shard;
-use anabranch_domain::health::{PodReport, ReportIndex, ShardHealth, Writes};
+use anabranch_domain::health::{
+    BrokenLink, PodReport, ReportIndex, ShardHealth, VoterState, Writes,
+};
 use anabranch_domain::{PodName, ReplicaId, ShardUid, StreamName};
 use anabranch_shard_api::ClusterHealth;
 
@@ -19,6 +21,8 @@ pub struct HealthReport {
     pub unreachable: BTreeSet<PodName>,
     /// The pods whose last answer reported an almost full disk, also if they have not answered since.
     pub low_disks: BTreeSet<PodName>,
+    /// The links that have been broken for longer than a restarted pod takes to reconnect.
+    pub broken_links: BTreeSet<BrokenLink>,
     pub shards: BTreeMap<ShardUid, ObservedShard>,
     /// Shards that are newer than an answer of one of their pods, so that nothing is known about them yet.
     pub unobserved: Vec<UnobservedShard>,
@@ -140,6 +144,21 @@ impl HealthReport {
 
     pub fn is_reachable(&self, pod: &PodName) -> bool {
         self.pods.contains_key(pod)
+    }
+
+    /// The pods that answer the operator but do not work, each with its fault.
+    pub fn faulty_pods(&self) -> BTreeMap<&PodName, VoterState> {
+        let degraded = self.shards.values().filter(|shard| shard.has_lasting_fault);
+        let cut_off = degraded
+            .flat_map(|shard| &shard.health.voters)
+            .filter(|voter| voter.state == VoterState::Disconnected)
+            .map(|voter| (&voter.pod, voter.state));
+        let stalled = self
+            .pods
+            .iter()
+            .filter(|(_, report)| report.is_disk_stalled)
+            .map(|(pod, _)| (pod, VoterState::DiskStalled));
+        cut_off.chain(stalled).collect()
     }
 
     /// The shards that would be left without a caught-up majority if `pod` stopped. Empty if it may stop.

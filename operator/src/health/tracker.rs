@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 use anabranch_domain::catalog::{Handover, Shard, ShardStatus, Snapshot, Stream};
 use anabranch_domain::health::{
-    PodReport, ShardHealth, ShardQuestion, VoterState, Writes, assess, has_logs, shards_with_logs,
+    BrokenLink, PodReport, ShardHealth, ShardQuestion, VoterState, Writes, assess, broken_links,
+    has_logs, shards_with_logs,
 };
 use anabranch_domain::{PodName, ShardId, ShardUid, StreamName, Timestamp};
 
@@ -16,6 +17,8 @@ use super::{HandoverState, HealthReport, ObservedShard, UnobservedShard};
 /// A fault reaches conditions and metrics after this time. An election or one late answer is over
 /// by then.
 const LASTING: Duration = Duration::from_secs(3);
+/// A broken link does so after this time. The links to a restarted pod work again by then.
+const LINK_LASTING: Duration = Duration::from_secs(8);
 /// An ordinary handover from a closed parent to its children is over by then. Puts wait for it, and fail soon after.
 const HANDOVER_TIME_MAX: Duration = Duration::from_secs(6);
 /// A voter has at least this long to apply a committed record.
@@ -84,6 +87,7 @@ pub(super) struct Tracker {
     ordinals: VecDeque<RoundOrdinals>,
     faults: HashMap<ShardUid, Faults>,
     low_disks: BTreeSet<PodName>,
+    broken_since: BTreeMap<BrokenLink, Instant>,
 }
 
 impl Tracker {
@@ -178,6 +182,7 @@ impl Tracker {
             }
         }
 
+        report.broken_links = self.lasting_links(broken_links(&index), now);
         report.shards = shards.into_iter().collect();
         report.unobserved = unobserved;
         self.faults = all_faults;
@@ -187,6 +192,20 @@ impl Tracker {
         });
         self.ordinals.retain(|round| round.at + ORDINALS_KEPT > now);
         report
+    }
+
+    /// Notes the links that are `broken` now, and returns those whose fault has lasted.
+    fn lasting_links(
+        &mut self,
+        mut broken: BTreeSet<BrokenLink>,
+        now: Instant,
+    ) -> BTreeSet<BrokenLink> {
+        self.broken_since.retain(|link, _| broken.contains(link));
+        broken.retain(|link| {
+            let since = self.broken_since.entry(link.clone()).or_insert(now);
+            *since + LINK_LASTING <= now
+        });
+        broken
     }
 
     /// Whether a shard of `stream` has neither been seen to accept writes, nor had a lasting fault.
@@ -211,6 +230,7 @@ impl Tracker {
             pods: BTreeMap::new(),
             unreachable: BTreeSet::new(),
             low_disks: self.low_disks.clone(),
+            broken_links: BTreeSet::new(),
             shards: BTreeMap::new(),
             unobserved: Vec::new(),
             awaiting: BTreeSet::new(),

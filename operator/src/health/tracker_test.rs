@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use anabranch_domain::health::Writes;
+use anabranch_domain::health::{VoterState, Writes};
 
 use super::fixture::{Observer, SHARD, empty_catalog, pod};
 
@@ -89,5 +89,21 @@ fn a_shard_that_is_newer_than_the_answers_is_not_lost() {
     assert_eq!(
         report.blockers(&pod(0)),
         ["clicks/shardId-000000000000: not observed yet"]
+    );
+}
+
+#[test]
+fn a_pod_is_faulty_if_its_disk_hangs_or_it_stays_cut_off() {
+    let mut observer = Observer::new();
+    observer.report_of(0).silent_peers.insert(pod(2));
+    assert!(observer.rounds(1).faulty_pods().is_empty());
+    assert_eq!(
+        observer.rounds(2).faulty_pods(),
+        [(&pod(2), VoterState::Disconnected)].into()
+    );
+    observer.report_of(2).is_disk_stalled = true;
+    assert_eq!(
+        observer.rounds(1).faulty_pods(),
+        [(&pod(2), VoterState::DiskStalled)].into()
     );
 }

@@ -314,6 +314,7 @@ impl PodHealthTracker {
             candidates.all.push(Candidate {
                 node: facts.node().cloned(),
                 zone: observed.zones.get(&name).cloned(),
+                is_faulty: false,
                 is_steady: has_lasted(up_for, timeouts.rebalance_after),
                 may_have_logs: match health {
                     PodHealth::Up => facts.has_logs(),
@@ -359,6 +360,7 @@ pub(super) fn foreign_candidates<'a>(
             node: found.and_then(|known| known.node.clone()),
             zone: found.and_then(|known| known.zone.clone()),
             health: found.map_or(PodHealth::Unreachable, |known| known.health),
+            is_faulty: false,
             is_steady: false,
             may_have_logs: true,
             volume: None,

@@ -101,6 +101,7 @@ impl Fleet {
                 node: zone.map(|_| ordinal.to_string()),
                 zone: zone.map(|zone| zone.to_string()),
                 health,
+                is_faulty: false,
                 is_steady: health == PodHealth::Up,
                 may_have_logs: false,
                 volume: None,

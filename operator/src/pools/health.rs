@@ -39,7 +39,7 @@ impl PoolController {
                 .filter_map(|shard| Some(shard.with_factor(*factors.get(&shard.stream)?)));
 
             let now = Time::from_millis(SystemClock.now().as_millis())?;
-            let mut conditions = with_health(&previous, &shards.collect::<Vec<_>>(), now);
+            let mut conditions = with_health(&previous, &shards.collect::<Vec<_>>(), &report, now);
             if let Some(update) = self.failure(&name, &conditions) {
                 amend(&mut conditions, update, now);
             }

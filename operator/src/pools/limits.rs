@@ -7,6 +7,7 @@ use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason};
 use super::observe::ObservedPool;
 use super::placement::{PodHealth, Zones};
 use super::plan::Plan;
+use crate::health::conditions::list;
 
 /// Describes the problem if the pool's maximum number of pods is below a replication factor.
 pub(super) fn lack_of_pods(observed: &ObservedPool) -> Option<String> {
@@ -28,6 +29,22 @@ pub(super) fn limit(observed: &ObservedPool, plan: &Plan) -> String {
         return "new pods are starting".to_owned();
     }
 
+    let staying = plan
+        .pool
+        .candidates
+        .iter()
+        .take(plan.pool.target_pods as usize);
+    let away = staying.filter(|pod| matches!(pod.health, PodHealth::Unreachable | PodHealth::Lost));
+    let advice = growth_advice(plan);
+    match list(away.map(|candidate| candidate.pod.to_string())).as_str() {
+        "" => advice,
+        pods => {
+            format!("bring back the unreachable pods ({pods}). If that is not enough, {advice}")
+        }
+    }
+}
+
+fn growth_advice(plan: &Plan) -> String {
     let advice =
         "increase maxReplicas (or replicas), shardsPerPod or storage.size of this ShardPool";
     if !Zones::of(&plan.pool).is_rule_in_force() {

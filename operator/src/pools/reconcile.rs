@@ -82,7 +82,15 @@ impl PoolController {
         let no_disks = BTreeMap::new();
         let disks = report.map_or(&no_disks, |report| &report.disks);
         let mut pod_health = self.pod_health.lock();
-        pod_health.candidates(observed, disks, self.timeouts, Instant::now())
+        let mut candidates = pod_health.candidates(observed, disks, self.timeouts, Instant::now());
+        if let Some(health) = self.context.health.latest() {
+            let faulty = health.faulty_pods();
+            for candidate in &mut candidates.all {
+                candidate.is_faulty = faulty.contains_key(&candidate.pod);
+                candidate.is_steady &= !candidate.is_faulty;
+            }
+        }
+        candidates
     }
 
     /// `all` has the pods of every pool, because a stream can arrive from any.

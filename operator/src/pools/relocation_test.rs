@@ -197,6 +197,7 @@ fn up(pod: PodName) -> Candidate {
         node: Some(pod.to_string()),
         zone: None,
         health: PodHealth::Up,
+        is_faulty: false,
         is_steady: false,
         may_have_logs: false,
         volume: None,

@@ -15,7 +15,9 @@ use super::limits::{lack_of_pods, scaling_limited};
 use super::observe::ObservedPool;
 use super::placement::{PlacedShard, ShardStage};
 use super::plan::{Moves, Plan};
-use crate::health::conditions::{amend, list, not_ready, under_replication};
+use crate::health::conditions::{
+    amend, broken_links, list, not_ready, under_replication, with_links,
+};
 use crate::health::{HealthReport, ShardWithFactor};
 use crate::resources::{selector_text, set_name};
 use crate::rollouts::{Rollout, is_ready};
@@ -252,7 +254,7 @@ fn not_degraded() -> ConditionUpdate {
 struct ShardFaults {
     /// `Ready=False`, if shards have no leader. Kubernetes notices that late or never.
     not_ready: Option<ConditionUpdate>,
-    /// `Degraded=True`, if shards lack replicas.
+    /// `Degraded=True`, if shards lack replicas or links are broken.
     degraded: Option<ConditionUpdate>,
 }
 
@@ -273,7 +275,7 @@ fn shard_faults(observed: &ObservedPool, health: Option<&HealthReport>) -> Shard
         };
         return ShardFaults {
             not_ready: kept(Reason::NoLeader).or_else(|| kept(Reason::DiskLost)),
-            degraded: kept(Reason::UnderReplicated),
+            degraded: kept(Reason::UnderReplicated).or_else(|| kept(Reason::BrokenLink)),
         };
     };
 
@@ -282,11 +284,16 @@ fn shard_faults(observed: &ObservedPool, health: Option<&HealthReport>) -> Shard
         .iter()
         .filter_map(|placed| Some(report.shards.get(&placed.shard)?.with_factor(placed.factor)));
     let status = observed.pool.status.as_ref();
-    faults_of(shards, status.map_or(&[], |status| &status.conditions))
+    faults_of(
+        shards,
+        report,
+        status.map_or(&[], |status| &status.conditions),
+    )
 }
 
 fn faults_of<'a>(
     shards: impl Iterator<Item = ShardWithFactor<'a>> + Clone,
+    report: &HealthReport,
     before: &[Condition],
 ) -> ShardFaults {
     // Full disks are a condition of the streams.
@@ -300,9 +307,16 @@ fn faults_of<'a>(
         .any(|observed| !observed.shard.health.is_fully_replicated());
     let continued = find(before, ConditionType::Degraded)
         .filter(|it| has_fault && it.reason == Reason::UnderReplicated);
-    let degraded = under_replication(shards)
-        .or_else(|| Some(continued?.message.clone()))
-        .map(|text| ConditionUpdate::holds(ConditionType::Degraded, Reason::UnderReplicated, text));
+    let links = broken_links(shards.clone().map(|observed| observed.shard), report);
+    let lacking = |text: String| {
+        ConditionUpdate::holds(ConditionType::Degraded, Reason::UnderReplicated, text)
+    };
+    let degraded = match (under_replication(shards), continued, links.as_deref()) {
+        (Some(text), _, links) => Some(with_links(lacking(text), links)),
+        (None, Some(stored), _) => Some(lacking(stored.message.clone())),
+        (None, None, None) => None,
+        (None, None, links) => Some(with_links(not_degraded(), links)),
+    };
     ShardFaults {
         not_ready: not_ready(&leaderless.collect::<Vec<_>>()),
         degraded,
@@ -329,9 +343,10 @@ fn pods_are_ready(ready: u32, pods: u32) -> ConditionUpdate {
 pub(super) fn with_health(
     status: &ShardPoolStatus,
     shards: &[ShardWithFactor<'_>],
+    report: &HealthReport,
     now: Time,
 ) -> Vec<Condition> {
-    let faults = faults_of(shards.iter().copied(), &status.conditions);
+    let faults = faults_of(shards.iter().copied(), report, &status.conditions);
     let reason = |kind| find(&status.conditions, kind).map(|condition| condition.reason);
     let mut conditions = status.conditions.clone();
     if let Some(Reason::AsExpected | Reason::NoLeader | Reason::DiskLost) =
@@ -343,7 +358,9 @@ pub(super) fn with_health(
         amend(&mut conditions, ready, now);
     }
 
-    if let Some(Reason::NotDetected | Reason::UnderReplicated) = reason(ConditionType::Degraded) {
+    if let Some(Reason::NotDetected | Reason::UnderReplicated | Reason::BrokenLink) =
+        reason(ConditionType::Degraded)
+    {
         amend(
             &mut conditions,
             faults.degraded.unwrap_or_else(not_degraded),

@@ -2,7 +2,8 @@ use anabranch_crds::{ShardPool, ShardPoolSpec};
 use serde_json::json;
 
 use super::super::candidates::Candidates;
-use super::super::placement::{Occupancy, Traffic};
+use super::super::limits::limit;
+use super::super::placement::{Occupancy, PodHealth, Traffic, moves_test};
 use super::super::plan::{PoolHistory, plan};
 use super::*;
 use crate::health::fixture::{Observer, SHARD, pod};
@@ -87,7 +88,12 @@ fn a_pool_with_ready_pods_is_ready_unless_a_shard_has_lost_its_majority() {
     assert_eq!(reason(&after, ConditionType::Ready), Reason::DiskLost);
 
     let amended = |status, report: &HealthReport| {
-        with_health(status, &[report.shards[&SHARD].with_factor(3)], now())
+        with_health(
+            status,
+            &[report.shards[&SHARD].with_factor(3)],
+            report,
+            now(),
+        )
     };
     assert_eq!(amended(&before, &lost), after.conditions);
     assert_eq!(amended(&after, &healthy), before.conditions);
@@ -204,4 +210,42 @@ fn a_name_that_gets_no_pods_is_reported() {
     let status = status_after(&"a".repeat(47), &[outcome]);
     let reconciled = find(&status.conditions, ConditionType::Reconciled).expect("a condition");
     assert!(reconciled.message.contains("at most 45 characters"));
+}
+
+#[test]
+fn a_broken_link_degrades_the_pool_until_it_works() {
+    let observed = pool_in(&["a", "b", "c"]);
+    let mut monitor = Observer::new();
+    let healthy = monitor.rounds(1);
+    monitor.report_of(1).silent_peers.insert(pod(2));
+    let status = status_of(&observed, &monitor.rounds(5));
+    let degraded = find(&status.conditions, ConditionType::Degraded).expect("a condition");
+    assert_eq!(degraded.reason, Reason::BrokenLink);
+    assert!(degraded.message.starts_with("the link from p-1 to p-2"));
+    let shards = [healthy.shards[&SHARD].with_factor(3)];
+    assert_eq!(
+        with_health(&status, &shards, &healthy, now()),
+        status_of(&observed, &healthy).conditions
+    );
+}
+
+#[test]
+fn a_pool_without_room_names_the_pods_that_do_not_answer() {
+    let observed = empty_pool("p");
+    let mut plan = plan(
+        &observed,
+        &Candidates::default(),
+        Vec::new(),
+        PoolHistory::default(),
+    );
+    plan.pool = moves_test::pool(Vec::new(), 3);
+    assert!(limit(&observed, &plan).starts_with("increase maxReplicas"));
+    for health in [PodHealth::Unreachable, PodHealth::Lost] {
+        plan.pool.candidates[1].health = health;
+        let text = limit(&observed, &plan);
+        assert!(
+            text.contains(plan.pool.candidates[1].pod.as_str()),
+            "{text}"
+        );
+    }
 }

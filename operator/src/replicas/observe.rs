@@ -3,7 +3,7 @@
 //! The reports are seconds old, so they only select shards. A step asks the pods again before it changes anything.
 
 use anabranch_domain::catalog::Shard;
-use anabranch_domain::health::{ReportIndex, VoterState};
+use anabranch_domain::health::{BrokenLink, LinkSource, ReportIndex, VoterState};
 use anabranch_domain::{PodName, ReplicaId, ShardUid};
 
 use super::plan::{ShardDisk, ShardDisks};
@@ -77,12 +77,36 @@ pub(super) fn is_single_and_in_place(
     disks.keys().chain(known_voters).all(|pod| pod == assigned)
 }
 
-/// The voters of `shard` that are not caught up.
+/// The voters of `shard` that are not caught up, or that would leave another voter behind if they led.
 pub(super) fn lagging_voters(shard: ShardUid, report: &HealthReport) -> Vec<PodName> {
     let observed = report.shards.get(&shard).into_iter();
-    observed
-        .flat_map(|observed| &observed.health.voters)
-        .filter(|voter| voter.state != VoterState::CaughtUp)
+    let voters = observed.flat_map(|observed| &observed.health.voters);
+    let has_broken_link = |pod: &PodName| {
+        voters.clone().any(|other| {
+            report.broken_links.contains(&BrokenLink {
+                from: LinkSource::ShardPod(pod.clone()),
+                to: other.pod.clone(),
+            })
+        })
+    };
+    voters
+        .clone()
+        .filter(|voter| voter.state != VoterState::CaughtUp || has_broken_link(&voter.pod))
         .map(|voter| voter.pod.clone())
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::health::fixture::{Observer, SHARD, pod};
+
+    #[test]
+    fn a_pod_with_a_broken_link_or_a_hanging_disk_counts_as_lagging() {
+        let mut observer = Observer::new();
+        observer.report_of(1).silent_peers.insert(pod(2));
+        assert_eq!(lagging_voters(SHARD, &observer.rounds(5)), [pod(1)]);
+        observer.report_of(2).is_disk_stalled = true;
+        assert_eq!(lagging_voters(SHARD, &observer.rounds(1)), [pod(2)]);
+    }
 }

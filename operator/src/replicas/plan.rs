@@ -47,7 +47,7 @@ pub(super) struct Group<'a> {
     pub(super) leader: &'a PodName,
     /// As the leader reports them.
     pub(super) voters: &'a [ReplicaId],
-    /// The voters that are known not to be caught up.
+    /// The voters that are known not to be caught up, or have a broken link to another voter.
     pub(super) lagging: &'a [PodName],
     pub(super) disks: &'a ShardDisks,
 }

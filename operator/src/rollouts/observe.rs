@@ -36,6 +36,7 @@ pub(crate) fn rollout_pods(
     let ordinals = 0..set.spec.replicas.unwrap_or(0);
     let names = ordinals.map_while(|ordinal| format!("{}-{ordinal}", set.name_any()).parse().ok());
     let by_name: HashMap<_, _> = pods.iter().map(|pod| (pod.name_any(), pod)).collect();
+    let faulty = health.faulty_pods();
     let observe = |name: PodName| {
         let pod = by_name.get(name.as_str()).copied();
         let is_outdated = |pod: &Pod| current.is_some() && pod.labels().get(REVISION) != current;
@@ -51,6 +52,7 @@ pub(crate) fn rollout_pods(
             },
             is_outdated: pod.is_some_and(is_outdated),
             is_reachable: health.is_reachable(&name),
+            fault: faulty.get(&name).copied(),
             is_incompatible: is_incompatible(
                 pod.and_then(|pod| pod.spec.as_ref()),
                 set.spec.template.spec.as_ref(),

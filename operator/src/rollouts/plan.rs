@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use anabranch_domain::PodName;
+use anabranch_domain::health::VoterState;
 
 /// The state of a pod according to Kubernetes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,6 +25,8 @@ pub(crate) struct RolloutPod {
     pub(crate) is_outdated: bool,
     /// The pod answers the operator.
     pub(crate) is_reachable: bool,
+    /// Why the pod does not work although it answers.
+    pub(crate) fault: Option<VoterState>,
     /// The pod requires TLS and the template has none, or the reverse. Gateways cannot reach such a pod either.
     pub(crate) is_incompatible: bool,
     /// Its replicas are replaced on other pods.
@@ -37,7 +40,7 @@ pub(crate) struct RolloutPod {
 
 impl RolloutPod {
     fn is_healthy(&self) -> bool {
-        self.state == PodState::Ready && self.is_reachable
+        self.state == PodState::Ready && self.is_reachable && self.fault.is_none()
     }
 
     /// Whether the pod still needs a restart.
@@ -62,7 +65,10 @@ impl RolloutPod {
             PodState::Missing => return Step::AwaitCreation(pod.clone()),
             PodState::Terminating => format!("pod {pod} is terminating"),
             PodState::NotReady => format!("pod {pod} is not ready"),
-            PodState::Ready => format!("pod {pod} does not answer the operator"),
+            PodState::Ready => match self.fault {
+                Some(fault) => format!("pod {pod} {fault}"),
+                None => format!("pod {pod} does not answer the operator"),
+            },
         };
         Step::Wait(text)
     }

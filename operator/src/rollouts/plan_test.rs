@@ -16,6 +16,7 @@ fn pods(descriptions: &[&str]) -> Vec<RolloutPod> {
             name: format!("p-{ordinal}").parse().expect("a name"),
             is_outdated: has("old"),
             is_reachable: has("answering") || (state.is_none() && !has("silent")),
+            fault: has("hanging").then_some(VoterState::DiskStalled),
             is_incompatible: has("plain"),
             is_lost: has("lost"),
             is_spare: has("spare"),
@@ -139,4 +140,12 @@ fn a_pod_without_data_holds_up_a_rollout_only_if_it_shows_that_the_template_is_b
     }
     assert_eq!(restarted(&["old", "old", "spare stuck"]), None);
     assert_eq!(restarted(&["old", "", "spare stuck"]), Some(0));
+}
+
+#[test]
+fn a_ready_pod_that_does_not_work_is_awaited_or_restarted_first() {
+    let waiting = Step::Wait("pod p-2 has a hanging disk".to_owned());
+    assert_eq!(step(&["old", "old", "hanging"]), waiting);
+    assert_eq!(step(&["new", "new", "hanging"]), waiting);
+    assert_eq!(restarted(&["old hanging", "old", "old"]), Some(0));
 }

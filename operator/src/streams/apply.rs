@@ -321,7 +321,11 @@ fn observed_health(
     health.pool_problem = problem
         // The stream reports its own shards, and not those of its neighbours.
         .filter(|condition| {
-            condition.status == ConditionStatus::True && condition.reason != Reason::UnderReplicated
+            condition.status == ConditionStatus::True
+                && !matches!(
+                    condition.reason,
+                    Reason::UnderReplicated | Reason::BrokenLink
+                )
         })
         .map(|condition| PoolProblem {
             reason: condition.reason,

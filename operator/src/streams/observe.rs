@@ -6,7 +6,7 @@ use anabranch_domain::catalog::{Shard, ShardStatus, Stream};
 use anabranch_domain::health::Writes;
 
 use super::status::ObservedHealth;
-use crate::health::conditions::{list, not_ready, under_replication};
+use crate::health::conditions::{broken_links, list, not_ready, under_replication};
 use crate::health::{HandoverState, HealthReport, ObservedShard};
 
 pub(super) fn stream_health(stream: &Stream, factor: u32, report: &HealthReport) -> ObservedHealth {
@@ -60,6 +60,7 @@ pub(super) fn stream_health(stream: &Stream, factor: u32, report: &HealthReport)
         rolled_back: shards_with(Writes::RolledBack),
         low_disks: list(low_disks.map(ToString::to_string)),
         under_replication: under_replication(shards.iter().map(|shard| shard.with_factor(factor))),
+        broken_links: broken_links(shards.iter().copied(), report),
         may_lack_replicas: shards
             .iter()
             .any(|shard| !shard.health.is_fully_replicated())
@@ -374,5 +375,29 @@ mod tests {
         }
         observer.pods.insert(pod(1), restored);
         assert_eq!(lasting(observer, 3).majority_lost, "");
+    }
+
+    #[test]
+    fn a_broken_link_is_named_while_it_lasts() {
+        let mut observer = Observer::new();
+        observer.report_of(1).silent_peers.insert(pod(2));
+        assert_eq!(after(&mut observer, 4).broken_links, None);
+        let links = after(&mut observer, 1).broken_links;
+        assert_eq!(links.as_deref(), Some("the link from p-1 to p-2 is broken"));
+        observer.report_of(1).silent_peers.clear();
+        assert_eq!(after(&mut observer, 1), ObservedHealth::default());
+        observer.report_of(1).silent_peers.insert(pod(2));
+        assert_eq!(after(&mut observer, 1).broken_links, None);
+    }
+
+    #[test]
+    fn a_hanging_disk_is_named_instead_of_its_links() {
+        let mut observer = Observer::new();
+        observer.report_of(2).is_disk_stalled = true;
+        observer.report_of(0).silent_peers.insert(pod(2));
+        let health = after(&mut observer, 5);
+        assert_eq!(health.broken_links, None);
+        let text = health.under_replication.expect("degraded");
+        assert!(text.contains("(p-2 has a hanging disk)"), "{text}");
     }
 }

@@ -10,7 +10,7 @@ use anabranch_domain::backup::BackupStatus;
 use anabranch_domain::catalog::{Stream, StreamStatus};
 
 use super::plan::Decision;
-use crate::health::conditions::amend;
+use crate::health::conditions::{amend, with_links};
 
 /// Why the pool of a stream is degraded.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,6 +42,8 @@ pub(super) struct ObservedHealth {
     pub(super) low_disks: String,
     /// The shards with too few caught-up replicas, and why.
     pub(super) under_replication: Option<String>,
+    /// The broken links of the pods of its shards.
+    pub(super) broken_links: Option<String>,
     /// Whether a shard is not observed yet, or has a faulty replica, however briefly.
     pub(super) may_lack_replicas: bool,
     /// The condition `Degraded` of the stream's pool, if it is true.
@@ -329,6 +331,15 @@ fn with_awaited_pods(text: &str, health: &ObservedHealth) -> String {
 }
 
 fn degraded(
+    stream: Option<&Stream>,
+    health: &ObservedHealth,
+    before: &[Condition],
+) -> ConditionUpdate {
+    let of_replicas = degraded_replicas(stream, health, before);
+    with_links(of_replicas, health.broken_links.as_deref())
+}
+
+fn degraded_replicas(
     stream: Option<&Stream>,
     health: &ObservedHealth,
     before: &[Condition],
@@ -663,5 +674,22 @@ mod tests {
         let lost = find(&conditions, ConditionType::DataLost).expect("a condition");
         assert!(lost.message.contains("(0…9)"));
         assert!(holds(&conditions, ConditionType::DataLost));
+    }
+
+    #[test]
+    fn a_broken_link_is_reported_with_or_without_missing_replicas() {
+        for (under_replication, reason) in [
+            (None, Reason::BrokenLink),
+            (Some("2 of 3".to_owned()), Reason::ReplicasMissing),
+        ] {
+            let health = ObservedHealth {
+                under_replication,
+                broken_links: Some("the link".to_owned()),
+                ..ObservedHealth::default()
+            };
+            let degraded = degraded(None, &health, &[]);
+            assert_eq!(degraded.reason, reason);
+            assert!(degraded.message.starts_with("the link"));
+        }
     }
 }

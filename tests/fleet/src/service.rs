@@ -26,6 +26,12 @@ pub(crate) struct PodService {
 impl PodService {
     pub(crate) async fn respond(self, request: Request) -> Result<Response, Infallible> {
         let uri = request.uri().clone();
+        // Like a pod of an earlier release, this one neither answers probes nor relays.
+        if let Some("anabranch.shard.v1.PathService" | "anabranch.shard.v1.Relay") =
+            uri.path().split('/').nth(1)
+        {
+            return Ok(Status::unimplemented(uri.path()).into_http());
+        }
         Ok(match uri.path().rsplit('/').next().unwrap_or_default() {
             // On the wire, a stream of one message is the same as a unary response.
             "Commands" => self.unary(request, commands).await,

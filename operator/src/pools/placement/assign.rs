@@ -25,7 +25,7 @@ pub fn free_slots(pool: &Pool) -> Room {
         .combined(replicas, u64::min)
 }
 
-/// Chooses pods for each new shard. The first pod becomes the leader. It is the one that answers and leads the least
+/// Chooses pods for each new shard. The first pod becomes the leader. It is the one that works and leads the least
 /// load. Shards that do not fit are left out.
 ///
 /// The slots of the zones as a whole decide whether a shard fits. If the free ones are on too few pods, other pods are
@@ -63,7 +63,7 @@ pub fn assign_new_shards(pool: &Pool) -> Vec<(ShardUid, Vec<PodName>)> {
 
         slots = slots.minus(needed_slots);
         replicas = replicas.minus(needed_replicas);
-        pods.sort_unstable_by_key(|&index| (!pool.is_up(index), loads.leaders(index), index));
+        pods.sort_unstable_by_key(|&index| (!pool.works(index), loads.leaders(index), index));
         loads.reassign(shard, &[], &pods);
         assigned.push((shard.shard, pool.names_of(&pods)));
     }
@@ -250,5 +250,14 @@ mod tests {
         shrinking.target_pods = 2;
         shrinking.candidates[0].health = PodHealth::Lost;
         assert_eq!(ordinals(&assign_new_shards(&shrinking)), [[1], [1]]);
+    }
+
+    #[test]
+    fn a_faulty_pod_leads_no_new_shard_and_gets_a_replica_only_if_no_other_can() {
+        for (pods, expected) in [(3, [1, 2, 0]), (4, [1, 2, 3])] {
+            let mut pool = pool(vec![shard_on(1, &[], 3)], pods, 10);
+            pool.candidates[0].is_faulty = true;
+            assert_eq!(ordinals(&assign_new_shards(&pool)), [expected]);
+        }
     }
 }

@@ -37,6 +37,7 @@ pub(super) fn candidates(count: u32) -> Vec<Candidate> {
         node: Some(format!("node-{ordinal}")),
         zone: None,
         health: PodHealth::Up,
+        is_faulty: false,
         is_steady: true,
         may_have_logs: false,
         volume: None,

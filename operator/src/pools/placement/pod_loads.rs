@@ -131,7 +131,7 @@ impl<'a> PodLoads<'a> {
         if !self.pool.stays(index) || pod.health == PodHealth::Absent {
             return;
         }
-        let is_down = pod.health != PodHealth::Up;
+        let is_down = !self.pool.works(index);
         let drawback = if pod.health == PodHealth::Lost || (is_down && pod.node.is_none()) {
             Drawback::Away
         } else if self.is_full(index) {

@@ -67,6 +67,8 @@ pub struct Candidate {
     /// `None` until the pod has run, and on a node without a zone.
     pub zone: Option<String>,
     pub health: PodHealth,
+    /// Whether it answers, but its disk hangs or it is cut off from other pods.
+    pub is_faulty: bool,
     /// Whether it has answered for long enough to take part in balancing.
     pub is_steady: bool,
     /// Whether its disk may have a shard's log.
@@ -235,6 +237,10 @@ impl Pool {
     pub(super) fn names_of(&self, indexes: &[usize]) -> Vec<PodName> {
         let name = |index: &usize| self.candidates[*index].pod.clone();
         indexes.iter().map(name).collect()
+    }
+
+    pub(super) fn works(&self, index: usize) -> bool {
+        self.is_up(index) && !self.candidates[index].is_faulty
     }
 
     pub(super) fn is_up(&self, index: usize) -> bool {

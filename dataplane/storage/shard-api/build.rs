@@ -1,6 +1,6 @@
 //! Compiles the schemas with `protox`, a compiler written in Rust, so the build needs no `protoc`.
 
-const SCHEMAS: [&str; 3] = ["shard.proto", "backup.proto", "archive.proto"];
+const SCHEMAS: [&str; 4] = ["shard.proto", "backup.proto", "archive.proto", "path.proto"];
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Not the folder: it is new in each clone, which would compile this crate and all above it again.

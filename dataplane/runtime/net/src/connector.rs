@@ -6,6 +6,11 @@ use tonic::transport::{Channel, Endpoint};
 pub trait Connector: Send + Sync + 'static {
     /// Returns a channel that connects to `endpoint` when it is first used.
     fn connect_lazy(&self, endpoint: Endpoint) -> Channel;
+
+    /// Whether this process has a certificate, but also talks to processes that have none.
+    fn is_permissive(&self) -> bool {
+        false
+    }
 }
 
 /// TCP without TLS.

@@ -26,6 +26,7 @@ pub fn endpoint(url: String) -> Result<Endpoint, Status> {
         .tcp_nodelay(true)
         .http2_keep_alive_interval(CLIENT_KEEP_ALIVE)
         .keep_alive_timeout(CLIENT_KEEP_ALIVE)
+        .keep_alive_while_idle(true)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CLIENT_WINDOW_BYTES)
         .max_frame_size(FRAME_BYTES_MAX))

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use anabranch_catalog_kube::{
     BucketStates, CatalogConfig, Client, KubernetesCatalog, NewStreamDefaults, Role,
-    follow_pod_addresses,
+    follow_pod_addresses, register_watch_metrics,
 };
 use anabranch_client::command::{Failure, Outcome};
 use anabranch_domain::PodName;
@@ -21,7 +21,9 @@ use anabranch_raft::Peers;
 use anabranch_shard::{
     Elections, ServedShards, ShardLimits, ShardManifest, ShardRegistry, StoreMetrics, Throttles,
 };
-use anabranch_shard_api::{KeyFile, KnownAddresses, PodAddresses, ShardPods, ShardTuning as _};
+use anabranch_shard_api::{
+    KeyFile, KnownAddresses, PodAddresses, Relay, ShardPods, ShardTuning as _,
+};
 use anabranch_store::Store;
 use anyhow::Context;
 use prometheus::Registry;
@@ -58,11 +60,32 @@ struct Network {
     connector: Arc<dyn Connector>,
 }
 
+impl Network {
+    fn new(options: &ShardOptions, connector: Arc<dyn Connector>) -> Self {
+        let cluster = &options.cluster;
+        let addresses = KnownAddresses::new(cluster.namespace.clone(), cluster.shard_port);
+        Self {
+            addresses: Arc::new(addresses),
+            connector,
+        }
+    }
+
+    fn relay(&self, process: &Process) -> Relay {
+        let addresses = PodAddresses::Known(Arc::clone(&self.addresses));
+        Relay::new(
+            Arc::clone(&self.connector),
+            addresses,
+            process.requests.stop_token(),
+        )
+    }
+}
+
 async fn run_until_stop(options: &ShardOptions) -> anyhow::Result<()> {
     options.process.install_logging()?;
     anabranch_store::failpoints::arm_from_environment()?;
     let metrics = Registry::new();
     let store_metrics = StoreMetrics::register(&metrics)?;
+    register_watch_metrics(&metrics)?;
     let storage = &options.storage;
 
     // Until the store is opened, a start that fails leaves the directory as it was.
@@ -85,13 +108,7 @@ async fn run_until_stop(options: &ShardOptions) -> anyhow::Result<()> {
         store = Box::pin(open_store(options, &store_metrics)) => store?,
     };
 
-    let network = Network {
-        addresses: Arc::new(KnownAddresses::new(
-            options.cluster.namespace.clone(),
-            options.cluster.shard_port,
-        )),
-        connector: connector_for(tls.as_ref()),
-    };
+    let network = Network::new(options, connector_for(tls.as_ref()));
     let identity = identify(options, Arc::clone(&store), &network).await?;
     let keeper = clock_keeper(options, &identity.peers, &metrics)?;
     let parts = shard_parts(options, store, store_metrics, keys, &identity, &keeper)?;
@@ -125,11 +142,12 @@ async fn run_until_stop(options: &ShardOptions) -> anyhow::Result<()> {
     let backup = BackupServer::start(options, &pod).await?;
     pod_clock::resume(&keeper, registry, &stored, &bucket_state).await;
     pod.shards.recall_faults(&stored).await?;
+    let relay = network.relay(&pod.process);
     start_background_tasks(options, &pod, network, keeper, readiness).await?;
 
     let connections = incoming(listener, tls, connection_metrics);
     let stopping = pod.process.requests.stop_token().cancelled_owned();
-    let services = pod.start_services(grpc::server()).add_service(backup);
+    let services = relay.add_to(pod.start_services(grpc::server()).add_service(backup));
     pod.serve(services.serve_with_incoming_shutdown(connections, stopping));
     info!(listen = %listening, pod = %options.pod_name, "ready");
 

@@ -21,6 +21,10 @@ impl Connector for InternalTls {
             async move { this.connect(&to).await.map(TokioIo::new) }
         }))
     }
+
+    fn is_permissive(&self) -> bool {
+        self.plain_text.is_allowed()
+    }
 }
 
 impl InternalTls {

@@ -23,6 +23,14 @@ impl PodAddresses {
         }
     }
 
+    /// Whether the pod has a reported address.
+    pub(crate) fn has(&self, pod: &PodName) -> bool {
+        match self {
+            Self::Known(known) => known.has(pod),
+            Self::Listed(pods) => pods.iter().any(|(name, _)| name == pod),
+        }
+    }
+
     /// Returns `None` if the pod has no address.
     pub fn url(&self, pod: &PodName) -> Option<String> {
         match self {

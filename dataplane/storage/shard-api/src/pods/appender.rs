@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic::{Code, Response, Status};
 
+use super::channel::CheckTrigger;
 use super::window::{NoRoom, PodWindow};
 use crate::pods::Client;
 use crate::pods::leaders::LeaderError;
@@ -33,6 +34,8 @@ pub(crate) struct PodAppender {
     client: Client,
     many: RpcClient<pb::AppendManyRequest, pb::AppendManyResponse>,
     single: RpcClient<pb::AppendCall, pb::AppendCallResult>,
+    /// The channel sees only that a stream opens, and not that a message in it is late.
+    trigger: CheckTrigger,
     /// When the pod last answered `AppendMany` with `UNIMPLEMENTED`.
     unimplemented_at: Mutex<Option<Instant>>,
     window: PodWindow,
@@ -41,11 +44,12 @@ pub(crate) struct PodAppender {
 }
 
 impl PodAppender {
-    pub(crate) fn new(client: Client) -> Self {
+    pub(crate) fn new(client: Client, trigger: CheckTrigger) -> Self {
         Self {
             many: RpcClient::new(AppendManyTransport(client.clone())),
             single: RpcClient::new(AppendTransport(client.clone())),
             client,
+            trigger,
             unimplemented_at: Mutex::default(),
             window: PodWindow::new(),
             throttled_records: AtomicU32::new(0),
@@ -148,7 +152,8 @@ impl PodAppender {
             // Boxed, so that the future of a small message stays small.
             return Box::pin(self.client.clone().append_many(request)).await;
         }
-        self.many.call(request).await.map(Response::new)
+        let call = self.many.call(request);
+        self.trigger.observe(call).await.map(Response::new)
     }
 
     async fn send_one(
@@ -165,7 +170,7 @@ impl PodAppender {
             request: Some(request),
             time_limit_ms: append_messages::millis(time_limit),
         };
-        match self.single.call(call).await?.outcome {
+        match self.trigger.observe(self.single.call(call)).await?.outcome {
             Some(Outcome::Response(response)) => Ok(Response::new(response)),
             Some(Outcome::Malformed(text)) => Err(Status::invalid_argument(text)),
             None => Err(Status::internal("append result without an outcome")),

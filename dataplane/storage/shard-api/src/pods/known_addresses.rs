@@ -38,6 +38,11 @@ impl KnownAddresses {
         known.iter().flat_map(|pods| pods.keys().cloned()).collect()
     }
 
+    /// Whether the pod has a reported address.
+    pub(crate) fn has(&self, pod: &PodName) -> bool {
+        self.pods.load().iter().any(|pods| pods.contains_key(pod))
+    }
+
     /// Returns `None` if the pod has no address at the moment.
     pub fn url(&self, pod: &PodName) -> Option<String> {
         if let Some(known) = &*self.pods.load() {
@@ -62,6 +67,7 @@ mod tests {
         let url = |pod: &str| known.url(&pod.parse().expect("a pod's name"));
         let by_name = "http://clicks-shards-12.clicks-shards.streams.svc:4569";
         assert_eq!(url("clicks-shards-12").as_deref(), Some(by_name));
+        assert!(!known.has(&"clicks-shards-12".parse().expect("a pod's name")));
         let pod = |name: &str, address: &str| {
             let name = name.parse().expect("a pod's name");
             (name, address.parse().expect("an address"))

@@ -177,6 +177,11 @@ impl ShardPods {
         let index = candidates.iter().position(|pod| pod == previous);
         let next = index.map_or(0, |index| (index + 1) % candidates.len());
         let named = leader.filter(|leader| leader != previous);
+        if let Some(leader) = &named
+            && let Some(known) = self.links.lock().get(leader)
+        {
+            *known.link.named_by.lock() = Some(previous.clone());
+        }
         let Some(leader) = named.or_else(|| candidates.get(next).cloned()) else {
             return;
         };
@@ -263,7 +268,7 @@ impl ShardPods {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use std::future::ready;
     use std::sync::Arc;
 
@@ -277,7 +282,7 @@ mod tests {
         format!("p-{ordinal}").parse().expect("a pod's name")
     }
 
-    fn shard() -> Shard {
+    pub(crate) fn shard() -> Shard {
         Shard {
             id: ShardId::FIRST,
             uid: ShardUid::from_bits(1),

@@ -1,14 +1,17 @@
 //! The pool of connections to the shard pods: one HTTP/2 connection per pod, shared by all requests of this process.
 //!
 //! The pool also remembers what its users learn about the pods: the presumed leader of each shard (`leaders`), and which
-//! pods have fallen silent (`command_queue`).
+//! pods have fallen silent (`command_queue`). If a connection makes no progress, `path_check` replaces it with one that does.
 
 pub(crate) mod addresses;
 pub(crate) mod appender;
+pub(crate) mod channel;
 pub(crate) mod command_queue;
 pub(crate) mod commands;
 pub(crate) mod known_addresses;
 pub(crate) mod leaders;
+mod link;
+mod path_check;
 pub(crate) mod responses;
 mod single_commands;
 mod window;
@@ -19,14 +22,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::{PodName, ShardUid};
-use anabranch_net::{Connector, MESSAGE_BYTES_MAX, Tcp};
+use anabranch_net::{Connector, Tcp};
 use parking_lot::Mutex;
+use tokio_util::task::AbortOnDropHandle;
 use tonic::Status;
-use tonic::transport::Channel;
 
 use self::addresses::PodAddresses;
-use self::appender::PodAppender;
-use self::command_queue::CommandQueue;
+use self::channel::PodChannel;
+use self::link::{Connection, Link, Network};
 use self::responses::{describe, within};
 use crate::proto as pb;
 use crate::proto::shard_service_client::ShardServiceClient;
@@ -34,44 +37,84 @@ use crate::proto::shard_service_client::ShardServiceClient;
 /// A pod answers `Describe` from memory. A pod that takes longer counts as unreachable.
 const DESCRIBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(crate) type Client = ShardServiceClient<Channel>;
+pub(crate) type Client = ShardServiceClient<PodChannel>;
 
 /// The shard pods as this process reaches them. Clients such as [`RemoteShards`](crate::RemoteShards) share one pool.
 pub struct ShardPods {
-    addresses: PodAddresses,
-    connector: Arc<dyn Connector>,
-    connections: Mutex<HashMap<PodName, Arc<Connection>>>,
+    network: Arc<Network>,
+    paths: Paths,
+    links: Mutex<HashMap<PodName, KnownLink>>,
     /// Presumed leaders of shards that are not led by their first replica.
     leaders: Mutex<HashMap<ShardUid, PodName>>,
 }
 
-/// The connection to one pod, and the URL at which it reaches the pod.
-pub(crate) struct Connection {
-    url: String,
-    client: Client,
-    pub(crate) channel: Channel,
-    pub(crate) appends: PodAppender,
-    pub(crate) commands: Arc<CommandQueue>,
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Paths {
+    Direct,
+    DirectOrRelayed,
+}
+
+struct KnownLink {
+    /// The URL that the pod had when the link was made.
+    url: Option<String>,
+    link: Arc<Link>,
+    _checks: Option<AbortOnDropHandle<()>>,
 }
 
 impl ShardPods {
-    /// Connects over plain TCP, to each pod at its first request.
+    /// Connects directly over plain TCP, to each pod at its first request.
     pub fn new(addresses: PodAddresses) -> Arc<Self> {
         Self::with_connector(Arc::new(Tcp), addresses)
     }
 
     /// Uses `connector` instead of plain TCP.
     pub fn with_connector(connector: Arc<dyn Connector>, addresses: PodAddresses) -> Arc<Self> {
+        Self::with_paths(Paths::Direct, connector, addresses)
+    }
+
+    /// Like [`Self::with_connector`]. While the direct link to a pod is broken, its calls go through the
+    /// [`Relay`](crate::Relay) of another pod.
+    pub fn relaying(connector: Arc<dyn Connector>, addresses: PodAddresses) -> Arc<Self> {
+        Self::with_paths(Paths::DirectOrRelayed, connector, addresses)
+    }
+
+    fn with_paths(
+        paths: Paths,
+        connector: Arc<dyn Connector>,
+        addresses: PodAddresses,
+    ) -> Arc<Self> {
         Arc::new(Self {
-            addresses,
-            connector,
-            connections: Mutex::default(),
+            network: Arc::new(Network {
+                addresses,
+                connector,
+            }),
+            paths,
+            links: Mutex::default(),
             leaders: Mutex::default(),
         })
     }
 
     pub fn pods_with_address(&self) -> Vec<PodName> {
-        self.addresses.pods()
+        self.network.addresses.pods()
+    }
+
+    /// The pods that answer through a relay, but not directly. Sorted.
+    pub fn relayed_pods(&self) -> Vec<PodName> {
+        let links = self.links.lock();
+        let relayed = links.iter().filter(|(pod, known)| {
+            known.link.relay().is_some() && known.url == self.network.addresses.url(pod)
+        });
+        let mut pods: Vec<_> = relayed.map(|(pod, _)| pod.clone()).collect();
+        pods.sort();
+        pods
+    }
+
+    /// Returns when `pod` answers a probe on any path, which may be never. Only a [`Self::relaying`] pool probes.
+    pub async fn until_reached(&self, pod: &PodName) {
+        let link = self.link(pod);
+        let reached = link.reached.notified();
+        link.trigger.fire();
+        reached.await;
     }
 
     pub fn client(&self, pod: &PodName) -> Result<Client, Status> {
@@ -79,29 +122,26 @@ impl ShardPods {
     }
 
     pub(crate) fn connection(&self, pod: &PodName) -> Result<Arc<Connection>, Status> {
-        let mut connections = self.connections.lock();
-        let Some(url) = self.addresses.url(pod) else {
-            connections.remove(pod);
-            return Err(Status::unavailable(format!("pod {pod} has no address")));
-        };
+        self.link(pod).connection()
+    }
+
+    fn link(&self, pod: &PodName) -> Arc<Link> {
+        let mut links = self.links.lock();
+        let url = self.network.addresses.url(pod);
         // If the pod has a new address, connect there. Pending calls to the old address fail on their own.
-        if let Some(known) = connections.get(pod).filter(|known| known.url == url) {
-            return Ok(Arc::clone(known));
+        if let Some(known) = links.get(pod).filter(|known| known.url == url) {
+            return Arc::clone(&known.link);
         }
-        let endpoint = anabranch_net::grpc::endpoint(url.clone())?;
-        let channel = self.connector.connect_lazy(endpoint);
-        let client = ShardServiceClient::new(channel.clone())
-            .max_decoding_message_size(MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        let connection = Arc::new(Connection {
+        let link = Arc::new(Link::new(pod.clone(), Arc::clone(&self.network)));
+        let checks = (self.paths == Paths::DirectOrRelayed)
+            .then(|| tokio::spawn(path_check::maintain(Arc::clone(&link))));
+        let known = KnownLink {
             url,
-            appends: PodAppender::new(client.clone()),
-            commands: CommandQueue::new(client.clone()),
-            client,
-            channel,
-        });
-        connections.insert(pod.clone(), Arc::clone(&connection));
-        Ok(connection)
+            link: Arc::clone(&link),
+            _checks: checks.map(AbortOnDropHandle::new),
+        };
+        links.insert(pod.clone(), known);
+        link
     }
 
     /// Asks a pod for its disk, its shard manifest and its feature level. The error says why the pod did not answer.
@@ -129,7 +169,7 @@ impl ShardPods {
 impl fmt::Debug for ShardPods {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ShardPods")
-            .field("addresses", &self.addresses)
+            .field("addresses", &self.network.addresses)
             .finish_non_exhaustive()
     }
 }

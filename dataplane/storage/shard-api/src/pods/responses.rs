@@ -158,6 +158,13 @@ pub(crate) fn unavailable(text: &str) -> AppendResult {
     }
 }
 
+/// Adds `pod` to an error that the caller retries, and logs if it is the last one.
+pub(crate) fn name_pod(error: &mut AppendError, pod: &PodName) {
+    if let AppendError::Unavailable(text) | AppendError::OutcomeUnknown(text) = error {
+        *text = format!("pod {pod}: {text}");
+    }
+}
+
 /// Formats a status with its sources in one line. tonic's own message for a lost connection names no cause.
 pub(crate) fn describe(status: &Status) -> String {
     let mut text = match status.code() {

@@ -8,10 +8,10 @@ use anabranch_domain::catalog::{Shard, ShardStatus, Stream};
 use anabranch_domain::tiering::Archive;
 use anabranch_domain::{PodName, ShardId, StreamName, StreamUid, Timestamp};
 use bytes::Bytes;
-use tonic::transport::Channel;
 use tonic::{Code, Status};
 
 use crate::messages::{self, Malformed};
+use crate::pods::channel::PodChannel;
 use crate::pods::responses::{describe, within};
 use crate::proto::archive_service_client::ArchiveServiceClient;
 use crate::{ShardPods, proto as pb};
@@ -141,7 +141,7 @@ impl RemoteArchives {
         Self { pods }
     }
 
-    fn archive_client(&self, pod: &PodName) -> Result<ArchiveServiceClient<Channel>, Status> {
+    fn archive_client(&self, pod: &PodName) -> Result<ArchiveServiceClient<PodChannel>, Status> {
         Ok(ArchiveServiceClient::new(
             self.pods.connection(pod)?.channel.clone(),
         ))

@@ -8,10 +8,10 @@ use anabranch_domain::tiering::ShardEnd;
 use anabranch_domain::{KeyId, PodName, Timestamp};
 use anabranch_net::MESSAGE_BYTES_MAX;
 use tokio::time::{Instant, sleep};
-use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
 use crate::backup_messages::{end_to, report_from, request_to};
+use crate::pods::channel::PodChannel;
 use crate::pods::responses::{describe, within};
 use crate::proto::backup_service_client::BackupServiceClient;
 use crate::{ShardPods, ShardTarget, messages, proto as pb};
@@ -52,7 +52,7 @@ impl RemoteBackup {
         Self { pods }
     }
 
-    fn backup_client(&self, pod: &PodName) -> Result<BackupServiceClient<Channel>, Status> {
+    fn backup_client(&self, pod: &PodName) -> Result<BackupServiceClient<PodChannel>, Status> {
         let client = BackupServiceClient::new(self.pods.connection(pod)?.channel.clone());
         Ok(client.max_decoding_message_size(MESSAGE_BYTES_MAX))
     }

@@ -11,7 +11,7 @@ use futures_util::stream::FuturesUnordered;
 
 use super::{RemoteShards, append_timeout};
 use crate::pods::leaders::{Hop, LeaderError, REDIRECTS_MAX};
-use crate::pods::responses::{append_result, unavailable};
+use crate::pods::responses::{append_result, name_pod, unavailable};
 use crate::{AppendResult, Attempt, Put, PutPart, proto as pb};
 
 /// A part without a result.
@@ -66,7 +66,7 @@ impl RemoteShards {
 
             let mut responses = exchange.responses.map(Vec::into_iter);
             for mut pending in exchange.parts {
-                let result = match (&exchange.pod, &mut responses) {
+                let mut result = match (&exchange.pod, &mut responses) {
                     (Some(pod), Ok(responses)) => {
                         let response = responses.next().expect("one for each part");
                         self.result_of(&mut pending, pod, response)
@@ -74,6 +74,12 @@ impl RemoteShards {
                     (_, Err(error)) => Some(unavailable(&error.to_string())),
                     (None, Ok(_)) => unreachable!("only a pod responds"),
                 };
+                if let Some(pod) = &exchange.pod
+                    && let Some(result) = &mut result
+                    && let Some(Err(error)) = &mut result.outcome
+                {
+                    name_pod(error, pod);
+                }
                 match result {
                     Some(result) if pending.throttled.is_empty() => {
                         results[pending.index] = Some(result);

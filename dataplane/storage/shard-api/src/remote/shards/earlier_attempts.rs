@@ -11,7 +11,7 @@ use crate::append_messages::millis;
 use crate::calls::{attempt_to, run_from};
 use crate::pods::appender::RESPONSE_MARGIN;
 use crate::pods::leaders::{Hop, LeaderError, REDIRECTS_MAX};
-use crate::pods::responses::{describe, within};
+use crate::pods::responses::{describe, name_pod, within};
 use crate::proto::refused::Reason;
 use crate::{AppendError, CallAttempt, messages, proto as pb};
 
@@ -63,7 +63,9 @@ impl RemoteShards {
                         (Hop::Redirected, _) => unsent.push(pending),
                         (Hop::NoLeader, _) => {}
                         (Hop::Answered, Some(refused)) => {
-                            results[pending.index] = Err(messages::append_error_from(refused));
+                            let mut error = messages::append_error_from(refused);
+                            name_pod(&mut error, &exchange.pod);
+                            results[pending.index] = Err(error);
                         }
                         (Hop::Answered, None) => {
                             results[pending.index] =

@@ -169,7 +169,7 @@ impl RemoteShards {
 
             let pause = backoff.next_delay();
             if Instant::now() + pause >= deadline {
-                return Err(ReadError::Unavailable(failure));
+                return Err(ReadError::Unavailable(format!("pod {pod}: {failure}")));
             }
             debug!(shard = %shard.id, failure, "retrying read");
             sleep(pause).await;

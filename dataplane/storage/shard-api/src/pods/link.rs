@@ -1,0 +1,104 @@
+//! What this process has for one pod at one address: the connection that new calls use, and the means to replace it.
+
+use std::sync::Arc;
+
+use anabranch_domain::PodName;
+use anabranch_net::{Connector, MESSAGE_BYTES_MAX, grpc};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tonic::Status;
+
+use super::Client;
+use super::addresses::PodAddresses;
+use super::appender::PodAppender;
+use super::channel::{CheckTrigger, PodChannel};
+use super::command_queue::CommandQueue;
+
+/// The clients that share one HTTP/2 connection.
+pub(crate) struct Connection {
+    pub(super) client: Client,
+    pub(crate) channel: PodChannel,
+    pub(crate) appends: PodAppender,
+    pub(crate) commands: Arc<CommandQueue>,
+}
+
+impl Connection {
+    fn new(channel: PodChannel) -> Self {
+        let client = Client::new(channel.clone())
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX);
+        Self {
+            appends: PodAppender::new(client.clone(), channel.trigger.clone()),
+            commands: CommandQueue::new(client.clone()),
+            client,
+            channel,
+        }
+    }
+}
+
+/// Where the pods are, and how to connect to them.
+pub(super) struct Network {
+    pub addresses: PodAddresses,
+    pub connector: Arc<dyn Connector>,
+}
+
+pub(super) struct Link {
+    pub pod: PodName,
+    pub network: Arc<Network>,
+    pub trigger: CheckTrigger,
+    /// Notified whenever a check finds a path that works.
+    pub reached: Notify,
+    /// The replica that last named this pod as its leader. It answers this process and hears from the pod, so it is the most
+    /// likely relay.
+    pub named_by: Mutex<Option<PodName>>,
+    /// `None` while the pod has neither an address nor a relay.
+    connection: Mutex<Option<Arc<Connection>>>,
+}
+
+impl Link {
+    pub(super) fn new(pod: PodName, network: Arc<Network>) -> Self {
+        let link = Self {
+            pod,
+            network,
+            trigger: CheckTrigger::default(),
+            reached: Notify::new(),
+            named_by: Mutex::default(),
+            connection: Mutex::default(),
+        };
+        link.switch_to(link.open(None));
+        link
+    }
+
+    pub(super) fn connection(&self) -> Result<Arc<Connection>, Status> {
+        self.connection.lock().clone().ok_or_else(|| {
+            // Another pod may know an address that this process has missed.
+            self.trigger.fire();
+            Status::unavailable(format!("pod {} has no address", self.pod))
+        })
+    }
+
+    pub(super) fn channel(&self) -> Option<PodChannel> {
+        Some(self.connection.lock().as_ref()?.channel.clone())
+    }
+
+    pub(super) fn relay(&self) -> Option<PodName> {
+        self.channel()?.relay
+    }
+
+    /// A channel with a connection of its own, which opens at the first call. `None` if its first hop has no address.
+    pub(super) fn open(&self, relay: Option<PodName>) -> Option<PodChannel> {
+        let first_hop = relay.as_ref().unwrap_or(&self.pod);
+        let endpoint = grpc::endpoint(self.network.addresses.url(first_hop)?).ok()?;
+        Some(PodChannel {
+            first_hop: self.network.connector.connect_lazy(endpoint),
+            relay,
+            target: self.pod.clone(),
+            trigger: self.trigger.clone(),
+        })
+    }
+
+    /// Calls in flight end on their own connection, so a needless switch fails none of them.
+    pub(super) fn switch_to(&self, channel: Option<PodChannel>) {
+        *self.connection.lock() = channel.map(Connection::new).map(Arc::new);
+    }
+}

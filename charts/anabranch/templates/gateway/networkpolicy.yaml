@@ -30,9 +30,20 @@ spec:
         - podSelector: {matchLabels: {app.kubernetes.io/name: anabranch, app.kubernetes.io/component: function}}
       {{- end }}
     {{- include "anabranch.adminIngress" (list . (and .Values.tls.only "console")) | nindent 4 }}
+    # A gateway that is cut off from the shard pods asks the others whether they are too.
+    - ports: [{port: admin, protocol: TCP}]
+      from:
+        - podSelector:
+            matchLabels:
+              {{- include "anabranch.selector" (list . "gateway") | nindent 14 }}
   egress:
     {{- include "anabranch.egress" . | nindent 4 }}
     - ports: [{port: 4569, protocol: TCP}]
       to:
         - podSelector: {matchLabels: {app.kubernetes.io/part-of: anabranch, app.kubernetes.io/component: shard}}
+    - ports: [{port: 9567, protocol: TCP}]
+      to:
+        - podSelector:
+            matchLabels:
+              {{- include "anabranch.selector" (list . "gateway") | nindent 14 }}
 {{- end }}

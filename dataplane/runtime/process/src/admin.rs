@@ -55,6 +55,21 @@ impl Admin {
         TowerToHyperService::new(self.router_with(liveness).merge(pages))
     }
 
+    /// A page without a body. Its status is 204 while `holds` returns true, and 503 otherwise.
+    pub fn condition_page(
+        path: &str,
+        holds: impl Fn() -> bool + Clone + Send + Sync + 'static,
+    ) -> AdminPages {
+        let answer = move || {
+            std::future::ready(if holds() {
+                StatusCode::NO_CONTENT
+            } else {
+                StatusCode::SERVICE_UNAVAILABLE
+            })
+        };
+        Router::new().route(path, get(answer))
+    }
+
     pub fn router(self) -> Router {
         self.router_with(|| Ok(()))
     }

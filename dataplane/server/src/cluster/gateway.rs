@@ -1,5 +1,8 @@
 //! `anabranch gateway`: serves the Kinesis API from the custom resources of one namespace and its shard pods.
 
+mod plan;
+mod reach;
+
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::pin::pin;
@@ -9,7 +12,7 @@ use std::time::Duration;
 use anabranch_access::Caller;
 use anabranch_catalog_kube::{
     BucketStates, CatalogConfig, ChannelPipes, Client, KubernetesCatalog, NewStreamDefaults, Role,
-    TokenReviews, follow_pod_addresses,
+    TokenReviews, follow_pod_addresses, follow_ready_pods, register_watch_metrics,
 };
 use anabranch_channels::Channels;
 use anabranch_client::command::{Failure, Outcome};
@@ -22,6 +25,7 @@ use futures_util::future::BoxFuture;
 use prometheus::Registry;
 use tracing::{info, warn};
 
+use self::reach::Reach;
 use super::GatewayOptions;
 use super::access::create_authenticator;
 use super::generated_secrets::GeneratedSecret;
@@ -50,6 +54,7 @@ pub fn run_gateway(options: &GatewayOptions) -> Result<Outcome, Failure> {
 async fn run_until_stop(options: &GatewayOptions) -> anyhow::Result<()> {
     options.process.install_logging()?;
     let metrics = Registry::new();
+    register_watch_metrics(&metrics)?;
     let account = options.access.account()?;
     let client = super::client().await?;
     let catalog = Arc::new(KubernetesCatalog::new(
@@ -65,10 +70,12 @@ async fn run_until_stop(options: &GatewayOptions) -> anyhow::Result<()> {
     let addresses = watch_pod_addresses(options, &client, tasks);
     let certificate_metrics = CertificateMetrics::register(&metrics)?;
     let internal_tls = super::open_tls(certificate_metrics.clone(), &options.cluster, tasks)?;
-    let pods = ShardPods::with_connector(connector_for(internal_tls.as_ref()), addresses);
-    let services = services(options, &catalog, pods, &client, &metrics, tasks).await?;
+    let pods = ShardPods::relaying(connector_for(internal_tls.as_ref()), addresses);
+    let services = services(options, &catalog, &pods, &client, &metrics, tasks).await?;
     follow_cluster(options, &catalog, &client, tasks);
     gateways::follow_catalog(&services, &process);
+    let reporting = gateways::report_faults(Arc::clone(&services));
+    tasks.spawn("fault report", reporting);
     gateways::maintain_state(&services, tasks);
 
     let resources = &options.resources;
@@ -95,8 +102,17 @@ async fn run_until_stop(options: &GatewayOptions) -> anyhow::Result<()> {
         .transpose()?;
 
     // Probes start now. The API starts only after the catalog is loaded, because without it every stream would be unknown.
-    let admin = admin(&process, metrics, &catalog);
-    serve_admin(options, admin, &gateway, certificate.clone(), &process).await?;
+    let reach = watch_reach(options, pods, client, &connections, tasks);
+    let admin = admin(&process, metrics, &catalog, Arc::clone(&reach));
+    serve_admin(
+        options,
+        admin,
+        reach,
+        &gateway,
+        certificate.clone(),
+        &process,
+    )
+    .await?;
     let mut stopping = pin!(process.until_stop(stop_signal()));
     let stopped_early = tokio::select! {
         outcome = &mut stopping => Some(outcome),
@@ -188,6 +204,30 @@ fn watch_pod_addresses(options: &GatewayOptions, client: &Client, tasks: &Tasks)
     PodAddresses::Known(known)
 }
 
+/// Starts the tasks that take this gateway out of the Service while it is cut off from the shard pods.
+fn watch_reach(
+    options: &GatewayOptions,
+    pods: Arc<ShardPods>,
+    client: Client,
+    clients: &Connections,
+    tasks: &Tasks,
+) -> Arc<Reach> {
+    let reach = Reach::new();
+    // Without the admin port, there is no readiness probe.
+    let Some(admin) = options.listeners.admin_listen.address() else {
+        return reach;
+    };
+    let namespace = options.cluster.namespace.clone();
+    let watched = Arc::clone(&reach);
+    tasks.spawn("ready pod watch", async move {
+        follow_ready_pods(client, &namespace, |ready| watched.note_ready(ready)).await;
+    });
+    tasks.spawn("shard pod probes", Arc::clone(&reach).probe(pods));
+    let deciding = Arc::clone(&reach).decide(gateways::own_name(), admin.port(), clients.clone());
+    tasks.spawn("readiness", deciding);
+    reach
+}
+
 /// Keeps `catalog` and its cache current: the objects, the state of the operator, and that of the backup.
 fn follow_cluster(
     options: &GatewayOptions,
@@ -232,13 +272,13 @@ fn catalog_config(options: &GatewayOptions) -> CatalogConfig {
 async fn services(
     options: &GatewayOptions,
     catalog: &Arc<KubernetesCatalog>,
-    pods: Arc<ShardPods>,
+    pods: &Arc<ShardPods>,
     client: &Client,
     metrics: &Registry,
     tasks: &Tasks,
 ) -> anyhow::Result<Arc<Services>> {
     let keys = Arc::new(super::key_file(options.access.encryption_keys.as_deref())?);
-    let shards = Arc::new(RemoteShards::new(Arc::clone(&pods), keys.ring()));
+    let shards = Arc::new(RemoteShards::new(Arc::clone(pods), keys.ring()));
     // The delay applies to a gateway too, because it encrypts the state of pipes, which the other gateways read.
     let delay = options.cluster.key_activation_delay;
     let rotation = KeyRotation::new(&keys, delay, options.state_cache())?;
@@ -263,7 +303,7 @@ async fn services(
         backend: Backend::of_cluster(
             Arc::clone(catalog) as _,
             Arc::clone(catalog) as _,
-            pods,
+            Arc::clone(pods),
             shards,
             tasks,
         ),
@@ -314,14 +354,15 @@ impl TokenReviewer for Tokens {
 async fn serve_admin(
     options: &GatewayOptions,
     admin: Admin,
+    reach: Arc<Reach>,
     gateway: &Arc<Gateway>,
     certificate: Option<Certificate>,
     process: &Process,
 ) -> anyhow::Result<()> {
     let console = console_pages(options, gateway);
     let (plain, secure) = match options.console_tls_listen {
-        Some(_) => (AdminPages::new(), console),
-        None => (console, AdminPages::new()),
+        Some(_) => (reach.page(), console),
+        None => (console.merge(reach.page()), AdminPages::new()),
     };
     for (address, pages, tls) in [
         (options.listeners.admin_listen.address(), plain, None),
@@ -343,7 +384,12 @@ async fn serve_admin(
     Ok(())
 }
 
-fn admin(process: &Process, registry: Registry, catalog: &Arc<KubernetesCatalog>) -> Admin {
+fn admin(
+    process: &Process,
+    registry: Registry,
+    catalog: &Arc<KubernetesCatalog>,
+    reach: Arc<Reach>,
+) -> Admin {
     let catalog = Arc::clone(catalog);
     let ending = process.requests.stop_token();
     Admin {
@@ -352,6 +398,11 @@ fn admin(process: &Process, registry: Registry, catalog: &Arc<KubernetesCatalog>
         readiness: Arc::new(move || {
             if ending.is_cancelled() {
                 Err("stopping".to_owned())
+            } else if reach.has_left() {
+                Err(
+                    "most shard pods are unreachable from this gateway: check its network"
+                        .to_owned(),
+                )
             } else if catalog.is_synced() {
                 Ok(())
             } else {

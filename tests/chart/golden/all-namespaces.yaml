@@ -25,6 +25,14 @@ spec:
         - {port: kinesis, protocol: TCP}
     - ports:
         - {port: admin, protocol: TCP}
+    # A gateway that is cut off from the shard pods asks the others whether they are too.
+    - ports: [{port: admin, protocol: TCP}]
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: gateway
   egress:
     - ports:
         - {port: 53, protocol: UDP}
@@ -37,6 +45,13 @@ spec:
     - ports: [{port: 4569, protocol: TCP}]
       to:
         - podSelector: {matchLabels: {app.kubernetes.io/part-of: anabranch, app.kubernetes.io/component: shard}}
+    - ports: [{port: 9567, protocol: TCP}]
+      to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: gateway
 ---
 # Source: anabranch/templates/operator/networkpolicy.yaml
 apiVersion: networking.k8s.io/v1

@@ -25,6 +25,14 @@ spec:
         - {port: kinesis, protocol: TCP}
     - ports:
         - {port: admin, protocol: TCP}
+    # A gateway that is cut off from the shard pods asks the others whether they are too.
+    - ports: [{port: admin, protocol: TCP}]
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: gateway
   egress:
     - ports:
         - {port: 53, protocol: UDP}
@@ -37,6 +45,13 @@ spec:
     - ports: [{port: 4569, protocol: TCP}]
       to:
         - podSelector: {matchLabels: {app.kubernetes.io/part-of: anabranch, app.kubernetes.io/component: shard}}
+    - ports: [{port: 9567, protocol: TCP}]
+      to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: anabranch
+              app.kubernetes.io/instance: anabranch
+              app.kubernetes.io/component: gateway
 ---
 # Source: anabranch/templates/prometheus/prometheus.yaml
 apiVersion: networking.k8s.io/v1
@@ -226,24 +241,43 @@ data:
           - {target_label: namespace, replacement: kinesis}
   rules.yml: |
     groups:
+      # The labels cluster and namespace identify an installation, so every aggregation and every join keeps both.
+      #
+      # A rate has a short range, so that one burst does not outlast the `for` of its alert. With a scrape every minute, such a range can
+      # lack a second sample. Then `or irate(x[4m]) and x` takes the last two scrapes, unless the series has ended.
       - name: anabranch.recording
         rules:
           - record: stream:anabranch_incoming_bytes:rate1m
-            expr: sum by (namespace, stream) (rate(anabranch_stream_incoming_bytes_total[1m]))
+            expr: |
+              sum by (cluster, namespace, stream) (
+                rate(anabranch_stream_incoming_bytes_total[1m])
+                  or irate(anabranch_stream_incoming_bytes_total[4m]) and anabranch_stream_incoming_bytes_total
+              )
+          - record: stream:anabranch_incoming_records:rate1m
+            expr: |
+              sum by (cluster, namespace, stream) (
+                rate(anabranch_stream_incoming_records_total[1m])
+                  or irate(anabranch_stream_incoming_records_total[4m]) and anabranch_stream_incoming_records_total
+              )
+          - record: stream:anabranch_write_throttled_records:rate1m
+            expr: |
+              sum by (cluster, namespace, stream) (
+                rate(anabranch_stream_write_throttled_records_total[1m])
+                  or irate(anabranch_stream_write_throttled_records_total[4m]) and anabranch_stream_write_throttled_records_total
+              )
           - record: stream:anabranch_write_throttled_records:ratio1m
             expr: |
-              sum by (namespace, stream) (rate(anabranch_stream_write_throttled_records_total[1m]))
-                / (sum by (namespace, stream) (rate(anabranch_stream_write_throttled_records_total[1m]))
-                   + sum by (namespace, stream) (rate(anabranch_stream_incoming_records_total[1m])) > 0)
+              stream:anabranch_write_throttled_records:rate1m
+                / (stream:anabranch_write_throttled_records:rate1m + stream:anabranch_incoming_records:rate1m > 0)
           - record: stream:anabranch_iterator_age_seconds:p99
-            expr: histogram_quantile(0.99, sum by (namespace, stream, le) (rate(anabranch_stream_iterator_age_seconds_bucket[5m])))
+            expr: histogram_quantile(0.99, sum by (cluster, namespace, stream, le) (rate(anabranch_stream_iterator_age_seconds_bucket[5m])))
           # It refers to itself, so that it stays at 0 after the last operator is gone, for as long as the namespace has a gateway.
           - record: namespace:anabranch_operator_reconciles:increase3m
             expr: |
-              sum by (namespace) (increase(anabranch_operator_reconciles_total[3m]))
-                or 0 * max by (namespace) (anabranch_operator_is_leader)
+              sum by (cluster, namespace) (increase(anabranch_operator_reconciles_total[3m]))
+                or 0 * max by (cluster, namespace) (anabranch_operator_is_leader)
                 or 0 * namespace:anabranch_operator_reconciles:increase3m
-                  and on (namespace) last_over_time(anabranch_gateway_subscriptions[4m])
+                  and on (cluster, namespace) last_over_time(anabranch_gateway_subscriptions[4m])
 
       - name: anabranch.alerts
         rules:
@@ -257,8 +291,14 @@ data:
               console: '/console/streams/{{ $labels.stream }}'
           - alert: AnabranchOverloaded
             expr: |
-              sum by (namespace, pod, instance, cause) (rate(anabranch_overload_throttled_records_total[1m])) > 0
-                or sum by (namespace, pod, instance, cause) (rate(anabranch_overload_throttled_requests_total[1m])) > 0
+              sum by (cluster, namespace, pod, instance, cause) (
+                rate(anabranch_overload_throttled_records_total[1m])
+                  or irate(anabranch_overload_throttled_records_total[4m]) and anabranch_overload_throttled_records_total
+              ) > 0
+              or sum by (cluster, namespace, pod, instance, cause) (
+                rate(anabranch_overload_throttled_requests_total[1m])
+                  or irate(anabranch_overload_throttled_requests_total[4m]) and anabranch_overload_throttled_requests_total
+              ) > 0
             for: 5m
             labels: {severity: warning}
             annotations:
@@ -275,9 +315,10 @@ data:
           # The records of a pipe or channel wait for their batch on purpose.
           - alert: AnabranchConsumerLag
             expr: |
-              max by (namespace, stream, consumer) (anabranch_consumer_lag_seconds) > 300
-              unless max by (namespace, stream, consumer) (anabranch_consumer_lag_seconds) <= on (namespace, consumer) group_left ()
-                (300 + max by (namespace, consumer) (label_replace(anabranch_pipe_batch_window_seconds, "consumer", "$1", "pipe", "(.+)")))
+              max by (cluster, namespace, stream, consumer) (anabranch_consumer_lag_seconds) > 300
+              unless max by (cluster, namespace, stream, consumer) (anabranch_consumer_lag_seconds)
+                <= on (cluster, namespace, consumer) group_left ()
+                (300 + max by (cluster, namespace, consumer) (label_replace(anabranch_pipe_batch_window_seconds, "consumer", "$1", "pipe", "(.+)")))
             for: 5m
             labels: {severity: warning}
             annotations:
@@ -285,7 +326,7 @@ data:
               runbook: docs/runbooks/consumer-lag.md
               console: '/console/streams/{{ $labels.stream }}/consumers'
           - alert: AnabranchConsumerLagUnknown
-            expr: max by (namespace, stream, consumer) (anabranch_consumer_lag_unknown_shards) > 0
+            expr: max by (cluster, namespace, stream, consumer) (anabranch_consumer_lag_unknown_shards) > 0
             for: 30m
             labels: {severity: warning}
             annotations:
@@ -293,7 +334,7 @@ data:
               runbook: docs/runbooks/consumer-lag-unknown.md
               console: '/console/{{ with $labels.stream }}streams/{{ . }}/consumers{{ end }}'
           - alert: AnabranchRecordsExpire
-            expr: min by (namespace, stream, consumer) (anabranch_consumer_expiry_seconds) < 4 * 3600
+            expr: min by (cluster, namespace, stream, consumer) (anabranch_consumer_expiry_seconds) < 4 * 3600
             for: 1m
             labels: {severity: critical}
             annotations:
@@ -301,7 +342,7 @@ data:
               runbook: docs/runbooks/records-expire.md
               console: '/console/streams/{{ $labels.stream }}/consumers'
           - alert: AnabranchPipeNotReady
-            expr: max by (namespace, pipe) (anabranch_pipe_ready) == 0
+            expr: min by (cluster, namespace, pipe) (anabranch_pipe_ready) == 0
             for: 5m
             labels: {severity: warning}
             annotations:
@@ -311,8 +352,8 @@ data:
           # The second part finds a series that begins above 0, which has no increase.
           - alert: AnabranchPipeDeadLetters
             expr: |
-              sum by (namespace, pipe) (increase(anabranch_pipe_records_given_up_total[15m])) > 0
-              or sum by (namespace, pipe) (anabranch_pipe_records_given_up_total unless anabranch_pipe_records_given_up_total offset 15m) > 0
+              sum by (cluster, namespace, pipe) (increase(anabranch_pipe_records_given_up_total[15m])) > 0
+              or sum by (cluster, namespace, pipe) (anabranch_pipe_records_given_up_total unless anabranch_pipe_records_given_up_total offset 15m) > 0
             labels: {severity: warning}
             annotations:
               summary: 'Pipe {{ $labels.pipe }} has dead-lettered or discarded records'
@@ -320,15 +361,15 @@ data:
               console: '/console/pipes'
           - alert: AnabranchPipeRecordsExpired
             expr: |
-              sum by (namespace, pipe) (increase(anabranch_pipe_records_expired_total[1h])) > 0
-              or sum by (namespace, pipe) (anabranch_pipe_records_expired_total unless anabranch_pipe_records_expired_total offset 1h) > 0
+              sum by (cluster, namespace, pipe) (increase(anabranch_pipe_records_expired_total[1h])) > 0
+              or sum by (cluster, namespace, pipe) (anabranch_pipe_records_expired_total unless anabranch_pipe_records_expired_total offset 1h) > 0
             labels: {severity: warning}
             annotations:
               summary: 'Records expired before pipe {{ $labels.pipe }} read them'
               runbook: docs/runbooks/pipe-records-expired.md
               console: '/console/pipes'
           - alert: AnabranchMirrorLag
-            expr: max by (namespace, stream, pipe) (anabranch_mirror_lag_seconds) > 300
+            expr: max by (cluster, namespace, stream, pipe) (anabranch_mirror_lag_seconds) > 300
             for: 5m
             labels: {severity: warning}
             annotations:
@@ -336,7 +377,7 @@ data:
               runbook: docs/runbooks/mirror-lag.md
               console: '/console/pipes'
           - alert: AnabranchQueueLimitReached
-            expr: max by (namespace, stream, queue) (anabranch_queue_limit_reached) == 1
+            expr: max by (cluster, namespace, stream, queue) (anabranch_queue_limit_reached) == 1
             for: 5m
             labels: {severity: warning}
             annotations:
@@ -344,14 +385,14 @@ data:
               runbook: docs/runbooks/queue-limit-reached.md
           - alert: AnabranchQueueDeadLetters
             expr: |
-              max by (namespace, stream, queue) (anabranch_queue_dead_letter_visible_records + anabranch_queue_dead_letter_in_flight_records) > 0
+              max by (cluster, namespace, stream, queue) (anabranch_queue_dead_letter_visible_records + anabranch_queue_dead_letter_in_flight_records) > 0
             for: 5m
             labels: {severity: warning}
             annotations:
               summary: 'Queue {{ $labels.queue }} of stream {{ $labels.stream }} has dead letters'
               runbook: docs/runbooks/queue-dead-letters.md
           - alert: AnabranchQueueBacklogExpiring
-            expr: min by (namespace, stream, queue) (anabranch_queue_expiry_seconds) < 4 * 3600
+            expr: min by (cluster, namespace, stream, queue) (anabranch_queue_expiry_seconds) < 4 * 3600
             for: 1m
             labels: {severity: critical}
             annotations:
@@ -360,14 +401,14 @@ data:
           # The count is stored with the queue, so another operator continues it. It has gaps while it is unknown.
           - alert: AnabranchQueueRecordsExpired
             expr: |
-              max by (namespace, stream, queue) (anabranch_queue_expired_records)
-                > min by (namespace, stream, queue) (min_over_time(anabranch_queue_expired_records[1h]))
+              max by (cluster, namespace, stream, queue) (anabranch_queue_expired_records)
+                > min by (cluster, namespace, stream, queue) (min_over_time(anabranch_queue_expired_records[1h]))
             labels: {severity: warning}
             annotations:
               summary: 'Records of queue {{ $labels.queue }} expired before their acknowledgement'
               runbook: docs/runbooks/queue-records-expired.md
           - alert: AnabranchHotKey
-            expr: max by (namespace, stream) (anabranch_autoscaler_hot_keys) > 0
+            expr: max by (cluster, namespace, stream) (anabranch_autoscaler_hot_keys) > 0
             for: 2m
             labels: {severity: warning}
             annotations:
@@ -375,7 +416,7 @@ data:
               runbook: docs/runbooks/hot-key.md
               console: '/console/streams/{{ $labels.stream }}'
           - alert: AnabranchScalingLimited
-            expr: max by (namespace, stream) (anabranch_autoscaler_limited) > 0
+            expr: max by (cluster, namespace, stream) (anabranch_autoscaler_limited) > 0
             for: 5m
             labels: {severity: warning}
             annotations:
@@ -390,50 +431,69 @@ data:
               summary: 'The autoscaler misses metrics in Prometheus and reads them from the pods'
               runbook: docs/runbooks/prometheus-unavailable.md
           - alert: AnabranchLoadUnknown
-            expr: sum by (namespace) (max by (namespace, stream) (anabranch_autoscaler_unmeasured_shards)) > 0
+            expr: sum by (cluster, namespace) (max by (cluster, namespace, stream) (anabranch_autoscaler_unmeasured_shards)) > 0
             for: 5m
             labels: {severity: warning}
             annotations:
               summary: 'The autoscaler does not know the load of {{ $value }} of its shards'
               runbook: docs/runbooks/load-unknown.md
           - alert: AnabranchStorageLow
-            expr: max by (namespace, pod, instance) (anabranch_store_low) > 0
+            expr: max by (cluster, namespace, pod, instance) (anabranch_store_low) > 0
             for: 1m
             labels: {severity: critical}
             annotations:
               summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} is almost full, so its shards reject puts'
               runbook: docs/runbooks/storage-low.md
           - alert: AnabranchDiskCorruption
-            expr: max by (namespace, pod, instance) (anabranch_store_damaged_entries) > 0
+            expr: max by (cluster, namespace, pod, instance) (anabranch_store_damaged_entries) > 0
             labels: {severity: critical}
             annotations:
               summary: 'The disk of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} returns corrupt data'
               runbook: docs/runbooks/disk-corruption.md
           - alert: AnabranchClockWrong
-            expr: max by (namespace, pod, instance) (anabranch_clock_doubt_seconds{reason!="stopped"}) > 0
+            expr: max by (cluster, namespace, pod, instance) (anabranch_clock_doubt_seconds{reason!="stopped"}) > 0
             for: 2m
             labels: {severity: warning}
             annotations:
               summary: 'The clock of {{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} has jumped, or differs from the others'
               runbook: docs/runbooks/clock-wrong.md
           - alert: AnabranchPutsFailing
-            expr: sum by (namespace, stream) (rate(anabranch_stream_put_failed_records_total[2m])) > 0
+            expr: |
+              sum by (cluster, namespace, stream) (
+                rate(anabranch_stream_put_failed_records_total[2m])
+                  or irate(anabranch_stream_put_failed_records_total[4m]) and anabranch_stream_put_failed_records_total
+              ) > 0
             for: 2m
             labels: {severity: critical}
             annotations:
-              summary: 'Puts to stream {{ $labels.stream }} fail, because a shard has no leader'
+              summary: 'Puts to stream {{ $labels.stream }} fail with a server error'
               runbook: docs/runbooks/puts-failing.md
               console: '/console/streams/{{ $labels.stream }}'
           - alert: AnabranchUnderReplicated
-            expr: max by (namespace, stream) (anabranch_operator_shards_under_replicated) > 0
+            expr: max by (cluster, namespace, stream) (anabranch_operator_shards_under_replicated) > 0
             for: 10m
             labels: {severity: warning}
             annotations:
               summary: 'Stream {{ $labels.stream }} has too few caught-up replicas in {{ $value }} of its shards'
               runbook: docs/runbooks/under-replicated.md
               console: '/console/pods'
+          - alert: AnabranchLinkBroken
+            expr: max by (cluster, namespace) (anabranch_operator_broken_links) > 0
+            for: 5m
+            labels: {severity: warning}
+            annotations:
+              summary: 'Some pods of the namespace {{ $labels.namespace }} cannot reach a shard pod that runs'
+              runbook: docs/runbooks/link-broken.md
+              console: '/console/pods'
+          - alert: AnabranchWatchFailing
+            expr: max by (cluster, namespace, pod, instance) (anabranch_kubernetes_watch_stale_seconds) > 0
+            for: 5m
+            labels: {severity: warning}
+            annotations:
+              summary: '{{ if $labels.pod }}{{ $labels.pod }}{{ else }}{{ $labels.instance }}{{ end }} receives no changes from the Kubernetes API'
+              runbook: docs/runbooks/watch-failing.md
           - alert: AnabranchShardsExposed
-            expr: max by (namespace, pool) (anabranch_operator_shards_exposed) > 0
+            expr: max by (cluster, namespace, pool) (anabranch_operator_shards_exposed) > 0
             for: 2m
             labels: {severity: warning}
             annotations:
@@ -441,7 +501,7 @@ data:
               runbook: docs/runbooks/shards-exposed.md
               console: '/console/pods'
           - alert: AnabranchNoMajority
-            expr: max by (namespace, stream) (anabranch_operator_shards_unavailable) > 0
+            expr: max by (cluster, namespace, stream) (anabranch_operator_shards_unavailable) > 0
             for: 2m
             labels: {severity: critical}
             annotations:
@@ -449,7 +509,7 @@ data:
               runbook: docs/runbooks/no-majority.md
               console: '/console/pods'
           - alert: AnabranchDataLost
-            expr: max by (namespace, stream) (anabranch_operator_shards_lost) > 0
+            expr: max by (cluster, namespace, stream) (anabranch_operator_shards_lost) > 0
             labels: {severity: critical}
             annotations:
               summary: 'Stream {{ $labels.stream }} has lost most or all replicas of {{ $value }} of its shards'
@@ -463,14 +523,16 @@ data:
               summary: 'No operator reconciles the namespace {{ $labels.namespace }}, so conditions and replication alerts are outdated'
               runbook: docs/runbooks/operator-down.md
           - alert: AnabranchNotReconciled
-            expr: max by (namespace) (anabranch_operator_objects_not_reconciled) > 0
+            expr: max by (cluster, namespace) (anabranch_operator_objects_not_reconciled) > 0
             for: 15m
             labels: {severity: warning}
             annotations:
               summary: 'The operator does not apply the spec of some streams or pools in the namespace {{ $labels.namespace }}'
               runbook: docs/runbooks/not-reconciled.md
           - alert: AnabranchWorkerDown
-            expr: (count by (namespace) (anabranch_worker_pipes) or 0 * (max by (namespace) (anabranch_operator_pipes) > 0)) == 0
+            expr: |
+              (count by (cluster, namespace) (anabranch_worker_pipes)
+                or 0 * (max by (cluster, namespace) (anabranch_operator_pipes) > 0)) == 0
             for: 5m
             labels: {severity: critical}
             annotations:
@@ -480,7 +542,7 @@ data:
           # A disk grows steadily until the retention period is over, so the trend counts only in its last 30 %. The clamp is the reserve.
           - alert: AnabranchDiskFilling
             expr: |
-              max by (namespace, pod, instance) (
+              max by (cluster, namespace, pod, instance) (
                 (predict_linear(anabranch_store_free_bytes[1h], 4 * 3600)
                   < bool clamp(0.05 * (anabranch_store_free_bytes + anabranch_store_disk_bytes), 2 ^ 28, 2 ^ 30))
                 * (anabranch_store_free_bytes / (anabranch_store_free_bytes + anabranch_store_disk_bytes) < bool 0.3)
@@ -492,7 +554,9 @@ data:
               runbook: docs/runbooks/disk-filling.md
           # Longer than the longest backupInterval of the chart. The time is 0 until there is a point. One in the future proves nothing.
           - alert: AnabranchBackupBehind
-            expr: abs(time() - max by (namespace) (anabranch_backup_last_complete_point_timestamp_seconds)) > 120 or max by (namespace) (anabranch_backup_damaged) == 1
+            expr: |
+              max by (cluster, namespace) (abs(time() - anabranch_backup_last_complete_point_timestamp_seconds)) > 120
+                or max by (cluster, namespace) (anabranch_backup_damaged) == 1
             for: 5m
             labels: {severity: critical}
             annotations:
@@ -500,7 +564,7 @@ data:
               runbook: docs/runbooks/backup-behind.md
           # The first check is reported after two rounds.
           - alert: AnabranchBackupUnchecked
-            expr: max by (namespace) (anabranch_backup_unchecked) == 1
+            expr: max by (cluster, namespace) (anabranch_backup_unchecked) == 1
             for: 15m
             labels: {severity: warning}
             annotations:
@@ -508,7 +572,7 @@ data:
               runbook: docs/runbooks/bucket-failing.md
           # A shard that fails is tried again every 30 seconds.
           - alert: AnabranchTieringFailing
-            expr: sum by (namespace, pod, instance) (increase(anabranch_tier_failures_total[3m])) > 0
+            expr: sum by (cluster, namespace, pod, instance) (increase(anabranch_tier_failures_total[4m])) > 0
             for: 15m
             labels: {severity: warning}
             annotations:
@@ -516,7 +580,7 @@ data:
               runbook: docs/runbooks/bucket-failing.md
           # A restore or a drill stops deletions for an hour, and they are tried hourly.
           - alert: AnabranchBucketGrowing
-            expr: max by (namespace) (anabranch_backup_collection_failing) == 1
+            expr: max by (cluster, namespace) (anabranch_backup_collection_failing) == 1
             for: 3h
             labels: {severity: warning}
             annotations:
@@ -525,7 +589,7 @@ data:
           # Automatic renewal usually begins when a third of the lifetime is left.
           - alert: AnabranchCertificateExpiring
             expr: |
-              min by (namespace, certificate) (
+              min by (cluster, namespace, certificate) (
                 anabranch_certificate_expiry_timestamp_seconds - time()
                   < (anabranch_certificate_expiry_timestamp_seconds - anabranch_certificate_start_timestamp_seconds) / 6
               ) < 14 * 86400
@@ -1170,7 +1234,7 @@ spec:
         app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: prometheus
       annotations:
-        checksum/config: 5680746756b0dc95f17558fa54ce3ddceaecc15d70121fac91c1229f701f6642
+        checksum/config: ae33eaf351b14ac060d59c00de72d48574c080f72465a185c0c7ed8b1e4c6f8f
     spec:
       automountServiceAccountToken: false
       imagePullSecrets:

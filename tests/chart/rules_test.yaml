@@ -1,4 +1,4 @@
-# Unit tests of the alerts, run with promtool by `tests/chart/test_rules.py`.
+# Thresholds, delays and exceptions of the alerts, on invented samples. `tests/alerts` fires each alert with real ones.
 rule_files: [../../charts/anabranch/rules/anabranch.yaml]
 evaluation_interval: 15s
 tests:
@@ -36,39 +36,6 @@ tests:
             exp_annotations: {summary: 's-0 is overloaded, and throttles requests (tokens)', runbook: docs/runbooks/overloaded.md}
           - exp_labels: {severity: warning, instance: 'one:9567', cause: delay}
             exp_annotations: {summary: 'one:9567 is overloaded, and throttles requests (delay)', runbook: docs/runbooks/overloaded.md}
-
-  - name: consumers that are behind
-    interval: 15s
-    input_series:
-      - {series: 'anabranch_stream_iterator_age_seconds_bucket{namespace="a", stream="s", le="300"}', values: '0+0x60'}
-      - {series: 'anabranch_stream_iterator_age_seconds_bucket{namespace="a", stream="s", le="3600"}', values: '0+10x60'}
-      - {series: 'anabranch_stream_iterator_age_seconds_bucket{namespace="a", stream="s", le="+Inf"}', values: '0+10x60'}
-    alert_rule_test:
-      - eval_time: 14m
-        alertname: AnabranchIteratorAge
-        exp_alerts:
-          - exp_labels: {severity: warning, namespace: a, stream: s}
-            exp_annotations:
-              summary: Consumers of stream s are 59m 27s behind
-              runbook: docs/runbooks/iterator-age.md
-              console: /console/streams/s/consumers
-
-  - name: a consumer that is behind, in one of two shards, and one that is not
-    interval: 15s
-    input_series:
-      - {series: 'anabranch_consumer_lag_seconds{namespace="a", stream="s", consumer="slow", shard="shardId-000000000000"}', values: '600x60'}
-      - {series: 'anabranch_consumer_lag_seconds{namespace="a", stream="s", consumer="slow", shard="shardId-000000000001"}', values: '0x60'}
-      - {series: 'anabranch_consumer_lag_seconds{namespace="a", stream="s", consumer="well", shard=""}', values: '290x60'}
-    alert_rule_test:
-      - {eval_time: 4m, alertname: AnabranchConsumerLag, exp_alerts: []}
-      - eval_time: 6m
-        alertname: AnabranchConsumerLag
-        exp_alerts:
-          - exp_labels: {severity: warning, namespace: a, stream: s, consumer: slow}
-            exp_annotations:
-              summary: Consumer slow of stream s is 10m 0s behind
-              runbook: docs/runbooks/consumer-lag.md
-              console: /console/streams/s/consumers
 
   - name: a pipe that waits for its batch, and one that is behind by more than its window
     interval: 15s
@@ -109,67 +76,6 @@ tests:
               runbook: docs/runbooks/consumer-lag-unknown.md
               console: /console/
 
-  - name: a consumer whose records expire soon, in one of two shards
-    interval: 15s
-    input_series:
-      - {series: 'anabranch_consumer_expiry_seconds{namespace="a", stream="s", consumer="slow", shard="shardId-000000000000"}', values: '10800x60'}
-      - {series: 'anabranch_consumer_expiry_seconds{namespace="a", stream="s", consumer="slow", shard="shardId-000000000001"}', values: '86400x60'}
-      - {series: 'anabranch_consumer_expiry_seconds{namespace="a", stream="s", consumer="well", shard=""}', values: '80000x60'}
-    alert_rule_test:
-      - eval_time: 2m
-        alertname: AnabranchRecordsExpire
-        exp_alerts:
-          - exp_labels: {severity: critical, namespace: a, stream: s, consumer: slow}
-            exp_annotations:
-              summary: Consumer slow of stream s loses its oldest records in 3h 0m 0s
-              runbook: docs/runbooks/records-expire.md
-              console: /console/streams/s/consumers
-
-  - name: a pipe that has not worked for some minutes, and one that does
-    interval: 15s
-    input_series:
-      - {series: 'anabranch_pipe_ready{namespace="a", pipe="stuck"}', values: '0x60'}
-      - {series: 'anabranch_pipe_ready{namespace="a", pipe="well"}', values: '1x60'}
-    alert_rule_test:
-      - {eval_time: 4m, alertname: AnabranchPipeNotReady, exp_alerts: []}
-      - eval_time: 6m
-        alertname: AnabranchPipeNotReady
-        exp_alerts:
-          - exp_labels: {severity: warning, namespace: a, pipe: stuck}
-            exp_annotations:
-              summary: 'Pipe stuck does not process its records: kubectl get pipe stuck shows why'
-              runbook: docs/runbooks/pipe-not-ready.md
-              console: /console/pipes
-
-  - name: a pipe whose records expired unread
-    interval: 1m
-    input_series:
-      - {series: 'anabranch_pipe_records_expired_total{namespace="a", pipe="late"}', values: '0x69 6x20'}
-      - {series: 'anabranch_pipe_records_expired_total{namespace="a", pipe="well"}', values: '0x90'}
-    alert_rule_test:
-      - eval_time: 72m
-        alertname: AnabranchPipeRecordsExpired
-        exp_alerts:
-          - exp_labels: {severity: warning, namespace: a, pipe: late}
-            exp_annotations:
-              summary: 'Records expired before pipe late read them'
-              runbook: docs/runbooks/pipe-records-expired.md
-              console: /console/pipes
-  - name: a mirror whose source is away
-    interval: 1m
-    input_series:
-      - {series: 'anabranch_mirror_lag_seconds{namespace="a", stream="s", pipe="away"}', values: '0+60x20'}
-      - {series: 'anabranch_mirror_lag_seconds{namespace="a", stream="s", pipe="well"}', values: '3x20'}
-    alert_rule_test:
-      - {eval_time: 10m, alertname: AnabranchMirrorLag, exp_alerts: []}
-      - eval_time: 12m
-        alertname: AnabranchMirrorLag
-        exp_alerts:
-          - exp_labels: {severity: warning, namespace: a, stream: s, pipe: away}
-            exp_annotations:
-              summary: 'Mirror away is 12m 0s behind its source'
-              runbook: docs/runbooks/mirror-lag.md
-              console: /console/pipes
   - name: pipes that give up records, at once, later and never
     interval: 1m
     input_series:
@@ -278,7 +184,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, namespace: a, stream: s}
             exp_annotations:
-              summary: Puts to stream s fail, because a shard has no leader
+              summary: Puts to stream s fail with a server error
               runbook: docs/runbooks/puts-failing.md
               console: /console/streams/s
 
@@ -297,21 +203,6 @@ tests:
               summary: Stream s has too few caught-up replicas in 2 of its shards
               runbook: docs/runbooks/under-replicated.md
               console: /console/pods
-
-  - name: shards with two replicas in one zone, until they have moved
-    interval: 1m
-    input_series:
-      - {series: 'anabranch_operator_shards_exposed{namespace="a", pool="shared"}', values: '4x4 0x2'}
-    alert_rule_test:
-      - eval_time: 3m
-        alertname: AnabranchShardsExposed
-        exp_alerts:
-          - exp_labels: {severity: warning, namespace: a, pool: shared}
-            exp_annotations:
-              summary: 4 shards of pool shared would lose their majority with one zone
-              runbook: docs/runbooks/shards-exposed.md
-              console: /console/pods
-      - {eval_time: 6m, alertname: AnabranchShardsExposed, exp_alerts: []}
 
   - name: a shard without a majority, and a single replica that restarts
     interval: 1m
@@ -344,21 +235,6 @@ tests:
             exp_annotations:
               summary: The operator does not apply the spec of some streams or pools in the namespace a
               runbook: docs/runbooks/not-reconciled.md
-
-  - name: lost volumes
-    interval: 1m
-    input_series:
-      - {series: 'anabranch_operator_shards_lost{namespace="a", stream="s"}', values: '0 0 3 3'}
-    alert_rule_test:
-      - {eval_time: 1m, alertname: AnabranchDataLost, exp_alerts: []}
-      - eval_time: 2m
-        alertname: AnabranchDataLost
-        exp_alerts:
-          - exp_labels: {severity: critical, namespace: a, stream: s}
-            exp_annotations:
-              summary: Stream s has lost most or all replicas of 3 of its shards
-              runbook: docs/runbooks/data-lost.md
-              console: /console/pods
 
   - name: an operator that is gone for hours; not one that is replaced or uninstalled, nor a single server
     interval: 1m
@@ -583,23 +459,6 @@ tests:
         alertname: AnabranchQueueDeadLetters
         exp_alerts: []
 
-  - name: the backlog of a queue nears the end of the retention period, which is then extended
-    interval: 1m
-    input_series:
-      - {series: 'anabranch_queue_expiry_seconds{namespace="a", stream="s", queue="stalled"}', values: '3600x3 176400'}
-      - {series: 'anabranch_queue_expiry_seconds{namespace="a", stream="s", queue="empty"}', values: '86400x4'}
-    alert_rule_test:
-      - eval_time: 3m
-        alertname: AnabranchQueueBacklogExpiring
-        exp_alerts:
-          - exp_labels: {severity: critical, namespace: a, stream: s, queue: stalled}
-            exp_annotations:
-              summary: Queue stalled of stream s loses its oldest records in 1h 0m 0s
-              runbook: docs/runbooks/queue-backlog-expiring.md
-      - eval_time: 4m
-        alertname: AnabranchQueueBacklogExpiring
-        exp_alerts: []
-
   - name: records of a queue expire, and another operator reports those of an earlier day
     interval: 1m
     input_series:
@@ -617,3 +476,19 @@ tests:
       - eval_time: 70m
         alertname: AnabranchQueueRecordsExpired
         exp_alerts: []
+
+  - name: with a scrape every minute, puts that keep failing while samples are missing; not one burst, nor a gateway that is gone
+    interval: 1m
+    input_series:
+      - {series: 'anabranch_stream_put_failed_records_total{namespace="a", stream="s"}', values: '0 0 5 _ _ 20'}
+      - {series: 'anabranch_stream_put_failed_records_total{namespace="a", stream="burst"}', values: '0 0 5 5 5 5'}
+      - {series: 'anabranch_stream_put_failed_records_total{namespace="a", stream="gone"}', values: '0 0 5 stale'}
+    alert_rule_test:
+      - eval_time: 4m30s
+        alertname: AnabranchPutsFailing
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: a, stream: s}
+            exp_annotations:
+              summary: Puts to stream s fail with a server error
+              runbook: docs/runbooks/puts-failing.md
+              console: /console/streams/s

@@ -121,10 +121,10 @@ class Installation:
     def data_directory(self, pod: str) -> Path:
         return self.api.directory / self.namespace / pod
 
-    def start_pod(self, pod: str) -> None:
+    def start_pod(self, pod: str, port_of_peers: int | None = None) -> None:
         data = self.data_directory(pod)
         host = f"[{self.pods[pod]}]" if self.family == "IPv6" else self.pods[pod]
-        ports = (f"--listen={host}:{self.shard_port}", f"--shard-port={self.shard_port}")
+        ports = (f"--listen={host}:{self.shard_port}", f"--shard-port={port_of_peers or self.shard_port}")
         self._start(pod, "shard", f"--pod-name={pod}", f"--data-dir={data}", *ports)
 
     def _start(self, name: str, *arguments: str) -> None:

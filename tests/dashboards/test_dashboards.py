@@ -1,4 +1,4 @@
-"""Every query of the dashboards and every rule of the chart, on a real Prometheus that scrapes processes under load."""
+"""Every query of the dashboards and every recording rule, on a real Prometheus that scrapes processes under load."""
 
 from __future__ import annotations
 
@@ -31,33 +31,6 @@ ZERO = {
     "cluster: Shards with lost volumes: {{stream}}",
     "cluster: Objects that are not reconciled: {{kind}}",
     "autoscaler: Failed Prometheus queries: queries",
-    "AnabranchPutsFailing",
-    "AnabranchStorageLow",
-    "AnabranchDiskCorruption",
-    "AnabranchClockWrong",
-    "AnabranchConsumerLagUnknown",
-    "AnabranchPrometheusUnavailable",
-    "AnabranchLoadUnknown",
-    "AnabranchUnderReplicated",
-    "AnabranchShardsExposed",
-    "AnabranchNoMajority",
-    "AnabranchDataLost",
-    "AnabranchNotReconciled",
-    "AnabranchDiskFilling",
-    "AnabranchOverloaded",
-    "AnabranchBackupBehind",
-    "AnabranchBackupUnchecked",
-    "AnabranchTieringFailing",
-    "AnabranchBucketGrowing",
-    "AnabranchQueueLimitReached",
-    "AnabranchQueueDeadLetters",
-}
-#: No process here has a certificate, no record expires, and no pipe is a mirror.
-WITHOUT_VALUE = {
-    "AnabranchCertificateExpiring",
-    "AnabranchMirrorLag",
-    "AnabranchPipeRecordsExpired",
-    "AnabranchQueueRecordsExpired",
 }
 
 MANIFEST = """
@@ -118,8 +91,11 @@ def prometheus(installation: Installation, server: Server, tmp_path_factory: pyt
 
 
 def replaced(text: str, namespace: str) -> str:
-    """As Grafana replaces the variables. `$__rate_interval` is at least four times the scrape interval."""
-    values = {"namespace": namespace, "stream": STREAM, "__rate_interval": f"{5 * SCRAPE_SECONDS}s"}
+    """As Grafana replaces the variables. No series here has the label `cluster`.
+
+    `$__rate_interval` is at least four times the scrape interval.
+    """
+    values = {"cluster": "", "namespace": namespace, "stream": STREAM, "__rate_interval": f"{5 * SCRAPE_SECONDS}s"}
     return re.sub(r"\$(\w+)", lambda found: values.get(found[1], found[0]), text)
 
 
@@ -138,20 +114,19 @@ def test_a_query_returns_what_happens(prometheus: Prometheus, name: str) -> None
         wait_for_value(prometheus, replaced(query, namespace), is_zero=name in ZERO)
 
 
-def test_rules_have_values(prometheus: Prometheus) -> None:
-    """Those of alerts without the limit and its exceptions, because most alerts must not fire here."""
+def test_all_rules_are_evaluated_and_recording_rules_have_values(prometheus: Prometheus) -> None:
     rules = [rule for group in prometheus.get("rules")["groups"] for rule in group["rules"]]
     assert rules
     for rule in rules:
-        value = re.sub(r" [<>=]+ [\d.* ]+(unless .*)?$", "", rule["query"])
-        if rule["name"] not in WITHOUT_VALUE:
-            wait_for_value(prometheus, value, is_zero=rule["name"] in ZERO)
+        if rule["type"] == "recording":
+            wait_for_value(prometheus, rule["name"], is_zero=False)
         assert rule["health"] == "ok", rule
 
 
 def test_no_alert_on_health_is_pending(prometheus: Prometheus) -> None:
     def pending() -> list:
-        return prometheus.query('ALERTS{alertname=~"Anabranch(UnderReplicated|NoMajority|DataLost|.*Down|DiskFilling|Cert.*)"}')
+        names = "UnderReplicated|NoMajority|DataLost|LinkBroken|.*Failing|.*Down|DiskFilling|Cert.*"
+        return prometheus.query(f'ALERTS{{alertname=~"Anabranch({names})"}}')
 
     wait_for_value(prometheus, "namespace:anabranch_operator_reconciles:increase3m", is_zero=False)
     eventually(lambda: not pending(), seconds=40, what="no such alert")
@@ -170,7 +145,7 @@ def test_variables_and_links_lead_somewhere(prometheus: Prometheus) -> None:
     for dashboard in DASHBOARDS.values():
         assert set(re.findall(r"/d/([\w-]+)", json.dumps(dashboard))) <= uids
         variables = {it["name"]: it["query"] for it in dashboard["templating"]["list"] if it["type"] == "query"}
-        expected = {"namespace": [SINGLE_SERVER, NAMESPACE], "stream": ["copies", STREAM]}
+        expected = {"cluster": [], "namespace": [SINGLE_SERVER, NAMESPACE], "stream": ["copies", STREAM]}
         for name, query in variables.items():
             series, label = re.fullmatch(r"label_values\((.*), (\w+)\)", replaced(query, NAMESPACE)).groups()
             assert prometheus.get(f"label/{label}/values", **{"match[]": series}) == expected[name]

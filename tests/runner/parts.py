@@ -158,9 +158,9 @@ PARTS = (
     # all cores, and would starve a second part.
     Part(
         "cluster-exclusive",
-        "tools/setup/pytest.sh 0 e2e -m 'nightly and exclusive'",
+        "tools/setup/packages.sh java && tools/setup/pytest.sh 0 e2e -m 'nightly and exclusive'",
         Lane.CPU,
-        STORIES,
+        (*STORIES, "tests/upgrade"),
         (*BUILT, "kubernetes"),
         stages=IN_NIGHTLY,
     ),
@@ -260,6 +260,14 @@ PARTS = (
         stages=IN_NIGHTLY,
     ),
     Part(
+        "alerts",
+        "tools/setup/packages.sh cluster && tools/setup/pytest.sh 2 alerts --dist loadfile",
+        Lane.WAITING,
+        (*KUBERNETES, "tests/alerts", "tests/dashboards", "tests/durability", "tests/health", "tests/pipes/stand_ins.py"),
+        (*BUILT, "kubernetes"),
+        stages=IN_NIGHTLY,
+    ),
+    Part(
         "metrics-sources",
         "tools/setup/packages.sh cluster && tools/setup/pytest.sh 0 metrics_sources",
         Lane.WAITING,
@@ -309,7 +317,17 @@ PARTS = (
         "chart",
         "tests/chart/test.sh",
         Lane.WAITING,
-        ("charts", "crds", "tests/chart", "tests/cluster", "tests/releases/interfaces", "tools/setup", "docs/deploy"),
+        (
+            "charts",
+            "crds",
+            "tests/chart",
+            "tests/cluster",
+            "tests/releases/interfaces",
+            "tools/setup",
+            "docs/deploy",
+            "docs/operate/monitoring.md",
+            "tests/alerts",
+        ),
         ("kubernetes",),
     ),
     check("format", "cargo fmt --all --check", "*.rs", "rust-toolchain.toml"),
@@ -378,7 +396,7 @@ PARTS = (
     # It compares the whole machine before and after, so nothing else may run.
     Part(
         "cluster-faults",
-        "ANABRANCH_NIGHTLY=1 tools/setup/pytest.sh 0 cluster/test_cluster.py",
+        "ANABRANCH_NIGHTLY=1 tools/setup/pytest.sh 0 cluster/test_cluster.py cluster/test_faults.py",
         Lane.CPU,
         ("tests/cluster", "tools/image", "tests/harness", "tools/setup"),
         (*BUILT, "kubernetes"),

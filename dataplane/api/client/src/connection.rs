@@ -1,23 +1,30 @@
 //! Connection pool for one endpoint. HTTP/1.1 uses one connection per concurrent call, HTTP/2 one for all calls.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::{Request, Response};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use parking_lot::Mutex;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpSocket, TcpStream, lookup_host};
+use tokio::time::Instant;
 use tokio_rustls::TlsConnector;
 
 use super::{Endpoint, Scheme};
 
 /// Idle HTTP/1.1 connections that the pool keeps. Further ones are closed after their response.
 const IDLE_MAX: usize = 64;
+/// After this silence, an HTTP/1.1 connection is not used again, and an HTTP/2 connection gets a ping. It is shorter than the timeout of a
+/// call, so that a server that vanishes costs one timeout, and not one for each connection of the pool.
+const SILENCE_MAX: Duration = Duration::from_secs(10);
+/// As long as the timeout of a call, because on a slow link a ping waits behind the requests.
+const PING_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// HTTP/2 flow-control window of each stream and of the connection. A whole `GetRecords` response fits, so the server
 /// never waits for a window update.
@@ -50,7 +57,27 @@ pub struct Connections {
     endpoint: Endpoint,
     tls: Option<Arc<rustls::ClientConfig>>,
     protocol: Protocol,
-    idle: Mutex<Vec<Sender>>,
+    idle: Mutex<Vec<Idle>>,
+}
+
+#[derive(Debug)]
+struct Idle {
+    sender: Sender,
+    since: Instant,
+}
+
+impl Idle {
+    fn new(sender: Sender) -> Self {
+        let since = Instant::now();
+        Self { sender, since }
+    }
+
+    fn is_usable(&self) -> bool {
+        match &self.sender {
+            Sender::Http1(sender) => !sender.is_closed() && self.since.elapsed() < SILENCE_MAX,
+            Sender::Http2(sender) => !sender.is_closed(),
+        }
+    }
 }
 
 /// One open connection.
@@ -128,19 +155,18 @@ impl Connections {
         let mut idle = self.idle.lock();
         // An HTTP/2 connection stays in the pool while it is in use, because all calls share it.
         if matches!(sender, Sender::Http1(_)) && idle.len() < IDLE_MAX {
-            idle.push(sender);
+            idle.push(Idle::new(sender));
         }
     }
 
     fn take_idle(&self) -> Option<Sender> {
         let mut idle = self.idle.lock();
-        loop {
-            match idle.last()? {
-                Sender::Http1(sender) if sender.is_closed() => drop(idle.pop()),
-                Sender::Http2(sender) if sender.is_closed() => drop(idle.pop()),
-                Sender::Http1(_) => return idle.pop(),
-                Sender::Http2(sender) => return Some(Sender::Http2(sender.clone())),
-            }
+        while !idle.last()?.is_usable() {
+            idle.pop();
+        }
+        match &idle.last()?.sender {
+            Sender::Http1(_) => idle.pop().map(|it| it.sender),
+            Sender::Http2(sender) => Some(Sender::Http2(sender.clone())),
         }
     }
 
@@ -197,11 +223,16 @@ impl Connections {
                 let mut builder = http2::Builder::new(TokioExecutor::new());
                 builder.initial_stream_window_size(HTTP2_WINDOW_BYTES);
                 builder.initial_connection_window_size(HTTP2_WINDOW_BYTES);
+                builder
+                    .timer(TokioTimer::new())
+                    .keep_alive_interval(SILENCE_MAX)
+                    .keep_alive_timeout(PING_TIMEOUT)
+                    .keep_alive_while_idle(true);
                 let (sender, connection) =
                     builder.handshake(stream).await.map_err(SendError::Broken)?;
                 tokio::spawn(connection);
                 let mut idle = self.idle.lock();
-                idle.push(Sender::Http2(sender.clone()));
+                idle.push(Idle::new(Sender::Http2(sender.clone())));
                 Ok(Sender::Http2(sender))
             }
         }
@@ -261,5 +292,25 @@ impl Sender {
                 unsent,
             }
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_connections_to_a_silent_server_leave_the_pool_within_45_seconds() {
+        for protocol in [Protocol::Http1, Protocol::Http2] {
+            let endpoint = "http://127.0.0.1:1".parse().expect("an endpoint");
+            let pool = Connections::new(endpoint, None, protocol);
+            let (socket, _server) = tokio::io::duplex(4096);
+            pool.release(pool.handshake(socket, Buffers::Large).await.expect("open"));
+
+            tokio::time::sleep(Duration::from_secs(5)).await;
+            pool.release(pool.take_idle().expect("a recent connection"));
+            tokio::time::sleep(Duration::from_secs(40)).await;
+            assert!(pool.take_idle().is_none(), "{protocol:?}");
+        }
     }
 }

@@ -18,6 +18,9 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 /// How long a request may make no progress.
 const STALL_MAX: Duration = Duration::from_secs(20);
+/// How long an HTTP client keeps an unused connection. It is shorter than a stall, so that the retry gets no connection that died at the
+/// same time. The TCP keepalive of `reqwest` does not find these behind a proxy.
+pub const POOL_IDLE_MAX: Duration = Duration::from_secs(15);
 /// An upload or a download may take this long in addition to the time that its [`MinRate`] gives it.
 const GRACE: Duration = Duration::from_mins(10);
 /// A download shows progress each time this much has arrived. That lets 150 downloads share 1 Mbit/s.

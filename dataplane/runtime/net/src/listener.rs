@@ -16,6 +16,7 @@ use hyper::body::Incoming;
 use hyper::service::Service;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -81,6 +82,8 @@ pub struct Connections {
     waiting: watch::Sender<usize>,
     tasks: TaskTracker,
     stop: CancellationToken,
+    /// A child of `stop` that ends the connections that are open now.
+    closing: Arc<Mutex<CancellationToken>>,
 }
 
 impl Connections {
@@ -91,6 +94,7 @@ impl Connections {
             slots: Arc::new(Semaphore::new(connections_max)),
             waiting: watch::Sender::new(0),
             tasks: TaskTracker::new(),
+            closing: Arc::new(Mutex::new(stop.child_token())),
             stop,
         }
     }
@@ -117,6 +121,11 @@ impl Connections {
                 }
             });
         }
+    }
+
+    /// Closes the open connections after their current requests. New connections are still served.
+    pub fn close_open(&self) {
+        std::mem::replace(&mut *self.closing.lock(), self.stop.child_token()).cancel();
     }
 
     /// Waits until every connection has ended, for at most `grace`.
@@ -199,9 +208,10 @@ async fn serve_connection(
     let builder = connection_builder(head_timer, connections.timeouts);
     let connection = builder.serve_connection(TokioIo::new(stream), handler);
     tokio::pin!(connection);
+    let closing = connections.closing.lock().clone();
     let ended = tokio::select! {
         ended = connection.as_mut() => ended,
-        () = connections.stop.cancelled() => {
+        () = closing.cancelled() => {
             connection.as_mut().graceful_shutdown();
             connection.await
         }
@@ -228,7 +238,7 @@ fn connection_builder(
         .max_concurrent_streams(HTTP2_STREAMS_MAX)
         .initial_stream_window_size(HTTP2_WINDOW_BYTES)
         .initial_connection_window_size(4 * HTTP2_WINDOW_BYTES)
-        .keep_alive_interval(Duration::from_secs(30))
+        .keep_alive_interval(Duration::from_secs(20))
         .keep_alive_timeout(Duration::from_secs(20));
     builder
 }
@@ -284,6 +294,19 @@ mod tests {
         sleep(Duration::from_mins(9)).await;
         request(&mut client).await;
         assert_eq!(time_until_closed(&mut client).await, 600);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn closing_the_open_connections_does_not_affect_later_ones() {
+        let connections = one_slot();
+        let mut earlier = connect(&connections).await;
+        request(&mut earlier).await;
+        connections.close_open();
+        assert_eq!(time_until_closed(&mut earlier).await, 0);
+
+        let mut later = connect(&connections).await;
+        request(&mut later).await;
+        assert_eq!(time_until_closed(&mut later).await, 600);
     }
 
     #[tokio::test(start_paused = true)]

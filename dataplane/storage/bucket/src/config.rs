@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_aws::transfer::POOL_IDLE_MAX;
 use anabranch_aws::{AwsKeys, IdentityError, IdentitySource, Renewing};
 use anabranch_domain::with_causes;
 use anabranch_user_files::tls;
@@ -242,6 +243,7 @@ fn client_builder(tls: ClientConfig) -> ClientBuilder {
         .tls_backend_preconfigured(tls)
         .redirect(Policy::none())
         .connect_timeout(CONNECT_TIMEOUT)
+        .pool_idle_timeout(POOL_IDLE_MAX)
         .user_agent("anabranch")
 }
 

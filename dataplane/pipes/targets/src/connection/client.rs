@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use anabranch_aws::transfer::POOL_IDLE_MAX;
 use anabranch_domain::with_causes;
 use anabranch_pipes_records::DeliveryError;
 use reqwest::redirect::Policy;
@@ -18,6 +19,7 @@ pub(super) fn client_builder(tls: ClientConfig) -> ClientBuilder {
         .tls_backend_preconfigured(tls)
         .redirect(Policy::none())
         .connect_timeout(CONNECT_TIMEOUT)
+        .pool_idle_timeout(POOL_IDLE_MAX)
         .user_agent("anabranch")
 }
 

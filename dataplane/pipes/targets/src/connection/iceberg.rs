@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_aws::Renewing;
+use anabranch_aws::transfer::POOL_IDLE_MAX;
 use anabranch_crds::pipe::IcebergTarget;
 use anabranch_domain::with_causes;
 use anabranch_pipes_records::{DeliveryError, shorten};
@@ -88,6 +89,7 @@ impl Connector<'_> {
             .use_preconfigured_tls(tls.clone())
             .redirect(redirects)
             .connect_timeout(CONNECT_TIMEOUT)
+            .pool_idle_timeout(POOL_IDLE_MAX)
             .timeout(TIMEOUT)
             .build()
             .map_err(|error| misconfigured(with_causes(&error)))?;

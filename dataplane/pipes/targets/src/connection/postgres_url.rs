@@ -18,8 +18,9 @@ const CONNECTIONS_DEFAULT: usize = 4;
 const CONNECTIONS_MAX: usize = 64;
 const PEM_BYTES_MAX: u64 = 4 << 20;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The silence after which TCP probes a connection, and the time for which sent data may stay unacknowledged.
-const SILENCE_MAX: Duration = Duration::from_secs(30);
+/// TCP gives up a connection whose data or keepalive probes stay unacknowledged for this long.
+const SILENCE_MAX: Duration = Duration::from_secs(40);
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SslMode {
@@ -160,9 +161,12 @@ fn with_defaults(url: &str) -> Result<Config, DeliveryError> {
         config.application_name("anabranch");
     }
     if config.get_tcp_user_timeout().is_none() {
-        config.tcp_user_timeout(SILENCE_MAX * 4);
+        config.tcp_user_timeout(SILENCE_MAX);
     }
-    config.keepalives_idle(config.get_keepalives_idle().min(SILENCE_MAX));
+    if config.get_keepalives_interval().is_none() {
+        config.keepalives_interval(KEEPALIVE_INTERVAL);
+    }
+    config.keepalives_idle(config.get_keepalives_idle().min(KEEPALIVE_INTERVAL));
     Ok(config)
 }
 

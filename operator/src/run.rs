@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_catalog_kube::connect;
+use anabranch_catalog_kube::{connect, register_watch_metrics};
 use anabranch_net::{ClientTimeouts, Connections, InternalTls};
 use anabranch_process::{Admin, LogFormat, LogOptions, Tasks, logging, stop_signal};
 use anyhow::Context as _;
@@ -52,6 +52,7 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
         filter: options.log.clone(),
     })?;
     let registry = Registry::new();
+    register_watch_metrics(&registry)?;
     let metrics = ProcessMetrics {
         installations: InstallationMetrics::register(&registry)?,
         namespaces: Metrics::register(&registry, &options.namespace)?,

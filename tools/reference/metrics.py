@@ -17,6 +17,7 @@ PROCESSES = {
     "dataplane/storage/backup/": "operator, standalone",
     "dataplane/storage/bucket/": "operator, shard pod, standalone",
     "dataplane/control/catalog/": "operator, standalone",
+    "dataplane/control/catalog-kube/": "gateway, operator, shard pod, worker",
     "dataplane/services/consumers/": "operator, standalone",
     "dataplane/api/gateway/": "gateway, standalone",
     "dataplane/runtime/net/src/certificate_metrics.rs": "gateway, shard pod, standalone",
@@ -42,7 +43,7 @@ CLIENT_METRICS = {"anabranch_cloudwatch_metric": "summary", "anabranch_cloudwatc
 DECLARATION = re.compile(
     r'(?:let (?P<variable>\w+) = )?(?P<callee>[\w:]+)\(\s*"(?P<name>anabranch_\w+)",\s*"(?P<help>[^"]* [^"]*)"'
 )
-CONSTRUCTOR = re.compile(r"\b(?:Int)?(?P<type>Counter|Gauge|Histogram)(?P<has_labels>Vec)?::(?:new|with_opts)\(")
+CONSTRUCTOR = re.compile(r"\b(?:Int|Pulling)?(?P<type>Counter|Gauge|Histogram)(?P<has_labels>Vec)?::(?:new|with_opts)\(")
 LABELS = re.compile(r'&\[((?:\s*"\w+",?)+)\s*\]|, (labels)\)')
 INTRODUCTION = """\
 Every process serves its metrics at `/metrics` of its admin port. [Monitoring](../operate/monitoring.md) describes dashboards

@@ -1,6 +1,7 @@
 //! The catalog as gateways and shard pods use it: they read it, and gateways request changes by writing specs.
 
 mod cached;
+mod gateway_readiness;
 mod operator_lease;
 mod origin;
 mod scaling;
@@ -22,13 +23,14 @@ use anabranch_domain::{PodName, StreamName};
 use anabranch_process::Clock;
 use arc_swap::ArcSwapOption;
 use futures_util::future::BoxFuture;
-use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use self::gateway_readiness::GatewayReadiness;
+use self::operator_lease::OperatorLease;
 use crate::config::CatalogConfig;
 use crate::shared::Shared;
-use crate::watch_objects;
 use crate::writes::Placements;
+use crate::{watch_health, watch_objects};
 
 pub use cached::CatalogObjects;
 pub use operator_lease::{LEASE_DURATION, LEASE_NAME};
@@ -36,8 +38,8 @@ pub use operator_lease::{LEASE_DURATION, LEASE_NAME};
 /// The catalog in a Kubernetes namespace, and the statuses that its objects report.
 pub struct KubernetesCatalog {
     pub(crate) shared: Arc<Shared>,
-    /// `None` in a process that does not watch the operator's Lease.
-    operator_lease: Mutex<Option<operator_lease::SeenLease>>,
+    operator_lease: OperatorLease,
+    gateways: GatewayReadiness,
     backup: ArcSwapOption<BackupReport>,
 }
 
@@ -53,7 +55,8 @@ impl KubernetesCatalog {
         let snapshot = Snapshot::new(account, limits);
         Self {
             shared: Arc::new(Shared::new(client, config, clock, snapshot)),
-            operator_lease: Mutex::default(),
+            operator_lease: OperatorLease::new(),
+            gateways: GatewayReadiness::default(),
             backup: ArcSwapOption::empty(),
         }
     }
@@ -61,6 +64,15 @@ impl KubernetesCatalog {
     /// Watches the namespace until the future is dropped. During a connection loss, the last snapshot remains valid.
     pub async fn follow(&self) {
         watch_objects::follow(&self.shared).await;
+    }
+
+    /// Watches the operator's Lease and the readiness of the gateways for the status, until the future is dropped.
+    pub async fn follow_operator(&self, client: kube::Client) {
+        let namespace = &self.shared.config.namespace;
+        tokio::join!(
+            self.operator_lease.follow(client.clone(), namespace),
+            self.gateways.follow(client, namespace),
+        );
     }
 
     /// Waits until the catalog is synced. Returns whether it is, at the latest after `time_limit`.
@@ -118,7 +130,15 @@ impl Catalog for KubernetesCatalog {
 
 impl StatusSource for KubernetesCatalog {
     fn is_operator_down(&self) -> bool {
-        self.has_operator_lease_expired(std::time::Instant::now())
+        self.operator_lease.has_expired()
+    }
+
+    fn stale_for(&self) -> Option<Duration> {
+        watch_health::stale_for()
+    }
+
+    fn unready_gateways(&self) -> Vec<String> {
+        self.gateways.unready(std::time::Instant::now())
     }
 
     fn limits_of(&self, stream: &Stream, defaults: ShardLimits) -> ShardLimits {

@@ -5,6 +5,7 @@ use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use anabranch_catalog::StatusSource as _;
 use anabranch_catalog::{Catalog as _, CatalogError};
 use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason};
 use anabranch_crds::labels;
@@ -634,19 +635,29 @@ async fn a_new_shard_takes_two_writes_and_all_assignments_make_one_snapshot() {
     assert_eq!(server.0.lock().expect("not poisoned").patches, 102);
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn a_lease_that_cannot_be_listed_shows_no_operator() {
     let server = Server::default();
     let catalog = catalog(&server, Role::Gateway);
-    let following = catalog.reader().follow_operator(server.client());
-    let _ = tokio::time::timeout(Duration::from_millis(10), following).await;
-    let now = std::time::Instant::now();
-    assert!(!catalog.reader().has_operator_lease_expired(now));
-    assert!(
-        catalog
-            .reader()
-            .has_operator_lease_expired(now + LEASE_DURATION * 2)
-    );
+    let mut following = Box::pin(catalog.reader().follow_operator(server.client()));
+    let _ = tokio::time::timeout(Duration::from_millis(10), &mut following).await;
+    assert!(!catalog.reader().is_operator_down());
+    let _ = tokio::time::timeout(LEASE_DURATION, &mut following).await;
+    assert!(catalog.reader().is_operator_down());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dead_connection_is_not_blamed_on_the_operator() {
+    let api = crate::outage_test::ApiServer::default();
+    let catalog = catalog(&Server::default(), Role::Gateway);
+    let mut following = Box::pin(catalog.reader().follow_operator(api.client()));
+    let _ = tokio::time::timeout(Duration::from_secs(1), &mut following).await;
+    api.lose_power();
+    for _ in 0..60 {
+        let _ = tokio::time::timeout(Duration::from_secs(1), &mut following).await;
+        assert!(!catalog.reader().is_operator_down());
+    }
+    assert!(catalog.reader().stale_for().is_some());
 }
 
 #[tokio::test]

@@ -21,6 +21,7 @@ mod catalog;
 mod channel_pipes;
 mod client;
 mod config;
+mod connect;
 mod deadline;
 mod error_text;
 mod fields;
@@ -37,6 +38,7 @@ mod parsed_shard;
 mod pipes;
 mod placed_shards;
 mod pod_addresses;
+mod ready_pods;
 mod projection;
 mod release_tls;
 mod rendering;
@@ -45,11 +47,15 @@ mod shared;
 mod stream_update;
 mod token_review;
 mod view;
+mod watch;
+mod watch_health;
 mod watch_objects;
 mod writes;
 
 #[cfg(test)]
 mod catalog_test;
+#[cfg(test)]
+mod outage_test;
 #[cfg(test)]
 mod projection_test;
 
@@ -59,6 +65,7 @@ pub use bucket_state::{
 pub use catalog::{CatalogObjects, KubernetesCatalog, LEASE_DURATION, LEASE_NAME};
 pub use channel_pipes::ChannelPipes;
 pub use config::{CatalogConfig, NewStreamDefaults, Role};
+pub use connect::connect;
 pub use error_text::with_causes;
 pub use issuer_keys::issuer_keys;
 pub use kube::Client;
@@ -70,16 +77,10 @@ pub use operator::{
 pub use pipes::Pipes;
 pub use placed_shards::PoolShard;
 pub use pod_addresses::follow_pod_addresses;
+pub use ready_pods::{ReadyPods, follow_ready_pods};
 pub use release_tls::follow_tls_removal;
 pub use secrets::{LabelledSecret, fill_secret, follow_secret, follow_secrets};
 pub use token_review::TokenReviews;
-pub use watch_objects::follow_all;
+pub use watch::{Watchable, follow_all};
+pub use watch_health::register_watch_metrics;
 pub use writes::{Placements, shard_count_after};
-
-/// Creates a client with the service account of the pod, or with the `KUBECONFIG`. Its requests have a deadline.
-pub async fn connect() -> Result<kube::Client, Box<dyn std::error::Error + Send + Sync>> {
-    // Dependencies enable two TLS providers, so rustls cannot choose a default one.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-    let client = kube::Client::try_default().await?;
-    Ok(deadline::with_deadline(client, deadline::REQUEST_TIMEOUT))
-}

@@ -12,13 +12,14 @@ use kube::runtime::watcher::Config;
 
 use super::follow_all;
 
-const SELECTOR: &str = "app.kubernetes.io/part-of=anabranch,app.kubernetes.io/component=gateway";
+pub(crate) const GATEWAY_ENDPOINTS: &str =
+    "app.kubernetes.io/part-of=anabranch,app.kubernetes.io/component=gateway";
 
 /// Calls `emit` after each change, with whether the release has turned TLS between pods off.
 pub async fn follow_tls_removal(client: kube::Client, namespace: &str, emit: impl Fn(bool)) {
     follow_all(
         kube::Api::<EndpointSlice>::namespaced(client, namespace),
-        Config::default().labels(SELECTOR),
+        Config::default().labels(GATEWAY_ENDPOINTS),
         "endpoints of the gateways",
         EndpointSlice::name_any,
         |slice| slice.labels().contains_key(labels::INTERNAL_TLS),

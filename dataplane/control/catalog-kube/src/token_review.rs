@@ -23,6 +23,8 @@ use kube::api::PostParams;
 use kube::config::AuthInfo;
 use kube::{Api, Client, Config};
 
+use crate::connect::client_for;
+
 const GROUP: &str = "anabranch.dev";
 
 /// The permissions for a resource and a verb.
@@ -120,7 +122,7 @@ async fn client_with(token: &str) -> Result<Client, String> {
         token: Some(token.to_owned().into()),
         ..AuthInfo::default()
     };
-    Client::try_from(config).map_err(|error| error.to_string())
+    client_for(&config).map_err(|error| error.to_string())
 }
 
 /// The characters of an IAM user name. `system:serviceaccount:prod:alice` becomes `system.serviceaccount.prod.alice`.

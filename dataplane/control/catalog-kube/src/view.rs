@@ -1,6 +1,7 @@
 //! Holds one process's cached view of the objects in its namespace, and tracks which `DataStream` owns each stream name.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::sync::Arc;
 
 use anabranch_catalog::CatalogError;
 use anabranch_crds::DataStream;
@@ -13,6 +14,7 @@ use crate::fields::stream_name;
 use crate::kind::{Kind, ObjectId};
 use crate::object_name::shard_object;
 use crate::objects::{Event, Objects};
+use crate::watch_health::WatchHealth;
 
 const NO_QUEUES: &str =
     "Queue objects cannot be listed: apply the CRDs and the roles of this release";
@@ -23,8 +25,7 @@ pub(crate) struct View {
     pub objects: Objects,
     /// Kinds without a complete list from the API server.
     pub unlisted: BTreeSet<Kind>,
-    /// Time of the last watch failure.
-    pub failed_at: Option<std::time::Instant>,
+    pub watches: BTreeMap<Kind, Arc<WatchHealth>>,
     /// Whether the definition of `Queue`, or the permission to list it, is missing. Streams work without queues.
     pub lacks_queues: bool,
     /// All `DataStream` objects with the same stream name. The oldest one gets the name.

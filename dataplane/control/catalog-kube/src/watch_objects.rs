@@ -1,20 +1,15 @@
-//! Watches the custom resources of the catalog, and provides [`follow_all`] for other kinds.
+//! Watches the custom resources of the catalog.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Debug;
+use std::collections::BTreeSet;
 use std::future::ready;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures_util::StreamExt as _;
 use futures_util::stream::{BoxStream, select_all};
-use futures_util::{Stream, StreamExt as _};
-use kube::core::{DeserializeGuard, NamespaceResourceScope};
-use kube::runtime::WatchStreamExt as _;
-use kube::runtime::utils::{Backoff, ResetTimerBackoff};
-use kube::runtime::watcher::{self, Config, watcher};
+use kube::core::DeserializeGuard;
+use kube::runtime::watcher::{self, Config};
 use kube::{Resource, ResourceExt};
-use serde::de::DeserializeOwned;
 use tokio::time::timeout_at;
 use tracing::{debug, warn};
 
@@ -22,111 +17,19 @@ use crate::account;
 use crate::kind::Kind;
 use crate::objects::{Change, Event, compact};
 use crate::shared::Shared;
+use crate::watch::{Watchable, watch_events};
+use crate::watch_health::{WatchHealth, is_not_installed};
 
-/// Backoff of a failed watch. The maximum is short, because the snapshot is outdated until the watch works again.
-const RETRY_DELAY_MIN: Duration = Duration::from_millis(250);
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(4);
-/// After a watch has worked for this long, the backoff starts again at its minimum.
-const BACKOFF_RESET_AFTER: Duration = Duration::from_secs(30);
-
-/// Whether the API server has dropped the events since the last list (410 Gone). The watcher lists again. This is not a
-/// failure of the API server, so it does not increase the backoff.
-fn is_outdated<T>(next: &Result<watcher::Event<T>, watcher::Error>) -> bool {
-    matches!(next, Err(watcher::Error::WatchError(status)) if status.code == 410)
-}
-
-/// Whether the definition or the permission is missing. After an upgrade without them, streams must still be served.
-fn is_not_installed(failure: &watcher::Error) -> bool {
-    matches!(failure, watcher::Error::InitialListFailed(kube::Error::Api(status)) if [403, 404].contains(&status.code))
-}
-
-fn retry_backoff() -> impl Backoff {
-    let delays = anabranch_domain::Backoff::new(RETRY_DELAY_MIN, RETRY_DELAY_MAX);
-    ResetTimerBackoff::new(WatchBackoff(delays), BACKOFF_RESET_AFTER)
-}
-
-/// Adapts the backoff of the domain to the trait that `kube` requires.
-struct WatchBackoff(anabranch_domain::Backoff);
-
-impl Iterator for WatchBackoff {
-    type Item = Duration;
-
-    fn next(&mut self) -> Option<Duration> {
-        Some(self.0.next_delay())
-    }
-}
-
-impl Backoff for WatchBackoff {
-    fn reset(&mut self) {
-        self.0.reset();
-    }
-}
-
-/// An endless stream of watch events, with retries.
-fn watch_events<T>(
-    api: kube::Api<T>,
-    filter: Config,
-) -> impl Stream<Item = Result<watcher::Event<T>, watcher::Error>>
-where
-    T: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
-{
-    let events = watcher(api, filter).filter_map(|next| async {
-        if is_outdated(&next) {
-            tokio::time::sleep(RETRY_DELAY_MIN).await;
-            return None;
-        }
-        Some(next)
-    });
-    Box::pin(events).backoff(retry_backoff())
-}
-
-/// Watches the objects that `filter` selects until the future is dropped. Calls `emit` with the complete map after each
-/// change, and the first time after the initial list. `read` extracts the value of an object. `what` names the objects
-/// in logs.
-pub async fn follow_all<T, V>(
-    api: kube::Api<T>,
-    filter: Config,
-    what: &'static str,
-    key: impl Fn(&T) -> String,
-    read: impl Fn(&T) -> V,
-    emit: impl Fn(&BTreeMap<String, V>),
-) where
-    T: Resource<DynamicType = ()> + Clone + Debug + DeserializeOwned + Send + 'static,
-{
-    let mut events = pin!(watch_events(api, filter));
-    let mut all = BTreeMap::new();
-    let mut listing = BTreeMap::new();
-    while let Some(next) = events.next().await {
-        match next {
-            Ok(watcher::Event::Init) => {
-                listing.clear();
-                continue;
-            }
-            Ok(watcher::Event::InitApply(object)) => {
-                listing.insert(key(&object), read(&object));
-                continue;
-            }
-            Ok(watcher::Event::InitDone) => all = std::mem::take(&mut listing),
-            Ok(watcher::Event::Apply(object)) => {
-                all.insert(key(&object), read(&object));
-            }
-            Ok(watcher::Event::Delete(object)) => {
-                all.remove(&key(&object));
-            }
-            Err(failure) => {
-                warn!(%failure, "watch of {what} failed, retrying");
-                continue;
-            }
-        }
-        emit(&all);
-    }
-}
-
-/// Whether all watches work. A recovered watch sends no event, but a broken one fails again within [`RETRY_DELAY_MAX`]. So the
-/// absence of recent failures is sufficient.
+/// Whether the watches of the catalog work. After an upgrade without the definition of `Queue`, streams must still be served.
 pub(crate) fn is_watching(shared: &Shared) -> bool {
-    let failed_at = shared.view().failed_at;
-    failed_at.is_none_or(|at| at.elapsed() > RETRY_DELAY_MAX + Duration::from_secs(1))
+    shared
+        .view()
+        .watches
+        .iter()
+        .all(|(kind, health)| match kind {
+            Kind::Queue => !health.is_interrupted(),
+            _ => health.failing_for().is_none(),
+        })
 }
 
 /// A new routing table costs time in proportion to the size of its stream. After a snapshot, events are collected for this many
@@ -181,24 +84,18 @@ pub(crate) async fn follow(shared: &Arc<Shared>) {
     }
 }
 
-fn watch_kind<T>(
+fn watch_kind<T: Watchable>(
     shared: &Shared,
     kind: Kind,
     filter: Config,
     event: fn(Change<T>) -> Event,
-) -> BoxStream<'_, Watched>
-where
-    T: Resource<DynamicType = (), Scope = NamespaceResourceScope>
-        + Clone
-        + Debug
-        + DeserializeOwned
-        + Send
-        + 'static,
-{
+) -> BoxStream<'_, Watched> {
     let api: kube::Api<DeserializeGuard<T>> = shared.api.guarded();
     let name = kind.name();
     let mut changes = ChangeBuilder::default();
-    let watched = watch_events(api, filter).filter_map(move |next| {
+    let health = WatchHealth::new(name);
+    shared.view().watches.insert(kind, Arc::clone(&health));
+    let watched = watch_events(api, filter, health).filter_map(move |next| {
         ready(match next {
             Ok(next) => {
                 let listed = matches!(next, watcher::Event::InitDone).then_some(kind);
@@ -207,16 +104,13 @@ where
                     .map(|change| Watched { event: event(change), listed })
             }
             Err(failure) if kind == Kind::Queue && is_not_installed(&failure) => {
-                warn!(%failure, "queues cannot be listed, retrying: apply the CRDs and the roles of this release");
-                shared.view().lacks_queues = true;
+                if !std::mem::replace(&mut shared.view().lacks_queues, true) {
+                    warn!(%failure, "queues cannot be listed, retrying: apply the CRDs and the roles of this release");
+                }
                 shared.mark_listed(kind);
                 None
             }
-            Err(failure) => {
-                shared.view().failed_at = Some(Instant::now());
-                warn!(kind = name, %failure, "watch failed, retrying");
-                None
-            }
+            Err(_) => None,
         })
     });
     watched.boxed()

@@ -4,6 +4,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_domain::quota::ShardLimits;
@@ -21,6 +22,17 @@ use crate::manifests::{FileObjects, Origin};
 pub trait StatusSource: Send + Sync + 'static {
     /// Whether the operator's Lease has expired, as far as this process sees.
     fn is_operator_down(&self) -> bool;
+
+    /// For how long this process has been unable to update the catalog, the addresses of pods or the access keys. `None` while all
+    /// are current.
+    fn stale_for(&self) -> Option<Duration> {
+        None
+    }
+
+    /// The pods of the gateways that have not been ready for some seconds, so that their Service sends them no requests.
+    fn unready_gateways(&self) -> Vec<String> {
+        Vec::new()
+    }
 
     /// The limits of each shard of `stream`. `defaults` apply where its manifest sets none.
     fn limits_of(&self, stream: &Stream, defaults: ShardLimits) -> ShardLimits;

@@ -11,6 +11,7 @@ mod entropy;
 mod latency_buckets;
 mod log_filter;
 pub mod logging;
+mod outage_log;
 mod scrape_thread;
 mod state_cache;
 mod stop_signal;

@@ -30,6 +30,7 @@ const MOVED_MODULES: &[Moved] = &[
     moved("anabranch_catalog_kube::cached", "anabranch_catalog_kube::catalog::cached"),
     moved("anabranch_catalog_kube::create_stream", "anabranch_catalog_kube::operator::streams"),
     moved("anabranch_catalog_kube::restore", "anabranch_catalog_kube::operator::recovery::restore"),
+    moved("anabranch_catalog_kube::watch_objects", "anabranch_catalog_kube::watch_health"),
     moved("anabranch_gateway::operations::dispatch", "anabranch_gateway::request::errors"),
     moved("anabranch_gateway::request::authorize", "anabranch_gateway::access"),
     moved("anabranch_pipes::engine::pipe_task", "anabranch_pipes::pipe_task"),

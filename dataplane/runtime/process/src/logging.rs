@@ -7,8 +7,12 @@ use anyhow::Context;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::field::RecordFields;
 use tracing_subscriber::fmt::format::{DefaultFields, FormatFields, Writer};
+use tracing_subscriber::layer::SubscriberExt as _;
+use tracing_subscriber::util::SubscriberInitExt as _;
 
 use crate::log_filter::with_moved_modules;
+use crate::outage_log::OutageLimit;
+pub use crate::outage_log::{ApiState, note_kubernetes_api};
 
 /// Format and filter of log lines.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -45,10 +49,15 @@ pub fn install(options: &LogOptions) -> anyhow::Result<()> {
         // Colors are for terminals, not for files and log collectors.
         .with_ansi(std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none())
         .with_writer(std::io::stderr);
+    let limit = OutageLimit::default();
     // Tests may call this several times in one process. The first subscriber stays.
     let _ = match options.format {
-        LogFormat::Text => builder.fmt_fields(EscapedFields).try_init(),
-        LogFormat::Json => builder.json().try_init(),
+        LogFormat::Text => builder
+            .fmt_fields(EscapedFields)
+            .finish()
+            .with(limit)
+            .try_init(),
+        LogFormat::Json => builder.json().finish().with(limit).try_init(),
     };
     Ok(())
 }

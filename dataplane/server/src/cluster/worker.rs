@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use anabranch_catalog::pipes::{PipeCatalog as _, PipeObject};
-use anabranch_catalog_kube::{Client, Pipes, follow_secret};
+use anabranch_catalog_kube::{Client, Pipes, follow_secret, register_watch_metrics};
 use anabranch_client::command::{Failure, Outcome};
 use anabranch_client::{Credentials, Kinesis};
 use anabranch_crds::Secrets;
@@ -127,6 +127,7 @@ async fn serve_metrics(
     process: &Process,
 ) -> anyhow::Result<()> {
     let registry = Registry::new();
+    register_watch_metrics(&registry)?;
     let admin = Admin {
         before_scrape: metrics::register(&registry, reports)?,
         registry,

@@ -17,13 +17,13 @@ use kube::api::{ObjectMeta, PostParams};
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 /// A holder stops if it has not renewed the Lease for this long, which is before another candidate may take it.
 const RENEW_DEADLINE: Duration = Duration::from_secs(12);
-/// The time limit of one attempt. The Kubernetes client itself waits forever.
+/// The time limit of one attempt. It leaves time for another before [`RENEW_DEADLINE`].
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval at which the holder renews the Lease and the other candidates check it.
 const RENEW_INTERVAL: Duration = Duration::from_secs(3);
@@ -220,10 +220,13 @@ impl Candidate {
 
     /// Renews the Lease. Returns when it is lost.
     async fn hold(&self) {
+        let mut next_attempt = Instant::now() + RENEW_INTERVAL;
         loop {
             let deadline = self.observed.lock().renewed_at + RENEW_DEADLINE;
             let renewal = async {
-                sleep(RENEW_INTERVAL).await;
+                // An attempt that has waited on a dead connection is repeated at once.
+                sleep_until(next_attempt).await;
+                next_attempt = Instant::now() + RENEW_INTERVAL;
                 self.attempt().await
             };
             match timeout_at(deadline, renewal).await {
@@ -361,6 +364,29 @@ mod tests {
         let client = kube::Client::try_from(config).expect("a client");
         let candidate = Candidate::new(client, "streams", "us".to_owned());
         assert!(timeout(LEASE_DURATION, candidate.hold()).await.is_ok());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_holder_keeps_its_lease_if_one_request_hangs_and_the_next_server_is_slow() {
+        let mut delays = std::iter::once(Duration::from_hours(1));
+        let api = tower::service_fn(move |_: http::Request<kube::client::Body>| {
+            let delay = delays.next().unwrap_or(Duration::from_secs(1));
+            async move {
+                sleep(delay).await;
+                let lease = serde_json::json!({
+                    "metadata": { "name": LEASE_NAME },
+                    "spec": lease_of("us", 0),
+                });
+                let body = kube::client::Body::from(lease.to_string().into_bytes());
+                http::Response::builder().body(body)
+            }
+        });
+        let candidate = Candidate::new(
+            kube::Client::new(api, "streams"),
+            "streams",
+            "us".to_owned(),
+        );
+        assert!(timeout(LEASE_DURATION * 4, candidate.hold()).await.is_err());
     }
 
     #[tokio::test]

@@ -25,7 +25,7 @@ pub(crate) struct SimulatedCatalog {
     version: watch::Sender<u64>,
     clock: Arc<dyn Clock>,
     random: SeededRandom,
-    pods: Vec<PodName>,
+    pub(crate) pods: Vec<PodName>,
     /// Replicas of a new shard.
     factor: Mutex<usize>,
     fan_out_source: FanOutSource,

@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::gateway::Gateway;
 use crate::history::{Audit, AuditedShard, HighWatermark, Put, Read, RecordPosition};
+use crate::invariants::Call;
 use crate::seeded_random::SeededRandom;
 use crate::shared_state::{Phase, SharedState, Size};
 use crate::{clock, trace};
@@ -37,7 +38,12 @@ pub(crate) async fn produce(
     random: Arc<SeededRandom>,
 ) {
     wait_for(&state, Phase::Load).await;
-    let pause_ms_max = random.within(1..=150);
+    // These runs are long, and a fault that lasts needs no dense load to meet a put.
+    let pause_ms_max = if state.scenario.is_lasting() {
+        500
+    } else {
+        random.within(1..=150)
+    };
     let keys = key_count(state.size);
     let mut number = 0_u64;
     while state.phase() == Phase::Load {
@@ -50,7 +56,9 @@ pub(crate) async fn produce(
                 (format!("{name}-key-{key}"), format!("{name}/{number}"))
             })
             .collect();
-        put(&state, &gateway, &batch, &random).await;
+        let putting = put(&state, &gateway, &batch, &random);
+        // The history has the failures, and a producer continues with new records.
+        let _ = state.calls.observe(Call::Put, &name, putting).await;
         tokio::time::sleep(random.millis(0..=pause_ms_max)).await;
     }
 }
@@ -64,7 +72,8 @@ async fn call(
 ) -> Vec<Result<RecordPosition, String>> {
     let id = batch[0].1.as_bytes();
     let attempt = |attempt| gateway.put(batch, Invocation { id, attempt });
-    if !random.chance_per_mille(150) {
+    // A retry would hide a put that fails or takes too long.
+    if state.scenario.promises_progress() || !random.chance_per_mille(150) {
         return attempt(1).await;
     }
     let began = Instant::now();
@@ -85,12 +94,13 @@ async fn call(
     second
 }
 
+/// Fails if any record fails.
 async fn put(
     state: &SharedState,
     gateway: &Gateway,
     batch: &[(String, String)],
     random: &SeededRandom,
-) {
+) -> Result<(), String> {
     let invoked = trace::moment();
     let first = {
         let mut history = state.recorder.lock();
@@ -108,6 +118,7 @@ async fn put(
     let answers = call(state, gateway, batch, random).await;
     let returned = trace::moment();
     let mut history = state.recorder.lock();
+    let mut result = Ok(());
     for (offset, answer) in answers.into_iter().enumerate() {
         let put = &mut history.puts[first + offset];
         put.returned = Some(returned);
@@ -116,9 +127,13 @@ async fn put(
                 put.position = Some(position);
                 trace::note(|| format!("{} is at {position:?}", put.data));
             }
-            Err(why) => trace::note(|| format!("{} failed: {why}", put.data)),
+            Err(why) => {
+                trace::note(|| format!("{} failed: {why}", put.data));
+                result = Err(why);
+            }
         }
     }
+    result
 }
 
 /// Progress of a consumer in one shard.
@@ -148,7 +163,9 @@ pub(crate) async fn consume(
                 expected: Some(0),
                 ..Cursor::default()
             });
-            if let Err(why) = step(&state, &gateway, &name, shard, cursor, &random).await {
+            let reading = step(&state, &gateway, &name, shard, cursor, &random);
+            let client = format!("{name} in shard {}", shard.index());
+            if let Err(why) = state.calls.observe(Call::Read, &client, reading).await {
                 trace::note(|| format!("{name} cannot read {}: {why}", shard.index()));
                 // Like a real consumer with an invalid iterator: continues after the last record with a new one.
                 cursor.iterator = None;
@@ -256,8 +273,7 @@ async fn renew(
 /// Reads and records all records of all shards.
 pub(crate) async fn audit(state: Arc<SharedState>, gateway: Arc<Gateway>) {
     wait_for(&state, Phase::Audit).await;
-    // Waits for requests that started before the end of the load. A put takes at most ten seconds.
-    tokio::time::sleep(Duration::from_secs(12)).await;
+    wait_for_last_puts(&state).await;
     let mut audit = read_all(&state, &gateway).await;
     // Records with the time of a wrong clock may stay on the disks.
     let is_all_local = || state.bucket.as_ref().is_some_and(|it| it.cold_reads() == 0);
@@ -271,6 +287,18 @@ pub(crate) async fn audit(state: Arc<SharedState>, gateway: Arc<Gateway>) {
     }
     *state.audit() = audit;
     state.enter(Phase::End);
+}
+
+/// Waits for the puts that started before the end of the load.
+async fn wait_for_last_puts(state: &SharedState) {
+    if !state.scenario.promises_progress() {
+        // A put takes at most ten seconds, and may be stored after its producer has crashed or stopped waiting.
+        return tokio::time::sleep(Duration::from_secs(12)).await;
+    }
+    let is_running = |put: &Put| put.returned.is_none();
+    while state.recorder.lock().puts.iter().any(is_running) {
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
 }
 
 async fn read_all(state: &SharedState, gateway: &Gateway) -> Audit {

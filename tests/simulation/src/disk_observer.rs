@@ -1,12 +1,13 @@
 //! Observes all disk writes and checks the invariants of the Raft logs.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use anabranch_domain::ShardUid;
 use anabranch_store::entry::Envelope;
 use anabranch_store::keys::LogKey;
 use anabranch_store::{Family, Operation};
 
-use crate::invariants::{LeadershipsGrow, LogsAgree};
+use crate::invariants::{LeadersStay, LeadershipsGrow, LogsAgree};
 use crate::trace;
 
 /// Receives all durable writes.
@@ -17,7 +18,30 @@ pub(crate) trait DiskObserver: Send + Sync {
 
 /// Checks the logs on all disks of a simulation.
 #[derive(Default)]
-pub(crate) struct LogChecker(Mutex<(LeadershipsGrow, LogsAgree)>);
+pub(crate) struct LogChecker(Mutex<Checks>);
+
+#[derive(Default)]
+struct Checks {
+    leaderships_grow: LeadershipsGrow,
+    logs_agree: LogsAgree,
+    leaders_stay: LeadersStay,
+}
+
+impl LogChecker {
+    fn lock(&self) -> MutexGuard<'_, Checks> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// See [`LeadersStay::has_changed`].
+    pub(crate) fn has_leader_changed(&self, shard: ShardUid) -> bool {
+        self.lock().leaders_stay.has_changed(shard)
+    }
+
+    /// See [`LeadersStay::limit`].
+    pub(crate) fn limit_leader_changes(&self, changes_max: Option<u32>) {
+        self.lock().leaders_stay.limit(changes_max);
+    }
+}
 
 impl DiskObserver for LogChecker {
     fn written(&self, disk: &str, operation: &Operation) {
@@ -37,8 +61,11 @@ impl DiskObserver for LogChecker {
             let what = format!("{disk} wrote an invalid entry at {key:?}");
             return trace::violated("logs agree", &what);
         };
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        state.0.entry(disk, key, &envelope.position);
-        state.1.entry(disk, key, &envelope.position, value);
+        let mut checks = self.lock();
+        checks.leaders_stay.entry(key.shard, &envelope.position);
+        checks.leaderships_grow.entry(disk, key, &envelope.position);
+        checks
+            .logs_agree
+            .entry(disk, key, &envelope.position, value);
     }
 }

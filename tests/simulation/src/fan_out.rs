@@ -15,7 +15,7 @@ use futures_util::StreamExt as _;
 
 use crate::clients::{readable, wait_for};
 use crate::gateway::Gateway;
-use crate::history::Read;
+use crate::history::{Read, unpadded};
 use crate::seeded_random::SeededRandom;
 use crate::shared_state::{Phase, SharedState};
 use crate::trace;
@@ -141,7 +141,7 @@ async fn step(
             .sequence_number
             .parse()
             .map_err(|_| "invalid sequence number")?;
-        let data = String::from_utf8_lossy(record.data.as_ref()).into_owned();
+        let data = unpadded(record.data.as_ref());
         Ok((number.ordinal(), data))
     });
     let records: Vec<_> = records.collect::<Result<_, &str>>()?;

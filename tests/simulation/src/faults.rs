@@ -13,6 +13,7 @@ use crate::clock::{self, MachineClock};
 use crate::disk::{Condition, DiskImage};
 use crate::disk_observer::LogChecker;
 use crate::gateway::GatewayHost;
+use crate::links::{Link, LinkFault};
 use crate::pod::PodHost;
 use crate::scenario::Scenario;
 use crate::seeded_random::SeededRandom;
@@ -52,6 +53,8 @@ pub(crate) enum FaultKind {
     PowerLoss,
     Rollback,
     FailedWrites,
+    SilentLinks,
+    HangingDisk,
 }
 
 impl FaultKind {
@@ -83,7 +86,9 @@ impl FaultKind {
     fn of(scenario: Scenario) -> Option<&'static [Self]> {
         match scenario {
             Scenario::Mixed => None,
-            Scenario::Handover => Some(&[]),
+            Scenario::Handover | Scenario::Partial | Scenario::Overload | Scenario::Distance => {
+                Some(&[])
+            }
             Scenario::Moves => Some(&[
                 Self::MoveReplica,
                 Self::MoveReplica,
@@ -123,6 +128,7 @@ enum Undo {
     Repair(String, String),
     RepairOneWay(String, String),
     Release(String, String),
+    Link(Link),
     Condition(usize),
     Clock(Arc<MachineClock>),
     Network,
@@ -172,6 +178,10 @@ impl Faults {
         }
         if SeededRandom::new(state.seed, "catalog away").chance_per_mille(250) {
             kinds.push(FaultKind::CatalogOutage);
+        }
+        // Lower seeds that have found errors keep their faults.
+        if state.seed >= 10_000 && SeededRandom::new(state.seed, "partial").chance_per_mille(400) {
+            kinds.extend([FaultKind::SilentLinks, FaultKind::HangingDisk]);
         }
         // For restores during reshards.
         if state.bucket.is_some() && !kinds.contains(&FaultKind::Split) {
@@ -280,6 +290,7 @@ impl Faults {
                 sim.repair_oneway(from.as_str(), to.as_str());
             }
             Undo::Release(one, other) => sim.release(one.as_str(), other.as_str()),
+            Undo::Link(link) => link.repair(),
             Undo::Condition(pod_index) => {
                 self.pod_hosts[pod_index]
                     .image()
@@ -396,6 +407,8 @@ impl Faults {
             FaultKind::PowerLoss => self.lose_power(sim, now, &pod),
             FaultKind::Rollback => self.roll_back(sim, now),
             FaultKind::FailedWrites => self.fail_writes(now, pod_index),
+            FaultKind::SilentLinks => self.degrade_links(sim, now, &pod),
+            FaultKind::HangingDisk => self.degrade_disk(now, pod_index, Condition::hanging()),
         }
     }
 
@@ -526,6 +539,28 @@ impl Faults {
                 self.active
                     .push((now + until, Undo::Repair(pod.to_owned(), other)));
             }
+        }
+    }
+
+    /// Gives some links from a pod, or some links to it, the same fault.
+    fn degrade_links(&mut self, sim: &Sim<'_>, now: Duration, pod: &str) {
+        // The records of these runs are small, so the limit is far below a real MTU.
+        let bytes = 100 + self.random.below(400);
+        let fault = *self.random.pick(&[
+            LinkFault::DropsAll,
+            LinkFault::DropsAbove { bytes },
+            LinkFault::DropsConnections,
+        ]);
+        let is_outgoing = self.random.below(2) == 0;
+        let until = now + self.random.millis(100..=8_000);
+        for _ in 0..=self.random.below(8) {
+            let other = self.another_host(pod);
+            let link = if is_outgoing {
+                Link::degrade(sim, pod, &other, fault)
+            } else {
+                Link::degrade(sim, &other, pod, fault)
+            };
+            self.active.push((until, Undo::Link(link)));
         }
     }
 

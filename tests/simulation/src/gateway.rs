@@ -10,7 +10,7 @@ use anabranch_gateway::{
 };
 use anabranch_server::Process;
 use anabranch_server::gateways::{self, Backend, ServiceParts};
-use anabranch_shard_api::{KeyFile, PodAddresses, RemoteShards, ShardPods, StateRequest};
+use anabranch_shard_api::{KeyFile, RemoteShards, ShardPods, StateRequest};
 use anabranch_wire::opaque_token::TokenKey;
 use anabranch_wire::shapes::{
     DescribeStreamConsumerInput, DescribeStreamConsumerOutput, GetRecordsInput, GetRecordsOutput,
@@ -24,19 +24,17 @@ use serde_json::Value;
 use crate::catalog::{CatalogView, STREAM};
 use crate::clock::MachineClock;
 use crate::fan_out::Subscription;
-use crate::history::RecordPosition;
+use crate::history::{RecordPosition, unpadded};
 use crate::lease_workers::TableResponse;
-use crate::network::{PORT, SimulatedNetwork};
+use crate::network::{SimulatedNetwork, addresses};
 use crate::scenario::Scenario;
 use crate::seeded_random::SeededRandom;
 
+pub(crate) const GATEWAYS: [&str; 2] = ["gateway-0", "gateway-1"];
+
 /// The connections to all pods on the simulated network.
 pub(crate) fn shard_pods(pods: &[PodName]) -> Arc<ShardPods> {
-    let listed = pods
-        .iter()
-        .map(|pod| (pod.clone(), format!("{pod}:{PORT}")));
-    let addresses = PodAddresses::Listed(listed.collect());
-    ShardPods::with_connector(Arc::new(SimulatedNetwork), addresses)
+    ShardPods::relaying(Arc::new(SimulatedNetwork), addresses(pods))
 }
 
 /// The parts of a gateway that survive its process.
@@ -172,7 +170,7 @@ impl Gateway {
     ) -> Vec<Result<RecordPosition, String>> {
         let entries = records.iter().map(|(key, data)| PutRecordsRequestEntry {
             partition_key: Some(Text::from(key.as_str())),
-            data: Blob::from(Bytes::copy_from_slice(data.as_bytes())),
+            data: Blob::from(self.padded(data)),
             ..PutRecordsRequestEntry::default()
         });
         let request = Request::PutRecords(PutRecordsInput {
@@ -201,6 +199,15 @@ impl Gateway {
                 })
                 .collect(),
         }
+    }
+
+    /// Pads the records with even numbers. The others stay small, so that a link that drops large packets seems to work at times.
+    fn padded(&self, data: &str) -> Bytes {
+        let mut bytes = data.as_bytes().to_vec();
+        if data.ends_with(['0', '2', '4', '6', '8']) {
+            bytes.resize(self.scenario.padded_bytes().max(data.len()), b' ');
+        }
+        bytes.into()
     }
 
     /// Registers a consumer, unless it is registered already. Returns its ARN.
@@ -299,7 +306,7 @@ impl Gateway {
                     .partition_key
                     .map(|key| key.to_string())
                     .unwrap_or_default(),
-                data: String::from_utf8_lossy(record.data.as_ref()).into_owned(),
+                data: unpadded(record.data.as_ref()),
             })
         });
         let records: Vec<_> = records.collect::<Result<_, String>>()?;

@@ -6,6 +6,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 /// Position of a record: shard index and ordinal.
 pub(crate) type RecordPosition = (u32, u64);
 
+/// The data of a record as the history has it, without its padding.
+pub(crate) fn unpadded(data: &[u8]) -> String {
+    let text = data.split(|byte| *byte == b' ').next();
+    String::from_utf8_lossy(text.unwrap_or_default()).into_owned()
+}
+
 /// A record that a producer put.
 #[derive(Debug, Clone)]
 pub(crate) struct Put {

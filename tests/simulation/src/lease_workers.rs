@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::clients::wait_for;
 use crate::gateway::Gateway;
 use crate::history::{CounterRead, CounterWrite};
+use crate::invariants::Call;
 use crate::seeded_random::SeededRandom;
 use crate::shared_state::{Phase, SharedState};
 use crate::trace;
@@ -31,7 +32,8 @@ pub(crate) async fn work(
     }
     while state.phase() < Phase::End {
         let lease = format!("lease-{}", random.below(LEASES));
-        if let Err(why) = increment(&state, &gateway, &name, &lease).await {
+        let incrementing = increment(&state, &gateway, &name, &lease);
+        if let Err(why) = state.calls.observe(Call::Lease, &name, incrementing).await {
             trace::note(|| format!("{name} cannot increment {lease}: {why}"));
         }
         tokio::time::sleep(random.millis(0..=pause_ms_max)).await;

@@ -16,7 +16,9 @@ mod gateway;
 mod handovers;
 mod history;
 mod invariants;
+mod lasting;
 mod lease_workers;
+mod links;
 mod network;
 mod operator;
 mod pod;
@@ -62,23 +64,18 @@ struct Arguments {
     many_shards: bool,
     /// Also print logs of the simulated processes, with a filter such as `info` or `anabranch_raft=debug,anabranch=info`
     #[arg(long)]
-    log: Option<String>,
+    log: Option<Targets>,
 }
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    if let Some(filter) = &arguments.log {
-        let Ok(targets) = filter.parse::<Targets>() else {
-            eprintln!("invalid log filter: {filter}");
-            return ExitCode::FAILURE;
-        };
-        let lines = tracing_subscriber::fmt::layer()
-            .with_ansi(false)
-            .without_time();
-        tracing_subscriber::registry()
-            .with(lines.with_filter(targets))
-            .init();
-    }
+    let lines = tracing_subscriber::fmt::layer()
+        .with_ansi(false)
+        .without_time();
+    tracing_subscriber::registry()
+        .with(invariants::replicas_check_themselves())
+        .with(lines.with_filter(arguments.log.clone().unwrap_or_default()))
+        .init();
     // Its name comes from real random numbers: another run of the seed may have its disks in the same place.
     let disks = tempfile::tempdir().expect("a temporary directory");
     mad_turmoil::rand::set_rng(rand::rngs::StdRng::seed_from_u64(arguments.seed));

@@ -109,7 +109,7 @@ async fn reconcile_replicas(state: &SharedState, health: &RemoteHealth, remote: 
             are_stable = false;
             continue;
         }
-        match reconcile_shard(remote, stream, shard, &disks).await {
+        match reconcile_shard(state.scenario, remote, stream, shard, &disks).await {
             Ok(is_stable) => are_stable &= is_stable,
             Err(failure) => {
                 let failure = failure_text(&failure);
@@ -140,6 +140,7 @@ fn failure_text(failure: &LogsError) -> String {
 
 /// Takes the next step for one shard. Returns whether its voters are on the desired disks.
 async fn reconcile_shard(
+    scenario: Scenario,
     remote: &RemoteReplicas,
     stream: &Stream,
     shard: &Shard,
@@ -171,9 +172,9 @@ async fn reconcile_shard(
     let holders = disks.iter().filter(|(_, disk)| has_it(disk));
     let holders: Vec<_> = holders.map(|(pod, _)| pod.clone()).collect();
     let Some(Roles {
+        leader,
         voters,
         awaits_activation,
-        ..
     }) = remote.roles(target, &holders).await?
     else {
         trace::note(|| format!("{} has no known leader", shard.id.index()));
@@ -219,6 +220,11 @@ async fn reconcile_shard(
             remote.remove(target, pod).await?;
             trace::note(|| format!("{pod} removed its copy of {}", shard.id.index()));
         }
+    }
+    // The real operator waits for a stable pool. This one leaves it to the leader to reject a target that does not work.
+    if scenario.is_lasting() && leader != desired[0].pod {
+        remote.transfer_leadership(target, &desired[0]).await?;
+        return Ok(false);
     }
     Ok(true)
 }

@@ -11,10 +11,9 @@ use anabranch_raft::Journal;
 use anabranch_server::Process;
 use anabranch_server::shards::{Maintenance, Pod, PodIdentity, ScrubOptions, ShardParts, Shards};
 use anabranch_shard::{ShardLimits, ShardRegistry, StoreMetrics, Throttles};
-use anabranch_shard_api::KeyFile;
+use anabranch_shard_api::{KeyFile, Relay};
 use anabranch_store::Store;
 use tokio::sync::Notify;
-use tonic::transport::Server;
 
 use crate::bucket::{SimulatedBucket, TieringClock};
 use crate::catalog::SimulatedCatalog;
@@ -128,7 +127,12 @@ impl PodHost {
         self.start_maintenance(&pod, scenario);
         let connections = network::incoming().await?;
         let stopping = pod.process.requests.stop_token().cancelled_owned();
-        let services = pod.start_services(Server::builder());
+        let relay = Relay::new(
+            Arc::new(SimulatedNetwork),
+            network::addresses(&self.catalog.pods),
+            pod.process.requests.stop_token(),
+        );
+        let services = relay.add_to(pod.start_services(anabranch_net::grpc::server()));
         pod.serve(services.serve_with_incoming_shutdown(connections, stopping));
 
         tokio::select! {
@@ -177,8 +181,8 @@ impl PodHost {
     }
 
     fn start_maintenance(&self, pod: &Pod, scenario: Scenario) {
-        // The scrub finds the followers of idle shards that have forgotten writes, which mixed failures do not cause.
-        let scrub_rate = if scenario == Scenario::Mixed {
+        // The scrub finds the followers of idle shards that have forgotten writes, which these scenarios do not cause.
+        let scrub_rate = if scenario == Scenario::Mixed || scenario.is_lasting() {
             0
         } else {
             4 << 20

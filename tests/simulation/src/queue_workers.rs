@@ -14,7 +14,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::catalog::STREAM;
 use crate::clients::wait_for;
-use crate::history::{QueueAcknowledgement, QueueDelivery};
+use crate::history::{QueueAcknowledgement, QueueDelivery, unpadded};
+use crate::invariants::Call;
 use crate::seeded_random::SeededRandom;
 use crate::shared_state::{Phase, SharedState};
 use crate::trace;
@@ -99,7 +100,8 @@ impl Worker {
     async fn run(self) {
         wait_for(&self.state, Phase::Load).await;
         while self.state.phase() < Phase::End {
-            if let Err(why) = self.work().await {
+            let calls = &self.state.calls;
+            if let Err(why) = calls.observe(Call::Queue, &self.name, self.work()).await {
                 trace::note(|| format!("{} fails: {why}", self.name));
                 sleep(self.random.millis(10..=200)).await;
             }
@@ -121,7 +123,7 @@ impl Worker {
         let mut entries = Vec::new();
         let mut acknowledgements = Vec::new();
         for delivery in deliveries {
-            let data = String::from_utf8_lossy(&delivery.data).into_owned();
+            let data = unpadded(&delivery.data);
             let record_id = delivery.record_id;
             let count = delivery.receive_count;
             trace::note(|| format!("{} receives {data} as {record_id}, {count}", self.name));

@@ -17,8 +17,9 @@ use crate::clock::MachineClock;
 use crate::disk::DiskImage;
 use crate::disk_observer::LogChecker;
 use crate::faults::{Faults, OPERATOR};
-use crate::gateway::{Gateway, GatewayHost};
+use crate::gateway::{GATEWAYS, Gateway, GatewayHost};
 use crate::handovers::{Handovers, read_all_shards};
+use crate::lasting::{Lasting, ROUND_TRIP_MAX};
 use crate::pod::PodHost;
 use crate::restores::Disasters;
 use crate::scenario::Scenario;
@@ -36,7 +37,6 @@ const AUDIT_MAX: Duration = Duration::from_mins(1);
 /// Minimum number of keys with records after recovery: half the keys of all producers.
 const KEYS_MIN: usize = 8;
 
-const GATEWAYS: usize = 2;
 const PRODUCERS: usize = 2;
 
 /// A cluster and its faults.
@@ -45,6 +45,7 @@ struct Simulation<'a> {
     state: Arc<SharedState>,
     pod_hosts: Vec<Arc<PodHost>>,
     gateway_views: Vec<Arc<CatalogView>>,
+    observer: Arc<LogChecker>,
     faults: Faults,
     disasters: Disasters,
     /// How long faults are injected.
@@ -78,8 +79,9 @@ pub(crate) fn run(plan: Plan, are_all_faults_allowed: bool, disks: &Path) {
         .count();
     trace::note(|| {
         format!(
-            "{acked} of {} records acknowledged, {} reads, {} lease writes, {} deliveries of a queue, {} shards{}",
+            "{acked} of {} records acknowledged, slowest put {:?}, {} reads, {} lease writes, {} deliveries of a queue, {} shards{}",
             history.puts.len(),
+            simulation.state.calls.slowest_put(),
             history.reads.len(),
             history.counter_writes.len(),
             history.queue_deliveries.len(),
@@ -89,24 +91,15 @@ pub(crate) fn run(plan: Plan, are_all_faults_allowed: bool, disks: &Path) {
     });
 }
 
-impl Simulation<'_> {
+impl<'a> Simulation<'a> {
     fn new(plan: Plan, are_all_faults_allowed: bool, disks: &Path) -> Self {
         let seed = plan.seed;
         let random = SeededRandom::new(seed, "cluster");
         let latency_ms_max = *random.pick(&[2, 5, 20]);
-        let mut sim = turmoil::Builder::new()
-            .rng_seed(seed)
-            .epoch(UNIX_EPOCH)
-            .enable_random_order()
-            .tick_duration(Duration::from_millis(1))
-            .simulation_duration(Duration::from_hours(1))
-            .min_message_latency(Duration::from_millis(1))
-            .max_message_latency(Duration::from_millis(latency_ms_max))
-            .tcp_capacity(4_096)
-            .build();
-        let has_five = !matches!(
+        let mut sim = network(plan, latency_ms_max);
+        let has_five = matches!(
             plan.scenario,
-            Scenario::Mixed | Scenario::Handover | Scenario::Moves
+            Scenario::PowerLoss | Scenario::Rollback | Scenario::FailedWrites
         ) && seed.is_multiple_of(2);
         let replicas = if has_five { 5 } else { 3 };
         let spare_pods = match plan.scenario {
@@ -159,7 +152,7 @@ impl Simulation<'_> {
             pod_hosts.clone(),
             gateways,
             views,
-            observer,
+            Arc::clone(&observer),
             latency_ms_max,
             are_all_faults_allowed,
         );
@@ -168,10 +161,13 @@ impl Simulation<'_> {
             state,
             pod_hosts,
             gateway_views,
+            observer,
             faults,
             disasters: Disasters::default(),
             fault_duration: match plan.size {
-                _ if plan.scenario == Scenario::Handover => Duration::ZERO,
+                _ if plan.scenario == Scenario::Handover || plan.scenario.is_lasting() => {
+                    Duration::ZERO
+                }
                 _ if plan.scenario == Scenario::Moves => Duration::from_secs(30),
                 Size::Small => random.millis(5_000..=30_000),
                 Size::ManyShards => random.millis(5_000..=10_000),
@@ -185,6 +181,9 @@ impl Simulation<'_> {
         trace::set_now(now);
         if let Some(bucket) = &self.state.bucket {
             self.disasters.step(&self.state, bucket, now);
+        }
+        if self.state.scenario.promises_progress() && self.state.phase() == Phase::Load {
+            self.state.calls.check(now);
         }
         stepped.map_err(|failure| format!("a process ended unexpectedly: {failure}"))?;
         if trace::is_violated() {
@@ -211,6 +210,26 @@ impl Simulation<'_> {
         Ok(())
     }
 
+    fn lasting(&mut self) -> Lasting<'_, 'a> {
+        Lasting {
+            sim: &mut self.sim,
+            state: &self.state,
+            pod_hosts: &self.pod_hosts,
+            logs: &self.observer,
+        }
+    }
+
+    fn run_lasting(&mut self) -> Result<(), String> {
+        self.run_until(RECOVERY_MAX, "the first puts and leases", |state| {
+            let has_leases = !state.recorder.lock().counter_writes.is_empty();
+            has_leases && state.are_replicas_stable() && accepts_records(state, 0)
+        })?;
+        let ends = self.sim.elapsed() + self.lasting().begin()?;
+        while self.step()? < ends {}
+        self.lasting().end();
+        Ok(())
+    }
+
     fn run_phases(&mut self) -> Result<(), String> {
         self.run_until(SETUP_MAX, "creating the stream", |state| {
             state
@@ -226,6 +245,9 @@ impl Simulation<'_> {
                 views: &self.gateway_views,
             };
             handovers.run()?;
+        }
+        if self.state.scenario.is_lasting() {
+            self.run_lasting()?;
         }
         let ends = self.sim.elapsed() + self.fault_duration;
         let bucket = self.state.bucket.clone();
@@ -268,6 +290,31 @@ impl Simulation<'_> {
     }
 }
 
+/// The simulated time and network, without hosts.
+fn network<'a>(plan: Plan, latency_ms_max: u64) -> Sim<'a> {
+    let latency = if plan.scenario == Scenario::Distance {
+        ROUND_TRIP_MAX / 2..=ROUND_TRIP_MAX / 2
+    } else {
+        Duration::from_millis(1)..=Duration::from_millis(latency_ms_max)
+    };
+    // Each tick costs CPU time on every host, and under overload nothing depends on milliseconds.
+    let tick_ms = if plan.scenario == Scenario::Overload {
+        10
+    } else {
+        1
+    };
+    turmoil::Builder::new()
+        .rng_seed(plan.seed)
+        .epoch(UNIX_EPOCH)
+        .enable_random_order()
+        .tick_duration(Duration::from_millis(tick_ms))
+        .simulation_duration(Duration::from_hours(1))
+        .min_message_latency(*latency.start())
+        .max_message_latency(*latency.end())
+        .tcp_capacity(4_096)
+        .build()
+}
+
 /// Whether a record of every key was accepted since `faults_stopped_at`, and no reshard is running. This does not check
 /// every shard, because the range of a shard may contain none of the keys.
 fn accepts_records(state: &SharedState, faults_stopped_at: u64) -> bool {
@@ -287,9 +334,10 @@ fn accepts_records(state: &SharedState, faults_stopped_at: u64) -> bool {
 }
 
 fn gateways(sim: &mut Sim<'_>, state: &Arc<SharedState>) -> Vec<GatewayHost> {
-    (0..GATEWAYS)
-        .map(|ordinal| {
-            let name = format!("gateway-{ordinal}");
+    GATEWAYS
+        .into_iter()
+        .map(str::to_owned)
+        .map(|name| {
             let clock = Arc::<MachineClock>::default();
             let view = CatalogView::of(&state.catalog);
             let random = Arc::new(SeededRandom::new(state.seed, &name));

@@ -16,4 +16,31 @@ pub(crate) enum Scenario {
     Handover,
     /// Replicas move, and leave in the bucket what the other volumes still have
     Moves,
+    /// A leader half works: its disk hangs, or some of its links drop some packets
+    Partial,
+    /// Disks are slow and links are saturated for ten minutes, and nothing is broken
+    Overload,
+    /// A leader crashes while all round trips are as long as the manual allows
+    Distance,
+}
+
+impl Scenario {
+    /// Whether one condition lasts, in place of faults that come and go.
+    pub(crate) fn is_lasting(self) -> bool {
+        matches!(self, Self::Partial | Self::Overload | Self::Distance)
+    }
+
+    /// Whether calls must succeed in time even during the fault.
+    pub(crate) fn promises_progress(self) -> bool {
+        matches!(self, Self::Partial | Self::Distance)
+    }
+
+    /// The size to which producers pad every other record with spaces.
+    pub(crate) fn padded_bytes(self) -> usize {
+        match self {
+            Self::Partial => 2 << 10,
+            Self::Overload => 48 << 10,
+            _ => 0,
+        }
+    }
 }

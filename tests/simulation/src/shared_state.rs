@@ -10,6 +10,7 @@ use crate::bucket::SimulatedBucket;
 use crate::catalog::SimulatedCatalog;
 use crate::handovers::Seen;
 use crate::history::{Audit, Recorder};
+use crate::invariants::CallsSucceed;
 use crate::scenario::Scenario;
 use crate::stopped_executor::Brake;
 
@@ -51,6 +52,7 @@ pub(crate) struct SharedState {
     pub(crate) catalog: Arc<SimulatedCatalog>,
     pub(crate) bucket: Option<Arc<SimulatedBucket>>,
     pub(crate) recorder: Recorder,
+    pub(crate) calls: CallsSucceed,
     pub(crate) brake: Arc<Brake>,
     pub(crate) seen: Seen,
     pub(crate) pods: Vec<PodName>,
@@ -85,6 +87,7 @@ impl SharedState {
             bucket: has_bucket.then(|| SimulatedBucket::new(Arc::clone(&catalog))),
             catalog,
             recorder: Recorder::default(),
+            calls: CallsSucceed::default(),
             brake: Arc::default(),
             seen: Seen::default(),
             pods,
@@ -98,7 +101,7 @@ impl SharedState {
 
     /// Lower seeds have no queue, so that those that have found errors keep their course.
     pub(crate) fn has_queue(&self) -> bool {
-        self.scenario == Scenario::Mixed
+        matches!(self.scenario, Scenario::Mixed | Scenario::Partial)
             && self.size == Size::Small
             && self.seed >= 10_000
             && self.seed.is_multiple_of(2)

@@ -28,6 +28,10 @@ pub(crate) fn set_now(now: Duration) {
     TRACE.with_borrow_mut(|trace| trace.now = now);
 }
 
+pub(crate) fn now() -> Duration {
+    TRACE.with_borrow(|trace| trace.now)
+}
+
 /// Returns the next number in the sequence of all events. The simulation has one thread, so this gives a total order.
 pub(crate) fn moment() -> u64 {
     TRACE.with_borrow_mut(|trace| {

@@ -39,6 +39,17 @@ pub(crate) struct Condition {
     pub(crate) fails_writes: bool,
     /// Maximum additional duration of a sync, in milliseconds.
     pub(crate) delay_ms: u64,
+    /// No write completes or fails. Reads continue, as on a frozen file system.
+    pub(crate) hangs: bool,
+}
+
+impl Condition {
+    pub(crate) fn hanging() -> Self {
+        Self {
+            hangs: true,
+            ..Self::default()
+        }
+    }
 }
 
 pub(crate) struct DiskImage {

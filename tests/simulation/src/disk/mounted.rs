@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::ops::ControlFlow;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use anabranch_store::{
     CommitCallback, DiskFault, Family, KeyRange, Order, Reserve, Store, StoreError, Usage, WriteSet,
@@ -13,6 +14,7 @@ use tokio::sync::Notify;
 use super::disk_image::DiskImage;
 
 const RESERVE_BYTES: u64 = 1 << 30;
+const HANG_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// A disk in use by a process. A crash drops it, and with it all pending callbacks.
 pub(crate) struct MountedDisk {
@@ -70,6 +72,9 @@ impl MountedDisk {
             let count = self.lock().waiting.len();
             if count == 0 {
                 return;
+            }
+            while self.image.condition().hangs {
+                tokio::time::sleep(HANG_POLL_INTERVAL).await;
             }
             let condition = self.image.condition();
             let random = &self.image.random;

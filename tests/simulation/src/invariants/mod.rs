@@ -1,7 +1,9 @@
-//! The invariants, one in each file. They know only what clients observed and what disks store.
+//! The invariants, one in each file. They know only what clients observed, what disks store and what replicas log.
 
 mod acked_is_durable;
+mod calls_succeed;
 mod iterators_go_on;
+mod leaders_stay;
 mod leaderships_grow;
 mod leases_are_exclusive;
 mod linearizable;
@@ -12,12 +14,16 @@ mod ordinals_without_gaps;
 mod queue_delivers_until_acknowledged;
 mod ranges_tile;
 mod replicas_agree;
+mod replicas_check_themselves;
 mod tips_are_current;
 
+pub(crate) use calls_succeed::{Call, CallsSucceed};
+pub(crate) use leaders_stay::LeadersStay;
 pub(crate) use leaderships_grow::LeadershipsGrow;
 pub(crate) use logs_agree::LogsAgree;
 pub(crate) use ranges_tile::ranges_tile;
 pub(crate) use replicas_agree::replicas_agree;
+pub(crate) use replicas_check_themselves::replicas_check_themselves;
 
 use crate::history::{Audit, History};
 use crate::trace;

@@ -1,6 +1,10 @@
-//! The first seeds of each scenario. Even ones have five replicas.
+//! The first seeds of each scenario.
 
 use std::process::Command;
+
+fn is_nightly() -> bool {
+    std::env::var_os("ANABRANCH_NIGHTLY").is_some_and(|it| !it.is_empty())
+}
 
 fn holds(scenario: &str, seeds: std::ops::RangeInclusive<u64>) {
     for seed in seeds {
@@ -38,6 +42,26 @@ fn replicas_that_leave_records_in_the_bucket_lose_none() {
 /// Seed 7 stops a merge between its two parents, and crashes a leader. The ten seeds have each step with and without a crash.
 #[test]
 fn puts_and_reads_continue_wherever_the_executor_stops() {
-    let is_nightly = std::env::var_os("ANABRANCH_NIGHTLY").is_some_and(|it| !it.is_empty());
-    holds("handover", if is_nightly { 0..=9 } else { 7..=7 });
+    holds("handover", if is_nightly() { 0..=9 } else { 7..=7 });
+}
+
+/// With seed 2, the gateways reach a leader whose large packets do not reach its followers. The 26 seeds have each fault
+/// with and without a split, and every other one has a queue.
+#[test]
+fn calls_succeed_while_a_leader_half_works() {
+    holds(
+        "partial",
+        if is_nightly() { 10_010..=10_035 } else { 2..=2 },
+    );
+}
+
+#[test]
+fn a_leader_is_elected_at_the_longest_round_trip() {
+    holds("distance", if is_nightly() { 1..=4 } else { 1..=1 });
+}
+
+/// Seed 0 has half a minute of overload, and the others have ten minutes.
+#[test]
+fn overload_changes_no_leader() {
+    holds("overload", if is_nightly() { 1..=1 } else { 0..=0 });
 }

@@ -131,6 +131,7 @@ impl Pod {
             store: Arc::clone(&self.shards.store),
             states: Arc::clone(&self.shards.states) as _,
             own: self.identity.own.clone(),
+            gateways: Arc::default(),
             shutdown: self.process.requests.stop_token(),
         }
     }

@@ -46,7 +46,7 @@ impl Election<'_> {
     pub(crate) async fn lead(self, replica: &Arc<ReplicaHandle>) -> Result<LeaderId, LogError> {
         let leadership = Leadership(self.0);
         let not_leader = |leader| Err(LogError::NotLeader { leader });
-        let deadline = Instant::now() + ELECTION_TIMEOUT;
+        let deadline = Instant::now() + self.0.settings.timeout(ELECTION_TIMEOUT, 3);
         let mut next_round = Instant::now();
         loop {
             let changed = replica.changed();
@@ -66,7 +66,10 @@ impl Election<'_> {
                     return not_leader(Some(pod));
                 }
                 let peers = self.0.settings.peers.as_ref();
-                if peers.is_some_and(|peers| peers.is_leaving()) || !leadership.is_voter() {
+                if peers.is_some_and(|peers| peers.is_leaving())
+                    || leadership.gives_way()
+                    || !leadership.is_voter()
+                {
                     return not_leader(None);
                 }
                 if Instant::now() >= next_round {
@@ -81,7 +84,7 @@ impl Election<'_> {
                             continue;
                         }
                     }
-                    next_round = Instant::now() + VOTE_ROUND_TIMEOUT;
+                    next_round = Instant::now() + self.0.settings.timeout(VOTE_ROUND_TIMEOUT, 1);
                     let term_min = self.0.settings.term_clock.term_min();
                     replica.try_change(|replica| replica.campaign(Campaign::Election, term_min))?;
                 }
@@ -116,7 +119,8 @@ impl Election<'_> {
         let quorum = Quorum::of_election(self.0).unwrap_or(applied);
         let vote = Vote::new(term + 1, self.0.settings.node);
         let call = messages::pre_vote_to_proto(vote, last);
-        let asked = quorum.ask(self.0, &call, PRE_VOTE_TIMEOUT, |answer| match answer {
+        let time_limit = self.0.settings.timeout(PRE_VOTE_TIMEOUT, 1);
+        let asked = quorum.ask(self.0, &call, time_limit, |answer| match answer {
             Ok(Answer::Voted(voted)) if voted.is_granted => Ballot::Granted,
             Ok(Answer::Voted(voted)) => Ballot::Refused(voted.leader.parse().ok()),
             _ => Ballot::Missing,

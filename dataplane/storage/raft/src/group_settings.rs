@@ -1,11 +1,13 @@
 //! The settings that all Raft groups of a process share: peers, limits and event loops.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use anabranch_process::Clock;
 
 use crate::pod_loop::Loops;
 use crate::term_clock::TermClock;
+use crate::transport::disk::DiskWatch;
 use crate::{Damage, FollowerThrottle, Peers};
 
 /// What all groups of a process share. Their logs are in one store.
@@ -19,6 +21,7 @@ pub struct GroupSettings {
     pub damage: Arc<Damage>,
     /// Limits what is sent to lagging followers.
     pub follower_throttle: Arc<FollowerThrottle>,
+    pub(crate) disk: Arc<DiskWatch>,
     pub(crate) loops: Arc<Loops>,
     pub(crate) term_clock: TermClock,
 }
@@ -37,8 +40,16 @@ impl GroupSettings {
     ) -> Self {
         Self {
             term_clock: TermClock::new(clock),
+            disk: peers.disk().clone(),
             ..Self::new(peers.node(), Some(peers), follower_throttle)
         }
+    }
+
+    /// A timeout for work that takes up to `base` on a fast network, and needs `round_trips` between pods. Each counts twice,
+    /// because they vary.
+    pub(crate) fn timeout(&self, base: Duration, round_trips: u32) -> Duration {
+        let round_trip = self.peers.as_deref().map(Peers::round_trip);
+        base + round_trip.unwrap_or_default() * round_trips * 2
     }
 
     fn new(node: u64, peers: Option<Arc<Peers>>, follower_throttle: FollowerThrottle) -> Self {
@@ -47,6 +58,7 @@ impl GroupSettings {
             peers,
             damage: Arc::default(),
             follower_throttle: Arc::new(follower_throttle),
+            disk: Arc::default(),
             loops: Arc::default(),
             term_clock: TermClock::default(),
         }

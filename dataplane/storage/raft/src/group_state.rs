@@ -30,6 +30,8 @@ pub(crate) struct GroupState {
     pub may_have_run: AtomicBool,
     /// Whether the process is shutting down: the group does not start again.
     pub has_ended: AtomicBool,
+    /// Whether this replica led without answers from a majority at the last check. Spares each put that check.
+    pub was_cut_off: AtomicBool,
     pub repair: LogRepair,
     pub leader_watch: Mutex<LeaderWatch>,
 }
@@ -72,6 +74,7 @@ impl GroupState {
             is_cleanly_stopped: AtomicBool::new(false),
             may_have_run: AtomicBool::new(false),
             has_ended: AtomicBool::new(false),
+            was_cut_off: AtomicBool::new(false),
             repair,
             leader_watch: Mutex::default(),
         }
@@ -106,7 +109,8 @@ impl GroupState {
         let loaded = self.journal.load().await;
         if let Some(peers) = &self.settings.peers {
             let is_damaged = loaded.as_ref().is_err_and(LogError::is_damage);
-            peers.set_readable(self.journal.shard(), !is_damaged);
+            let is_broken = self.journal.broken_invariant().is_some();
+            peers.set_readable(self.journal.shard(), !is_damaged && !is_broken);
         }
         loaded
     }

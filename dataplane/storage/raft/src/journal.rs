@@ -8,7 +8,7 @@ mod tail_cache;
 use std::fmt;
 use std::ops::{ControlFlow, Range};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use anabranch_domain::tiering::ColdRange;
 use anabranch_domain::{HighWatermark, InitialState, ShardUid, Timestamp};
@@ -56,6 +56,7 @@ pub struct Journal {
     is_destroyed: AtomicBool,
     /// The first failed write since the load. A proposer learns only that it has no outcome, so the cause is kept here.
     failure: Mutex<Option<StoreError>>,
+    broken_invariant: OnceLock<&'static str>,
 }
 
 impl Journal {
@@ -80,6 +81,7 @@ impl Journal {
             has_async_durability: AtomicBool::new(false),
             is_destroyed: AtomicBool::new(false),
             failure: Mutex::new(None),
+            broken_invariant: OnceLock::new(),
         })
     }
 
@@ -130,6 +132,9 @@ impl Journal {
     pub async fn load(&self) -> Result<(), LogError> {
         if self.is_destroyed() {
             return Err(LogError::Destroyed);
+        }
+        if let Some(invariant) = self.broken_invariant() {
+            return Err(LogError::BrokenInvariant(invariant));
         }
         if self.state.lock().is_some() {
             return Ok(());
@@ -412,6 +417,16 @@ impl Journal {
     /// Keeps the cause of a failed write for [`last_failure`](Self::last_failure).
     pub fn record_failure(&self, error: &StoreError) {
         self.failure.lock().get_or_insert_with(|| error.clone());
+    }
+
+    /// Makes all later loads fail with [`LogError::BrokenInvariant`].
+    pub(crate) fn record_broken_invariant(&self, invariant: &'static str) {
+        let _ = self.broken_invariant.set(invariant);
+    }
+
+    /// The invariant whose violation has stopped this replica.
+    pub fn broken_invariant(&self) -> Option<&'static str> {
+        self.broken_invariant.get().copied()
     }
 
     /// The first failure since the log was loaded.

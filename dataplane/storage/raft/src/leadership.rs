@@ -1,8 +1,9 @@
 //! Tracks the leadership of a group as this replica sees it: the leader, the voters, and whether to campaign.
 //!
-//! Decides from the stored vote and from which pods are alive ([`Peers`](crate::Peers)). Sends no messages:
+//! Decides from the stored vote and from which pods work ([`Peers`](crate::Peers)). Sends no messages:
 //! [`Election`](crate::election::Election) does.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use anabranch_domain::{Bootstrap, PodName, ReplicaId, ShardUid};
@@ -33,9 +34,9 @@ pub struct Roles {
 pub(crate) enum Leader {
     /// This replica leads, or led when it last ran.
     This,
-    /// Another replica, whose pod is alive.
+    /// Another replica, whose pod works.
     Other(PodName),
-    /// No leader is known, or its pod is down.
+    /// No leader is known, or its pod does not work.
     Unknown,
 }
 
@@ -55,7 +56,14 @@ impl Leadership<'_> {
             Some((node, host.and_then(|(_, host)| host.0.clone())))
         });
         match known.flatten() {
-            Some((node, _)) if node == self.0.settings.node => Leader::This,
+            Some((node, _)) if node == self.0.settings.node => {
+                // A stalled disk keeps the old vote, whoever has been elected since.
+                if self.gives_way() {
+                    Leader::Unknown
+                } else {
+                    Leader::This
+                }
+            }
             Some((node, Some(pod)))
                 if !self.0.leader_watch.lock().leader_is_candidate
                     && peers.may_lead(&pod, node, self.0.journal.shard()) =>
@@ -64,6 +72,63 @@ impl Leadership<'_> {
             }
             _ => Leader::Unknown,
         }
+    }
+
+    /// Whether this replica leaves the shard to the other voters, because its disk is stalled. It needs no write for that.
+    pub fn gives_way(self) -> bool {
+        let has_other_voters = |state: &LogState| {
+            let is_own = |node| node == self.0.settings.node;
+            state.is_uninitialized() || !state.membership.members.has_majority(is_own)
+        };
+        self.0.settings.disk.gives_way()
+            && self.0.has_peers()
+            && self.0.journal.with(has_other_voters) != Some(false)
+    }
+
+    /// Whether this replica leads, but gets no answers from a majority.
+    fn is_cut_off(self) -> bool {
+        let (Some(peers), Some(replica)) = (&self.0.settings.peers, self.0.replica()) else {
+            return false;
+        };
+        replica.look(|replica| {
+            let members = replica.members();
+            let answers = |node| {
+                members
+                    .pod_of(node)
+                    .is_none_or(|pod| !peers.is_overdue(pod))
+            };
+            replica.leadership().is_some() && !members.has_majority(answers)
+        })
+    }
+
+    /// Updates what [`Self::has_resigned`] knows of the links. Call it several times a second.
+    pub fn check_quorum(self) {
+        self.0
+            .was_cut_off
+            .store(self.is_cut_off(), Ordering::Relaxed);
+    }
+
+    /// Whether proposals must go to another replica, because they would not complete here. A leader keeps its term meanwhile,
+    /// so it continues after the fault unless another one was elected.
+    pub fn has_resigned(self) -> bool {
+        self.gives_way() || (self.0.was_cut_off.load(Ordering::Relaxed) && self.is_cut_off())
+    }
+
+    /// Whether this pod works with a majority, but not with `candidate`. Without such a majority, any leader is better than none.
+    pub(crate) fn can_do_better_than(self, candidate: u64) -> bool {
+        let (Some(peers), Some(replica)) = (&self.0.settings.peers, self.0.replica()) else {
+            return false;
+        };
+        let shard = self.0.journal.shard();
+        replica.look(|replica| {
+            let members = replica.members();
+            let may_lead = |node| {
+                members
+                    .pod_of(node)
+                    .is_none_or(|pod| peers.may_lead(pod, node, shard))
+            };
+            !may_lead(candidate) && members.has_majority(may_lead)
+        })
     }
 
     /// Whether this replica leads, or led when the group last ran.
@@ -94,7 +159,8 @@ impl Leadership<'_> {
             && self.0.journal.with(LogState::is_uninitialized) == Some(true)
         {
             let first = initial_members.first();
-            let leader = first.filter(|first| first.node == self.0.settings.node);
+            let leader =
+                first.filter(|first| first.node == self.0.settings.node && !self.gives_way());
             return Roles {
                 leader: leader.map(|leader| leader.pod.clone()),
                 voters: initial_members.clone(),
@@ -150,7 +216,7 @@ impl Leadership<'_> {
     /// Whether this replica should campaign now: the leader is down and it is this replica's turn, or this replica
     /// led before its restart and others may wait for the end of what it replicated.
     pub fn should_campaign(self) -> bool {
-        if !self.0.has_peers() || !self.is_voter() {
+        if !self.0.has_peers() || !self.is_voter() || self.gives_way() {
             return false;
         }
         match self.leader() {
@@ -211,7 +277,7 @@ impl Leadership<'_> {
             == Some(true)
     }
 
-    /// The number of living replicas that campaign before this one.
+    /// The number of working replicas that campaign before this one.
     fn rank(self) -> usize {
         let Some(peers) = &self.0.settings.peers else {
             return 0;
@@ -229,7 +295,7 @@ impl Leadership<'_> {
     }
 }
 
-/// The living replica with the lowest value campaigns first. The order differs between shards, so that the
+/// The working replica with the lowest value campaigns first. The order differs between shards, so that the
 /// leaderships of a dead pod are spread over the others.
 ///
 /// All processes must agree on it, whatever release they run. Hence MD5 and not [`std::hash::DefaultHasher`], whose

@@ -22,8 +22,8 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_millis(400);
 pub struct LeadershipTransfer<'a>(pub(crate) &'a GroupState);
 
 impl LeadershipTransfer<'_> {
-    /// Transfers the leadership to the living voter that has most of the log. Does nothing if this replica does not
-    /// lead.
+    /// Transfers the leadership to the working voter that has most of the log, if possible to one without a recent fault. Does
+    /// nothing if this replica does not lead.
     pub async fn to_any(self) {
         let (Some(replica), Some(peers)) = (self.0.replica(), &self.0.settings.peers) else {
             return;
@@ -34,13 +34,13 @@ impl LeadershipTransfer<'_> {
                 .hosts()
                 .iter()
                 .filter(|(node, host)| {
-                    let is_alive = |pod| peers.is_alive(pod, **node);
+                    let may_lead = |pod| peers.may_lead(pod, **node, self.0.journal.shard());
                     **node != peers.node()
                         && members.has_voter(**node)
-                        && host.0.as_ref().is_some_and(is_alive)
+                        && host.0.as_ref().is_some_and(may_lead)
                 })
                 .map(|(node, _)| *node);
-            others.max_by_key(|node| replica.matched(*node))
+            others.max_by_key(|node| (self.is_proven(replica, *node), replica.matched(*node)))
         });
         if let Some(target) = target {
             self.transfer(&replica, target).await;
@@ -63,6 +63,10 @@ impl LeadershipTransfer<'_> {
             let reason = "the target is not a voter, or lacks too much of the log";
             return Err(LogError::LeadershipNotTransferred(reason));
         }
+        if !running.replica.look(|it| self.is_proven(it, target)) {
+            let reason = "the link to the target or its disk has stalled in the last seconds";
+            return Err(LogError::LeadershipNotTransferred(reason));
+        }
         if self.transfer(&running.replica, target).await {
             return Ok(());
         }
@@ -70,9 +74,15 @@ impl LeadershipTransfer<'_> {
         Err(LogError::LeadershipNotTransferred(reason))
     }
 
+    fn is_proven(self, replica: &Replica, node: u64) -> bool {
+        let peers = self.0.settings.peers.as_ref();
+        let known = peers.zip(replica.members().pod_of(node));
+        known.is_some_and(|(peers, pod)| peers.is_proven(pod, node))
+    }
+
     /// Whether `replica` gave up the leadership in time.
     async fn transfer(self, replica: &Arc<ReplicaHandle>, target: u64) -> bool {
-        let pod = replica.look(|replica| replica.members().hosts().get(&target)?.0.clone());
+        let pod = replica.look(|replica| replica.members().pod_of(target).cloned());
         let (Some(peers), Some(pod)) = (&self.0.settings.peers, pod) else {
             return false;
         };
@@ -80,7 +90,7 @@ impl LeadershipTransfer<'_> {
             return false;
         };
         let _abort = AbortOnDrop(replica);
-        let deadline = Instant::now() + TRANSFER_TIMEOUT;
+        let deadline = Instant::now() + self.0.settings.timeout(TRANSFER_TIMEOUT, 1);
         let request = transport::request(self.0.journal.shard(), target, transfer.to_proto());
         // The response is ignored: only the target's vote request shows that the transfer has worked.
         let _ = timeout_at(deadline, peers.link(&pod).call(request)).await;

@@ -8,8 +8,8 @@
 //!     └───────────────────┘
 //! ```
 //!
-//! A group has no timer of its own: a replica campaigns when the leader's pod is silent ([`Peers`](crate::Peers)),
-//! not when the shard is.
+//! A group has no timer of its own: a replica campaigns when the leader's pod does not work ([`Peers`](crate::Peers)),
+//! not when the shard is silent.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,6 +18,7 @@ use std::time::Duration;
 use anabranch_domain::{Bootstrap, ReplicaId, ShardId};
 use anabranch_store::entry::EntryPosition;
 use anabranch_store::{LogError, StoreError};
+use tokio::sync::MutexGuard;
 use tokio::time::{Instant, timeout};
 
 use crate::bootstrap::bootstrap;
@@ -29,6 +30,7 @@ use crate::log_state::LogState;
 use crate::pod_loop::ReplicaHandle;
 use crate::replica::Replica;
 use crate::running::Running;
+use crate::transport::disk::DiskWait;
 use crate::{RepairAttempts, log_start};
 
 /// How long a shutdown waits for unfinished writes, so that a hung disk cannot block the exit.
@@ -46,10 +48,23 @@ pub struct LeaderState {
 #[derive(Clone, Copy)]
 pub(crate) struct Lifecycle<'a>(pub &'a GroupState);
 
-impl Lifecycle<'_> {
+/// The lifecycle lock. Its holders write outside of the pod's loop, so to wait for it or to hold it may be to wait for the disk.
+struct Locked<'a> {
+    _wait: DiskWait,
+    _lock: MutexGuard<'a, ()>,
+}
+
+impl<'a> Lifecycle<'a> {
+    async fn lock(self) -> Locked<'a> {
+        Locked {
+            _wait: self.0.settings.disk.begin(),
+            _lock: self.0.lifecycle_lock.lock().await,
+        }
+    }
+
     /// Starts the group if it is stopped, and makes this replica its leader.
     pub(crate) async fn start(self) -> Result<LeaderState, LogError> {
-        let _one_at_a_time = self.0.lifecycle_lock.lock().await;
+        let _one_at_a_time = self.lock().await;
         let running = self.start_replica().await?;
         if running.leader.is_none() || running.leader != running.leadership() {
             let leader = Election(self.0).lead(&running.replica).await?;
@@ -85,7 +100,7 @@ impl Lifecycle<'_> {
 
     /// The group for a message of another replica: starts it if it is stopped.
     pub(crate) async fn running_or_start(self) -> Result<Arc<ReplicaHandle>, LogError> {
-        let _one_at_a_time = self.0.lifecycle_lock.lock().await;
+        let _one_at_a_time = self.lock().await;
         Ok(self.start_replica().await?.replica)
     }
 
@@ -179,7 +194,7 @@ impl Lifecycle<'_> {
 
     /// Stops the group. Proposals that are not committed yet end without an outcome.
     pub(crate) async fn stop(self) {
-        let _one_at_a_time = self.0.lifecycle_lock.lock().await;
+        let _one_at_a_time = self.lock().await;
         self.stop_locked().await;
     }
 
@@ -214,7 +229,7 @@ impl Lifecycle<'_> {
     /// Stops the group after a failure. Waits until the disk has finished all writes, then drops the log state: the
     /// next start reads what is really on disk.
     pub(crate) async fn stop_failed(self) {
-        let _one_at_a_time = self.0.lifecycle_lock.lock().await;
+        let _one_at_a_time = self.lock().await;
         self.stop_locked().await;
         self.0.is_cleanly_stopped.store(false, Ordering::Release);
         self.0.journal.unload();
@@ -227,7 +242,7 @@ impl Lifecycle<'_> {
             .err()
             .unwrap_or(LogError::Reloading);
         if replica.look(Replica::has_failed) {
-            let _one_at_a_time = self.0.lifecycle_lock.lock().await;
+            let _one_at_a_time = self.lock().await;
             if self.0.replica().is_some_and(|it| Arc::ptr_eq(&it, replica)) {
                 tracing::warn!(shard = %self.0.journal.shard(), %error, "replica failed, reading its log again");
                 self.stop_locked().await;
@@ -238,7 +253,7 @@ impl Lifecycle<'_> {
 
     /// Stops the group and deletes all its data.
     pub(crate) async fn destroy(self) -> Result<(), LogError> {
-        let _one_at_a_time = self.0.lifecycle_lock.lock().await;
+        let _one_at_a_time = self.lock().await;
         self.stop_locked().await;
         Ok(self.0.journal.destroy().await?)
     }

@@ -47,7 +47,8 @@ impl ReadIndex<'_> {
             return Err(not_leader(Leadership(self.0).other_leader()));
         };
         let call = messages::confirm_to_proto(vote);
-        let confirmed = quorum.ask(self.0, &call, CONFIRM_TIMEOUT, |answer| match answer {
+        let time_limit = self.0.settings.timeout(CONFIRM_TIMEOUT, 1);
+        let confirmed = quorum.ask(self.0, &call, time_limit, |answer| match answer {
             Ok(Answer::Confirmed(confirmed)) if confirmed.is_followed => Ballot::Granted,
             Ok(Answer::Confirmed(confirmed)) => Ballot::Refused(confirmed.leader.parse().ok()),
             _ => Ballot::Missing,

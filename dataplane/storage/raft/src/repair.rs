@@ -298,7 +298,7 @@ impl LogRepair {
             if self
                 .peers
                 .as_ref()
-                .is_some_and(|it| it.is_alive(&pod, node))
+                .is_some_and(|it| it.is_working(&pod, node))
                 && let Some(stored) = self.ask(node, &pod, read).await
             {
                 headers.extend(Envelope::decode(key, &stored.header).ok());

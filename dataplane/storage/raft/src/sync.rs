@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use anabranch_store::keys::CatalogKey;
-use anabranch_store::{Family, LogError, WriteSet, commit};
+use anabranch_store::{LogError, commit};
 use tokio::time::{sleep, timeout};
 
 use crate::group_state::GroupState;
 use crate::proto::request::Call;
 use crate::proto::response::Answer;
 use crate::quorum::{Ballot, Quorum};
+use crate::transport::disk::empty_write;
 use crate::{Journal, proto as pb};
 
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -41,11 +41,7 @@ pub(crate) async fn here(journal: &Journal, end_index: u64) -> Result<(), LogErr
         while journal.with(|state| state.visible_end().min(state.stored_end)) < Some(end_index) {
             sleep(POLL_INTERVAL).await;
         }
-        // This write changes nothing. It only makes the store sync all earlier writes.
-        let mut set = WriteSet::new();
-        let absent = CatalogKey::Installation("sync".to_owned());
-        set.delete(Family::Catalog, absent.encode());
-        Ok(commit(&**journal.store(), set).await?)
+        Ok(commit(&**journal.store(), empty_write()).await?)
     };
     let synced = timeout(TIMEOUT, synced).await;
     synced.unwrap_or(Err(LogError::NoMajority(TIMEOUT)))

@@ -171,6 +171,14 @@ impl Actor {
                     self.stop(Action::StopFailed);
                 }
             }
+            Event::DiskStalled => {
+                if matches!(
+                    self.group_status,
+                    GroupStatus::Starting | GroupStatus::Stopping
+                ) {
+                    self.fail_all(&Failure::NotLeader(None));
+                }
+            }
             Event::Lead => {
                 if matches!(self.group_status, GroupStatus::Stopped) {
                     self.group_status = GroupStatus::Starting;

@@ -27,6 +27,8 @@ pub(crate) enum Event {
     },
     /// Another replica leads or may lead. Results of the entries in flight will not arrive here.
     LeadershipLost,
+    /// The disk is stalled, so a start or a stop of the group will not end soon.
+    DiskStalled,
     /// The shard has no leader, and this replica should campaign.
     Lead,
     /// The group runs. Contains the leader's state, or why this replica does not lead.

@@ -65,6 +65,10 @@ impl ShardHandle {
 
     /// False if the first attempt of `append` must be throttled, because the process or the shard's queue is full.
     pub(crate) fn has_room_for(&self, append: &mut Append) -> bool {
+        // The queues of a replica that has resigned may be full, but it only redirects the append.
+        if self.check_not_resigned().is_err() {
+            return true;
+        }
         let pod = &self.shared.budget;
         let bytes = append.stored_len();
         // A record is a slice of a message for many shards. In a stalled queue, it would keep that whole message in memory.
@@ -85,6 +89,14 @@ impl ShardHandle {
         }
         pod.note_throttled_append(cause, append.records.len() as u64);
         false
+    }
+
+    fn check_not_resigned(&self) -> Result<(), Failure> {
+        let leadership = self.group.leadership();
+        if leadership.has_resigned() {
+            return Err(Failure::NotLeader(leadership.other_leader()));
+        }
+        Ok(())
     }
 
     /// Appends records. They are durable, applied and readable when this returns.
@@ -129,6 +141,7 @@ impl ShardHandle {
         if !fits(&append, bytes) {
             return Err(AppendError::TooLarge);
         }
+        self.check_not_resigned()?;
         // The store must refuse before the append gets a position in the log. A later refusal would leave a gap.
         let admitted = match first_ordinal {
             Some(_) => self.shared.store.admits_state(bytes),
@@ -153,6 +166,7 @@ impl ShardHandle {
         self: &Arc<Self>,
         attempt: CallAttempt,
     ) -> Result<Vec<StoredRun>, AppendError> {
+        self.check_not_resigned()?;
         let (reply, result) = Reply::channel();
         self.post(Event::Lookup { attempt, reply });
         let answered = result.await;
@@ -189,6 +203,7 @@ impl ShardHandle {
     }
 
     async fn control(self: &Arc<Self>, command: Control) -> Result<ShardSummary, ControlError> {
+        self.check_not_resigned()?;
         let (reply, result) = Reply::channel();
         self.post(Event::Control { command, reply });
         result.await.unwrap_or(Err(ControlError::OutcomeUnknown))
@@ -200,6 +215,7 @@ impl ShardHandle {
         self: &Arc<Self>,
         wanted: &[ReplicaId],
     ) -> Result<bool, ControlError> {
+        self.check_not_resigned()?;
         // Registers the group, so that it is stopped when idle.
         self.running_groups.add(self);
         let in_bucket = Box::pin(async { self.shared.tier.get()?.not_to_copy(&self.group).await });
@@ -215,6 +231,7 @@ impl ShardHandle {
         self: &Arc<Self>,
         transfer_target: u64,
     ) -> Result<(), ControlError> {
+        self.check_not_resigned()?;
         self.running_groups.add(self);
         Ok(self.group.leadership_transfer().to(transfer_target).await?)
     }
@@ -290,10 +307,11 @@ impl ShardHandle {
             .ok_or(LogError::Reloading)?)
     }
 
-    /// Fails with [`NotLeader`](LogError::NotLeader) where another replica is known to lead.
+    /// Fails with [`NotLeader`](LogError::NotLeader) where another replica is known to lead, or this one gives way.
     pub fn check_leading(&self) -> Result<(), ReadError> {
-        match self.group.leadership().other_leader() {
-            None => Ok(()),
+        let leadership = self.group.leadership();
+        match leadership.other_leader() {
+            None if !leadership.gives_way() => Ok(()),
             leader => Err(LogError::NotLeader { leader }.into()),
         }
     }
@@ -423,9 +441,14 @@ impl ShardHandle {
     /// Starts an election if the shard has no leader and it is this replica's turn. Stops leading if leadership was
     /// lost. Returns immediately.
     pub fn update_leadership(self: &Arc<Self>) {
-        if self.group.leadership().is_lost() {
+        let leadership = self.group.leadership();
+        leadership.check_quorum();
+        if leadership.gives_way() {
+            self.post(Event::DiskStalled);
+        }
+        if leadership.is_lost() {
             self.post(Event::LeadershipLost);
-        } else if self.group.leadership().should_campaign() {
+        } else if leadership.should_campaign() {
             self.post(Event::Lead);
         }
     }

@@ -12,7 +12,11 @@ pub(crate) fn problems_of(registry: &ShardRegistry) -> Vec<ServerProblem> {
     let mut problems = Vec::new();
 
     problems.extend(registry.store().unwritable().as_ref().map(of_store));
-    problems.extend(registry.budget().problem());
+    if registry.is_disk_stalled() {
+        problems.push(ServerProblem::of_stalled_disk());
+    } else {
+        problems.extend(registry.budget().problem());
+    }
     if faults.is_superseded() {
         let advice = "Send the clients to the installation that was restored from the bucket.";
         problems.push(ServerProblem::error(
@@ -27,6 +31,9 @@ pub(crate) fn problems_of(registry: &ShardRegistry) -> Vec<ServerProblem> {
     let differences = faults.differences();
     for shard in registry.handles() {
         problems.extend(differences.problem_of(shard.group()));
+        if let Some(invariant) = shard.journal().broken_invariant() {
+            problems.push(of_broken_invariant(invariant).in_shard(shard.uid()));
+        }
     }
 
     let known = faults.known();
@@ -40,6 +47,13 @@ pub(crate) fn problems_of(registry: &ShardRegistry) -> Vec<ServerProblem> {
         }
     }
     problems
+}
+
+fn of_broken_invariant(invariant: &str) -> ServerProblem {
+    ServerProblem::error(
+        format!("This replica has stopped, because an invariant was broken: {invariant}."),
+        "This is a bug in Anabranch. Report it with the log of the process, and restart the process.",
+    )
 }
 
 fn of_store(why: &Unwritable) -> ServerProblem {

@@ -72,6 +72,7 @@ impl ShardRegistry {
         clock: Arc<dyn Clock>,
         peers: Arc<Peers>,
     ) -> Self {
+        peers.watch_disk(&store);
         let follower_throttle = FollowerThrottle::new(limits.catch_up_bytes_per_sec);
         let settings = GroupSettings::replicated(peers, follower_throttle, Arc::clone(&clock));
         Self::with_settings(store, limits, keys, clock, settings)
@@ -315,6 +316,11 @@ impl ShardRegistry {
     /// The rate limit for data that is sent to lagging followers.
     pub fn follower_throttle(&self) -> &Arc<FollowerThrottle> {
         &self.settings.follower_throttle
+    }
+
+    /// Whether writes neither complete nor fail. Only a shard pod detects this.
+    pub(crate) fn is_disk_stalled(&self) -> bool {
+        self.peers().is_some_and(Peers::is_disk_stalled) && self.store().unwritable().is_none()
     }
 
     /// `None` on a single server.

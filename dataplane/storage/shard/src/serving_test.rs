@@ -204,6 +204,7 @@ async fn pod(
     served.export(metrics).expect("registered");
     let disk = ShardManifest::open(store.clone(), own.node.into()).await;
     let service = ShardServer {
+        gateways: Arc::default(),
         served,
         manifest: Arc::new(disk.expect("opened")),
         keys: keys.clone(),

@@ -38,6 +38,9 @@ pub enum LogError {
     /// The requested replicas do not form a valid Raft membership.
     #[error("invalid replicas: {0}")]
     InvalidReplicas(String),
+    /// The replica has found a bug in itself, and stays stopped until the process restarts.
+    #[error("the replica has stopped, because this invariant was broken: {0}")]
+    BrokenInvariant(&'static str),
     /// The Raft library refused a request or stopped, for a reason other than a disk failure.
     #[error("{0}")]
     Raft(String),

@@ -82,6 +82,10 @@ impl Membership {
         self.voter_sets.iter().all(is_majority)
     }
 
+    pub(crate) fn pod_of(&self, node: u64) -> Option<&PodName> {
+        self.hosts.get(&node)?.0.as_ref()
+    }
+
     pub(crate) fn with_learner(&self, node: u64, host: Host) -> Option<Self> {
         let mut hosts = self.hosts.clone();
         hosts.insert(node, host);

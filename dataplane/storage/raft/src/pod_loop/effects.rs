@@ -213,11 +213,11 @@ async fn probe_later(replica: &Weak<ReplicaHandle>, link: &Link, session: Sessio
     loop {
         sleep(UNREACHABLE_BACKOFF).await;
         let is_done = report(replica, |replica| {
-            let is_answering = link.is_answering();
-            if is_answering {
+            let takes_entries = link.takes_entries();
+            if takes_entries {
                 replica.probe(session)?;
             }
-            Ok(is_answering || !replica.is_in_session(session))
+            Ok(takes_entries || !replica.is_in_session(session))
         });
         if is_done != Some(false) {
             return;

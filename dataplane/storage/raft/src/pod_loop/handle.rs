@@ -13,6 +13,7 @@ use super::{Event, JoinedWrite, Round};
 use crate::GroupSettings;
 use crate::catch_up::CatchUp;
 use crate::replica::Replica;
+use crate::transport::disk::DiskWatch;
 
 pub(crate) struct ReplicaHandle {
     locked: Mutex<Locked>,
@@ -20,6 +21,7 @@ pub(crate) struct ReplicaHandle {
     /// Notified after each change.
     changed: Notify,
     pub catch_up: CatchUp,
+    pub(super) disk: Arc<DiskWatch>,
 }
 
 struct Locked {
@@ -38,6 +40,7 @@ impl ReplicaHandle {
             inbox: settings.loops.next_inbox(),
             changed: Notify::new(),
             catch_up,
+            disk: settings.disk.clone(),
         })
     }
 

@@ -28,6 +28,7 @@ pub(crate) use self::handle::ReplicaHandle;
 use crate::Outcome;
 use crate::proposal_responder::ProposalResponder;
 use crate::replica::Effect;
+use crate::transport::disk::DiskWait;
 
 /// Events that one round takes. Bounds how long a round keeps its thread.
 const ROUND_EVENTS_MAX: usize = 4_096;
@@ -116,9 +117,14 @@ impl Round {
                 continue;
             };
             let store: Arc<dyn Store> = first.store().clone();
+            let wait = first.disk.begin();
             let inbox = first.inbox();
             let Write { set, writers } = std::mem::take(write);
-            let mut completion = Completion { writers, inbox };
+            let mut completion = Completion {
+                writers,
+                inbox,
+                wait,
+            };
             store.submit(set, Box::new(move |result| completion.report(result)));
         }
     }
@@ -128,12 +134,14 @@ impl Round {
 struct Completion {
     writers: Writers,
     inbox: UnboundedSender<Event>,
+    wait: DiskWait,
 }
 
 impl Completion {
     fn report(&mut self, result: Result<(), StoreError>) {
         let writers = std::mem::take(&mut self.writers);
         if !writers.is_empty() {
+            self.wait.record_write(&result);
             // The send can fail only if the runtime is shutting down.
             let _ = self.inbox.send(Event::Written(writers, result));
         }

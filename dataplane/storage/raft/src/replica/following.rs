@@ -63,6 +63,7 @@ impl Replica {
             committed,
         } = request;
         let end = end_of(previous) + entries.len() as u64;
+        let last = entries.last().map(|entry| entry.position).or(previous);
         let known = self.raft.raft_log.committed;
         // The library ignores a whole message that starts among the committed entries.
         let (previous_end, previous_term) = if end_of(previous) < known {
@@ -90,6 +91,7 @@ impl Replica {
         if let Some(first) = self.raft.raft_log.unstable_entries().first() {
             let kept = first.index - 1;
             if kept < self.log().end {
+                Self::check_truncate(kept, known)?;
                 self.truncate(kept)?;
             }
             for entry in entries.into_iter().filter(|it| it.position.index >= kept) {
@@ -97,6 +99,7 @@ impl Replica {
             }
             self.finish_appending()?;
         }
+        self.check_confirm(last)?;
         self.agree_through(end)?;
         Ok(Appended::Done)
     }

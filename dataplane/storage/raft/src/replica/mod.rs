@@ -9,6 +9,7 @@
 
 mod comparing;
 mod following;
+mod invariants;
 mod leading;
 mod library_log;
 mod replication;
@@ -181,15 +182,17 @@ impl Replica {
         stepped.map_err(|error| library_error(&error))
     }
 
-    /// Runs `change`, unless the replica has stopped. An error in the middle of a change stops it, and so does a failed
-    /// assertion of the library.
+    /// Runs `change`, unless the replica has stopped. An error in the middle of a change stops it, and so do a broken
+    /// invariant and a failed assertion of the library.
     pub(crate) fn try_change<T>(
         &mut self,
         change: impl FnOnce(&mut Self) -> Result<T, LogError>,
     ) -> Result<T, LogError> {
         self.check_running()?;
+        let before = self.marks();
         let changed = catch_unwind(AssertUnwindSafe(|| change(self)))
-            .unwrap_or_else(|_| Err(LogError::Raft("panicked".to_owned())));
+            .unwrap_or_else(|_| Err(LogError::Raft("panicked".to_owned())))
+            .and_then(|result| self.check_change(before).map(|()| result));
         changed.inspect_err(|error| self.fail(error.clone()))
     }
 
@@ -211,6 +214,9 @@ impl Replica {
     }
 
     fn fail(&mut self, error: LogError) {
+        if let LogError::BrokenInvariant(invariant) = error {
+            self.report_broken(invariant);
+        }
         if !self.has_failed() {
             self.status = Status::Failed(error);
         }
@@ -274,6 +280,7 @@ impl Replica {
 
     /// Adds an entry that the library has appended under `term` to the log in memory and to the next write.
     fn append(&mut self, entry: Entry, bytes: Bytes, term: u64) -> Result<(), LogError> {
+        self.check_append(entry.envelope())?;
         let key = entry.key();
         let position = entry.envelope().position;
         if let Some(members) = membership_in(&entry).transpose()? {

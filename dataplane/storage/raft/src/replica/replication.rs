@@ -140,7 +140,7 @@ impl Followers {
 
 impl Replica {
     fn link(&self, node: u64) -> Option<Arc<Link>> {
-        let pod = self.members.hosts().get(&node)?.0.as_ref()?;
+        let pod = self.members.pod_of(node)?;
         Some(self.peers.as_ref()?.link(pod))
     }
 

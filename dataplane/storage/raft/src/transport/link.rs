@@ -1,6 +1,6 @@
 //! The connection to one pod: one stream in each direction for the messages of all shards.
 
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use anabranch_domain::PodName;
@@ -10,8 +10,10 @@ use anabranch_net::{
 };
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt as _, TryStreamExt as _};
+use prost::Message as _;
 use tonic::Status;
 
+use super::{Health, PingSize};
 use crate::proto::raft_service_client::RaftServiceClient;
 use crate::proto::response::Answer;
 use crate::{Peers, proto as pb};
@@ -24,6 +26,15 @@ pub struct PeerError {
     text: String,
 }
 
+/// What a connection carries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// The messages of all groups. Each answer counts as progress.
+    Raft,
+    /// Only pings, whose answers the sender judges.
+    Probe,
+}
+
 /// Sends requests to one pod.
 #[derive(Debug)]
 pub struct Link {
@@ -34,24 +45,26 @@ pub struct Link {
 
 impl Link {
     /// Connects at the first request.
-    pub fn new(pod: PodName, peers: Weak<Peers>) -> Self {
+    pub(super) fn new(pod: PodName, peers: Weak<Peers>, purpose: Purpose) -> Self {
         let calls = RpcClient::new(ToPod {
             pod: pod.clone(),
             peers: peers.clone(),
+            purpose,
         });
         Self { pod, peers, calls }
     }
 
-    /// Whether the pod has responded recently, to a ping at least.
-    pub fn is_answering(&self) -> bool {
+    /// Whether the pod answers and can store entries. Requests for a stalled disk would only pile up in its memory.
+    pub fn takes_entries(&self) -> bool {
+        let takes = |health: &Health| health.is_answering() && !health.gives_way();
         let peers = self.peers.upgrade();
-        peers.is_some_and(|peers| peers.is_answering(&self.pod))
+        peers.is_some_and(|peers| peers.look(&self.pod, takes))
     }
 
     /// Whether the pod has said that it can install a snapshot with a cold range.
     pub fn knows_cold_ranges(&self) -> bool {
         let peers = self.peers.upgrade();
-        peers.is_some_and(|peers| peers.knows_cold_ranges(&self.pod))
+        peers.is_some_and(|peers| peers.look(&self.pod, Health::knows_cold_ranges))
     }
 
     /// Sends a request and waits for its answer. Requests arrive in the order in which the returned futures are first
@@ -75,6 +88,7 @@ impl Link {
 
 /// Opens streams to one pod. Looks its address up for each connection, because a restarted pod has a new one.
 struct ToPod {
+    purpose: Purpose,
     pod: PodName,
     peers: Weak<Peers>,
 }
@@ -101,17 +115,31 @@ impl Transport for ToPod {
         let mut client = RaftServiceClient::new(peers.connector().connect_lazy(endpoint))
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        // The first message names the pod that opened the stream.
-        let ping = vec![peers.ping()];
-        let frames = stream::once(async { ping }).chain(frames);
+        // The first message names the pod that opened the stream. It has full size, so a link that drops large packets does not
+        // seem to work again after each new connection.
+        let is_raft = self.purpose == Purpose::Raft;
+        let ping = is_raft.then(|| vec![peers.ping(&self.pod, PingSize::Full)]);
+        let frames = stream::iter(ping).chain(frames);
+        // The reference is weak, because the peer owns this link.
+        let judged = if is_raft {
+            Arc::downgrade(&peers.peer(&self.pod))
+        } else {
+            Weak::new()
+        };
         drop(peers);
-        let frames = frames.map(|requests| pb::Requests { requests });
+        let receiver = judged.clone();
+        let frames = frames.map(move |requests| {
+            let batch = pb::Requests { requests };
+            if let Some(peer) = receiver.upgrade() {
+                let bytes = batch.encoded_len();
+                peer.health.lock().record_batch(bytes);
+            }
+            batch
+        });
         let answers = client.exchange(frames).await?;
-        let pod = self.pod.clone();
-        let peers = Weak::clone(&self.peers);
         let answers = answers.into_inner().map_ok(move |frame| {
-            if let Some(peers) = peers.upgrade() {
-                peers.record_answer(&pod);
+            if let Some(peer) = judged.upgrade() {
+                peer.health.lock().record_answer();
             }
             frame.responses
         });

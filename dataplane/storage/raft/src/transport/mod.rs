@@ -1,15 +1,17 @@
 //! Connects this process to the others that hold replicas of its shards: one connection to each, and which of them
-//! are alive.
+//! work.
 //!
-//! Detects dead pods for all their shards at once. So a thousand idle groups cost one small message per pod and
-//! interval instead of a thousand heartbeats. A living pod also reports the shards that it cannot lead, because their
-//! logs are unreadable.
+//! A pod works while requests get answers in both directions and its disk completes writes. This is judged for all its shards
+//! at once, so a thousand idle groups cost one small message per pod and interval instead of a thousand heartbeats. A pod also
+//! reports the shards that it cannot lead, because their logs are unreadable.
 //!
-//! **Invariant:** a pod is declared dead only because it is silent. This never decides who leads: votes do.
+//! **Invariant:** this judgement only starts and prevents elections. It never decides who leads: votes do.
 
+pub(crate) mod disk;
 mod health;
 mod link;
 pub(crate) mod messages;
+mod ping;
 pub(crate) mod receive;
 mod service;
 
@@ -22,6 +24,8 @@ use std::time::Duration;
 use anabranch_domain::{PodName, ReplicaId, ShardUid, Timestamp};
 use anabranch_net::{Connector, Tcp};
 use anabranch_process::abort_on_panic;
+use anabranch_store::Store;
+use bytes::Bytes;
 pub(crate) use link::{Link, PeerError};
 pub(crate) use messages::request;
 use parking_lot::Mutex;
@@ -30,16 +34,19 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::proto as pb;
 use crate::proto::request::Call;
-use crate::proto::response::Answer;
+use crate::transport::disk::DiskWatch;
 use crate::transport::health::Health;
+use crate::transport::link::Purpose;
+use crate::transport::ping::Pinger;
 
-/// Between the answer to a ping and the next ping.
-const PING_INTERVAL: Duration = Duration::from_millis(250);
+/// The unit in which waits for peers and for the disk are counted. A tick that comes late still counts only once.
+const TICK: Duration = Duration::from_millis(100);
 /// How long the other processes may take to confirm that this one shuts down.
 const LEAVE_TIMEOUT: Duration = Duration::from_millis(250);
-/// A pod that is silent for this long counts as dead. Four ping intervals, and longer than a busy disk blocks a
-/// process.
-pub(crate) const SILENCE_MAX: Duration = Duration::from_millis(1_200);
+/// Bounds how far one slow link extends the timeouts of all groups.
+const ROUND_TRIP_MAX: Duration = Duration::from_millis(500);
+/// Larger than a jumbo frame, so that it fills a packet on every network.
+const PADDING: &[u8] = &[0; 9 << 10];
 
 /// How many unreadable logs a process reports. Bounds the size of a ping.
 const UNREADABLE_LOGS_MAX: usize = 256;
@@ -60,7 +67,16 @@ pub struct Peers {
     locate: Locate,
     connector: Arc<dyn Connector>,
     others: Mutex<HashMap<PodName, Arc<Peer>>>,
+    /// The longest round trip to a pod that answers, as of the last tick.
+    round_trip: Mutex<Duration>,
+    disk: Arc<DiskWatch>,
     this: Weak<Self>,
+}
+
+#[derive(Clone, Copy)]
+enum PingSize {
+    Small,
+    Full,
 }
 
 struct Peer {
@@ -82,7 +98,7 @@ impl Peers {
         incarnation: u64,
         locate: Locate,
     ) -> Arc<Self> {
-        Arc::new_cyclic(|this| Self {
+        let peers = Arc::new_cyclic(|this| Self {
             pod,
             node,
             incarnation,
@@ -92,8 +108,49 @@ impl Peers {
             locate,
             connector,
             others: Mutex::default(),
+            round_trip: Mutex::default(),
+            disk: Arc::default(),
             this: this.clone(),
-        })
+        });
+        let ticking = tick_loop(Arc::downgrade(&peers));
+        tokio::spawn(abort_on_panic("watch of the peers", ticking));
+        peers
+    }
+
+    /// Names the store that gets a test write when the groups wait for long.
+    pub fn watch_disk(&self, store: &Arc<dyn Store>) {
+        self.disk.set_store(store);
+    }
+
+    pub(crate) fn disk(&self) -> &Arc<DiskWatch> {
+        &self.disk
+    }
+
+    /// Whether this pod's disk has completed no write for seconds, although work waits.
+    pub fn is_disk_stalled(&self) -> bool {
+        self.disk.is_stalled()
+    }
+
+    pub(crate) fn round_trip(&self) -> Duration {
+        *self.round_trip.lock()
+    }
+
+    fn tick(&self) {
+        let mut round_trip = Duration::ZERO;
+        let mut disk_waits = Vec::new();
+        for (pod, peer) in &*self.others.lock() {
+            let mut health = peer.health.lock();
+            let was_answering = health.is_answering();
+            health.tick();
+            if health.is_answering() {
+                round_trip = round_trip.max(health.round_trip);
+                disk_waits.extend(health.longest_disk_wait());
+            } else if was_answering {
+                tracing::info!(%pod, "peer stopped answering");
+            }
+        }
+        *self.round_trip.lock() = round_trip.min(ROUND_TRIP_MAX);
+        self.disk.tick(&mut disk_waits);
     }
 
     /// The Raft node ID of this process, derived from the identity of its disk.
@@ -115,15 +172,19 @@ impl Peers {
         if let Some(peer) = peers.get(pod) {
             return peer.clone();
         }
-        let link = Arc::new(Link::new(pod.clone(), self.this.clone()));
+        let link = Arc::new(Link::new(pod.clone(), self.this.clone(), Purpose::Raft));
         let peer = Arc::new(Peer {
             link,
             health: Mutex::new(Health::unknown(Instant::now())),
         });
         peers.insert(pod.clone(), peer.clone());
         if pod != &self.pod {
-            let pinging = ping_loop(self.this.clone(), pod.clone(), Arc::downgrade(&peer));
-            tokio::spawn(abort_on_panic("ping of a pod", pinging));
+            let pinger = Pinger {
+                peers: self.this.clone(),
+                pod: pod.clone(),
+                peer: peer.clone(),
+            };
+            tokio::spawn(abort_on_panic("ping of a pod", pinger.run()));
         }
         peer
     }
@@ -171,43 +232,42 @@ impl Peers {
         (self.locate)(pod)
     }
 
-    /// Whether `pod` is alive, is not shutting down and has the disk `node`.
-    pub fn is_alive(&self, pod: &PodName, node: u64) -> bool {
+    /// The first call starts to monitor `pod`.
+    fn look<T>(&self, pod: &PodName, look: impl FnOnce(&Health) -> T) -> T {
+        look(&self.peer(pod).health.lock())
+    }
+
+    /// Whether work completes with `pod`, and it has the disk `node`.
+    pub(crate) fn is_working(&self, pod: &PodName, node: u64) -> bool {
         if pod == &self.pod {
-            return node == self.node;
+            return node == self.node && !self.disk.gives_way();
         }
-        let peer = self.peer(pod);
-        let health = peer.health.lock();
-        health.is_alive(node, Instant::now())
+        self.look(pod, |health| health.is_working(node))
+    }
+
+    /// Whether another pod has worked for long enough to be given a leadership.
+    pub(crate) fn is_proven(&self, pod: &PodName, node: u64) -> bool {
+        self.look(pod, |health| health.is_proven(node))
     }
 
     /// Whether `pod` has responded to this process recently. The first call starts to monitor it.
     pub fn is_answering(&self, pod: &PodName) -> bool {
-        if pod == &self.pod {
-            return true;
-        }
-        let peer = self.peer(pod);
-        let health = peer.health.lock();
-        health.is_answering(Instant::now())
+        pod == &self.pod || self.look(pod, Health::is_answering)
     }
 
-    /// Like [`is_alive`](Self::is_alive), and the pod can read its log of `shard`.
-    pub fn may_lead(&self, pod: &PodName, node: u64, shard: ShardUid) -> bool {
-        if !self.is_alive(pod, node) {
-            return false;
-        }
-        if pod == &self.pod {
-            return !self.unreadable.lock().contains(&shard);
-        }
-        let peer = self.peer(pod);
-        let health = peer.health.lock();
-        !health.cannot_read(shard)
+    /// Whether requests to `pod` have had no answer for too long. False while the first answer may still come.
+    pub(crate) fn is_overdue(&self, pod: &PodName) -> bool {
+        pod != &self.pod && self.look(pod, Health::is_overdue)
     }
 
-    fn knows_cold_ranges(&self, pod: &PodName) -> bool {
-        let peer = self.peer(pod);
-        let health = peer.health.lock();
-        health.knows_cold_ranges()
+    /// Like [`is_working`](Self::is_working), and the pod can read its log of `shard`.
+    pub(crate) fn may_lead(&self, pod: &PodName, node: u64, shard: ShardUid) -> bool {
+        if pod == &self.pod {
+            return self.is_working(pod, node) && !self.unreadable.lock().contains(&shard);
+        }
+        self.look(pod, |health| {
+            health.is_working(node) && !health.cannot_read(shard)
+        })
     }
 
     /// Sets whether this process can read its log of `shard`. The next ping reports it.
@@ -226,14 +286,10 @@ impl Peers {
         health.record_message(status, Instant::now());
     }
 
-    fn record_answer(&self, pod: &PodName) {
-        let peer = self.peer(pod);
-        let mut health = peer.health.lock();
-        health.record_answer(Instant::now());
-    }
-
-    /// The status of this process.
-    fn status(&self) -> pb::PodStatus {
+    /// The status of this process for the pod `to`.
+    fn status(&self, to: Option<&PodName>, size: PingSize) -> pb::PodStatus {
+        let millis = |wait: Duration| u32::try_from(wait.as_millis()).unwrap_or(u32::MAX);
+        let unanswered_for = to.map(|pod| self.look(pod, Health::unanswered_for));
         let unreadable = self.unreadable.lock();
 
         pb::PodStatus {
@@ -243,17 +299,31 @@ impl Peers {
                 .collect(),
             node: self.node,
             incarnation: self.incarnation,
-            is_leaving: self.is_leaving.load(Ordering::Acquire),
+            gives_way: self.is_leaving() || self.disk.gives_way(),
             system_time_ms: self.system_clock.get().map(|now| now().as_millis()),
             knows_cold_ranges: true,
+            unanswered_ms: unanswered_for.map_or(0, millis),
+            longest_disk_wait_ms: millis(self.disk.longest_wait()),
+            padding: match size {
+                PingSize::Small => Bytes::new(),
+                PingSize::Full => Bytes::from_static(PADDING),
+            },
         }
     }
 
-    fn ping(&self) -> pb::Request {
+    fn pong(&self, ping: &pb::Ping) -> pb::PodStatus {
+        let size = match &ping.status {
+            Some(status) if !status.padding.is_empty() => PingSize::Full,
+            _ => PingSize::Small,
+        };
+        self.status(ping.pod.parse().ok().as_ref(), size)
+    }
+
+    fn ping(&self, to: &PodName, size: PingSize) -> pb::Request {
         pb::Request {
             call: Some(Call::Ping(pb::Ping {
                 pod: self.pod.as_str().to_owned(),
-                status: Some(self.status()),
+                status: Some(self.status(Some(to), size)),
             })),
             ..pb::Request::default()
         }
@@ -262,8 +332,10 @@ impl Peers {
     /// Tells the other processes that this one shuts down. They take over its leaderships at once.
     pub async fn leave(&self) {
         self.is_leaving.store(true, Ordering::Release);
-        let peers: Vec<_> = self.others.lock().values().cloned().collect();
-        let pings = peers.iter().map(|peer| peer.link.call(self.ping()));
+        let peers = self.others.lock().clone();
+        let pings = peers
+            .iter()
+            .map(|(pod, peer)| peer.link.call(self.ping(pod, PingSize::Small)));
         // A process that misses the message detects the silence later.
         let _ = timeout(LEAVE_TIMEOUT, futures_util::future::join_all(pings)).await;
     }
@@ -274,20 +346,14 @@ impl Peers {
     }
 }
 
-/// Pings `pod` until `peers` or `peer` is dropped.
-async fn ping_loop(peers: Weak<Peers>, pod: PodName, peer: Weak<Peer>) {
+/// Runs until `peers` is dropped.
+async fn tick_loop(peers: Weak<Peers>) {
     loop {
-        let (Some(all), Some(peer)) = (peers.upgrade(), peer.upgrade()) else {
-            return;
-        };
-        let request = all.ping();
-        let link = peer.link.clone();
-        drop((all, peer));
-        let answer = timeout(SILENCE_MAX, link.call(request)).await;
-        if let (Ok(Ok(Answer::Pong(status))), Some(all)) = (answer, peers.upgrade()) {
-            all.record_message(&pod, Some(status));
+        sleep(TICK).await;
+        match peers.upgrade() {
+            Some(peers) => peers.tick(),
+            None => return,
         }
-        sleep(PING_INTERVAL).await;
     }
 }
 

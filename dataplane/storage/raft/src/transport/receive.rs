@@ -27,8 +27,15 @@ const TAKE_OVER_TIMEOUT: Duration = Duration::from_millis(400);
 /// How a replica would answer a vote request.
 pub(crate) struct PreVoted {
     pub is_granted: bool,
-    /// The living leader that the replica follows, if that is why it would refuse.
+    /// The working leader that the replica follows, if that is why it would refuse.
     pub leader: Option<PodName>,
+}
+
+impl PreVoted {
+    const REFUSED: Self = Self {
+        is_granted: false,
+        leader: None,
+    };
 }
 
 /// Handles the messages for one group. See the [module](self).
@@ -116,7 +123,7 @@ impl Receiver<'_> {
         Ok(answer)
     }
 
-    /// A vote request. This replica refuses it while it follows a living leader, unless the leader itself asked for
+    /// A vote request. This replica refuses it while it follows a working leader, unless the leader itself asked for
     /// the election: a candidate that is partitioned from the leader must not replace it.
     pub(crate) async fn vote(self, request: RequestVote) -> Result<Voted, LogError> {
         let replica = self.replica().await?;
@@ -124,11 +131,21 @@ impl Receiver<'_> {
         let follows_leader =
             !request.is_transfer && self.leader_other_than(candidate, &replica).is_some();
         let is_open = !follows_leader && !self.0.is_joining();
-        self.answer(&replica, |it| it.vote(request, is_open)).await
+        let voted = self
+            .answer(&replica, |it| it.vote(request, is_open))
+            .await?;
+        if voted.is_granted {
+            replica.try_change(|it| it.check_grant(request.vote.leader))?;
+        }
+        Ok(voted)
     }
 
     /// A pre-vote: tells a candidate whether an election would succeed, and changes no vote.
     pub(crate) async fn pre_vote(self, request: RequestVote) -> Result<PreVoted, LogError> {
+        if Leadership(self.0).gives_way() {
+            // This replica could not store the vote.
+            return Ok(PreVoted::REFUSED);
+        }
         let replica = self.replica().await?;
         let candidate = request.vote.leader.node;
         if let Some(leader) = self.leader_other_than(candidate, &replica) {
@@ -143,10 +160,7 @@ impl Receiver<'_> {
             });
         }
         if self.0.is_joining() {
-            return Ok(PreVoted {
-                is_granted: false,
-                leader: None,
-            });
+            return Ok(PreVoted::REFUSED);
         }
         if Leadership(self.0).is_here() {
             self.0.leader_watch.lock().is_asked_to_lead = true;
@@ -158,12 +172,12 @@ impl Receiver<'_> {
             self.0.leader_watch.lock().leader_is_candidate = true;
         }
         Ok(PreVoted {
-            is_granted: request.last >= last,
+            is_granted: request.last >= last && !Leadership(self.0).can_do_better_than(candidate),
             leader: None,
         })
     }
 
-    /// The living leader that this replica follows, unless that is `candidate`.
+    /// The working leader that this replica follows, unless that is `candidate`.
     fn leader_other_than(self, candidate: u64, replica: &ReplicaHandle) -> Option<PodName> {
         if replica.look(Replica::leadership).is_some() {
             let peers = self.0.settings.peers.as_ref();

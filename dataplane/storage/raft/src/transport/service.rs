@@ -74,7 +74,7 @@ impl RaftService for RaftServer {
     }
 }
 
-/// The requests of one process. Each one also proves that the process is alive, after its first ping has named its pod.
+/// The requests of one process. Each one also ends the silence of that process, after its first ping has named its pod.
 fn received(
     peers: Arc<Peers>,
     requests: Streaming<pb::Requests>,
@@ -99,7 +99,7 @@ fn received(
 async fn answer(peers: &Peers, directory: &dyn Directory, request: pb::Request) -> pb::Response {
     let id = request.id;
     let answer = match request.call {
-        Some(Call::Ping(_)) => Answer::Pong(peers.status()),
+        Some(Call::Ping(ping)) => Answer::Pong(peers.pong(&ping)),
         Some(call) if request.to == peers.node() => {
             let shard = <[u8; 16]>::try_from(&*request.shard).map(ShardUid::from_bytes);
             let answer = match shard {

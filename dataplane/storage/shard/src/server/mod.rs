@@ -22,8 +22,8 @@ use anabranch_shard_api::proto::read_response;
 use anabranch_shard_api::proto::refused::Reason;
 use anabranch_shard_api::proto::shard_service_server::{ShardService, ShardServiceServer};
 use anabranch_shard_api::{
-    KeyFile, Malformed, OwnedShardRef, ReadBatch, ReadError, ReadMode, Reader, StateRequest,
-    StateResponse, messages, proto as pb, refused,
+    GatewayReports, KeyFile, Malformed, OwnedShardRef, ReadBatch, ReadError, ReadMode, Reader,
+    StateRequest, StateResponse, messages, proto as pb, refused,
 };
 use anabranch_store::{Reserve, Store};
 use futures_util::StreamExt as _;
@@ -57,6 +57,8 @@ pub struct ShardServer {
     pub states: Arc<dyn StateHost>,
     /// This pod and its disk.
     pub own: ReplicaId,
+    /// What the gateways have reported, for each other and for the operator.
+    pub gateways: Arc<GatewayReports>,
     /// Ends the append streams.
     pub shutdown: CancellationToken,
 }
@@ -520,7 +522,16 @@ impl ShardService for ShardServer {
         let replicas: Vec<_> = requested
             .map(|shard| facts_in_memory(&self.served.registry, shard))
             .collect();
+        let is_disk_stalled = self.served.registry.is_disk_stalled();
+        // A stalled disk fills the queues too, but more pods would not help.
+        let overloaded_for = if is_disk_stalled {
+            Duration::ZERO
+        } else {
+            self.served.registry.budget().overloaded_for()
+        };
         Ok(Response::new(pb::DescribeResponse {
+            is_disk_stalled,
+            gateways: self.gateways.exchange(request.get_ref()),
             silent_peers: silent_peers(&self.served.registry, &replicas),
             replicas,
             key_ids: self.keys.ids().map(|ids| pb::KeyIds { ids }),
@@ -535,7 +546,7 @@ impl ShardService for ShardServer {
             shards,
             disk_used_bytes: usage.disk_bytes,
             disk_free_bytes: usage.free_bytes,
-            overloaded_seconds: self.served.registry.budget().overloaded_for().as_secs(),
+            overloaded_seconds: overloaded_for.as_secs(),
             is_storage_low: usage.reserve == Reserve::Low,
             feature_level: FeatureLevel::CURRENT.0,
         }))

@@ -45,6 +45,12 @@ pub(super) fn facts_in_memory(registry: &ShardRegistry, shard: &pb::Shard) -> pb
         .ok()
         .and_then(|uid| registry.get(uid));
     let facts = handle.as_ref().and_then(|handle| {
+        if handle.journal().broken_invariant().is_some() {
+            return Some(Outcome::Refused(refused(
+                Reason::Failed,
+                "an invariant was broken",
+            )));
+        }
         let summary = handle.journal().with_shard(ShardSummary::of)?;
         Some(Outcome::Facts(facts_of(handle, &summary)))
     });

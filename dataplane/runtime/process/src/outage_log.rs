@@ -15,8 +15,8 @@ use tracing_subscriber::layer::{Context, Layer};
 
 const INTERVAL: Duration = Duration::from_mins(1);
 const API_USERS: [&str; 3] = [
-    "anabranch_catalog_kube",
-    "anabranch_operator",
+    "anabranch_catalog_kube::",
+    "anabranch_operator::",
     "anabranch_server::cluster",
 ];
 /// The warnings of `kube` always have the limit, because they repeat an error that its caller gets too.

@@ -246,6 +246,9 @@ fn failed(error: PipeCatalogError) -> ApiError {
         PipeCatalogError::Rejected(reason) => {
             invalid_argument(format!("The pipe of the channel is refused: {reason}"))
         }
+        PipeCatalogError::Denied(reason) => {
+            ApiError::new(ErrorKind::LimitExceededException, reason)
+        }
         _ => unavailable(),
     }
 }

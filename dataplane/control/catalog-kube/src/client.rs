@@ -15,6 +15,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::denial::denial;
 use crate::error_text::with_causes;
 use crate::kind::{Kind, ObjectId};
 use crate::objects::{Change, Event, Objects, compact};
@@ -27,7 +28,7 @@ pub(crate) enum WriteError {
     /// The object has changed since the decision, or does not exist any more.
     Conflict,
     /// The API server rejects the write, or does not respond.
-    Failed(String),
+    Failed(CatalogError),
 }
 
 /// The resource version of each object.
@@ -294,7 +295,9 @@ fn is_status(error: &kube::Error, code: u16) -> bool {
 /// Status 409 means that the name exists, or that the version is outdated. For a patch, 404 means that the object is
 /// deleted.
 fn write_error(error: kube::Error) -> WriteError {
-    if is_status(&error, 409) || is_status(&error, 404) {
+    if let Some(message) = denial(&error) {
+        WriteError::Failed(CatalogError::Denied(message))
+    } else if is_status(&error, 409) || is_status(&error, 404) {
         WriteError::Conflict
     } else {
         failed(error)
@@ -302,13 +305,13 @@ fn write_error(error: kube::Error) -> WriteError {
 }
 
 fn failed(error: impl std::error::Error + 'static) -> WriteError {
-    WriteError::Failed(with_causes(&error))
+    WriteError::Failed(CatalogError::Unavailable(with_causes(&error)))
 }
 
 /// Treats a conflict as success, because the next reconciliation decides again on the new objects.
 pub(crate) fn ignore_conflict(written: Result<(), WriteError>) -> Result<(), CatalogError> {
     match written {
         Ok(()) | Err(WriteError::Conflict) => Ok(()),
-        Err(WriteError::Failed(failure)) => Err(CatalogError::Unavailable(failure)),
+        Err(WriteError::Failed(failure)) => Err(failure),
     }
 }

@@ -27,6 +27,7 @@ use tokio::time::{sleep, timeout};
 use tracing::warn;
 
 use super::{follow_all, with_causes};
+use crate::denial::denial;
 use crate::owner::owner_of;
 
 /// How long a changed Secret may go unnoticed. Only Secrets that a pipe names are read, so a watch of all is not possible.
@@ -276,6 +277,9 @@ impl PipeCatalog for Pipes {
 
 #[allow(clippy::needless_pass_by_value, reason = "for `map_err`")]
 pub(crate) fn catalog_error(error: kube::Error) -> PipeCatalogError {
+    if let Some(message) = denial(&error) {
+        return PipeCatalogError::Denied(message);
+    }
     let text = with_causes(&error);
     match error {
         // Not 401: an expired token of this process says nothing about the request.

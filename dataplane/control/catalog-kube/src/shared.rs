@@ -212,7 +212,7 @@ impl Shared {
                         tokio::time::sleep(backoff.next_delay()).await;
                     }
                 }
-                Err(WriteError::Failed(failure)) => return Err(CatalogError::Unavailable(failure)),
+                Err(WriteError::Failed(failure)) => return Err(failure),
             }
         }
         let text = format!("{CONFLICTS_MAX} conflicting updates of the custom resources in a row");

@@ -12,7 +12,7 @@ use anabranch_shard_api::{ShardClient, StateError};
 use tokio::time::{Instant, timeout_at};
 use tracing::{info, warn};
 
-use crate::Catalog;
+use crate::{Catalog, CatalogError};
 
 /// Time between attempts to create a stream.
 const CREATE_INTERVAL: Duration = Duration::from_millis(500);
@@ -49,7 +49,7 @@ impl InternalStream {
                 pods.retain(|pod, _| catalog.may_place_new_stream_on(pod));
                 level = feature_level::require_of_pool(self.level, &pods);
                 if level.is_ok() {
-                    self.create(catalog, entropy).await;
+                    self.create(catalog, entropy).await?;
                 }
             }
             if Instant::now() >= deadline {
@@ -68,7 +68,8 @@ impl InternalStream {
         }
     }
 
-    async fn create(self, catalog: &dyn Catalog, entropy: &dyn Entropy) {
+    /// Fails only if another attempt would not help.
+    async fn create(self, catalog: &dyn Catalog, entropy: &dyn Entropy) -> Result<(), StateError> {
         let shard_uid = |_| ShardUid::from_bits(entropy.random_u128());
         let change = CreateStream {
             name: self.name.parse().expect("a valid name"),
@@ -84,7 +85,12 @@ impl InternalStream {
             Ok(_) => info!(stream = self.name, "internal stream created"),
             // Another request or gateway has created it.
             Err(_) if catalog.snapshot().streams.contains_key(self.name) => {}
+            Err(CatalogError::Denied(reason)) => {
+                let text = format!("their stream cannot be created: {reason}");
+                return Err(StateError::Unavailable(text));
+            }
             Err(error) => warn!(stream = self.name, %error, "internal stream not created"),
         }
+        Ok(())
     }
 }

@@ -88,6 +88,9 @@ pub enum CatalogError {
     /// The domain refuses the change. A retry fails too.
     #[error(transparent)]
     Refused(#[from] ChangeError),
+    /// A quota or an admission policy of the cluster denies the change, with this message.
+    #[error("{0}")]
+    Denied(String),
     /// The change is valid, but is not durable. The caller may retry.
     #[error("store a change of the catalog")]
     Store(#[from] StoreError),

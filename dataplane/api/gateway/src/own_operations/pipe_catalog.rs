@@ -143,6 +143,7 @@ async fn apply(catalog: &dyn PipeCatalog, input: ApplyPipesInput) -> Result<Byte
 pub(super) fn api_error(error: PipeCatalogError) -> ApiError {
     let kind = match error {
         PipeCatalogError::Rejected(_) => ErrorKind::ValidationException,
+        PipeCatalogError::Denied(_) => ErrorKind::LimitExceededException,
         PipeCatalogError::NotFound(_) => ErrorKind::ResourceNotFoundException,
         PipeCatalogError::Store(_) | PipeCatalogError::Unavailable(_) => {
             ErrorKind::ServiceUnavailable

@@ -21,6 +21,7 @@ pub(crate) struct ErrorContext<'a> {
 pub(crate) fn from_catalog_error(failure: &CatalogError, context: ErrorContext<'_>) -> ApiError {
     match failure {
         CatalogError::Refused(refusal) => from_change_error(refusal, context),
+        CatalogError::Denied(reason) => limit_exceeded(reason.as_str()),
         CatalogError::Store(source) => {
             // An internal error. SDKs retry it.
             error!(resource = context.resource, error = %source, "cannot store a catalog change");

@@ -71,7 +71,8 @@ impl Import {
             WriteError::Conflict => {
                 unavailable("its objects are changing, or their names are taken")
             }
-            WriteError::Failed(failure) => unavailable(&failure),
+            WriteError::Failed(CatalogError::Unavailable(text)) => unavailable(&text),
+            WriteError::Failed(failure) => failure,
         };
         self.shared.execute(creation).await.map_err(conflict)?;
         // In batches: the requests and responses of all shards would take five times the memory of their objects.

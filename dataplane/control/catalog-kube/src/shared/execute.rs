@@ -107,7 +107,7 @@ impl Shared {
                 versions: versions.clone(),
             };
             if let Err(WriteError::Failed(failure)) = self.execute(planned).await {
-                warn!(kind, object, failure, "object not updated after a change");
+                warn!(kind, object, %failure, "object not updated after a change");
             }
         }
     }

@@ -163,6 +163,9 @@ pub enum PipeCatalogError {
     /// A retry fails too. The text says what to change.
     #[error("{0}")]
     Rejected(String),
+    /// A quota or an admission policy of the cluster denies the change, with this message.
+    #[error("{0}")]
+    Denied(String),
     #[error("no pipe {0}")]
     NotFound(String),
     #[error("store the pipes: {0}")]

@@ -8,8 +8,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_catalog_kube::LEASE_DURATION;
 pub use anabranch_catalog_kube::LEASE_NAME;
+use anabranch_catalog_kube::{CommonMetadata, LEASE_DURATION};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
@@ -50,6 +50,17 @@ impl LeaseThread {
             client: handle.spawn(connect).await??,
             runtime: handle,
         })
+    }
+
+    /// The same thread, with a client that adds `metadata` to its Leases.
+    #[must_use]
+    pub fn adding(&self, metadata: &CommonMetadata) -> Self {
+        // A new client starts a task on the current runtime.
+        let _entered = self.runtime.enter();
+        Self {
+            runtime: self.runtime.clone(),
+            client: metadata.added_by(self.client.clone()),
+        }
     }
 }
 

@@ -66,6 +66,14 @@ pub struct Process {
     pub metrics: Metrics,
 }
 
+impl Process {
+    /// The client that creates the objects of the installation with these settings.
+    pub fn client_for(&self, settings: &Settings) -> kube::Client {
+        let metadata = settings.pod_defaults.common_metadata();
+        metadata.added_by(self.client.clone())
+    }
+}
+
 /// A namespace that this operator manages.
 pub struct Namespace {
     pub process: Arc<Process>,
@@ -347,7 +355,7 @@ impl Namespace {
         catalog: Arc<OperatorCatalog>,
         addresses: &Arc<KnownAddresses>,
     ) -> Arc<Context> {
-        let client = &self.process.client;
+        let client = self.process.client_for(&self.settings);
         let pod_name = &self.process.options.pod_name;
         let (events, send_events) =
             EventRecorder::new(client.clone(), pod_name, tasks.shutdown.clone());
@@ -367,7 +375,7 @@ impl Namespace {
 
         tasks.spawn("reshard events", watch_reshards(Arc::clone(&context)));
         tasks.group.spawn_finite("events", send_events);
-        tasks.follow_addresses(client.clone(), self.name.clone(), addresses);
+        tasks.follow_addresses(client, self.name.clone(), addresses);
         context
     }
 
@@ -382,7 +390,7 @@ impl Namespace {
         };
         let keys_secret = self.settings.encryption_keys_secret.clone();
         backup::start(
-            &self.process.client,
+            &self.process.client_for(&self.settings),
             &self.name,
             args,
             keys_secret,
@@ -419,7 +427,7 @@ impl Namespace {
             role: Role::Operator,
             new_streams: NewStreamDefaults::default(),
         };
-        let client = self.process.client.clone();
+        let client = self.process.client_for(&self.settings);
         // Quotas apply to API requests. The gateway has enforced them already.
         let limits = Limits::unlimited();
         let account = self.settings.account()?;

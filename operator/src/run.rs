@@ -69,7 +69,8 @@ pub async fn run(options: Options) -> anyhow::Result<()> {
     let leases = LeaseThread::start(client()).await?;
     let client = client().await?;
 
-    let elector = LeaderElector::new(&leases, &options.namespace, options.pod_name.clone());
+    let own_leases = leases.adding(&options.settings.pod_defaults.common_metadata());
+    let elector = LeaderElector::new(&own_leases, &options.namespace, options.pod_name.clone());
     let mut stop_requested = std::pin::pin!(stop_signal());
     tokio::select! {
         signal = &mut stop_requested => {

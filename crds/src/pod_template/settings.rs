@@ -19,7 +19,8 @@ use crate::refusal;
         .message(refusal::TOKEN_WITHOUT_ACCOUNT)
 )]
 pub struct PodSettings {
-    /// Labels of the pods. The labels that Anabranch selects pods by are reserved.
+    /// Labels of the pods, and of the objects that are created for them, such as Services and volume claims.
+    /// The labels that Anabranch selects pods by are reserved.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(extend("maxProperties" = 64))]
     #[x_kube(validation = Rule::new(

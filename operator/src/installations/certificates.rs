@@ -45,7 +45,7 @@ pub(crate) async fn from_secret(
          a directory for the certificates",
     )?;
     let mut copy = LocalCopy {
-        client: process.client.clone(),
+        client: process.client_for(settings),
         namespace: namespace.to_owned(),
         name,
         settings: settings.clone(),

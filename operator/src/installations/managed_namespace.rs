@@ -86,7 +86,8 @@ async fn manage(
     // All replicas of this operator use the same identity, so a new leader does not wait until the Lease expires. Only
     // the leader gets here.
     let identity = format!("{}/{LEASE_NAME}", process.options.namespace);
-    let elector = LeaderElector::new(&leases, &name, identity);
+    let own_leases = leases.adding(&settings.pod_defaults.common_metadata());
+    let elector = LeaderElector::new(&own_leases, &name, identity);
     while !shutdown.is_cancelled() {
         if shutdown
             .run_until_cancelled(elector.acquire())

@@ -9,7 +9,7 @@ use anabranch_crds::{Pipe, labels};
 use kube::ResourceExt as _;
 use serde_json::{Value, json};
 
-use crate::resources::{ShardPodSettings, customize, resources_or};
+use crate::resources::{ShardPodSettings, customize, object_labels, resources_or};
 
 /// Port of the sidecar for workers and probes.
 const INVOKE_PORT: u16 = 9002;
@@ -31,11 +31,10 @@ fn selector(pipe: &str) -> Value {
 }
 
 fn metadata(pipe: &Pipe) -> Value {
-    let mut labels = selector(&pipe.name_any());
-    labels["app.kubernetes.io/managed-by"] = Value::from(labels::MANAGED_BY);
+    let template = pipe.spec.function().map(|it| &*it.pod_template);
     json!({
         "name": function_object_name(&pipe.name_any()),
-        "labels": labels,
+        "labels": object_labels(selector(&pipe.name_any()), template),
         "ownerReferences": [kube::Resource::controller_owner_ref(pipe, &())],
     })
 }
@@ -93,6 +92,10 @@ fn sidecar(pipe: &str, function: &FunctionTarget, settings: &ShardPodSettings) -
             settings.defaults.listen(INVOKE_PORT)
         ));
     }
+    let resources = settings.defaults.sidecar_resources.as_ref().map_or_else(
+        || json!({ "requests": { "cpu": "10m", "memory": "16Mi" }, "limits": { "memory": "128Mi" } }),
+        |configured| json!(configured),
+    );
 
     json!({
         "name": SIDECAR,
@@ -112,7 +115,7 @@ fn sidecar(pipe: &str, function: &FunctionTarget, settings: &ShardPodSettings) -
         "startupProbe": { "httpGet": probe("/healthz"), "periodSeconds": 1, "failureThreshold": 60 },
         // The pod receives events after the function has asked for one.
         "readinessProbe": { "httpGet": probe("/readyz"), "periodSeconds": 1, "failureThreshold": 1 },
-        "resources": { "requests": { "cpu": "10m", "memory": "16Mi" }, "limits": { "memory": "128Mi" } },
+        "resources": resources,
         "securityContext": container_security(),
     })
 }

@@ -1,4 +1,4 @@
-//! Annotates and deletes the `PersistentVolumeClaim` objects of a pool. [`super::replacement`] decides which.
+//! Writes the `PersistentVolumeClaim` objects of a pool. [`super::replacement`] and [`super::claim_metadata`] decide which.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -6,12 +6,14 @@ use anabranch_catalog_kube::with_causes;
 use anabranch_crds::shard_pool::set_name;
 use anabranch_crds::{ShardPool, labels};
 use anabranch_domain::{PodName, ShardUid};
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt as _;
-use kube::api::{DeleteParams, Patch, PatchParams, Preconditions};
+use kube::api::{DeleteParams, Patch, PatchParams, PostParams, Preconditions};
 use serde_json::{Value, json};
 use tracing::{info, warn};
 
+use super::claim_metadata::{metadata_patch, missing_claims, needs_patch};
 use super::claims::{has_volume, listed_streams, pod_of_claim, streams_patch};
 use super::controller::PoolController;
 use super::observe::ObservedPool;
@@ -22,6 +24,7 @@ use crate::events::EventMessage;
 
 /// Names the work in the text of a failure.
 pub(super) const LISTING_STREAMS: &str = "listing the streams on a claim";
+const LABELLING: &str = "creating or labelling a claim";
 
 impl PoolController {
     /// Lists on each claim the streams whose logs are on its volume, or will be after the `placements`. The list
@@ -78,6 +81,36 @@ impl PoolController {
                 placements.retain(|(_, pods)| !(is_list_outdated && pods.contains(&pod)));
             }
         }
+    }
+
+    /// Gives the claims their labels and annotations. A failure, as at a quota on storage, must not hold up the pods that
+    /// have a volume, so it is only reported.
+    pub(super) async fn label_claims(&self, observed: &ObservedPool, set: &StatefulSet) {
+        let pool = observed.pool.name_any();
+        let failures = &self.context.failures;
+        match self.write_metadata(observed, set).await {
+            Ok(()) => failures.end_pool(&pool, LABELLING),
+            Err(failure) => failures.record_pool(&pool, LABELLING, &with_causes(&failure)),
+        }
+    }
+
+    async fn write_metadata(&self, observed: &ObservedPool, set: &StatefulSet) -> kube::Result<()> {
+        let common = self.pod_settings.defaults.common_metadata();
+        let Some(patch) = metadata_patch(&observed.pool, &common) else {
+            return Ok(());
+        };
+        for claim in &observed.claims {
+            if needs_patch(claim, &patch) {
+                self.patch_claim(&claim.name_any(), patch.clone()).await?;
+            }
+        }
+
+        let claims = self.context.api::<PersistentVolumeClaim>();
+        let missing = missing_claims(set, &observed.claims, &patch);
+        for claim in missing.map_err(kube::Error::SerdeError)? {
+            has_succeeded(claims.create(&PostParams::default(), &claim).await)?;
+        }
+        Ok(())
     }
 
     /// Marks the claims that a changed storage class replaces.

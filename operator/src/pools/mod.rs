@@ -5,6 +5,7 @@ mod apply;
 mod candidates;
 mod capacity;
 mod children;
+mod claim_metadata;
 mod claim_writes;
 mod claims;
 mod conditions;

@@ -338,6 +338,9 @@ async fn apply_pool(
         let applied = apply_set(pools, observed, &desired).await;
         set = Some(applied.context("apply the StatefulSet")?);
     }
+    if let Some(set) = &set {
+        pools.label_claims(observed, set).await;
+    }
 
     for pod in &plan.evicted {
         let deleted = pools.delete_pod(observed, pod).await;

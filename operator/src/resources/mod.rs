@@ -14,7 +14,7 @@ pub use anabranch_crds::shard_pool::set_name;
 use anabranch_crds::{ShardPool, labels};
 use kube::ResourceExt as _;
 pub use network_policy::network_policy;
-pub use pod::{customize, resources_or};
+pub use pod::{customize, object_labels, resources_or};
 pub use pod_disruption_budget::pod_disruption_budget;
 use serde_json::{Value, json};
 pub use service::service;
@@ -50,11 +50,9 @@ pub fn selector_text(pool: &str) -> String {
 /// Name, labels and owner. Kubernetes deletes the objects with their pool.
 fn metadata(pool: &ShardPool) -> Value {
     let name = pool.name_any();
-    let mut all = selector(&name);
-    all["app.kubernetes.io/managed-by"] = Value::from(labels::MANAGED_BY);
     json!({
         "name": set_name(&name),
-        "labels": all,
+        "labels": object_labels(selector(&name), Some(&pool.spec.pods.settings)),
         "ownerReferences": [kube::Resource::controller_owner_ref(pool, &())],
     })
 }

@@ -172,6 +172,51 @@ fn one_pod_per_node_is_added_to_any_affinity() {
 }
 
 #[test]
+fn a_field_of_the_template_replaces_the_default_of_the_installation() {
+    let spec = json!({ "nodeSelector": { "disk": "fast" }, "annotations": { "owner": "bob" } });
+    let scheduling = r#"{"nodeSelector":{"team":"shop"},"priorityClassName":"high"}"#;
+    let common = r#"{"owner":"ann","site":"east"}"#;
+    let template = template_of(
+        spec,
+        &[("pod-scheduling", scheduling), ("pod-annotations", common)],
+    );
+    assert_eq!(template["spec"]["nodeSelector"], json!({ "disk": "fast" }));
+    assert_eq!(template["spec"]["priorityClassName"], "high");
+    assert_eq!(template["metadata"]["annotations"]["owner"], "bob");
+    assert_eq!(template["metadata"]["annotations"]["site"], "east");
+}
+
+#[test]
+fn no_empty_directory_keeps_the_cluster_autoscaler_from_removing_a_node() {
+    const KEY: &str = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes";
+    let volumes =
+        json!([{ "name": "a", "emptyDir": {} }, { "name": "b", "configMap": { "name": "b" } }]);
+    for (spec, expected) in [
+        (json!({ "volumes": volumes }), "tmp,extra-a"),
+        (json!({ "annotations": { KEY: "own" } }), "own"),
+    ] {
+        assert_eq!(
+            template_of(spec, &[])["metadata"]["annotations"][KEY],
+            expected
+        );
+    }
+}
+
+#[test]
+fn labels_do_not_change_the_immutable_fields_of_the_set() {
+    let mut labelled = pool();
+    labelled.spec.pods.settings.labels = [("team".to_owned(), "shop".to_owned())].into();
+    let before = set_of(&pool()).spec;
+    let after = set_of(&labelled);
+    assert_eq!(after.labels()["team"], "shop");
+    assert_eq!(after.spec.selector, before.selector);
+    assert_eq!(
+        after.spec.volume_claim_templates,
+        before.volume_claim_templates
+    );
+}
+
+#[test]
 fn a_template_adds_to_the_installation_and_replaces_nothing_of_the_operator() {
     let spec = json!({
         "labels": { "team": "shop", "anabranch.dev/pool": "other" },

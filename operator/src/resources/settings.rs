@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
+use anabranch_catalog_kube::CommonMetadata;
 use anabranch_crds::pod_template::PodResources;
 use anabranch_net::InternalTlsMode;
 use anabranch_process::LogFormat;
@@ -107,9 +108,17 @@ pub struct PodDefaults {
     #[arg(long, value_name = "IP", env = "ANABRANCH_POD_LISTEN_ADDRESS")]
     pub pod_listen_address: Option<IpAddr>,
 
-    /// Labels of shard and function pods, such as {"team":"shop"}
+    /// Labels of shard and function pods, and of all other objects that the operator creates, such as {"team":"shop"}
     #[arg(long, value_name = "JSON", env = "ANABRANCH_POD_LABELS", value_parser = parse_json::<BTreeMap<String, String>>)]
     pub pod_labels: Option<BTreeMap<String, String>>,
+
+    /// Annotations of the same objects
+    #[arg(long, value_name = "JSON", env = "ANABRANCH_POD_ANNOTATIONS", value_parser = parse_json::<BTreeMap<String, String>>)]
+    pub pod_annotations: Option<BTreeMap<String, String>>,
+
+    /// nodeSelector, tolerations, affinity and priorityClassName of shard and function pods whose template lacks the field
+    #[arg(long, value_name = "JSON", env = "ANABRANCH_POD_SCHEDULING", value_parser = parse_json::<BTreeMap<String, Value>>)]
+    pub pod_scheduling: Option<BTreeMap<String, Value>>,
 
     /// Resources of shard pods whose template has none, such as {"requests":{"cpu":1}}
     #[arg(long, value_name = "JSON", env = "ANABRANCH_SHARD_RESOURCES", value_parser = parse_json::<PodResources>)]
@@ -118,6 +127,10 @@ pub struct PodDefaults {
     /// Resources of functions that have none
     #[arg(long, value_name = "JSON", env = "ANABRANCH_FUNCTION_RESOURCES", value_parser = parse_json::<PodResources>)]
     pub function_resources: Option<PodResources>,
+
+    /// Resources of the sidecar of each function [default: requests of 10m and 16Mi, and a limit of 128Mi]
+    #[arg(long, value_name = "JSON", env = "ANABRANCH_SIDECAR_RESOURCES", value_parser = parse_json::<PodResources>)]
+    pub sidecar_resources: Option<PodResources>,
 
     /// Peers of a NetworkPolicy that may read the metrics of shard pods [default: all]
     #[arg(long, value_name = "JSON", env = "ANABRANCH_MONITORING_PEERS", value_parser = parse_json::<Peers>)]
@@ -135,6 +148,13 @@ pub enum PodUser {
 }
 
 impl PodDefaults {
+    pub fn common_metadata(&self) -> CommonMetadata {
+        CommonMetadata {
+            labels: self.pod_labels.clone().unwrap_or_default(),
+            annotations: self.pod_annotations.clone().unwrap_or_default(),
+        }
+    }
+
     /// The address of a listener. The default is IPv4, because the pods of another namespace can have an older image, which
     /// fails with `::` on a node without IPv6.
     pub fn listen(&self, port: u16) -> SocketAddr {

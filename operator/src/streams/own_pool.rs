@@ -4,6 +4,7 @@
 //! **Invariants.** A pool that was not created for the stream is never changed. Kubernetes deletes the pool with the
 //! stream only if nothing else uses it. Its volumes then stay.
 
+use anabranch_catalog_kube::CommonMetadata;
 use anabranch_crds::pod_template::PodTemplate;
 use anabranch_crds::{DataStream, ShardPool, ShardPoolSpec, labels};
 use kube::api::{ObjectMeta, Patch, PatchParams};
@@ -117,6 +118,7 @@ fn own_pool(
         "app.kubernetes.io/managed-by": labels::MANAGED_BY,
         labels::STREAM: name,
     });
+    CommonMetadata::from_labels(&pods.settings.labels).add_to(&mut pool);
     if let Some(fields) = pool.as_object_mut() {
         fields.retain(|field, value| field != "status" && *value != Value::Null);
     }

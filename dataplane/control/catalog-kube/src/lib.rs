@@ -20,6 +20,7 @@ mod bucket_state;
 mod catalog;
 mod channel_pipes;
 mod client;
+mod common_metadata;
 mod config;
 mod connect;
 mod deadline;
@@ -65,6 +66,7 @@ pub use bucket_state::{
 };
 pub use catalog::{CatalogObjects, KubernetesCatalog, LEASE_DURATION, LEASE_NAME};
 pub use channel_pipes::ChannelPipes;
+pub use common_metadata::CommonMetadata;
 pub use config::{CatalogConfig, NewStreamDefaults, Role};
 pub use connect::connect;
 pub use error_text::with_causes;

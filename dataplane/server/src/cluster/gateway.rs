@@ -56,7 +56,7 @@ async fn run_until_stop(options: &GatewayOptions) -> anyhow::Result<()> {
     let metrics = Registry::new();
     register_watch_metrics(&metrics)?;
     let account = options.access.account()?;
-    let client = super::client().await?;
+    let client = options.common_metadata.added_by(super::client().await?);
     let catalog = Arc::new(KubernetesCatalog::new(
         client.clone(),
         catalog_config(options),

@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use anabranch_catalog_kube::CommonMetadata;
 use anabranch_client::command::{ClientArgs, parse_duration};
 use anabranch_domain::PodName;
 use anabranch_domain::catalog::Account;
@@ -74,6 +75,15 @@ pub struct GatewayOptions {
     /// Serve the console over TLS at this address, and not at the admin address; needs --tls-listen
     #[arg(long, value_name = "HOST:PORT", env = "ANABRANCH_CONSOLE_TLS_LISTEN", requires = "tls_listen", value_parser = parse_listen)]
     pub console_tls_listen: Option<SocketAddr>,
+
+    /// Labels and annotations of every object that the gateway creates, such as {"labels":{"team":"shop"}}
+    #[arg(
+        long,
+        value_name = "JSON",
+        env = "ANABRANCH_COMMON_METADATA",
+        default_value = "{}"
+    )]
+    pub common_metadata: CommonMetadata,
 
     /// ShardPool for streams that are created through the API [default: dedicated shard pods for each stream]
     #[arg(long, value_name = "NAME", env = "ANABRANCH_DEFAULT_POOL")]

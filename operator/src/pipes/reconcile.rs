@@ -1,9 +1,10 @@
 //! Applies the objects of each function, replaces pods whose function crashes, and writes the lag of pipes. Also
 //! reports a pipe without a worker, which cannot say so itself.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
-use anabranch_catalog_kube::follow_all;
+use anabranch_catalog_kube::{follow_all, with_causes};
 use anabranch_crds::condition::{
     ConditionStatus, ConditionType, ConditionUpdate, Reason, find, record,
 };
@@ -82,15 +83,19 @@ impl PipeController {
             let current = pipes.borrow_and_update().clone();
             self.count
                 .set(i64::try_from(current.len()).unwrap_or(i64::MAX));
-            let not_deleted = self.delete_old_functions(&current).await.err();
+            let functions = self.list_functions(&current).await;
             for pipe in &current {
-                let error = self.reconcile_pipe(pipe).await.err();
-                let not_deleted = not_deleted
+                let existing = functions
                     .as_ref()
-                    .filter(|_| pipe.spec.function().is_none());
-                let error = error.as_ref().or(not_deleted);
-                let status_error = self.write_reconciled(pipe, error).await.err();
-                if let Some(error) = error.or(status_error.as_ref()) {
+                    .ok()
+                    .and_then(|all| all.get(&function_object_name(&pipe.name_any())));
+                let reconciled = self.reconcile_pipe(pipe, existing).await;
+                let error = match reconciled.as_ref().and(functions.as_ref()) {
+                    Ok(_) => existing.and_then(creation_failure),
+                    Err(error) => Some(with_causes(error)),
+                };
+                let status_error = self.write_reconciled(pipe, error.as_deref()).await.err();
+                if let Some(error) = error.or_else(|| status_error.map(|it| with_causes(&it))) {
                     warn!(pipe = pipe.name_any(), %error, "reconcile of pipe failed, retrying");
                 }
             }
@@ -98,10 +103,23 @@ impl PipeController {
         }
     }
 
-    /// Applies the objects of the pipe's function, and writes the lag of the pipe.
+    /// Applies the objects of the pipe's function, and writes the lag of the pipe. `existing` is the function's Deployment.
     #[instrument(skip_all, fields(namespace = self.context.namespace, pipe = pipe.name_any()))]
-    async fn reconcile_pipe(&self, pipe: &Pipe) -> Result<(), kube::Error> {
+    async fn reconcile_pipe(
+        &self,
+        pipe: &Pipe,
+        existing: Option<&Deployment>,
+    ) -> Result<(), kube::Error> {
         let function = pipe.spec.function();
+        // Kubernetes deletes a function only with its pipe.
+        if let Some(unused) = existing.filter(|_| function.is_none()) {
+            let name = unused.name_any();
+            info!(name, "deleting the function of a pipe with another target");
+            let deployments = self.context.api::<Deployment>();
+            deployments
+                .delete(&name, &DeleteParams::background())
+                .await?;
+        }
         if let Some(function) = function.filter(|function| function.image.is_some()) {
             let mut objects = vec![service(pipe), deployment(pipe, function, &self.settings)];
             if self.settings.network_policies {
@@ -167,20 +185,14 @@ impl PipeController {
 
     /// Writes the condition `Reconciled`, which a pipe gets with its first error. The worker writes the other
     /// conditions.
-    async fn write_reconciled(
-        &self,
-        pipe: &Pipe,
-        error: Option<&kube::Error>,
-    ) -> Result<(), kube::Error> {
+    async fn write_reconciled(&self, pipe: &Pipe, error: Option<&str>) -> Result<(), kube::Error> {
         let kind = ConditionType::Reconciled;
         let previous = pipe
             .status
             .as_ref()
             .map_or(&[][..], |status| &status.conditions);
         let update = match error {
-            Some(error) => {
-                ConditionUpdate::does_not_hold(kind, Reason::ReconcileFailed, error.to_string())
-            }
+            Some(error) => ConditionUpdate::does_not_hold(kind, Reason::ReconcileFailed, error),
             None if find(previous, kind).is_none() => return Ok(()),
             None => {
                 ConditionUpdate::holds(kind, Reason::AsExpected, "no step of the operator fails")
@@ -204,30 +216,28 @@ impl PipeController {
         Ok(())
     }
 
-    /// Deletes the function of each pipe that has another kind of target now. Kubernetes deletes the function of a
-    /// deleted pipe.
-    async fn delete_old_functions(&self, pipes: &[Pipe]) -> Result<(), kube::Error> {
-        let changed: Vec<String> = pipes
-            .iter()
-            .filter(|pipe| pipe.spec.function().is_none())
-            .map(|pipe| function_object_name(&pipe.name_any()))
-            .collect();
-        if changed.is_empty() {
-            return Ok(());
+    /// The Deployments of all functions, by name.
+    async fn list_functions(&self, pipes: &[Pipe]) -> kube::Result<HashMap<String, Deployment>> {
+        if pipes.is_empty() {
+            return Ok(HashMap::new());
         }
-
-        let deployments = self.context.api::<Deployment>();
         let functions = ListParams::default().labels(FUNCTION_PODS);
-        for deployment in deployments.list_metadata(&functions).await? {
-            let name = deployment.name_any();
-            if changed.contains(&name) {
-                info!(name, "deleting the function of a pipe with another target");
-                let background = DeleteParams::background();
-                deployments.delete(&name, &background).await?;
-            }
-        }
-        Ok(())
+        let listed = self.context.api::<Deployment>().list(&functions).await?;
+        Ok(listed.into_iter().map(|it| (it.name_any(), it)).collect())
     }
+}
+
+/// Why Kubernetes creates no pod for a function, in the words of the quota or the policy.
+fn creation_failure(function: &Deployment) -> Option<String> {
+    let conditions = function.status.as_ref()?.conditions.as_ref()?;
+    let failure = conditions.iter().find(|condition| {
+        matches!(
+            condition.reason.as_deref(),
+            Some("FailedCreate" | "ReplicaSetCreateError")
+        )
+    })?;
+    let reason = failure.message.as_ref()?;
+    Some(format!("a pod of the function is not created: {reason}"))
 }
 
 /// Whether the kubelet delays the next start of a function that has worked before. A new pod starts without a delay. A function

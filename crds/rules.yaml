@@ -48,6 +48,11 @@
 - {kind: DataStream, spec: {retention: 8761h}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
 - {kind: DataStream, spec: {retention: 0d}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
 - {kind: DataStream, spec: {retention: 366d}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
+- {kind: DataStream, old: {retention: 365d}, spec: {}, refused: "spec.retention is missing, and the default of 24h would delete older records: write the retention that you want"}
+- {kind: DataStream, old: {retention: 1d1h}, spec: {}, refused: "spec.retention is missing, and the default of 24h would delete older records: write the retention that you want"}
+- {kind: DataStream, old: {retention: 365d}, spec: {retention: 24h}}
+- {kind: DataStream, old: {retention: 24h}, spec: {}}
+- {kind: DataStream, old: {retention: 1440 min}, spec: {}}
 - {kind: DataStream, spec: {retention: 07d}}
 - {kind: DataStream, spec: {retention: 1w}, refused: "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d"}
 - {kind: DataStream, spec: {retention: 1d}}

@@ -20,8 +20,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 pub use shard_limits::ShardLimits;
 pub use status::{
-    AutoscalingStatus, DataStreamStatus, LostShards, RecentUses, StreamCounts, StreamPhase,
-    WindowStatus,
+    AutoscalingStatus, DataStreamStatus, LostShards, Protection, RecentUses, StreamCounts,
+    StreamPhase, WindowStatus,
 };
 
 use crate::opaque_fields::document;
@@ -118,6 +118,11 @@ use crate::refusal;
         "has(self.streamName) == has(oldSelf.streamName) && (!has(self.streamName) || self.streamName == oldSelf.streamName)"
     )
     .message(refusal::STREAM_NAME_IS_IMMUTABLE),
+    validation = Rule::new(format!(
+        "has(self.retention) || !has(oldSelf.retention) || {} <= 24 * 3600000",
+        crate::spelling::duration_millis("oldSelf.retention")
+    ))
+    .message(refusal::RETENTION_IS_MISSING),
     validation = Rule::new(
         "!has(self.autoscaling) || !has(self.shards) \
          || (self.shards >= self.autoscaling.minShards && self.shards <= self.autoscaling.maxShards)"
@@ -146,12 +151,14 @@ pub struct DataStreamSpec {
     #[x_kube(validation = Rule::new("self >= 1 && self <= 10000").message(refusal::SHARDS))]
     pub shards: Option<u32>,
 
-    /// How long records are kept: whole hours from `24h` to `365d`, such as `168h`, `7d` or `1d12h`.
-    #[serde(default = "DataStreamSpec::default_retention")]
+    /// How long records are kept: whole hours from `24h` to `365d`, such as `168h`, `7d` or `1d12h`. Defaults to `24h`.
+    /// A longer retention cannot be removed, because that would delete records: write `24h` instead.
+    // With a default in the schema, no rule could tell an omitted field from a written one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 16))]
     #[x_kube(validation = crate::spelling::duration_rule("millis >= 24 * 3600000 && millis <= 8760 * 3600000 && millis % 3600000 == 0")
         .message(refusal::RETENTION))]
-    pub retention: String,
+    pub retention: Option<String>,
 
     /// How long records stay on the volumes if the installation has an object store, such as `30m` or `6h`, and at least `1m`.
     /// Older records are read from the bucket. They leave a volume earlier if it fills up, but never before they are in the bucket.
@@ -243,7 +250,8 @@ pub struct DataStreamSpec {
     pub resource_policy: Option<serde_json::Value>,
 
     /// What happens to the records when this object is deleted. `Retain`: their volumes are kept, and a new `DataStream` with
-    /// the same name and `streamName` takes them over. `Delete`: the records are deleted.
+    /// the same name and `streamName` takes them over. `Delete`: the records are deleted. A stream from `CreateStream` has
+    /// `Delete`, which stops counting once a manifest without this field is applied to it.
     #[serde(default)]
     pub deletion_policy: DeletionPolicy,
 }
@@ -255,7 +263,7 @@ impl Default for DataStreamSpec {
             stream_name: None,
             mode: CapacityMode::default(),
             shards: None,
-            retention: Self::default_retention(),
+            retention: None,
             local_retention: None,
             max_record_size: Self::default_max_record_size(),
             warm_throughput_mibps: None,
@@ -276,9 +284,8 @@ impl Default for DataStreamSpec {
 }
 
 impl DataStreamSpec {
-    fn default_retention() -> String {
-        "24h".to_owned()
-    }
+    /// The retention of a stream whose spec has none.
+    pub const DEFAULT_RETENTION: &str = "24h";
 
     fn default_max_record_size() -> String {
         "1Mi".to_owned()

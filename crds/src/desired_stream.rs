@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::data_stream::{
-    Autoscaling, AutoscalingBehavior, CapacityMode, DataStream, DeletionPolicy, Durability,
-    RecordDistribution, ScalingPolicy, ShardLevelMetric, ShardLimits,
+    Autoscaling, AutoscalingBehavior, CapacityMode, DataStream, DataStreamSpec, DeletionPolicy,
+    Durability, RecordDistribution, ScalingPolicy, ShardLevelMetric, ShardLimits,
 };
 use crate::schedule::{InvalidWindow, Schedule};
 pub use crate::validation::InvalidSpec;
@@ -25,6 +25,8 @@ pub struct DesiredStream {
     pub shards: Option<u32>,
     /// How long records are kept, 24 to 8760.
     pub retention_hours: u32,
+    /// Whether the manifest has `retention`. The default never shortens the retention of an existing stream.
+    pub states_retention: bool,
     /// How long records that are in the bucket stay on the volumes. `None`: the setting of the installation.
     pub local_retention: Option<Duration>,
     /// Maximum size of a record, 1024 to 10240.
@@ -47,6 +49,8 @@ pub struct DesiredStream {
     pub is_autoscaling_paused: bool,
     /// Name of the key that encrypts stored records.
     pub encryption_key: Option<String>,
+    /// Whether the manifest has `encryption`. A parsed spec does not show `encryption: null`, so the reader of the document adds that.
+    pub states_encryption: bool,
     /// Tags.
     pub tags: BTreeMap<String, String>,
     /// Resource policy as JSON.
@@ -84,7 +88,8 @@ impl DesiredStream {
             stream_name: stream_name(object)?,
             mode: spec.mode,
             shards: spec.shards,
-            retention_hours: retention_hours(&spec.retention)?,
+            retention_hours: retention_hours(spec.retention.as_deref())?,
+            states_retention: spec.retention.is_some(),
             local_retention: (spec.local_retention.as_deref().map(local_retention)).transpose()?,
             max_record_size_kib: max_record_size_kib(&spec.max_record_size)?,
             warm_throughput_mibps: spec.warm_throughput_mibps,
@@ -96,6 +101,7 @@ impl DesiredStream {
             autoscaling: spec.autoscaling.clone(),
             is_autoscaling_paused: object.is_autoscaling_paused(),
             encryption_key: encryption_key(object)?,
+            states_encryption: spec.encryption.is_some(),
             tags: spec.tags.clone(),
             resource_policy: resource_policy(object)?,
             deletion_policy: spec.deletion_policy,
@@ -223,8 +229,8 @@ fn check_is_on_demand_where_needed(object: &DataStream) -> Result<(), InvalidSpe
     Ok(())
 }
 
-fn retention_hours(text: &str) -> Result<u32, InvalidSpec> {
-    quantity::duration(text)
+fn retention_hours(text: Option<&str>) -> Result<u32, InvalidSpec> {
+    quantity::duration(text.unwrap_or(DataStreamSpec::DEFAULT_RETENTION))
         .filter(|duration| duration.as_millis().is_multiple_of(3_600_000))
         .and_then(|duration| u32::try_from(duration.as_secs() / 3600).ok())
         .filter(|hours| (24..=8760).contains(hours))

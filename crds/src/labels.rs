@@ -57,6 +57,12 @@ pub const REGISTERED_AT: &str = "anabranch.dev/registered-at";
 /// Annotation of a `Queue` that was restored from a bucket: the time of its creation, in milliseconds since 1970. A queue at
 /// `Latest` begins there if its state is lost.
 pub const CREATED_AT: &str = "anabranch.dev/created-at";
+/// Annotation of a `DataStream`: the shards and the retention in the last manifest that a gateway has applied, in JSON.
+pub const MANIFEST_VALUES: &str = "anabranch.dev/manifest-values";
+/// Annotation of a `DataStream`: a client has called `DeleteStream`. The value is `"true"`.
+pub const DELETION_REQUESTED: &str = "anabranch.dev/deletion-requested";
+/// Annotation of the newest `Shard` of a deleted stream: the settings that its adoption needs to know, in JSON.
+pub const RETAINED_SETTINGS: &str = "anabranch.dev/retained-settings";
 /// Finalizer of a `DataStream`: keeps the object until `deletionPolicy` has been applied to its records.
 pub const FINALIZER: &str = "anabranch.dev/records";
 /// Value of `app.kubernetes.io/managed-by` on objects that the operator creates.

@@ -435,8 +435,10 @@ impl Reader {
             reason,
         };
         if kind == DataStream::kind(&()) {
+            let has_encryption = document.value()["spec"].get("encryption").is_some();
             let object: DataStream = parse(document, location.clone(), &mut self.schemas)?;
-            let stream = DesiredStream::of(&object).map_err(invalid)?;
+            let mut stream = DesiredStream::of(&object).map_err(invalid)?;
+            stream.states_encryption |= has_encryption;
             if let Err(reason) = stream.check_schedule() {
                 let reason = Box::new(reason);
                 return Err(ManifestError::Schedule { location, reason });

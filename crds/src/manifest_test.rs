@@ -260,7 +260,7 @@ fn the_crd_has_defaults_the_scale_subresource_and_messages() {
         crd["spec"]["names"]["shortNames"],
         serde_json::json!(["dstream"])
     );
-    assert_eq!(spec["properties"]["retention"]["default"], "24h");
+    assert_eq!(spec["properties"]["maxRecordSize"]["default"], "1Mi");
     assert_eq!(spec["properties"]["replication"]["default"]["factor"], 3);
     assert_eq!(
         version["subresources"]["scale"]["specReplicasPath"],

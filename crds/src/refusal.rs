@@ -13,6 +13,8 @@ pub const SHARDS: &str = "shards must be between 1 and 10000";
 /// `DataStream.spec.retention`.
 pub const RETENTION: &str =
     "retention must be between 24h and 8760h in whole hours or days: for example 168h or 7d";
+/// `DataStream.spec.retention`, removed.
+pub const RETENTION_IS_MISSING: &str = "spec.retention is missing, and the default of 24h would delete older records: write the retention that you want";
 /// `DataStream.spec.localRetention`.
 pub const LOCAL_RETENTION: &str =
     "localRetention must be between 1m and 99999d: for example 30m or 6h";

@@ -32,15 +32,20 @@ const SIZES: [&str; 4] = [
 /// A rule for a duration. `condition` is CEL, with the variable `millis`. The function `duration` of CEL knows no days.
 pub(crate) fn duration_rule(condition: &str) -> Rule {
     let form = ["d", "h", "m(in)?", "s", "ms"].map(|unit| format!("([0-9]{{1,9}} ?{unit} ?)?"));
-    let parts = DURATION_UNITS.map(|(name, millis)| {
-        let unit = if name == "m" { "m($|[^s])" } else { name };
-        format!("int('0' + self.find('[0-9]+ ?{unit}').find('[0-9]+')) * {millis}")
-    });
     Rule::new(format!(
         "self != '' && self.matches('^{}$') && [{}].all(millis, {condition})",
         form.concat(),
-        parts.join(" + ")
+        duration_millis("self")
     ))
+}
+
+/// The CEL expression for the milliseconds of the valid duration in `field`.
+pub(crate) fn duration_millis(field: &str) -> String {
+    let parts = DURATION_UNITS.map(|(name, millis)| {
+        let unit = if name == "m" { "m($|[^s])" } else { name };
+        format!("int('0' + {field}.find('[0-9]+ ?{unit}').find('[0-9]+')) * {millis}")
+    });
+    parts.join(" + ")
 }
 
 /// A rule for a size that is a text or a number. `condition` is CEL, with the variable `count` for the bytes.

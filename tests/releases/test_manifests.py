@@ -41,11 +41,15 @@ WIDER = (
     *(".timeout", ".tumblingWindow", ".maxRecordSize", ".batch.size", "BytesPerSecond", "RecordsPerSecond", "CallsPerSecond"),
     *("Pipe.spec.from", "Queue.spec.startingPosition", "Queue.spec.startingPosition.timestamp"),
 )
-#: Rules that reject a manifest which gave a wrong result. docs/operate/upgrade.md names each.
+#: The beginnings of rules that reject a manifest which gave a wrong result. docs/operate/upgrade.md names each.
 CORRECTIONS = {
     # Each dead letter failed again, and made the next one.
     "!has(self.onFailure) || !has(self.onFailure.stream) || !has(self.stream) || self.onFailure.stream != self.stream",
+    # Removing the line deleted the records that were older than a day.
+    "has(self.retention) || !has(oldSelf.retention) || ",
 }
+#: Defaults that the readers of an object apply in place of the schema.
+IMPLIED_DEFAULTS = {"DataStream.spec.retention": "24h"}
 #: The grammar of Kubernetes' quantities. It replaces the rule `isQuantity`, which cannot read a field without a type.
 QUANTITY = r"^[+-]?[0-9]*(\.[0-9]*)?([KMGTPE]i|[numkMGTPE]|[eE][+-]?[0-9]+)?$"
 SAME = (
@@ -77,7 +81,8 @@ def restrictions(path, old, new):
         new = {key: value for key, value in new.items() if key not in ("pattern", "maxLength")}
     yield from (f"{path}: another {key}" for key in SAME if old.get(key) != new.get(key))
     # The default of an object repeats those of its fields.
-    if "properties" not in old and old.get("default") != new.get("default") and str(new.get("default")) not in HARMLESS:
+    default = new.get("default", IMPLIED_DEFAULTS.get(path))
+    if "properties" not in old and old.get("default", IMPLIED_DEFAULTS.get(path)) != default and str(default) not in HARMLESS:
         yield f"{path}: another default"
     if "enum" in new and not ("enum" in old and set(old["enum"]) <= set(new["enum"])):
         yield f"{path}: fewer values"
@@ -88,8 +93,8 @@ def restrictions(path, old, new):
     rules = [{it["rule"] for it in schema.get("x-kubernetes-validations", ())} for schema in (old, new)]
     # A rule for objects that have a new field applies to no released manifest.
     guards = tuple(f"!has(self.{name}) || " for name in set(new.get("properties", ())) - set(old.get("properties", ())))
-    added = set() if path.endswith(WIDER) else rules[1] - rules[0] - HARMLESS - CORRECTIONS
-    yield from (f"{path}: the new rule {rule}" for rule in added if not rule.startswith(guards))
+    added = set() if path.endswith(WIDER) else rules[1] - rules[0] - HARMLESS
+    yield from (f"{path}: the new rule {rule}" for rule in added if not rule.startswith((*guards, *CORRECTIONS)))
     for name, field in old.get("properties", {}).items():
         yield from restrictions(f"{path}.{name}", field, new.get("properties", {}).get(name))
     for key in ("items", "additionalProperties"):

@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Durability;
+use super::{DeletionPolicy, Durability};
 use crate::condition::Condition;
 use crate::time::Time;
 
@@ -50,6 +50,9 @@ pub struct DataStreamStatus {
     /// `Memory`: after a majority has them in memory.
     #[serde(default)]
     pub durability: Durability,
+    /// The settings in effect that protect the records. The operator emits a warning event when one of them gets weaker.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub protection: Option<Protection>,
     /// Number of registered enhanced fan-out consumers.
     #[serde(default)]
     pub consumers: u32,
@@ -82,6 +85,22 @@ pub struct DataStreamStatus {
     /// Label selector of the pods, for the `scale` subresource.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
+}
+
+/// The settings in effect that protect the records of a stream.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Protection {
+    /// How long records are kept, in hours.
+    pub retention_hours: u32,
+    /// Number of replicas that each shard is to have.
+    pub replication_factor: u32,
+    /// Whether new records are encrypted.
+    pub encrypted: bool,
+    /// Whether the stream has a resource policy.
+    pub has_resource_policy: bool,
+    /// What the deletion of this object would do. `Retain`: it keeps the records. `Delete`: it deletes them.
+    pub deletion_policy: DeletionPolicy,
 }
 
 /// The shard IDs that one restore has skipped.

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use anabranch_access::{InvalidPolicy, ResourcePolicy};
 use anabranch_crds::DesiredStream;
-use anabranch_domain::catalog::{Snapshot, Stream, StreamStatus, Tags, check_tag};
+use anabranch_domain::catalog::{Change, Snapshot, Stream, StreamStatus, Tags, check_tag};
 use anabranch_domain::{KeyId, StreamName};
 use anabranch_process::Entropy;
 use anabranch_shard_api::KeyFile;
-use tracing::info;
+use tracing::{info, warn};
 
-use super::plan;
+use super::{consequences, plan};
 use crate::manifests::plan::PlanError;
 use crate::{Catalog, CatalogError};
 
@@ -110,27 +110,39 @@ async fn apply_stream(applier: &Applier<'_>, desired: &DesiredStream) -> Result<
     let name = plan::stream_name(desired).map_err(invalid)?;
     for _ in 0..ROUNDS_MAX {
         let snapshot = wait_changeable(applier, &name).await?;
-        let stream = snapshot.stream(name.as_str());
-        // The settings of a file are not stored, so that they end with its removal.
-        let changes = if let Some(stream) = stream {
-            plan::changes(desired, stream, None).map_err(invalid)?
-        } else {
+        let Some(stream) = snapshot.stream(name.as_str()) else {
             info!(stream = %name, shards = desired.shards_at_creation(), "creating the stream of a manifest");
             let creation = plan::creation(desired, applier.entropy).map_err(invalid)?;
-            vec![creation.into()]
+            commit(applier, &name, creation.into()).await?;
+            continue;
         };
+
+        let mut kept = consequences::kept_values(desired, stream);
+        let mut changes = Vec::new();
+        // The settings of a file are not stored, so that they end with its removal.
+        for change in plan::changes(desired, stream, None).map_err(invalid)? {
+            // A rejection would keep the server from starting, so only the change is left out.
+            match consequences::omission(desired, &change) {
+                Some(advice) => kept.push(advice.to_owned()),
+                None => changes.push(change),
+            }
+        }
         if changes.is_empty() {
+            for reason in kept {
+                warn!(stream = %name, reason, "keeping a setting that differs from the manifest");
+            }
+            if let Some(completion) = plan::completion(desired, stream) {
+                commit(applier, &name, completion).await?;
+            }
             return Ok(());
         }
+
         for change in changes {
-            if stream.is_some() {
-                info!(stream = %name, change = ?change, "applying a change of the manifest");
+            info!(stream = %name, change = ?change, "applying a change of the manifest");
+            if let Some(loss) = consequences::loss(&change, stream) {
+                warn!(stream = %name, loss, "the manifest weakens the protection of records");
             }
-            applier
-                .catalog
-                .commit(change)
-                .await
-                .map_err(|source| failed(&name, source))?;
+            commit(applier, &name, change).await?;
         }
     }
     Err(ApplyError::Timeout {
@@ -138,11 +150,16 @@ async fn apply_stream(applier: &Applier<'_>, desired: &DesiredStream) -> Result<
     })
 }
 
-fn failed(stream: &StreamName, source: CatalogError) -> ApplyError {
-    ApplyError::Catalog {
+async fn commit(
+    applier: &Applier<'_>,
+    stream: &StreamName,
+    change: Change,
+) -> Result<(), ApplyError> {
+    let committed = applier.catalog.commit(change).await;
+    committed.map(drop).map_err(|source| ApplyError::Catalog {
         stream: stream.to_string(),
         source,
-    }
+    })
 }
 
 /// Waits until the stream can be changed: it is active or does not exist.

@@ -19,7 +19,7 @@ use super::api::{Kind, ObjectName};
 use super::apply::{check_stream, check_tags_and_policy};
 use super::origin::{Origin, PLACEMENT_FIELDS};
 use super::settings::StreamSettings;
-use super::{consumers, plan, queues};
+use super::{consequences, consumers, plan, queues};
 use crate::StatusSource;
 
 /// Valid documents. Has no `Debug`, because it contains passwords.
@@ -109,7 +109,8 @@ impl Documents {
             }
             Kind::DataStream => {
                 let object: DataStream = parser.parse(manifest)?;
-                let desired = DesiredStream::of(&object).map_err(|error| error.to_string())?;
+                let mut desired = DesiredStream::of(&object).map_err(|error| error.to_string())?;
+                desired.states_encryption |= manifest["spec"].get("encryption").is_some();
                 desired
                     .check_schedule()
                     .map_err(|error| error.to_string())?;
@@ -235,25 +236,44 @@ impl Document {
 
     /// Fails if a field that is merely left out would delete records, or store them unencrypted.
     pub fn check_omissions(&self, changes: &[Change]) -> Result<(), String> {
-        let is_omitted = |field: &str| self.written["spec"].get(field).is_none();
-        for change in changes {
-            let advice = match change {
-                Change::DecreaseRetention(_) if is_omitted("retention") => {
-                    "spec.retention is missing, and the default of 24h would delete older records: write the retention that you want"
-                }
-                Change::StopStreamEncryption(_) if is_omitted("encryption") => {
-                    "spec.encryption is missing, but the stream is encrypted: write its key, or `encryption: null` to stop encrypting"
-                }
-                _ => continue,
-            };
-            return Err(advice.to_owned());
-        }
-        Ok(())
+        let Spec::Stream(desired) = &self.spec else {
+            return Ok(());
+        };
+        let omission = changes
+            .iter()
+            .find_map(|change| consequences::omission(desired, change));
+        omission.map_or(Ok(()), |advice| Err(advice.to_owned()))
     }
 
-    /// What the author should know before `changes` are applied.
-    pub fn warnings(&self, changes: &[Change], origin: &Origin) -> Vec<String> {
-        let mut warnings: Vec<_> = changes.iter().filter_map(consequence).collect();
+    /// The change that records the manifest of a stream as applied. It follows all other changes.
+    pub fn completion(&self, snapshot: &Snapshot) -> Option<Change> {
+        match &self.spec {
+            Spec::Stream(desired) => plan::completion(desired, snapshot.stream(&self.stream)?),
+            Spec::Consumer { .. } | Spec::Queue(_) => None,
+        }
+    }
+
+    /// What the author should know before `changes` are applied to `snapshot`.
+    pub fn warnings(
+        &self,
+        changes: &[Change],
+        snapshot: &Snapshot,
+        origin: &Origin,
+    ) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if let Some(stream) = snapshot.stream(&self.stream) {
+            warnings.extend(
+                changes
+                    .iter()
+                    .filter_map(|change| consequences::loss(change, stream)),
+            );
+            if let Spec::Stream(desired) = &self.spec {
+                warnings.extend(consequences::kept_values(desired, stream));
+            }
+        }
+        if changes.is_empty() {
+            return warnings;
+        }
         let mut marks = ["labels", "annotations"]
             .into_iter()
             .filter_map(|field| self.written["metadata"][field].as_object())
@@ -272,21 +292,6 @@ impl Document {
             warnings.push(format!("In Kubernetes, its name is {object}."));
         }
         warnings
-    }
-}
-
-/// What `change` takes away.
-fn consequence(change: &Change) -> Option<String> {
-    match change {
-        Change::DecreaseRetention(decrease) => Some(format!(
-            "The shorter retention deletes the records that are older than {} hours.",
-            decrease.hours
-        )),
-        Change::StopStreamEncryption(_) => Some("New records are stored unencrypted.".to_owned()),
-        Change::DeleteResourcePolicy(_) => Some(
-            "The manifest has no spec.resourcePolicy, so the policy is removed, with all that it allows and denies.".to_owned(),
-        ),
-        _ => None,
     }
 }
 

@@ -6,6 +6,7 @@
 
 pub mod api;
 mod apply;
+mod consequences;
 mod consumers;
 mod documents;
 mod origin;

@@ -6,11 +6,11 @@ use anabranch_crds::DesiredStream;
 use anabranch_crds::data_stream::{CapacityMode, RecordDistribution as RequestedDistribution};
 use anabranch_domain::catalog::{
     AddTags, Change, CreateConfiguredStream, CreateStream, DecreaseRetention, DeleteResourcePolicy,
-    DisableEnhancedMonitoring, EnableEnhancedMonitoring, IncreaseRetention, PutResourcePolicy,
-    RecordDistribution, RemoveTags, ReshardKind, Resource, ScaleStream, SetManifestSettings,
-    ShardLevelMetric, StartStreamEncryption, StopStreamEncryption, Stream, StreamMode,
-    StreamStatus, Tags, UpdateMaxRecordSize, UpdateStreamMode, UpdateStreamRecordDistribution,
-    UpdateStreamWarmThroughput,
+    DisableEnhancedMonitoring, EnableEnhancedMonitoring, IncreaseRetention, ManifestValues,
+    PutResourcePolicy, RecordDistribution, RemoveTags, ReshardKind, Resource, ScaleStream,
+    SetManifestSettings, SetManifestValues, ShardLevelMetric, StartStreamEncryption,
+    StopStreamEncryption, Stream, StreamMode, StreamStatus, Tags, UpdateMaxRecordSize,
+    UpdateStreamMode, UpdateStreamRecordDistribution, UpdateStreamWarmThroughput,
 };
 use anabranch_domain::{KeyId, ShardUid, StreamName, StreamUid};
 use anabranch_process::Entropy;
@@ -92,6 +92,7 @@ pub(crate) fn creation(
         encryption: encryption_key(desired)?,
         resource_policy: desired.resource_policy.clone(),
         manifest_settings: None,
+        manifest_values: manifest_values(desired),
     })
 }
 
@@ -124,6 +125,39 @@ pub(crate) fn changes(
     Ok(changes)
 }
 
+fn manifest_values(desired: &DesiredStream) -> ManifestValues {
+    let has_fixed_shards =
+        desired.autoscaling.is_none() && desired.mode == CapacityMode::Provisioned;
+    ManifestValues {
+        shards: desired.shards.filter(|_| has_fixed_shards),
+        retention_hours: desired.states_retention.then_some(desired.retention_hours),
+    }
+}
+
+/// Records the manifest as applied. Commit it after all [`changes`], or a repetition would skip those that have failed.
+pub(super) fn completion(desired: &DesiredStream, stream: &Stream) -> Option<Change> {
+    let values = manifest_values(desired);
+    let change = || SetManifestValues {
+        stream: stream.name.clone(),
+        values,
+    };
+    (values != stream.manifest_values).then(|| change().into())
+}
+
+/// Whether the stream was resharded since a manifest with the same `shards` was applied.
+pub(super) fn keeps_other_shards(desired: &DesiredStream, stream: &Stream) -> bool {
+    let stated = manifest_values(desired).shards;
+    stated == stream.manifest_values.shards
+        && stated.is_some_and(|shards| shards != shard_count(stream))
+}
+
+/// Whether the retention was extended since a manifest with the same `retention` was applied.
+pub(super) fn keeps_longer_retention(desired: &DesiredStream, stream: &Stream) -> bool {
+    let stated = manifest_values(desired).retention_hours;
+    stated == stream.manifest_values.retention_hours
+        && stated.is_some_and(|hours| hours < stream.retention_hours)
+}
+
 fn mode_change(desired: &DesiredStream, stream: &Stream) -> Option<Change> {
     let mode = mode(desired);
     let change = || UpdateStreamMode {
@@ -135,6 +169,9 @@ fn mode_change(desired: &DesiredStream, stream: &Stream) -> Option<Change> {
 }
 
 fn retention_change(desired: &DesiredStream, stream: &Stream) -> Option<Change> {
+    if keeps_longer_retention(desired, stream) {
+        return None;
+    }
     let name = stream.name.clone();
     let hours = desired.retention_hours;
     match hours.cmp(&stream.retention_hours) {
@@ -322,7 +359,9 @@ fn shard_change(desired: &DesiredStream, stream: &Stream) -> Option<Change> {
     let requested = match &desired.autoscaling {
         Some(bounds) if bounds.dry_run || desired.is_autoscaling_paused => None,
         Some(bounds) => Some(open.clamp(bounds.min_shards, bounds.max_shards)),
-        None if desired.mode == CapacityMode::OnDemand => None,
+        None if desired.mode == CapacityMode::OnDemand || keeps_other_shards(desired, stream) => {
+            None
+        }
         None => desired.shards,
     };
     let target = requested.filter(|shards| *shards != open)?;

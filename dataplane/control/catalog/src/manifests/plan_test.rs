@@ -2,7 +2,8 @@
 
 use anabranch_crds::{DataStream, DesiredQueue, DesiredStream, Queue};
 use anabranch_domain::catalog::{
-    Account, Change, CreateStream, Snapshot, Stream, StreamBecameActive, StreamMode,
+    Account, Change, CreateStream, IncreaseRetention, ScaleStream, Snapshot, Stream,
+    StreamBecameActive, StreamMode,
 };
 use anabranch_domain::quota::Limits;
 use anabranch_domain::{QueueId, QueueUid, ShardUid, StreamUid, Timestamp};
@@ -125,6 +126,39 @@ fn after_a_plan_is_applied_nothing_is_left_although_its_reshard_still_runs() {
     assert!(orders(&after).running_reshard().is_some());
     let left = planned(&spec, &after);
     assert!(left.is_empty(), "{left:?}");
+}
+
+#[test]
+fn only_an_edited_value_undoes_a_reshard_or_a_longer_retention() {
+    let spec = |shards: u32, retention: &str| json!({ "shards": shards, "retention": retention, "tags": { "old": "1" } });
+    let first = spec(2, "24h");
+    let before = catalog();
+    let stream = &orders(&before).name;
+    let extension = IncreaseRetention {
+        stream: stream.clone(),
+        hours: 72,
+    };
+    let reshard = ScaleStream {
+        stream: stream.clone(),
+        target: 4,
+        reason: String::new(),
+    };
+    let changed = apply(&apply(&before, extension), reshard);
+    assert_eq!(planned(&first, &changed).len(), 2, "it was never applied");
+
+    let completion = plan::completion(&desired(&first), orders(&changed));
+    let applied = apply(&changed, completion.expect("new values"));
+    assert!(plan::completion(&desired(&first), orders(&applied)).is_none());
+    assert!(planned(&first, &applied).is_empty());
+    assert!(planned(&spec(2, "1d"), &applied).is_empty());
+    assert!(matches!(
+        planned(&spec(3, "24h"), &applied)[..],
+        [Change::ScaleStream(_)]
+    ));
+    assert!(matches!(
+        planned(&spec(2, "48h"), &applied)[..],
+        [Change::DecreaseRetention(_)]
+    ));
 }
 
 /// Applies the manifest of the queue `work`, and checks that a second plan is empty.

@@ -52,6 +52,7 @@ pub fn stream(stream: &Stream, origin: &Origin) -> Value {
     }
 
     let mut defaults = json!(DataStreamSpec::default());
+    defaults["retention"] = json!(DataStreamSpec::DEFAULT_RETENTION);
     defaults["autoscaling"] = json!({
         "targetUtilizationPercent": 65,
         "strategy": "Load",

@@ -36,7 +36,9 @@ pub use recent_uses::RecentUses;
 pub use reshard::{Reshard, ReshardId, ReshardKind, ReshardStatus, RunningOperation};
 pub use shard::{Shard, ShardStatus};
 pub use snapshot::{Snapshot, Totals};
-pub use stream::{FanOutSource, LostShards, RecordDistribution, Stream, StreamMode, StreamStatus};
+pub use stream::{
+    FanOutSource, LostShards, ManifestValues, RecordDistribution, Stream, StreamMode, StreamStatus,
+};
 pub use tags::{IllegalTag, Tags, check_tag};
 
 #[cfg(test)]

@@ -97,6 +97,20 @@ pub struct LostShards {
     pub end: ShardId,
 }
 
+/// What the last applied manifest has stated. A manifest that repeats a value does not undo what the API has done since.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ManifestValues {
+    /// `None` also if the number of shards follows the traffic.
+    pub shards: Option<u32>,
+    pub retention_hours: Option<u32>,
+}
+
+impl ManifestValues {
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
 /// A stream. Its shards, consumers and reshards are stored as separate objects.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Stream {
@@ -130,6 +144,8 @@ pub struct Stream {
     /// The settings of an applied manifest that the Kinesis API lacks, such as autoscaling. The crate `catalog` reads them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub manifest_settings: Option<serde_json::Value>,
+    #[serde(default, skip_serializing_if = "ManifestValues::is_empty")]
+    pub manifest_values: ManifestValues,
     /// The replicas that serve enhanced fan-out. Only the catalog of a cluster sets this, so it is not stored here.
     #[serde(skip)]
     pub fan_out_source: FanOutSource,

@@ -118,12 +118,11 @@ async fn plan_document<'a>(
         .changes(&*services.entropy, &plan.snapshot, &origin, plan.now)
         .map_err(validation)?;
     let mut outcome = ApplyOutcome::Unchanged;
-    let mut warnings = Vec::new();
+    let mut warnings = document.warnings(&changes, &plan.snapshot, &origin);
     if !changes.is_empty() {
         check_no_owner(origin.owner.as_deref())?;
         document.check_omissions(&changes).map_err(validation)?;
         outcome = found.map_or(ApplyOutcome::Created, |_| ApplyOutcome::Changed);
-        warnings = document.warnings(&changes, &origin);
     }
 
     let subject = Subject {
@@ -136,6 +135,15 @@ async fn plan_document<'a>(
     };
     for change in changes {
         plan.add(subject.clone(), change).await?;
+    }
+    // A caller who may only read must not decide what the next manifest changes.
+    let is_writer = outcome != ApplyOutcome::Unchanged
+        || access.may(Action::UpdateShardCount.permission(), &subject.target);
+    if is_writer
+        && origin.owner.is_none()
+        && let Some(completion) = document.completion(&plan.snapshot)
+    {
+        plan.completions.insert(subject.stream, completion);
     }
     let manifest = Found::named(&plan.snapshot, name).map(|it| it.manifest(services));
     if let Some(policy) = manifest

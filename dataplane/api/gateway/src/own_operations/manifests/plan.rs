@@ -1,5 +1,6 @@
 //! The changes of one call: authorizes each, tries it on a copy of the snapshot, and commits them when all have passed.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anabranch_catalog::manifests::api::ObjectName;
@@ -45,6 +46,8 @@ pub(super) struct Plan<'a> {
     /// The catalog after all steps.
     pub snapshot: Snapshot,
     steps: Vec<Step<'a>>,
+    /// The changes that record manifests as applied, by stream. They change no setting, so they have no audit line.
+    pub completions: BTreeMap<String, Change>,
     /// The stream of each committed step.
     committed: Vec<String>,
     deadline: Instant,
@@ -58,6 +61,7 @@ impl<'a> Plan<'a> {
             now: services.now(),
             snapshot: access.snapshot().clone(),
             steps: Vec::new(),
+            completions: BTreeMap::new(),
             committed: Vec::new(),
             deadline: Instant::now() + COMMIT_TIME_LIMIT,
         }
@@ -138,6 +142,11 @@ impl<'a> Plan<'a> {
     pub(super) async fn commit(mut self) -> Result<(), ApiError> {
         for step in std::mem::take(&mut self.steps) {
             self.commit_step(step).await?;
+        }
+        for (stream, completion) in self.completions {
+            commit_change(self.services, completion, &stream, self.deadline)
+                .await
+                .map_err(|error| interrupted(error, self.committed.len()))?;
         }
         let streams = self.committed;
         let is_complete =
@@ -228,8 +237,10 @@ fn is_ready(snapshot: &Snapshot, change: &Change, stream: &str) -> bool {
         return limit.is_none_or(|max| snapshot.totals().creating_streams < max);
     }
     let found = snapshot.stream(stream);
-    matches!(change, Change::DeleteStream(_))
-        || found.is_none_or(|it| it.status != StreamStatus::Creating)
+    matches!(
+        change,
+        Change::DeleteStream(_) | Change::SetManifestValues(_)
+    ) || found.is_none_or(|it| it.status != StreamStatus::Creating)
 }
 
 fn is_settled(snapshot: &Snapshot, stream: &str) -> bool {

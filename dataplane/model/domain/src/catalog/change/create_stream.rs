@@ -10,8 +10,8 @@ use imbl::OrdMap;
 use super::capacity::{check_record_size, check_warm_throughput};
 use super::{CatalogEdit, check_shard_limit};
 use crate::catalog::{
-    ChangeError, FanOutSource, RecentUses, RecordDistribution, ReshardId, Shard, ShardStatus,
-    Stream, StreamMode, StreamStatus, Tags, tags,
+    ChangeError, FanOutSource, ManifestValues, RecentUses, RecordDistribution, ReshardId, Shard,
+    ShardStatus, Stream, StreamMode, StreamStatus, Tags, tags,
 };
 use crate::quota::{self, Limits};
 use crate::{HashKeyRange, ShardId, ShardUid, StreamName, StreamUid, Timestamp};
@@ -166,6 +166,7 @@ impl CreateStream {
             warm_throughput_mibps: self.warm_throughput_mibps,
             record_distribution: self.record_distribution.unwrap_or_default(),
             manifest_settings: None,
+            manifest_values: ManifestValues::default(),
             fan_out_source: FanOutSource::default(),
             next_shard: ShardId::FIRST,
             lost_shards: Vec::new(),

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::{CatalogEdit, CreateStream};
-use crate::catalog::{ChangeError, ShardLevelMetric, Stream};
+use crate::catalog::{ChangeError, ManifestValues, ShardLevelMetric, Stream};
 use crate::{KeyId, StreamName, Timestamp};
 
 /// Creates a stream with the settings that the Kinesis API can only change later. So no record is stored without its
@@ -19,6 +19,7 @@ pub struct CreateConfiguredStream {
     pub resource_policy: Option<String>,
     /// See [`Stream::manifest_settings`].
     pub manifest_settings: Option<Value>,
+    pub manifest_values: ManifestValues,
 }
 
 impl CreateConfiguredStream {
@@ -30,6 +31,7 @@ impl CreateConfiguredStream {
             encryption: self.encryption.clone(),
             resource_policy: self.resource_policy.clone(),
             manifest_settings: self.manifest_settings.clone(),
+            manifest_values: self.manifest_values,
             ..created
         });
         Ok(())
@@ -48,6 +50,24 @@ impl SetManifestSettings {
         let stream = Stream {
             manifest_settings: self.settings.clone(),
             ..Stream::clone(edit.serving_stream(&self.stream)?)
+        };
+        edit.put_stream(stream);
+        Ok(())
+    }
+}
+
+/// Replaces [`Stream::manifest_values`], after all other changes of a manifest.
+#[derive(Clone, Debug)]
+pub struct SetManifestValues {
+    pub stream: StreamName,
+    pub values: ManifestValues,
+}
+
+impl SetManifestValues {
+    pub(super) fn apply(&self, edit: &mut CatalogEdit, _now: Timestamp) -> Result<(), ChangeError> {
+        let stream = Stream {
+            manifest_values: self.values,
+            ..Stream::clone(edit.stream(&self.stream)?)
         };
         edit.put_stream(stream);
         Ok(())

@@ -32,7 +32,7 @@ pub use create_stream::{CreateStream, StreamBecameActive};
 pub use delete_stream::{DeleteStream, StreamDeleted};
 pub use encryption::{StartStreamEncryption, StopStreamEncryption};
 pub use handover::Handover;
-pub use manifest::{CreateConfiguredStream, SetManifestSettings};
+pub use manifest::{CreateConfiguredStream, SetManifestSettings, SetManifestValues};
 pub use merge_shards::MergeShards;
 pub use monitoring::{DisableEnhancedMonitoring, EnableEnhancedMonitoring};
 pub use queues::{CreateQueue, DeadLetters, DeleteQueue, UpdateQueue};
@@ -96,6 +96,7 @@ changes! {
     CreateStream,
     CreateConfiguredStream,
     SetManifestSettings,
+    SetManifestValues,
     /// All shards of a new stream are ready.
     StreamBecameActive,
     DeleteStream,

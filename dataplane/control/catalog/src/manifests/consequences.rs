@@ -1,0 +1,65 @@
+//! Tells the author of a manifest what its changes take away, and which of its values are not applied. Pure.
+
+use anabranch_crds::data_stream::Durability;
+use anabranch_crds::{DesiredStream, refusal};
+use anabranch_domain::catalog::{Change, Stream};
+
+use super::plan::{keeps_longer_retention, keeps_other_shards, shard_count};
+use super::settings::StreamSettings;
+
+/// Advice, if `change` would delete records or store them unencrypted merely because `desired` leaves out a field.
+pub(super) fn omission(desired: &DesiredStream, change: &Change) -> Option<&'static str> {
+    match change {
+        Change::DecreaseRetention(_) if !desired.states_retention => {
+            Some(refusal::RETENTION_IS_MISSING)
+        }
+        Change::StopStreamEncryption(_) if !desired.states_encryption => Some(
+            "spec.encryption is missing, but the stream is encrypted: write its key, or `encryption: null` to stop encrypting",
+        ),
+        _ => None,
+    }
+}
+
+/// What `change` takes away from `stream`, or from one of its queues or consumers.
+pub(super) fn loss(change: &Change, stream: &Stream) -> Option<String> {
+    match change {
+        Change::DecreaseRetention(decrease) => Some(format!(
+            "The shorter retention deletes the records that are older than {} hours. They were kept for {} hours.",
+            decrease.hours, stream.retention_hours
+        )),
+        Change::StopStreamEncryption(_) => Some("New records are stored unencrypted.".to_owned()),
+        Change::DeleteResourcePolicy(_) => Some(
+            "The manifest has no spec.resourcePolicy, so the policy is removed, with all that it allows and denies.".to_owned(),
+        ),
+        Change::SetManifestSettings(new) => {
+            let is_weaker = StreamSettings::stored(stream).durability == Durability::Fsync
+                && StreamSettings::decode(new.settings.as_ref()).durability == Durability::Memory;
+            is_weaker.then(|| "With durability Memory, a power loss can delete the records of the last 200 ms.".to_owned())
+        }
+        _ => None,
+    }
+}
+
+/// The values that `stream` keeps, although its unchanged manifest has others.
+pub(super) fn kept_values(desired: &DesiredStream, stream: &Stream) -> Vec<String> {
+    let note = |field: &str, value: String| {
+        format!(
+            "spec.{field} is as in the last manifest, so the stream keeps its {value}. To change that, use `anabranch streams update {} --{field}`.",
+            stream.name
+        )
+    };
+    let mut notes = Vec::new();
+    if keeps_other_shards(desired, stream) {
+        notes.push(note(
+            "shards",
+            format!("shard count of {}", shard_count(stream)),
+        ));
+    }
+    if keeps_longer_retention(desired, stream) {
+        notes.push(note(
+            "retention",
+            format!("{} hours", stream.retention_hours),
+        ));
+    }
+    notes
+}

@@ -92,7 +92,7 @@ def test_a_split_without_a_free_node_waits_and_holds_up_nothing(full: Installati
         full.until("the quota applies", lambda: full.get("quota", "few-pods")["status"]["used"])
         full.kinesis().update_shard_count(StreamName="full", TargetShardCount=more, ScalingType="UNIFORM_SCALING")
         until_limited(full, NO_QUOTA)
-        full.patch("datastream", "full", {"shards": SLOTS})
+        full.kubectl("delete", "reshards", "--selector=anabranch.dev/stream=full", "--timeout=60s")
         until_unlimited(full, SLOTS)
         full.kubectl("delete", "quota", "few-pods")
 

@@ -362,7 +362,9 @@ async fn a_change_that_has_taken_effect_succeeds_although_the_operator_changes_i
     ] {
         let server = Server::default();
         let path = format!("{STREAMS}/clicks");
-        create_data_stream(&server, &json!({}));
+        let fields = json!({ "f:spec": { "f:streamName": {} } });
+        let by_gateway = json!([{ "manager": "anabranch", "fieldsV1": fields }]);
+        create_data_stream(&server, &json!({ "managedFields": by_gateway }));
         initialized(&server).await;
         for (path, phase) in [
             (path.clone(), "Active"),

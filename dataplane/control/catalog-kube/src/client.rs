@@ -19,9 +19,8 @@ use crate::denial::denial;
 use crate::error_text::with_causes;
 use crate::kind::{Kind, ObjectId};
 use crate::objects::{Change, Event, Objects, compact};
+use crate::owner::FIELD_MANAGER;
 use crate::writes::{Verb, Write};
-
-const FIELD_MANAGER: &str = "anabranch";
 
 #[derive(Debug)]
 pub(crate) enum WriteError {

@@ -4,6 +4,7 @@
 use anabranch_crds::{DataStream, Reshard, Shard as ShardObject, Time, labels};
 use anabranch_domain::{StreamName, Timestamp};
 use kube::ResourceExt as _;
+use serde::de::DeserializeOwned;
 
 /// The annotation with the number of a `Reshard` that a gateway or the operator created. A `Reshard` of a user gets its
 /// number in the status, when the operator accepts it.
@@ -36,6 +37,11 @@ pub(crate) fn accepted_number(object: &Reshard) -> Option<u64> {
     number.or_else(|| object.annotations().get(NUMBER_ANNOTATION)?.parse().ok())
 }
 
+/// Whether a user has created the `Reshard`. A deployment tool would create it again after a deletion, and so repeat it.
+pub(crate) fn is_of_user(object: &Reshard) -> bool {
+    !object.annotations().contains_key(NUMBER_ANNOTATION)
+}
+
 /// Whether the shard was created for this object, and not for a deleted one with the same name.
 pub(crate) fn is_created_for(shard: &ShardObject, object: &DataStream) -> bool {
     shard.annotations().get(labels::MADE_FOR) == object.metadata.uid.as_ref()
@@ -54,6 +60,14 @@ pub(crate) fn is_restored(reshard: &Reshard, stream: &DataStream) -> bool {
         && (has_lost_owner
             || accepted_for.is_some_and(|uid| Some(uid) != stream_uid)
             || reshard.labels().contains_key(VELERO_LABEL))
+}
+
+/// The value of an annotation in JSON. `None` also if it is invalid.
+pub(crate) fn json_annotation<T: DeserializeOwned>(
+    object: &impl kube::Resource,
+    name: &str,
+) -> Option<T> {
+    serde_json::from_str(object.annotations().get(name)?).ok()
 }
 
 /// When the API server created the object, to the second.

@@ -7,8 +7,9 @@ use kube::ResourceExt;
 
 use crate::account;
 use crate::config::CatalogConfig;
-use crate::fields::accepted_number;
+use crate::fields::{accepted_number, is_of_user};
 use crate::object_name::{consumer_object, object_name};
+use crate::owner::has_manifest;
 use crate::view::View;
 use crate::writes::Names;
 
@@ -60,6 +61,22 @@ impl Names for KnownNames<'_> {
         let object = self.view.objects.shards.get(shard);
         let status = object.and_then(|it| it.status.as_ref());
         status.is_some_and(|it| it.phase == ShardPhase::Open)
+    }
+
+    fn has_manifest(&self, stream: &str) -> bool {
+        self.view
+            .objects
+            .streams
+            .get(stream)
+            .is_some_and(has_manifest)
+    }
+
+    fn is_of_user(&self, reshard: &str) -> bool {
+        self.view
+            .objects
+            .reshards
+            .get(reshard)
+            .is_some_and(is_of_user)
     }
 
     fn has_account(&self) -> bool {

@@ -75,8 +75,10 @@ pub use kube::Client;
 pub use operator::{
     Archives, Archiving, Assignment, HEALTH_WRITES_MAX, Health, Import, KnownQueue,
     OperatorCatalog, QueueAcceptance, QueueObject, Queues, Recovery, Replicas, Reshards, Restored,
-    RetainedShard, ShardHealthUpdate, ShardObjects, ShardOrigin, Streams, VoterReport,
+    RetainedSettings, RetainedShard, ShardHealthUpdate, ShardObjects, ShardOrigin, Streams,
+    VoterReport,
 };
+pub use owner::{deletion_policy, has_manifest};
 pub use pipes::Pipes;
 pub use placed_shards::PoolShard;
 pub use pod_addresses::follow_pod_addresses;

@@ -85,6 +85,8 @@ async fn a_new_stream_has_all_its_settings_in_one_write_and_no_placement_of_the_
     assert_eq!(written["retention"], "168h");
     assert_eq!(written["autoscaling"]["minShards"], 2);
     assert_eq!(written["pool"], Value::Null);
+    let values = gateway.snapshot().streams["orders"].manifest_values;
+    assert_eq!(values.retention_hours, Some(168));
 }
 
 #[tokio::test]

@@ -304,9 +304,14 @@ fn apply<T: kube::Resource<DynamicType = ()>, V: Borrow<T> + From<T>>(
 }
 
 /// Drops `metadata.managedFields` and the labels of a `Shard`, which nothing here reads. They take most of its memory, and every
-/// process keeps all shards of its namespace until they expire.
+/// process keeps all shards of its namespace until they expire. A `DataStream` keeps the managers of its spec, for [`crate::owner`].
 pub(crate) fn compact<T: kube::Resource<DynamicType = ()>>(mut object: T) -> T {
-    object.meta_mut().managed_fields = None;
+    let managers = &mut object.meta_mut().managed_fields;
+    if T::kind(&()) != "DataStream" {
+        *managers = None;
+    } else if let Some(entries) = managers {
+        entries.retain(|entry| entry.subresource.is_none());
+    }
     if T::kind(&()) == "Shard" {
         object.meta_mut().labels = None;
     }

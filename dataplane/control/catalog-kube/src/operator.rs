@@ -29,7 +29,9 @@ pub use archives::{Archives, Archiving};
 pub use health::{HEALTH_WRITES_MAX, Health, ShardHealthUpdate};
 pub use import::Import;
 pub use queues::{KnownQueue, QueueAcceptance, QueueObject, Queues};
-pub use recovery::{Recovery, Restored, RetainedShard, ShardObjects, ShardOrigin};
+pub use recovery::{
+    Recovery, Restored, RetainedSettings, RetainedShard, ShardObjects, ShardOrigin,
+};
 pub use replicas::{Assignment, Replicas, VoterReport};
 pub use reshards::Reshards;
 pub use streams::Streams;

@@ -17,11 +17,14 @@ use anabranch_domain::catalog::{
     Consumer, ConsumerStatus, FanOutSource, LostShards, RecentUses, RecordDistribution, Reshard,
     ReshardId, ReshardKind, ReshardStatus, Stream, StreamMode, StreamStatus,
 };
+use anabranch_domain::quota::RESHARD_HISTORY_MAX;
 use anabranch_domain::{HashKey, ShardId, StreamName, StreamUid, Timestamp};
 use imbl::OrdMap;
 use kube::ResourceExt;
 
-use crate::fields::{InvalidObject, accepted_number, created, is_restored, time};
+use crate::fields::{
+    InvalidObject, accepted_number, created, is_of_user, is_restored, json_annotation, time,
+};
 use crate::lineage::Lineage;
 use crate::objects::Objects;
 
@@ -86,6 +89,7 @@ pub(crate) fn stream_of(objects: &Objects, object: &DataStream) -> Result<Stream
             CapacityMode::OnDemand => StreamMode::OnDemand,
         },
         manifest_settings: StreamSettings::desired(&spec).encode(),
+        manifest_values: json_annotation(object, labels::MANIFEST_VALUES).unwrap_or_default(),
         retention_hours: spec.retention_hours,
         encryption: match &spec.encryption_key {
             None => None,
@@ -160,7 +164,13 @@ fn reshards(
 ) -> Result<OrdMap<ReshardId, Arc<Reshard>>, InvalidObject> {
     let mut reshards = OrdMap::new();
     let mut running = Some(lineage.running());
-    for object in objects.reshards_of(&stream.name_any()) {
+    let name = stream.name_any();
+    let newest = objects
+        .reshards_of(&name)
+        .filter_map(accepted_number)
+        .max()
+        .unwrap_or(0);
+    for object in objects.reshards_of(&name) {
         let status = object.status.clone().unwrap_or_default();
         let Some(number) = accepted_number(object) else {
             continue;
@@ -174,6 +184,10 @@ fn reshards(
             problem: "invalid spec".to_owned(),
         };
         let is_done = status.phase == ReshardPhase::Done;
+        // The object of a user outlasts the history. Others leave the history when the operator deletes them.
+        if is_done && is_of_user(object) && newest - number >= RESHARD_HISTORY_MAX as u64 {
+            continue;
+        }
         let kind = reshard_kind(object).ok_or_else(invalid)?;
         // A conflict or a crash can lose the count after the parents were closed. The reshard must still count as begun.
         let operations_done_min = match kind {

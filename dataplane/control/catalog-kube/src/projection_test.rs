@@ -57,6 +57,14 @@ impl Names for PlainNames {
         false
     }
 
+    fn has_manifest(&self, _: &str) -> bool {
+        false
+    }
+
+    fn is_of_user(&self, _: &str) -> bool {
+        false
+    }
+
     fn has_account(&self) -> bool {
         false
     }

@@ -59,11 +59,14 @@ pub(crate) fn spec(stream: &Stream) -> Value {
 
 /// The annotations of a `DataStream` that the catalog has.
 pub(crate) fn annotations(stream: &Stream) -> Value {
+    let mut annotations = json!({});
     if StreamSettings::stored(stream).is_autoscaling_paused {
-        json!({ labels::AUTOSCALING_PAUSED: "true" })
-    } else {
-        json!({})
+        annotations[labels::AUTOSCALING_PAUSED] = json!("true");
     }
+    if !stream.manifest_values.is_empty() {
+        annotations[labels::MANIFEST_VALUES] = json!(stream.manifest_values).to_string().into();
+    }
+    annotations
 }
 
 /// The fields of `DataStream.status` that belong to the catalog.

@@ -6,6 +6,7 @@ use anabranch_domain::catalog::{
     BeginOperations, ChangeError, FinishOperations, FinishedOperation, NewOperation, SplitShard,
     StreamBecameActive, StreamStatus,
 };
+use anabranch_domain::quota::RESHARD_HISTORY_MAX;
 use anabranch_domain::reshard::{next_batch, next_operations};
 use anabranch_domain::{HashKey, ShardUid, Timestamp};
 use anabranch_process::Entropy as _;
@@ -269,7 +270,7 @@ async fn reshard_with_conflict(role: Role, target: u32, requests_before: usize) 
         .expect(&case);
     let object = server.object(&format!("{STREAMS}/clicks"));
     if role == Role::Gateway {
-        assert_eq!(object["spec"]["shards"], target, "{case}");
+        assert_eq!(object["spec"]["shards"], 2, "as in the manifest: {case}");
     } else {
         assert_eq!(object["status"]["nextReshard"], 1, "{case}");
         let reshard = server.object(&format!("{RESHARDS}/clicks-0"));
@@ -370,6 +371,26 @@ async fn a_withdrawn_reshard_of_a_user_stays_as_failed() {
     operator.finish_reshard().await;
     let withdrawn = operator.server.object(&format!("{RESHARDS}/grow"));
     assert_eq!(withdrawn["status"]["phase"], "Failed");
+}
+
+#[tokio::test]
+async fn the_reshard_of_a_user_outlasts_the_history() {
+    let operator = Operator::with_shards(1).await;
+    let spec = json!({ "stream": "clicks", "uniform": { "targetShardCount": 2 } });
+    let object = json!({ "metadata": { "name": "grow" }, "spec": spec });
+    operator.server.handle(&Method::POST, RESHARDS, object);
+    list(&operator.catalog, &operator.server);
+    let reshards = operator.catalog.reshards();
+    reshards.accept_reshard("grow").await.expect("written");
+    operator.finish_reshard().await;
+    for target in [1, 2].into_iter().cycle().take(RESHARD_HISTORY_MAX + 1) {
+        operator.scale(target).await;
+        operator.finish_reshard().await;
+    }
+    let stored = |name: &str| operator.server.object(&format!("{RESHARDS}/{name}"));
+    assert_eq!(stored("grow")["status"]["phase"], "Done");
+    assert_eq!(stored("clicks-1"), Value::Null);
+    assert_eq!(operator.stream().reshards.len(), RESHARD_HISTORY_MAX);
 }
 
 #[tokio::test]

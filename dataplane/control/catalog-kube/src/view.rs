@@ -14,6 +14,7 @@ use crate::fields::stream_name;
 use crate::kind::{Kind, ObjectId};
 use crate::object_name::shard_object;
 use crate::objects::{Event, Objects};
+use crate::owner::deletion_policy;
 use crate::watch_health::WatchHealth;
 
 const NO_QUEUES: &str =
@@ -106,7 +107,7 @@ impl View {
         // A deleted object that retains its records is no stream any more. Only its finalizer has to be removed.
         let active = self.objects.streams.get(object).filter(|object| {
             object.metadata.deletion_timestamp.is_none()
-                || object.spec.deletion_policy == DeletionPolicy::Delete
+                || deletion_policy(object) == DeletionPolicy::Delete
         });
         if let Some(name) = active.and_then(stream_name) {
             let objects = self.objects_of.entry(name.clone()).or_default();

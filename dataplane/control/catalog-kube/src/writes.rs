@@ -7,6 +7,7 @@
 use std::collections::HashMap;
 
 use anabranch_catalog::manifests::StreamSettings;
+use anabranch_crds::labels;
 use anabranch_domain::catalog::{
     Consumer, ConsumerStatus, ObjectKey, Queue, Reshard, ReshardId, ReshardKind, ReshardStatus,
     Shard, ShardStatus, Snapshot, Stream, StreamStatus,
@@ -61,6 +62,10 @@ pub(crate) trait Names {
     fn reshard(&self, stream: &str, number: u64) -> String;
     fn consumer(&self, stream: &str, consumer: &str) -> String;
     fn queue(&self, queue: &Queue) -> String;
+    /// Whether a Kubernetes manifest describes the `DataStream` object.
+    fn has_manifest(&self, stream: &str) -> bool;
+    /// Whether a user has created the `Reshard` object.
+    fn is_of_user(&self, reshard: &str) -> bool;
     /// Whether the `ConfigMap` with the account settings exists.
     fn has_account(&self) -> bool;
     fn pool(&self, stream: &str) -> String;
@@ -187,10 +192,7 @@ impl<'a> Planner<'a> {
                         && let Some(after) = after
                     {
                         self.create_reshard(name, reshard);
-                        let shard_count = shard_count_after(after, reshard);
-                        let stream = self.names.stream(name);
-                        let spec = Some(json!({ "shards": shard_count }));
-                        self.patch(Kind::Stream, &stream, &stream, spec);
+                        self.write_shard_count(after, reshard);
                     }
                 }
                 ObjectKey::Consumer(name, id) => {
@@ -221,6 +223,16 @@ impl<'a> Planner<'a> {
                 ObjectKey::Account => self.write_account(),
                 ObjectKey::Shard(..) => {}
             }
+        }
+    }
+
+    /// Lets `spec.shards` follow a new reshard. The Kinesis API leaves the value of a manifest alone, because the next apply would
+    /// restore it, and the operator would take that for a request to reshard.
+    fn write_shard_count(&mut self, stream: &Stream, reshard: &Reshard) {
+        let object = self.names.stream(&stream.name);
+        if reshard.trigger() == Some("SpecChanged") || !self.names.has_manifest(&object) {
+            let spec = json!({ "shards": shard_count_after(stream, reshard) });
+            self.patch(Kind::Stream, &object, &object, Some(spec));
         }
     }
 
@@ -255,10 +267,8 @@ impl<'a> Planner<'a> {
                 if let Some(pool) = &defaults.pool {
                     spec["pool"] = Value::from(pool.as_str());
                 }
-                let mut body = json!({ "spec": spec });
-                if settings.is_autoscaling_paused {
-                    body["metadata"]["annotations"] = rendering::annotations(new);
-                }
+                let metadata = json!({ "annotations": rendering::annotations(new) });
+                let body = json!({ "metadata": metadata, "spec": spec });
                 self.push(Kind::Stream, object.clone(), &object, Verb::Create(body));
             }
             (Some(old), Some(new)) => {
@@ -266,8 +276,11 @@ impl<'a> Planner<'a> {
                 let is_deletion =
                     new.status == StreamStatus::Deleting && old.status != StreamStatus::Deleting;
                 if is_deletion {
-                    let spec = Some(json!({ "deletionPolicy": "Delete" }));
-                    self.patch(Kind::Stream, &object, &object, spec);
+                    let patch = json!({
+                        "metadata": { "annotations": { labels::DELETION_REQUESTED: "true" } },
+                        "spec": { "deletionPolicy": "Delete" },
+                    });
+                    self.push(Kind::Stream, object.clone(), &object, Verb::Patch(patch));
                     self.push(Kind::Stream, object.clone(), &object, Verb::Delete);
                     return;
                 }
@@ -458,7 +471,7 @@ impl<'a> Planner<'a> {
                 let status = (old != new).then_some(new);
                 self.patch_status(Kind::Reshard, &object, &stream, status);
             }
-            (Some(_), None) if after.is_some() => {
+            (Some(_), None) if after.is_some() && !self.names.is_of_user(&object) => {
                 self.push(Kind::Reshard, object, &stream, Verb::Delete);
             }
             _ => {}

@@ -9,7 +9,7 @@ use serde_json::{Map, Value, json};
 
 use crate::config::NewStreamDefaults;
 use crate::object_name::object_name;
-use crate::owner::owner_of;
+use crate::owner::{deletion_policy, owner_of};
 use crate::view::View;
 
 pub(super) fn origin(view: &View, defaults: &NewStreamDefaults, object: &ObjectName) -> Origin {
@@ -25,8 +25,12 @@ pub(super) fn origin(view: &View, defaults: &NewStreamDefaults, object: &ObjectN
 
 fn of_stream(view: &View, defaults: &NewStreamDefaults, name: &str) -> Origin {
     if let Some(object) = name.parse().ok().and_then(|name| view.object_of(&name)) {
+        let spec = DataStreamSpec {
+            deletion_policy: deletion_policy(object),
+            ..object.spec.clone()
+        };
         return Origin {
-            placement: placement(&object.spec),
+            placement: placement(&spec),
             ..of_object(object)
         };
     }

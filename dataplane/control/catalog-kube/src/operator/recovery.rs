@@ -5,6 +5,7 @@
 
 pub(super) mod adopt_orphans;
 mod restore;
+mod retained_settings;
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -32,6 +33,7 @@ use crate::{fields, parsed_shard, rendering};
 
 pub use adopt_orphans::RetainedShard;
 pub use restore::Restored;
+pub use retained_settings::RetainedSettings;
 
 /// The shards of one `DataStream`, each read from its own `Shard` object without regard to the others.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

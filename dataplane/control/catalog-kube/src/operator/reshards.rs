@@ -15,7 +15,7 @@ use kube::{Resource as _, ResourceExt};
 use serde_json::{Value, json};
 
 use crate::client::{Planned, ignore_conflict};
-use crate::fields::{NUMBER_ANNOTATION, accepted_number, is_restored};
+use crate::fields::{accepted_number, is_of_user, is_restored};
 use crate::kind::Kind;
 use crate::operator::common_writes::deletion;
 use crate::shared::Shared;
@@ -210,12 +210,11 @@ fn withdrawal(view: &View, stream: &Stream) -> Option<Vec<Write>> {
     }
     // Without this write, the next reshard could get the same number.
     let numbering = json!({ "status": { "nextReshard": stream.next_reshard.number() } });
-    let ending = if object.annotations().contains_key(NUMBER_ANNOTATION) {
-        Verb::Delete
-    } else {
-        // A user's object stays, because a deployment tool would create it again.
+    let ending = if is_of_user(object) {
         let message = "it was withdrawn before it changed any shard";
         Verb::PatchStatus(json!({ "status": { "phase": "Failed", "message": message } }))
+    } else {
+        Verb::Delete
     };
     let write = |kind, name, verb| Write {
         kind,

@@ -24,6 +24,7 @@ use crate::fields::{NUMBER_ANNOTATION, is_created_for, stream_name};
 use crate::kind::Kind;
 use crate::operator::common_writes::add_finalizer;
 use crate::operator::recovery::Recovery;
+use crate::operator::recovery::retained_settings::retained_settings;
 use crate::operator::reshards::outdated_reshards;
 use crate::view::View;
 use crate::writes::{Verb, Write};
@@ -156,11 +157,17 @@ fn adoption(
     if !running_operations.is_empty() {
         writes.extend(resumed_reshard(stream, &name, running_operations));
     }
+    let mut status = rendering::stream_status(stream, account);
+    if !view.is_initialized(&name) {
+        // The adopted shards stay, unless `spec.shards` is known to have changed since the deletion.
+        let applied = retained_settings(view, &name).applied_shards;
+        status["appliedShards"] = json!(applied.or(object.spec.shards));
+    }
     writes.push(Write {
         kind: Kind::Stream,
         name: name.clone(),
         stream: name,
-        verb: Verb::PatchStatus(json!({ "status": rendering::stream_status(stream, account) })),
+        verb: Verb::PatchStatus(json!({ "status": status })),
     });
     Ok(writes)
 }

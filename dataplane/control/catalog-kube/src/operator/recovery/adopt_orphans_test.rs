@@ -83,6 +83,19 @@ fn a_recreated_stream_gets_its_uid_and_its_shards() {
     assert_eq!(status["phase"], "Active");
     assert_eq!(status["shards"]["open"], 2);
     assert_eq!(status["nextShard"], 2);
+    assert_eq!(status["appliedShards"], 1, "nothing is merged");
+}
+
+#[test]
+fn a_shard_count_that_has_changed_since_the_deletion_is_still_to_be_applied() {
+    let mut newest = shard(1, HIGH, &[], 0);
+    let settings = r#"{"appliedShards":2}"#.to_owned();
+    newest
+        .annotations_mut()
+        .insert(labels::RETAINED_SETTINGS.to_owned(), settings);
+    let view = view(stream("2"), vec![shard(0, LOW, &[], 0), newest]);
+    let status = status(&adopted(&view).expect("the adoption is possible"));
+    assert_eq!(status["appliedShards"], 2);
 }
 
 #[test]

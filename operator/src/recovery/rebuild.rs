@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
-use anabranch_catalog_kube::{ShardObjects, ShardOrigin};
+use anabranch_catalog_kube::{ShardObjects, ShardOrigin, has_manifest};
 use anabranch_crds::condition::record;
 use anabranch_crds::shard_pool::set_name;
 use anabranch_crds::{DataStream, DesiredStream, ShardPool, Time, labels};
@@ -224,12 +224,8 @@ impl RecoveryController {
         };
 
         let retention = found.entries().map(|entry| entry.retention_hours).max();
-        if let Some(hours) =
-            retention.filter(|hours| objects.shards.is_empty() && *hours > spec.retention_hours)
-        {
-            return Ok(refused(&format!(
-                "their retention is {hours}h. Set retention to that, and lower it later"
-            )));
+        if let Err(problem) = self.check_protection(object, &spec, objects, retention) {
+            return Ok(refused(&problem));
         }
 
         let shards = self
@@ -249,6 +245,44 @@ impl RecoveryController {
         Ok(Start::Ready(
             found.entries().map(|entry| entry.stream_created).min(),
         ))
+    }
+
+    /// Fails if the adoption would delete records or end their encryption, although nobody has asked for that.
+    /// `retention_hours` is the retention that the volumes know.
+    fn check_protection(
+        &self,
+        object: &DataStream,
+        spec: &DesiredStream,
+        objects: &ShardObjects,
+        retention_hours: Option<u32>,
+    ) -> Result<(), String> {
+        let retained = self
+            .context
+            .catalog
+            .recovery()
+            .retained_settings(&object.name_any());
+        if let Some(key) = retained.encryption_key
+            && spec.encryption_key.is_none()
+        {
+            return Err(format!("they are encrypted. Set encryption.keyId to {key}"));
+        }
+        let Some(hours) = retention_hours.filter(|hours| *hours > spec.retention_hours) else {
+            return Ok(());
+        };
+        // `CreateStream` writes the default. After a loss of the objects, the manifest may be older than the volumes.
+        let is_requested =
+            spec.states_retention && has_manifest(object) && !objects.shards.is_empty();
+        if !is_requested {
+            return Err(format!(
+                "their retention is {hours}h. Set retention to that, and lower it later"
+            ));
+        }
+        let text = format!(
+            "the retention falls from {hours}h to {to}h, which deletes the adopted records that are older than {to} hours",
+            to = spec.retention_hours
+        );
+        self.report(object, "RetentionShortened", text);
+        Ok(())
     }
 
     /// Adds the `Shard` objects that a running stream lacks. If the stream `is_broken`, this also corrects objects when

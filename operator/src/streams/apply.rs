@@ -26,6 +26,7 @@ use super::observe::stream_health;
 use super::own_pool::reopen_own_pool;
 use super::placement::{PlacementSpec, desired_pool};
 use super::plan::{Decision, applied_shards, has_unwanted_reshard};
+use super::protection::{protection, protection_events};
 use super::status::{
     ObservedHealth, PoolProblem, conditions, has_unaccepted_loss, with_health, without_stream,
 };
@@ -411,6 +412,9 @@ async fn patch_status(
     if previous.durability != object.spec.durability {
         status["durability"] = json!(object.spec.durability);
     }
+    if let Some(current) = protection(object).filter(|it| Some(*it) != previous.protection) {
+        status["protection"] = json!(current);
+    }
     if let Some(current) = report
         .status
         .filter(|current| Some(current) != previous.autoscaling.as_ref())
@@ -431,15 +435,16 @@ async fn patch_status(
     }
 
     if status.as_object().is_some_and(|fields| !fields.is_empty()) {
-        streams
-            .context
+        let context = &streams.context;
+        context
             .catalog
             .streams()
             .write_status(object, status)
             .await?;
-        streams
-            .context
-            .emit_changes(object, &previous.conditions, &conditions);
+        context.emit_changes(object, &previous.conditions, &conditions);
+        for event in protection_events(object) {
+            context.emit(object, event);
+        }
     }
     Ok(())
 }

@@ -14,6 +14,7 @@ mod observe;
 mod own_pool;
 mod placement;
 mod plan;
+mod protection;
 mod reconcile;
 mod reconciled;
 mod status;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use anabranch_catalog_kube::shard_count_after;
+use anabranch_catalog_kube::{deletion_policy, shard_count_after};
 use anabranch_crds::data_stream::DeletionPolicy;
 use anabranch_crds::{DataStream, DesiredStream};
 use anabranch_domain::Timestamp;
@@ -43,7 +43,7 @@ pub(super) fn decide(
     stream: Option<&Stream>,
 ) -> Decision {
     if object.metadata.deletion_timestamp.is_some() {
-        return match object.spec.deletion_policy {
+        return match deletion_policy(object) {
             DeletionPolicy::Retain => Decision::Release,
             // The stream was never created, so no controller deletes it or removes the finalizer.
             DeletionPolicy::Delete if stream.is_none() || !is_initialized(object) => {

@@ -313,6 +313,7 @@ async fn reconcile_stream(
 
     match &decision {
         Decision::Release => {
+            catalog.recovery().retain_settings(object).await?;
             catalog.streams().remove_finalizer(&name).await?;
             info!(stream = name, "released stream");
             return Ok(None);

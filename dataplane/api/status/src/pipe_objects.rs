@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anabranch_catalog::pipes::PipeObject;
-use anabranch_wire::pipe_state::STARTING;
+use anabranch_wire::pipe_state::{PipePhase, STARTING, single_line};
 
 use crate::shapes::{Level, Mirror, Pipe};
 
@@ -21,6 +21,9 @@ pub fn with_pipe_objects(reported: Vec<Pipe>, objects: &[PipeObject]) -> Vec<Pip
             target: desired.map_or("", |it| it.target.name()).to_owned(),
             level: Level::Warning,
             state: STARTING.to_owned(),
+            phase: None,
+            error: None,
+            error_since: None,
             is_paused: false,
             has_lost_worker: false,
             lag: None,
@@ -41,7 +44,10 @@ pub fn with_pipe_objects(reported: Vec<Pipe>, objects: &[PipeObject]) -> Vec<Pip
         });
         if let Some(problem) = desired.err().or(object.status.state.as_ref()) {
             pipe.level = Level::Error;
-            pipe.state.clone_from(problem);
+            pipe.state = single_line(problem);
+            pipe.phase = Some(PipePhase::NotRunning);
+            pipe.error = Some(pipe.state.clone());
+            pipe.error_since = None;
             pipe.has_only_rejections = false;
         }
     }

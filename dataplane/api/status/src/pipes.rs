@@ -7,8 +7,8 @@ use anabranch_consumers::{ConsumerLag, Kind, MirrorLag};
 use anabranch_domain::Timestamp;
 use anabranch_wire::dead_letters::Handled;
 use anabranch_wire::pipe_state::{
-    HEALTH, LEASES, PAUSED, PAUSED_STATE, PipeEntries, PipeLease, StoredDeadLetters,
-    StoredPipeHealth, WORKERS,
+    HEALTH, LEASES, PAUSED, PAUSED_STATE, PipeEntries, PipeLease, PipePhase, StateSentence,
+    StoredDeadLetters, StoredPipeHealth, WORKERS, single_line,
 };
 use anabranch_wire::versioned_json::{Unreadable, decode};
 
@@ -97,9 +97,10 @@ pub fn pipes(
             .ok()
             .and_then(|lease| lease.as_ref()?.owner.as_deref());
         let silence = owner.and_then(|owner| silences.get(owner));
+        let phase = silence.and_then(|_| phase_of(&health));
         // A manifest with `paused` leaves no other trace.
-        let is_paused = entries.contains_key(&format!("{PAUSED}{name}"))
-            || (silence.is_some() && health.state == PAUSED_STATE);
+        let is_paused =
+            entries.contains_key(&format!("{PAUSED}{name}")) || phase == Some(PipePhase::Paused);
         let lag = lags.iter().find(|lag| {
             let stream = lag.stream.as_ref();
             lag.kind == Kind::Pipe
@@ -140,19 +141,26 @@ pub fn pipes(
         let rate = health.rate.clone().filter(|_| silence.is_some());
         Pipe {
             mirror: MirrorLag::of(name, &health, entries, now).map(|lag| mirror_shape(lag, now)),
+            phase,
+            error: silence.and_then(|_| error_of(&health)),
+            error_since: silence.and(health.since),
             pipe_name: name.to_owned(),
             stream_name: health.stream,
             target: health.target,
             level,
             is_paused,
             has_lost_worker: lease.is_ok() && silence.is_none(),
-            state,
+            state: single_line(&state),
             lag: lag.and_then(ConsumerLag::total).map(shape),
-            records_per_second: rate.as_deref().and_then(records_per_second),
+            records_per_second: rate.as_deref().and_then(|text| {
+                health
+                    .records_per_second
+                    .or_else(|| records_per_second(text))
+            }),
             rate,
-            last_error: health.last_error,
+            last_error: health.last_error.as_deref().map(single_line),
             blocked: health.blocked,
-            unmapped: health.unmapped,
+            unmapped: health.unmapped.as_deref().map(single_line),
             target_detail: health.target_detail,
             counts: health.counts,
             dead_letters,
@@ -177,7 +185,25 @@ fn mirror_shape(lag: MirrorLag, now: Timestamp) -> Mirror {
     }
 }
 
-/// The number in a rate such as `1200/s` or `<1/s`. Workers of all releases store this text.
+/// A worker before release 0.5 stores no phase. Its other members do not tell an outage from a wrong setting.
+fn phase_of(health: &StoredPipeHealth) -> Option<PipePhase> {
+    match health.phase {
+        None if health.blocked.is_some() => Some(PipePhase::Blocked),
+        None if health.is_starting => Some(PipePhase::Starting),
+        None if health.state == PAUSED_STATE => Some(PipePhase::Paused),
+        None if health.is_ready => Some(PipePhase::Running),
+        stored => stored,
+    }
+}
+
+/// The error that holds up a pipe. For one that cannot start, that is its whole state.
+fn error_of(health: &StoredPipeHealth) -> Option<String> {
+    let sentence = StateSentence::new(&health.state, health.summary.as_deref());
+    let has_failed = !health.is_ready && !health.is_starting;
+    has_failed.then(|| single_line(sentence.error().unwrap_or(&health.state)))
+}
+
+/// The number in a rate such as `1200/s` or `<1/s`. Workers before release 0.5 store only this text.
 fn records_per_second(rate: &str) -> Option<u64> {
     match rate.strip_suffix("/s")? {
         "<1" => Some(0),
@@ -332,5 +358,33 @@ mod tests {
         ];
         assert_eq!(pipes[5].state, "its worker last reported 7 s ago: running");
         assert_eq!(states.collect::<Vec<_>>(), expected);
+    }
+
+    /// The status of a pipe whose worker runs, at 1,000 s. Streams keep their records for that long.
+    fn listed(mut health: serde_json::Value) -> Pipe {
+        health["stream"] = json!("s");
+        health["target"] = json!("s3");
+        let lease = json!({ "owner": "w", "epoch": 1, "from": "Latest", "start": "x" });
+        let entries = PipeEntries::from([
+            ("worker/g/w".to_owned(), json!(999_000)),
+            ("health/a".to_owned(), health),
+            ("lease/a".to_owned(), lease),
+        ]);
+        let retention = |_: &str| Some(Duration::from_secs(1_000));
+        pipes(&entries, &[], retention, Timestamp::from_secs(1_000)).remove(0)
+    }
+
+    #[test]
+    fn phase_and_error_are_fields_with_workers_of_each_release() {
+        let record = json!({ "ShardId": "s", "SequenceNumber": "1" });
+        for health in [
+            json!({ "isReady": false, "state": "stuck: bad\nvalue", "summary": "stuck", "phase": "Blocked" }),
+            json!({ "isReady": false, "state": "blocked since T: bad\nvalue", "blocked": record }),
+        ] {
+            let pipe = listed(health);
+            assert_eq!(pipe.phase, Some(PipePhase::Blocked));
+            assert_eq!(pipe.error.as_deref(), Some("bad value"));
+            assert!(pipe.state.ends_with("bad value"));
+        }
     }
 }

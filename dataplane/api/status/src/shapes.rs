@@ -2,7 +2,7 @@
 //!
 //! Times are in milliseconds since 1970, and rates are per second.
 
-use anabranch_wire::pipe_state::{PipeCounts, RecordId};
+use anabranch_wire::pipe_state::{PipeCounts, PipePhase, RecordId};
 use serde::{Deserialize, Serialize};
 
 /// The severity of a problem.
@@ -292,6 +292,15 @@ pub struct Pipe {
     pub level: Level,
     /// One sentence.
     pub state: String,
+    /// `None` if no running worker reports one.
+    #[serde(default)]
+    pub phase: Option<PipePhase>,
+    /// The error that holds up the pipe now.
+    #[serde(default)]
+    pub error: Option<String>,
+    /// When `error` began, if that is known.
+    #[serde(default)]
+    pub error_since: Option<i64>,
     pub is_paused: bool,
     /// Whether the pipe has run, and no running worker has its lease now.
     #[serde(default)]

@@ -14,6 +14,7 @@ use anabranch_client::command::{
 };
 use anabranch_pipes::PipeState;
 use anabranch_status::shapes::Pipe;
+use anabranch_wire::pipe_state::PipePhase;
 use anyhow::anyhow;
 use clap::Args;
 use serde_json::{Value, json};
@@ -201,10 +202,12 @@ pub(super) async fn list(args: ListArgs) -> Result<Outcome, Failure> {
 
 /// The state of a blocked pipe has a shard, a sequence number and a time before its error. `anabranch status` shows all of it.
 fn short_state(pipe: &Pipe) -> String {
-    let since = pipe.state.split_once(" since ");
-    let error = since.and_then(|(_, rest)| rest.split_once(": "));
-    match error.filter(|_| pipe.blocked.is_some()) {
-        Some((_, error)) => format!("blocked by a record: {}", one_line(error, 25)),
+    match pipe
+        .error
+        .as_ref()
+        .filter(|_| pipe.phase == Some(PipePhase::Blocked))
+    {
+        Some(error) => format!("blocked by a record: {}", one_line(error, 25)),
         None => one_line(&pipe.state, 150),
     }
 }

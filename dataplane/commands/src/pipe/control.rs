@@ -5,7 +5,7 @@ use std::time::Duration;
 use anabranch_client::command::{Failure, Outcome, print_line, print_message};
 use anabranch_client::{Kinesis, Operation, Position, rfc3339};
 use anabranch_status::shapes::{Pipe, PipeList};
-use anabranch_wire::pipe_state::{PAUSED_STATE, UpdatePipeInput, UpdatePipeOutput};
+use anabranch_wire::pipe_state::{PAUSED_STATE, PipePhase, UpdatePipeInput, UpdatePipeOutput};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -97,8 +97,12 @@ async fn pause_for_move(kinesis: &Kinesis, args: &ControlArgs) -> Result<bool, F
     print_message(&format!("{} is paused until it has moved", args.pipe));
 
     let deadline = Instant::now() + PAUSE_TIMEOUT;
-    // `is_paused` says only that a pause was requested. The state says whether the pipe has stopped.
-    let runs = |pipe: Pipe| pipe.state != PAUSED_STATE && !pipe.has_lost_worker;
+    // `is_paused` says only that a pause was requested. The phase says whether the pipe has stopped.
+    let runs = |pipe: Pipe| match pipe.phase {
+        Some(phase) => phase != PipePhase::Paused,
+        // A server before release 0.5 tells no phase.
+        None => pipe.state != PAUSED_STATE && !pipe.has_lost_worker,
+    };
     while Instant::now() < deadline
         && status_of(kinesis, args)
             .await

@@ -21,11 +21,14 @@
 //!
 //! An entry that can have record content must be known to `pipe_content` of the gateway, which encrypts and withholds it.
 
+mod sentence;
+
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+pub use self::sentence::{StateSentence, error_without_content, single_line};
 pub use crate::dead_letters::HANDLED;
 use crate::dead_letters::LetterCounts;
 
@@ -110,6 +113,22 @@ pub struct PipeLease {
     pub unknown: Map<String, Value>,
 }
 
+/// Whether a pipe works, and why not. The phases are ordered by how urgently they need a person.
+///
+/// Workers and clients of other releases decode this type, so it gets no new variant.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum PipePhase {
+    Running,
+    Paused,
+    /// Not all shards are read yet, and nothing has failed.
+    Starting,
+    TargetUnavailable,
+    /// A setting is wrong, or something that the pipe needs does not exist.
+    NotRunning,
+    /// The target rejects a record.
+    Blocked,
+}
+
 /// What a pipe does, as its worker last stored it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -123,6 +142,18 @@ pub struct StoredPipeHealth {
     pub is_starting: bool,
     /// One sentence.
     pub state: String,
+    /// Releases before 0.5 store neither this member nor the next three.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub phase: Option<PipePhase>,
+    /// See [`StateSentence`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub summary: Option<String>,
+    /// Since when the error in `state` holds up the pipe, in milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<i64>,
+    /// The number in `rate`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub records_per_second: Option<u64>,
     /// Such as `1200/s`.
     pub rate: Option<String>,
     /// When the last error began, and its text.
@@ -251,25 +282,6 @@ impl PipeStarts {
 pub const STARTING: &str = "starting";
 /// The [`StoredPipeHealth::state`] of a pipe whose workers have stopped for a pause. Release 0.2 has no other sign of a pause.
 pub const PAUSED_STATE: &str = "paused";
-
-/// Replaces the error of a target, which can quote a record.
-const HIDDEN_ERROR: &str = "(`anabranch status` shows the error to those who may read the records)";
-
-/// [`StoredPipeHealth::state`] for someone who may not read records. The error of a target follows `since TIME: `.
-pub fn state_without_content(state: &str) -> String {
-    match state.split_once(" since ") {
-        Some((what, error)) => format!("{what} since {}", error_without_content(error)),
-        None => state.to_owned(),
-    }
-}
-
-/// [`StoredPipeHealth::last_error`] for someone who may not read records.
-pub fn error_without_content(error: &str) -> String {
-    match error.split_once(": ") {
-        Some((time, _)) => format!("{time}: {HIDDEN_ERROR}"),
-        None => HIDDEN_ERROR.to_owned(),
-    }
-}
 
 /// A record and its shard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

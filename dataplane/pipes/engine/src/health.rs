@@ -1,21 +1,7 @@
 //! The state of a pipe in words, as its status, the log and the command line show it.
 
-use anabranch_wire::pipe_state::RecordId;
-use serde::{Deserialize, Serialize};
-
-/// Whether a pipe works, and why not. The phases are ordered by how urgently they need a person.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum PipePhase {
-    Running,
-    Paused,
-    /// Not all shards are read yet, and nothing has failed.
-    Starting,
-    TargetUnavailable,
-    /// A setting is wrong, or something that the pipe needs does not exist.
-    NotRunning,
-    /// The target rejects a record.
-    Blocked,
-}
+pub use anabranch_wire::pipe_state::PipePhase;
+use anabranch_wire::pipe_state::{RecordId, StateSentence};
 
 /// The state of a pipe in words.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,6 +9,10 @@ pub struct PipeHealth {
     pub phase: PipePhase,
     /// One sentence.
     pub state: String,
+    /// The beginning of `state` that quotes no record.
+    pub summary: String,
+    /// Since when the error in `state` holds up the pipe, in milliseconds since 1970.
+    pub since: Option<i64>,
     /// Records that the target has taken since the start of the process.
     pub sent: u64,
     /// Records that were dead-lettered or discarded since then.
@@ -33,6 +23,8 @@ pub struct PipeHealth {
     pub unmapped_fields: Option<String>,
     /// Records that the target has taken per second in the last minute. `None` if it is suddenly much faster.
     pub rate: Option<String>,
+    /// The number in `rate`.
+    pub records_per_second: Option<u64>,
     /// When the last error began, and its text.
     pub last_error: Option<String>,
     /// The record that the target rejects.
@@ -40,6 +32,29 @@ pub struct PipeHealth {
 }
 
 impl PipeHealth {
+    /// The health of a pipe that has counted nothing. `summary` is its whole state, and must quote no record.
+    pub fn new(phase: PipePhase, summary: &str) -> Self {
+        Self {
+            phase,
+            state: summary.to_owned(),
+            summary: summary.to_owned(),
+            since: None,
+            sent: 0,
+            given_up: 0,
+            unmapped: 0,
+            unmapped_fields: None,
+            rate: None,
+            records_per_second: None,
+            last_error: None,
+            blocked: None,
+        }
+    }
+
+    /// The state for someone who may not read records.
+    pub fn state_without_content(&self) -> String {
+        StateSentence::new(&self.state, Some(&self.summary)).without_content()
+    }
+
     /// Whether nothing is wrong.
     pub fn is_ready(&self) -> bool {
         matches!(self.phase, PipePhase::Running | PipePhase::Paused)

@@ -17,9 +17,7 @@ use std::time::{Duration, SystemTime};
 
 use anabranch_pipes_records::mapping::UnmappedSummary;
 use anabranch_pipes_records::shorten;
-use anabranch_wire::pipe_state::{
-    MirrorProgress, PAUSED_STATE, RecordId, STARTING, state_without_content,
-};
+use anabranch_wire::pipe_state::{MirrorProgress, PAUSED_STATE, RecordId, STARTING};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::{error, warn};
@@ -202,7 +200,7 @@ impl PipeReport {
             return health;
         }
         PipeHealth {
-            state: state_without_content(&health.state),
+            state: health.state_without_content(),
             last_error: None,
             unmapped_fields: None,
             ..health
@@ -309,6 +307,8 @@ impl PipeReport {
             stream: configured.pipe.stream.clone(),
             phase: health.phase,
             state: health.state,
+            summary: Some(health.summary),
+            since: health.since,
             last_error: health.last_error,
             blocked: health.blocked,
             unmapped: health.unmapped_fields,
@@ -527,12 +527,12 @@ impl PipeReport {
             .filter(|_| blocked.is_some())
             .map(|trouble| format!("{}: {}", rfc3339_seconds(trouble.since), trouble.error));
 
-        let (phase, state) = match (&facts.problem, worst) {
-            (Some(problem), _) => (PipePhase::NotRunning, problem.clone()),
-            (None, Some(trouble)) => trouble.state(),
-            (None, None) if facts.is_paused => (PipePhase::Paused, PAUSED_STATE.to_owned()),
-            (None, None) if facts.has_started => (PipePhase::Running, "running".to_owned()),
-            (None, None) => (PipePhase::Starting, STARTING.to_owned()),
+        let state = match (&facts.problem, worst) {
+            (Some(problem), _) => PipeHealth::new(PipePhase::NotRunning, problem),
+            (None, Some(trouble)) => trouble.health(),
+            (None, None) if facts.is_paused => PipeHealth::new(PipePhase::Paused, PAUSED_STATE),
+            (None, None) if facts.has_started => PipeHealth::new(PipePhase::Running, "running"),
+            (None, None) => PipeHealth::new(PipePhase::Starting, STARTING),
         };
         let others = facts
             .others
@@ -541,15 +541,15 @@ impl PipeReport {
         let per_minute: Option<u64> = others.chain([facts.per_minute]).sum();
         let sentence = &facts.unmapped_by_target.sentence;
         let mut health = PipeHealth {
-            phase,
-            state,
             sent: facts.sent,
             given_up: facts.given_up,
             unmapped: facts.unmapped,
             unmapped_fields: self.skipped.note_before(sentence),
-            rate: per_minute.map(|records| per_second(records, RATE_INTERVAL)),
+            rate: per_minute.map(rate_text),
+            records_per_second: per_minute.map(per_second),
             last_error: blocking.or_else(|| facts.last_error.line()),
             blocked,
+            ..state
         };
         for (worker, share) in &facts.others {
             add_share(&mut health, worker, share.as_ref());
@@ -573,7 +573,7 @@ impl PipeReport {
 }
 
 impl Trouble {
-    fn state(&self) -> (PipePhase, String) {
+    fn health(&self) -> PipeHealth {
         let for_target = || "waiting for the target".to_owned();
         let (phase, what) = match &self.cause {
             Cause::Record(record) => {
@@ -587,8 +587,13 @@ impl Trouble {
             Cause::Stream => (PipePhase::NotRunning, "waiting for the stream".to_owned()),
             Cause::Source => (PipePhase::NotRunning, WAITING_FOR_SOURCE.to_owned()),
         };
-        let since = rfc3339_seconds(self.since);
-        (phase, format!("{what} since {since}: {}", self.error))
+        // Gateways before release 0.5 withhold only what follows `since TIME: `, so the summary keeps this form.
+        let summary = format!("{what} since {}", rfc3339_seconds(self.since));
+        PipeHealth {
+            state: format!("{summary}: {}", self.error),
+            since: Some(anabranch_client::timestamp(self.since).as_millis()),
+            ..PipeHealth::new(phase, &summary)
+        }
     }
 }
 
@@ -662,15 +667,18 @@ impl Drop for RunningBatch<'_> {
     }
 }
 
-/// The rate, rounded down to two digits so that the text seldom changes.
-fn per_second(records: u64, elapsed: Duration) -> String {
-    match records / elapsed.as_secs().max(1) {
-        0 if records > 0 => "<1/s".to_owned(),
-        rate => {
-            let digits = rate.checked_ilog10().unwrap_or_default();
-            let unit = 10_u64.pow(digits.saturating_sub(1));
-            format!("{}/s", rate / unit * unit)
-        }
+/// The rate, rounded down to two digits so that the status seldom changes.
+fn per_second(per_minute: u64) -> u64 {
+    let rate = per_minute / RATE_INTERVAL.as_secs();
+    let digits = rate.checked_ilog10().unwrap_or_default();
+    let unit = 10_u64.pow(digits.saturating_sub(1));
+    rate / unit * unit
+}
+
+fn rate_text(per_minute: u64) -> String {
+    match per_second(per_minute) {
+        0 if per_minute > 0 => "<1/s".to_owned(),
+        rate => format!("{rate}/s"),
     }
 }
 
@@ -691,7 +699,7 @@ mod tests {
         let mut rate_at = |secs: u64, sent: u64| {
             facts.sent = sent;
             facts.measure_rate(start + Duration::from_secs(secs));
-            facts.per_minute.map(|it| per_second(it, RATE_INTERVAL))
+            facts.per_minute.map(rate_text)
         };
         assert_eq!(rate_at(0, 0), None);
         assert_eq!(rate_at(60, 0).as_deref(), Some("0/s"));
@@ -708,6 +716,8 @@ mod tests {
             stream: "s".to_owned(),
             phase,
             state: state.to_owned(),
+            summary: None,
+            since: None,
             last_error: None,
             blocked: None,
             unmapped: None,
@@ -813,7 +823,27 @@ mod tests {
             (61, "1/s"),
             (60 * 1_234, "1200/s"),
         ] {
-            assert_eq!(per_second(records, Duration::from_mins(1)), expected);
+            assert_eq!(rate_text(records), expected);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn gateways_of_all_releases_withhold_the_same_part_of_a_state() {
+        let report = PipeReport::default();
+        report.trouble(
+            report.new_place(),
+            Cause::Target,
+            "private since 9: private",
+        );
+        tokio::time::advance(TROUBLE_MIN).await;
+        let own = report.health();
+        let member = share(PipePhase::NotRunning, &own.state);
+        report.set_others(&[("b", Some(&member))]);
+        for health in [own, report.health()] {
+            let shown = health.state_without_content();
+            assert!(!shown.contains("private"), "{shown}");
+            let earlier = anabranch_wire::pipe_state::StateSentence::new(&health.state, None);
+            assert_eq!(earlier.without_content(), shown);
         }
     }
 }

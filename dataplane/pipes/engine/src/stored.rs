@@ -191,6 +191,11 @@ pub(crate) struct ShareReport {
     pub stream: String,
     pub phase: PipePhase,
     pub state: String,
+    /// This member and the next are those of `PipeHealth`. Releases before 0.5 store neither.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub summary: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since: Option<i64>,
     pub last_error: Option<String>,
     pub blocked: Option<RecordId>,
     pub unmapped: Option<String>,

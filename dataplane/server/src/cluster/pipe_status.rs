@@ -10,7 +10,7 @@ use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason};
 use anabranch_crds::{PipeStatus, Time};
 use anabranch_pipes::{FunctionScaler, PipeHealth, PipePhase, PipeReport, Reports};
 use anabranch_process::{Clock as _, SystemClock};
-use anabranch_wire::pipe_state::{error_without_content, state_without_content};
+use anabranch_wire::pipe_state::error_without_content;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 use tracing::warn;
@@ -73,7 +73,10 @@ impl StatusWriter {
         scalers: &mut BTreeMap<String, FunctionScaler>,
     ) -> Result<(), String> {
         let (health, replicas) = match (&object.desired, report) {
-            (Err(error), _) => (invalid(error), object.status.function_replicas),
+            (Err(error), _) => (
+                PipeHealth::new(PipePhase::NotRunning, error),
+                object.status.function_replicas,
+            ),
             // Another worker runs the pipe.
             (Ok(_), None) => return Ok(()),
             (Ok(pipe), Some(report)) => {
@@ -98,7 +101,7 @@ impl StatusWriter {
             Time::from_millis(SystemClock.now().as_millis()).map_err(|error| error.to_string())?;
         // Those who may read a Pipe need not have the permission to read records.
         let health = PipeHealth {
-            state: state_without_content(&health.state),
+            state: health.state_without_content(),
             ..health
         };
         let last_error = health
@@ -123,21 +126,6 @@ impl StatusWriter {
             Arc::make_mut(known).status = status;
         }
         Ok(())
-    }
-}
-
-/// The health of a pipe whose spec is invalid.
-fn invalid(error: &str) -> PipeHealth {
-    PipeHealth {
-        phase: PipePhase::NotRunning,
-        state: error.to_owned(),
-        sent: 0,
-        given_up: 0,
-        unmapped: 0,
-        unmapped_fields: None,
-        rate: None,
-        last_error: None,
-        blocked: None,
     }
 }
 

@@ -5,8 +5,8 @@
 
 use anabranch_store::entry::{KeyRing, RecordKey};
 use anabranch_wire::pipe_state::{
-    COLUMNS, HEALTH, LETTER_PAGES, PipeEntries, REPLAYED, REPLAYS, SHARES, WINDOWS,
-    error_without_content, state_without_content,
+    COLUMNS, HEALTH, LETTER_PAGES, PipeEntries, REPLAYED, REPLAYS, SHARES, StateSentence, WINDOWS,
+    error_without_content,
 };
 use anabranch_wire::versioned_json::withheld;
 use base64_simd::STANDARD;
@@ -97,9 +97,10 @@ impl<'a> ContentEntry<'a> {
         if matches!(self.kind, Kind::Window | Kind::Content) {
             return withheld("it needs the permission to read its stream");
         }
+        let summary = value["summary"].as_str();
         let mut value = value.clone();
         if let Some(Value::String(state)) = value.get_mut("state") {
-            *state = state_without_content(state);
+            *state = StateSentence::new(state, summary).without_content();
         }
         if let Some(Value::String(error)) = value.get_mut("lastError") {
             *error = error_without_content(error);
@@ -218,6 +219,10 @@ mod tests {
         let entries = [
             ("health/p", report()),
             ("share/p/w", report()),
+            (
+                "share/p/x",
+                json!({ "stream": "orders", "state": "stuck: private", "summary": "stuck" }),
+            ),
             ("replay/p", replay.clone()),
             ("replayed/p/7/order", replay),
             (WINDOW, json!({ "start": 1, "state": { "private": 1 } })),

@@ -1,6 +1,6 @@
 //! Adds what the other workers of a pipe report to the health of the whole pipe. Pure.
 
-use anabranch_wire::pipe_state::STARTING;
+use anabranch_wire::pipe_state::{STARTING, StateSentence};
 
 use crate::health::{PipeHealth, PipePhase};
 use crate::stored::ShareReport;
@@ -11,6 +11,7 @@ pub(super) fn add_share(health: &mut PipeHealth, worker: &str, share: Option<&Sh
         if health.phase <= PipePhase::Starting {
             health.phase = PipePhase::Starting;
             health.state = format!("{STARTING}: waiting for the worker {worker}");
+            health.summary.clone_from(&health.state);
         }
         return;
     };
@@ -24,13 +25,17 @@ pub(super) fn add_share(health: &mut PipeHealth, worker: &str, share: Option<&Sh
     }
     if share.phase > health.phase {
         health.phase = share.phase;
-        health.state = match share.phase {
+        let prefix = match share.phase {
             // Only this worker may have the problem, such as an outdated Secret.
             PipePhase::TargetUnavailable | PipePhase::NotRunning => {
-                format!("worker {worker}: {}", share.state)
+                format!("worker {worker}: ")
             }
-            _ => share.state.clone(),
+            _ => String::new(),
         };
+        let sentence = StateSentence::new(&share.state, share.summary.as_deref());
+        health.state = format!("{prefix}{}", share.state);
+        health.summary = format!("{prefix}{}", sentence.summary);
+        health.since = share.since;
         health.blocked.clone_from(&share.blocked);
     }
     health.unmapped_fields = match (health.unmapped_fields.take(), share.unmapped.clone()) {

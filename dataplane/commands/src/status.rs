@@ -171,7 +171,7 @@ fn backup(backup: Backup) -> String {
     match backup.error {
         Some(error) => format!(
             "warning: Newest restore point: {age}. {}",
-            Destination::stdout().field(&error)
+            Destination::Terminal.field(&error)
         ),
         None => format!("Newest restore point: {age}"),
     }
@@ -180,7 +180,8 @@ fn backup(backup: Backup) -> String {
 /// The status of one stream.
 fn describe(details: &StreamDetails) -> String {
     let stream = &details.stream;
-    let stdout = Destination::stdout();
+    // Partition keys and errors must not pass for lines of the status, in a file either.
+    let stdout = Destination::Terminal;
     let Rates {
         incoming_bytes,
         incoming_records,
@@ -344,7 +345,7 @@ fn pipes(pipes: &[Pipe], problems: &[Problem]) -> String {
             .chain(pipe_totals(pipe))
             .chain(error)
             .chain(pipe.unmapped.clone());
-        notes.map(|note| format!("{}: {note}", pipe.pipe_name))
+        notes.map(|note| format!("{}: {}", pipe.pipe_name, Destination::Terminal.field(&note)))
     });
     let mut lines = vec![table(&["PIPE", "TO", "RATE", "STATE"], rows)];
     lines.extend(notes);

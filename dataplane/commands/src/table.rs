@@ -2,11 +2,13 @@
 
 use anabranch_client::command::{align_columns, group_digits};
 use anabranch_status::shapes::{Consumer, Lag, Level, Pipe};
+use anabranch_wire::pipe_state::single_line;
 
 /// Aligns `rows` below `header`. The text has no line feed at its end.
 pub(crate) fn table(header: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
     let header = header.iter().map(ToString::to_string).collect();
-    let rows: Vec<Vec<String>> = std::iter::once(header).chain(rows).collect();
+    let lines = rows.map(|row| row.iter().map(|cell| single_line(cell)).collect());
+    let rows: Vec<Vec<String>> = std::iter::once(header).chain(lines).collect();
     align_columns(&rows).trim_end().to_owned()
 }
 

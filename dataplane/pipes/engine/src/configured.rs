@@ -6,7 +6,7 @@ use std::sync::Arc;
 use anabranch_crds::desired_pipe::Target;
 use anabranch_crds::{DesiredPipe, Secrets, pipe_loops};
 use anabranch_pipes_records::{DeliveryError, Filter};
-use anabranch_pipes_targets::{Connector, Environment};
+use anabranch_pipes_targets::{Connector, Environment, SecretMask};
 
 /// The manifest of a pipe, with everything else that a run of it depends on.
 #[derive(Clone, Debug, PartialEq)]
@@ -72,6 +72,11 @@ impl ConfiguredPipe {
     /// Finds the errors in a manifest that its schema cannot. The error says what to write instead.
     pub fn check(pipe: &DesiredPipe) -> Result<(), String> {
         Filter::parse(&pipe.filter).map(drop)
+    }
+
+    /// Hides the pipe's Secrets in an error.
+    pub(crate) fn secret_mask(&self) -> SecretMask {
+        SecretMask::of(&self.secrets)
     }
 
     pub(crate) fn connector<'a>(&'a self, environment: &'a Environment) -> Connector<'a> {

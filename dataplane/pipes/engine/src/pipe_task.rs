@@ -80,6 +80,7 @@ impl PipeTask {
     pub(crate) async fn run(self, stop: CancellationToken) {
         let pipe = &self.configured.pipe.name;
         self.report.reads(self.configured.pipe.local_stream());
+        self.report.set_secrets(self.configured.secret_mask());
         let mut is_restart = false;
         loop {
             let problem = match self.run_once(&stop, is_restart).await {
@@ -91,7 +92,7 @@ impl PipeTask {
                 Stop::Reassigned => break,
                 Stop::Superseded => "the target has another position than expected".to_owned(),
                 Stop::Stopped => "a task has ended early".to_owned(),
-                Stop::Problem(problem) => problem,
+                Stop::Problem(problem) => self.report.without_secrets(&problem),
             };
             warn!(pipe, problem, "pipe stopped, retrying");
             self.report.stopped(Some(problem));
@@ -278,7 +279,7 @@ impl PipeTask {
         let outputs = within(OPEN_TIMEOUT, self.open_outputs(&journal))
             .await
             .map_err(|error| {
-                self.report.starts.failed(&self.configured.pipe, &error);
+                self.report.starts.failed(&self.configured, &error);
                 Stop::Problem(error.to_string())
             })?;
         let capabilities = outputs.target.capabilities();

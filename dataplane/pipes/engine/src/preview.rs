@@ -18,7 +18,7 @@ use anabranch_pipes_targets::{
     Environment, ShardStates, SourceClient, StoredEntry, source_problem,
 };
 use anabranch_wire::content::{EXCERPT_BYTES_MAX, Excerpt, Members};
-use anabranch_wire::pipe_state::COLUMNS;
+use anabranch_wire::pipe_state::{COLUMNS, single_line};
 use anabranch_wire::shapes::Record;
 use anabranch_wire::{Blob, Text};
 use async_trait::async_trait;
@@ -73,6 +73,32 @@ pub enum Preview {
 /// Passes the documents of up to `count` records to `show`. Returns warnings. The error says why the pipe could not run.
 /// `declared_streams` are applied together with the pipe, so they need not exist yet.
 pub async fn preview(
+    configured: &ConfiguredPipe,
+    environment: &Arc<Environment>,
+    declared_streams: &[String],
+    count: usize,
+    mut show: impl FnMut(PreviewedRecord),
+) -> Result<Vec<String>, String> {
+    let secrets = configured.secret_mask();
+    let shown = |text: String| single_line(&secrets.hide(&text));
+    let previewing = preview_with_secrets(
+        configured,
+        environment,
+        declared_streams,
+        count,
+        |mut record| {
+            if let Preview::Refused(reason) = &mut record.preview {
+                *reason = shown(std::mem::take(reason));
+            }
+            show(record);
+        },
+    );
+    let warnings = previewing.await.map_err(shown)?;
+    Ok(warnings.into_iter().map(shown).collect())
+}
+
+/// Like [`preview`], but with the errors as the target has worded them.
+async fn preview_with_secrets(
     configured: &ConfiguredPipe,
     environment: &Arc<Environment>,
     declared_streams: &[String],

@@ -52,6 +52,7 @@ impl Replays {
                     Ok(()) => has_checked_history = true,
                     Err(Stop::Problem(problem)) => {
                         let pipe = &self.builder.pipe;
+                        let problem = run.report.without_secrets(&problem);
                         warn!(pipe, problem, "cannot check earlier replays, retrying");
                     }
                     Err(other) => return Err(other),

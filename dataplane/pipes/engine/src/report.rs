@@ -17,7 +17,8 @@ use std::time::{Duration, SystemTime};
 
 use anabranch_pipes_records::mapping::UnmappedSummary;
 use anabranch_pipes_records::shorten;
-use anabranch_wire::pipe_state::{MirrorProgress, PAUSED_STATE, RecordId, STARTING};
+use anabranch_pipes_targets::SecretMask;
+use anabranch_wire::pipe_state::{MirrorProgress, PAUSED_STATE, RecordId, STARTING, single_line};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::{error, warn};
@@ -41,6 +42,7 @@ use crate::witnesses::Witnesses;
 #[derive(Debug, Default)]
 pub struct PipeReport {
     facts: Mutex<Facts>,
+    secrets: Mutex<SecretMask>,
     pub(crate) letters: LetterClock,
     pub(crate) starts: Starts,
     pub(crate) totals: Mutex<Totals>,
@@ -171,6 +173,21 @@ const RATE_INTERVAL: Duration = Duration::from_mins(1);
 const BATCHES_INTERVAL: Duration = Duration::from_secs(1);
 
 impl PipeReport {
+    /// Takes the Secrets of the run that begins.
+    pub(crate) fn set_secrets(&self, secrets: SecretMask) {
+        *self.secrets.lock() = secrets;
+    }
+
+    /// An error as the log and dead letters may have it. The other methods of the report call this themselves.
+    pub(crate) fn without_secrets(&self, error: &str) -> String {
+        self.secrets.lock().hide(error)
+    }
+
+    /// An error as the status may have it.
+    fn shown(&self, error: &str) -> String {
+        single_line(&self.without_secrets(error))
+    }
+
     /// Notes that the pipe does not run, and the `problem` that is the reason, if any.
     pub(crate) fn stopped(&self, problem: Option<String>) {
         let mut facts = self.facts.lock();
@@ -180,7 +197,7 @@ impl PipeReport {
         facts.is_paused = false;
         facts.load = Load::default();
         facts.fill = Fill::default();
-        facts.problem = problem;
+        facts.problem = problem.map(|problem| self.shown(&problem));
     }
 
     /// Notes that a run begins. The last error of another stream can quote a record that readers of this one may not see.
@@ -362,7 +379,7 @@ impl PipeReport {
         facts.given_up += records;
         facts.recent_rejections.add(records);
         facts.last_error.note_dead_letters(|| {
-            let reason = shorten(reason.as_bytes());
+            let reason = shorten(self.shown(reason).as_bytes());
             format!("records were dead-lettered or discarded: {reason}")
         });
     }
@@ -437,14 +454,16 @@ impl PipeReport {
 
     /// Shows a loss as the last error, and logs it unless it is that already.
     pub(crate) fn lost(&self, pipe: &str, what: &str) {
-        if self.facts.lock().last_error.note_loss(what) {
+        let what = self.shown(what);
+        if self.facts.lock().last_error.note_loss(&what) {
             error!(pipe, problem = what, "records lost");
         }
     }
 
     /// Shows a problem that does not hold up the pipe as the last error, and logs it unless it is that already.
     pub(crate) fn warning(&self, pipe: &str, what: &str) {
-        if self.facts.lock().last_error.note(what) {
+        let what = self.shown(what);
+        if self.facts.lock().last_error.note(&what) {
             warn!(pipe, problem = what, "pipe continues with a problem");
         }
     }
@@ -468,8 +487,9 @@ impl PipeReport {
 
     /// Notes that `place` is held up, and shows `error` as the last error.
     pub(crate) fn trouble(&self, place: Place, cause: Cause, error: &str) {
-        self.facts.lock().last_error.note(error);
-        self.hold_up(place, cause, error);
+        let error = self.shown(error);
+        self.facts.lock().last_error.note(&error);
+        self.hold_up(place, cause, &error);
     }
 
     /// Notes a slow start, but only in the state. As the last error, it would outlast the start and hide the next dead letters.
@@ -844,6 +864,28 @@ mod tests {
             assert!(!shown.contains("private"), "{shown}");
             let earlier = anabranch_wire::pipe_state::StateSentence::new(&health.state, None);
             assert_eq!(earlier.without_content(), shown);
+        }
+    }
+
+    #[test]
+    fn no_error_has_a_secret_or_a_second_line() {
+        const ERROR: &str = "bad\ntoken-0123";
+        let entries = [("key".to_owned(), "token-0123".to_owned())].into();
+        let secrets = SecretMask::of(&[("s".to_owned(), entries)].into());
+        let notes: [fn(&PipeReport); 5] = [
+            |report| report.stopped(Some(ERROR.to_owned())),
+            |report| report.trouble(report.new_place(), Cause::Target, ERROR),
+            |report| report.given_up(1, ERROR),
+            |report| report.warning("p", ERROR),
+            |report| report.lost("p", ERROR),
+        ];
+        for note in notes {
+            let report = PipeReport::default();
+            report.set_secrets(secrets.clone());
+            note(&report);
+            let health = report.health();
+            let shown = health.last_error.unwrap_or(health.state);
+            assert!(shown.ends_with("bad (hidden)"), "{shown}");
         }
     }
 }

@@ -181,6 +181,8 @@ impl Run {
         reason: FailureCondition,
         stage: Stage,
     ) -> Result<(), Stop> {
+        let mut verdict = part.verdict.clone();
+        verdict.reason = self.report.without_secrets(&verdict.reason);
         for records in part.records.chunk_by(|a, b| a.shard == b.shard) {
             let batch = Batch::of(&self.source, records);
             let count = records.len() as u64;
@@ -192,7 +194,7 @@ impl Run {
                 let stamp = self.report.letters.stamp(self.services.now());
                 let failure = Failure {
                     reason,
-                    verdict: &part.verdict,
+                    verdict: &verdict,
                     stage,
                     time: stamp.time,
                 };
@@ -220,7 +222,7 @@ impl Run {
                 shard = batch.shard,
                 first = batch.first_sequence_number(),
                 records = records.len(),
-                error = part.verdict.reason,
+                error = verdict.reason,
                 "records dead-lettered or discarded"
             );
             let mut ledger = self.journal.ledger();

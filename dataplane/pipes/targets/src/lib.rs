@@ -36,7 +36,9 @@ mod upsert;
 mod webhook;
 
 pub use alertmanager::AlertmanagerTarget;
-pub use connection::{Connections, Connector, SourceClient, s3_failure, source_problem};
+pub use connection::{
+    Connections, Connector, SecretMask, SourceClient, s3_failure, source_problem,
+};
 pub use environment::{Environment, http_client};
 pub use files::{IcebergTable, RedshiftTable, S3Files};
 pub use former::is_former_lease;

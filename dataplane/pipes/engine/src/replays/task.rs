@@ -67,7 +67,7 @@ pub(super) async fn replay(
     match check(live, order) {
         Ok(letters) => match attempt(replays, live, order, &**letters, &mut result).await {
             Err(Stop::Problem(problem)) => {
-                result.error = Some(problem);
+                result.error = Some(live.report.without_secrets(&problem));
                 result.can_continue = true;
             }
             other => other?,

@@ -7,6 +7,8 @@ use parking_lot::Mutex;
 use serde::Deserialize as _;
 use serde_json::Value;
 
+use crate::configured::ConfiguredPipe;
+
 #[derive(Debug, Default)]
 pub(crate) struct Starts(Mutex<PipeStarts>);
 
@@ -32,14 +34,15 @@ impl Starts {
     }
 
     /// As on AWS, a wrong setting fails only a channel that has never run. One that has run waits for the correction.
-    pub(crate) fn failed(&self, pipe: &DesiredPipe, error: &DeliveryError) {
+    pub(crate) fn failed(&self, configured: &ConfiguredPipe, error: &DeliveryError) {
+        let pipe = &configured.pipe;
         let fails_channel = match error {
             DeliveryError::Gone(_) => true,
             DeliveryError::Configuration(_) => !self.has_started(pipe),
             _ => false,
         };
         if let Some(revision) = pipe.channel_revision.clone().filter(|_| fails_channel) {
-            let reason = error.to_string();
+            let reason = configured.secret_mask().hide(&error.to_string());
             self.0.lock().failed = Some(FailedStart { revision, reason });
         }
     }

@@ -13,6 +13,7 @@ mod postgres;
 mod postgres_url;
 mod redirect;
 mod s3;
+mod secret_mask;
 mod secrets_in_errors;
 mod source;
 mod tls;
@@ -34,6 +35,7 @@ pub(crate) use self::postgres::{
 pub(crate) use self::redirect::redirect_policy;
 pub use self::s3::s3_failure;
 pub(crate) use self::s3::{PROBE, S3Stores, is_not_implemented};
+pub use self::secret_mask::SecretMask;
 pub(crate) use self::secrets_in_errors::{without_catalog_details, without_signed_request};
 pub use self::source::{SourceClient, source_problem};
 pub(crate) use self::tls::connection_failure;

@@ -1,7 +1,7 @@
 //! Removes credentials from the errors of targets. More people see an error than may read the Secrets of its pipe. Pure.
 
-/// A shorter text is no token, and may be a word of the error.
-const SECRET_BYTES_MIN: usize = 8;
+use super::SecretMask;
+
 /// After a wrong signature, the services of AWS repeat the request with its headers, among them the session token.
 const SIGNED_REQUEST: &str = "The Canonical String";
 /// How the Iceberg library begins the headers of an unexpected response.
@@ -12,11 +12,8 @@ const AFTER_UNPARSED: &str = " } => Failed to parse response";
 
 /// Replaces the `secrets` of a request that its response repeats.
 pub(super) fn without_secrets<'a>(body: &[u8], secrets: impl Iterator<Item = &'a str>) -> Vec<u8> {
-    let mut text = String::from_utf8_lossy(body).into_owned();
-    for secret in secrets.filter(|secret| secret.len() >= SECRET_BYTES_MIN) {
-        text = text.replace(secret, "(hidden)");
-    }
-    text.into_bytes()
+    let text = String::from_utf8_lossy(body);
+    SecretMask::of_request(secrets).hide(&text).into_bytes()
 }
 
 /// The message of a service of AWS, without the request that it repeats.

@@ -20,8 +20,8 @@ use anabranch_net::{InternalTls, connector_for};
 use anabranch_process::{Clock, ClockRules, Entropy, GuardedClock, SystemClock, SystemEntropy};
 use anabranch_queues::{QueueMetrics, QueueMonitor, Queues};
 use anabranch_shard_api::{
-    KeyFile, KnownAddresses, PodAddresses, RemoteBackup, RemoteLogs, RemoteShards, RemoteState,
-    ShardLogs, ShardPods,
+    KeyFile, KnownAddresses, PodAddresses, RemoteLogs, RemoteShards, RemoteState, ShardLogs,
+    ShardPods,
 };
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -197,7 +197,7 @@ impl Tasks {
     /// of restored shards need more steps than those of new ones.
     fn run_backup(
         &self,
-        context: &Context,
+        context: &Arc<Context>,
         backup: Option<backup::BackupController>,
         addresses: Arc<KnownAddresses>,
         clock: Arc<dyn Clock>,
@@ -206,8 +206,7 @@ impl Tasks {
             .as_ref()
             .and_then(|backup| backup.logs(&context.pods));
         if let Some(backup) = backup {
-            let pods = RemoteBackup::new(Arc::clone(&context.pods));
-            self.spawn("backup", backup.run(pods, addresses, clock));
+            self.spawn("backup", backup.run(Arc::clone(context), addresses, clock));
         }
         restored_logs.unwrap_or_else(|| Arc::new(RemoteLogs::new(Arc::clone(&context.pods))))
     }

@@ -10,7 +10,7 @@ use anabranch_catalog_kube::{BucketStates, OperatorCatalog, with_causes};
 use anabranch_domain::backup::{TailError, TailReport, TailRequest};
 use anabranch_domain::catalog::{Snapshot, StreamStatus};
 use anabranch_domain::names::QUEUES_STREAM;
-use anabranch_domain::{PodName, StreamUid, Timestamp};
+use anabranch_domain::{PodName, ShardUid, StreamUid, Timestamp};
 use anabranch_shard_api::{KeyFile, RemoteBackup};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
@@ -20,15 +20,18 @@ use parking_lot::Mutex;
 use tracing::{info, warn};
 
 use super::{manifests, secrets};
+use crate::context::Context;
+use crate::recovery;
 
 /// How many deleted streams are remembered. A round asks about a deleted stream within seconds, unless the bucket is
-/// down. If a stream is forgotten, its chunks stay in the bucket.
+/// down. If a stream is forgotten, its chunks stay until the collector finds them unused.
 const DELETED_MAX: usize = 100_000;
 
 pub(super) struct ClusterInstallation {
     pub(super) client: kube::Client,
     pub(super) namespace: String,
     pub(super) catalog: Arc<OperatorCatalog>,
+    pub(super) context: Arc<Context>,
     pub(super) pods: RemoteBackup,
     pub(super) has_recovery_key: bool,
     pub(super) keys_secret: Option<String>,
@@ -265,6 +268,15 @@ impl Installation for ClusterInstallation {
 
     fn is_deleted(&self, stream: StreamUid) -> bool {
         self.observed.lock().deleted.contains(&stream)
+    }
+
+    async fn unused_shards(
+        &self,
+        shards: BTreeSet<ShardUid>,
+    ) -> Result<BTreeSet<ShardUid>, String> {
+        recovery::unused_shards(Arc::clone(&self.context), shards)
+            .await
+            .map_err(|error| with_causes(&error))
     }
 
     fn unreadable(&self) -> Option<String> {

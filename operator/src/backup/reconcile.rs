@@ -22,6 +22,7 @@ use tracing::{info, warn};
 use super::controller::BackupController;
 use super::installation::ClusterInstallation;
 use super::restored_logs::RestoredLogs;
+use crate::context::Context;
 
 /// The interval at which the pods are asked, once all of them have the bucket.
 const POD_INTERVAL: Duration = Duration::from_secs(5);
@@ -48,7 +49,7 @@ impl BackupController {
     /// Runs until dropped. `clock` must be guarded against jumps.
     pub(crate) async fn run(
         self,
-        pods: RemoteBackup,
+        context: Arc<Context>,
         addresses: Arc<KnownAddresses>,
         clock: Arc<dyn Clock>,
     ) {
@@ -57,7 +58,8 @@ impl BackupController {
             client: self.client.clone(),
             namespace: self.namespace.clone(),
             catalog: Arc::clone(&self.catalog),
-            pods,
+            pods: RemoteBackup::new(Arc::clone(&context.pods)),
+            context,
             has_recovery_key: self.options.recovery_key.is_some(),
             keys_secret: self.keys_secret.clone(),
             observed: parking_lot::Mutex::default(),

@@ -21,6 +21,7 @@ mod orphans;
 mod rebuild;
 mod reconcile;
 mod unread;
+mod unused;
 mod used_children;
 mod volumes;
 
@@ -32,4 +33,5 @@ mod recovery_test;
 pub use controller::RecoveryController;
 pub use majority::TRIGGER as FORCED_RECOVERY;
 pub use rebuild::Start;
+pub use unused::unused_shards;
 pub use used_children::without_used_children;

@@ -996,3 +996,50 @@ fn an_open_shard_is_closed_when_it_is_forced_and_its_range_gets_a_new_shard() {
     history.finish();
     assert_eq!(next_step(history.stream(), &healed), Step::Done);
 }
+
+#[test]
+fn a_shard_is_unused_only_if_a_volume_knows_its_deletion_or_the_objects_explain_all_volumes() {
+    use anabranch_catalog_kube::ShardOrigin;
+
+    use super::unread::Inventory;
+    use super::unused::unused;
+    use crate::pools::claim_fixture::{made_by_hand, provisioned, with_streams};
+
+    let history = History::new(1, 1);
+    let logs = history.logs(true);
+    let retained = ShardOrigin {
+        shard: logs[0].uid,
+        stream: history.stream().uid,
+        created: logs[0].created,
+    };
+    let [deleted, unknown] = [u128::MAX - 1, u128::MAX].map(ShardUid::from_bits);
+    let volume = StoredLogs {
+        node: 1,
+        logs,
+        deleted: [deleted].into(),
+        is_manifest_only: false,
+    };
+    let mut volumes = Volumes::new([(replica(1).pod, volume)].into());
+    let found = |volumes: &Volumes, objects: &[ShardOrigin], claims| {
+        let inventory = Inventory {
+            claims,
+            ..Inventory::default()
+        };
+        let shards = [retained.shard, deleted, unknown].into();
+        let by_stream = [("retained".to_owned(), objects.to_vec())].into();
+        Vec::from_iter(unused(shards, &inventory, volumes, &by_stream))
+    };
+
+    let explained = vec![with_streams("gone-shards-0", &["retained"])];
+    assert_eq!(found(&volumes, &[retained], explained), [deleted, unknown]);
+    assert_eq!(found(&volumes, &[], Vec::new()), [deleted], "lost objects");
+    for unread in [
+        with_streams("gone-shards-0", &["other"]),
+        provisioned("gone-shards-0"),
+        made_by_hand("gone-shards-0"),
+    ] {
+        assert_eq!(found(&volumes, &[retained], vec![unread]), [deleted]);
+    }
+    volumes.errors.insert(replica(2).pod, "timeout".to_owned());
+    assert_eq!(found(&volumes, &[retained], Vec::new()), [deleted]);
+}

@@ -2,6 +2,7 @@
 //!
 //! Invariant: the claim is in the store before it is in the bucket, and the number of a round is in the store before its point is written.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,7 +15,7 @@ use anabranch_catalog::pipes::LocalPipeCatalog;
 use anabranch_catalog::{BackupReport, LocalStatus};
 use anabranch_domain::backup::{BackupStatus, TailReport, TailRequest};
 use anabranch_domain::catalog::Snapshot;
-use anabranch_domain::{InitialState, StreamUid};
+use anabranch_domain::{InitialState, ShardUid, StreamUid};
 use anabranch_gateway::{CredentialsFile, Services};
 use anabranch_process::Clock;
 use anabranch_shard::{ShardRegistry, Tiering, upload_tail};
@@ -335,6 +336,13 @@ impl Installation for Server {
     /// The catalog is in the same store as the records, and a stream leaves it only by its deletion.
     fn is_deleted(&self, _: StreamUid) -> bool {
         true
+    }
+
+    async fn unused_shards(
+        &self,
+        shards: BTreeSet<ShardUid>,
+    ) -> Result<BTreeSet<ShardUid>, String> {
+        Ok(shards)
     }
 
     fn unreadable(&self) -> Option<String> {

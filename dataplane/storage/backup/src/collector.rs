@@ -12,21 +12,22 @@ use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use tracing::{debug, warn};
 
 use crate::chunk_listing::list_chunks;
-use crate::lost_shards::RESTORE_ROUND;
+use crate::lost_shards::{self, RESTORE_ROUND};
 use crate::objects::{self, CATALOGS, DELETIONS, Deletions, RoundId, TAILS, round_of};
-use crate::{BackupError, CONCURRENT_REQUESTS, Claim, holds, owners};
+use crate::{BackupError, CONCURRENT_REQUESTS, Claim, Installation, holds, owners};
 
 /// What a pass of the collector looks for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scope {
     /// Old points, holds and catalogs, and the chunks of deleted shards.
     Cheap,
-    /// Also old tails and expired chunks, which takes a listing for each shard.
+    /// Also old tails, expired chunks and unused shards, which takes a listing for each shard.
     All,
 }
 
 pub(crate) struct Collector<'a> {
     pub bucket: &'a Bucket,
+    pub installation: &'a dyn Installation,
     pub claim: Claim,
     /// The start of the restore window.
     pub horizon: Timestamp,
@@ -194,9 +195,11 @@ impl Collector<'_> {
                 }
                 read => read?,
             };
+            let unused = lost_shards::unused(self.installation, deletions.unused).await?;
             for shard in deletions
                 .shards
                 .into_iter()
+                .chain(unused)
                 .filter(|shard| !kept.have(*shard))
             {
                 self.collect_chunks(shard, u64::MAX).await?;

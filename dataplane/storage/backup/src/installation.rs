@@ -1,10 +1,11 @@
 //! What a round needs of a single server or a cluster.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anabranch_domain::backup::{TailReport, TailRequest};
 use anabranch_domain::catalog::Snapshot;
-use anabranch_domain::{StreamUid, Timestamp};
+use anabranch_domain::{ShardUid, StreamUid, Timestamp};
 use serde_json::Value;
 
 use crate::Secrets;
@@ -34,8 +35,16 @@ pub trait Installation: Send + Sync {
     /// Has each leader confirm the end of its log, and upload the entries up to that end. A shard without an answer makes the point partial.
     async fn upload_tails(&self, catalog: &Snapshot, request: TailRequest) -> TailReport;
 
-    /// Whether the records of a stream that has left the catalog were deleted. If not, its chunks stay forever.
+    /// Whether the records of a stream that has left the catalog were deleted. If not, its chunks stay while they are used.
     fn is_deleted(&self, stream: StreamUid) -> bool;
+
+    /// Which of these shards, none of which is in the catalog, can certainly not return to it. A retained one can, for example.
+    async fn unused_shards(
+        &self,
+        _shards: BTreeSet<ShardUid>,
+    ) -> Result<BTreeSet<ShardUid>, String> {
+        Ok(BTreeSet::new())
+    }
 
     /// Why a read or the audit of a shard has not found its records in the bucket.
     fn unreadable(&self) -> Option<String> {

@@ -66,6 +66,18 @@ impl Installation for Quiet {
     fn is_deleted(&self, _: StreamUid) -> bool {
         true
     }
+
+    /// A shard with a log is retained.
+    async fn unused_shards(
+        &self,
+        shards: BTreeSet<ShardUid>,
+    ) -> Result<BTreeSet<ShardUid>, String> {
+        let world = self.1.lock().unwrap();
+        Ok(shards
+            .into_iter()
+            .filter(|it| !world.logs.contains_key(it))
+            .collect())
+    }
 }
 
 struct Site {

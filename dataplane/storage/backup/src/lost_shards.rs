@@ -1,7 +1,10 @@
-//! Records the shards that a restore leaves behind in the bucket, so that the collector deletes their chunks.
+//! Finds the shards that are left behind in the bucket, so that the collector deletes their chunks.
 //!
-//! These are the shards that are newer than its point, the former internal shards, and those of retained streams. They count as deleted
-//! before the first round of the new generation, so they stay as long as any point of an earlier one.
+//! A restore leaves behind the shards that are newer than its point, the former internal shards, and those of retained streams. They
+//! count as deleted before the first round of the new generation, so they stay as long as any point of an earlier one.
+//!
+//! A running installation leaves behind the shards whose deletion no round has seen, such as those of a stream that existed only between
+//! two rounds. They count as deleted if they are [`unused`] twice, a restore window apart.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +15,7 @@ use anabranch_domain::tiering::ChunkName;
 use futures_util::future::try_join_all;
 
 use crate::objects::{self, DELETIONS, Deletions, PAGE_NAMES, SHARDS, round_name};
-use crate::{BackupError, Claim};
+use crate::{BackupError, Claim, Installation};
 
 /// The round under which a restore records its lost shards. No point has this round.
 pub(crate) const RESTORE_ROUND: u64 = 0;
@@ -30,25 +33,49 @@ pub async fn record_lost_shards(
         return Ok(());
     }
 
-    let listings = (0..16).map(|digit| shards_with_chunks(bucket, digit));
-    let mut lost: BTreeSet<_> = try_join_all(listings)
-        .await?
-        .into_iter()
-        .flatten()
-        .collect();
-    for shard in catalog
-        .streams
-        .values()
-        .flat_map(|stream| stream.shards.values())
-    {
-        lost.remove(&shard.uid);
-    }
+    let lost = not_in(catalog, all_shards(bucket).await?);
     if lost.is_empty() {
         return Ok(());
     }
     let name = round_name(DELETIONS, claim.generation, RESTORE_ROUND, "");
     let shards = lost.into_iter().collect();
-    objects::write(bucket, &name, Deletions { shards }).await
+    objects::write(bucket, &name, Deletions::of(shards)).await
+}
+
+/// Those of `shards` that `installation` neither has in its catalog nor can bring back.
+pub(crate) async fn unused(
+    installation: &dyn Installation,
+    shards: BTreeSet<ShardUid>,
+) -> Result<BTreeSet<ShardUid>, BackupError> {
+    let unknown = not_in(&installation.snapshot(), shards);
+    if unknown.is_empty() {
+        return Ok(unknown);
+    }
+    installation
+        .unused_shards(unknown)
+        .await
+        .map_err(BackupError::Installation)
+}
+
+fn not_in(catalog: &Snapshot, mut shards: BTreeSet<ShardUid>) -> BTreeSet<ShardUid> {
+    for shard in catalog
+        .streams
+        .values()
+        .flat_map(|stream| stream.shards.values())
+    {
+        shards.remove(&shard.uid);
+    }
+    shards
+}
+
+/// The shards that have chunks.
+pub(crate) async fn all_shards(bucket: &Bucket) -> Result<BTreeSet<ShardUid>, BackupError> {
+    let listings = (0..16).map(|digit| shards_with_chunks(bucket, digit));
+    Ok(try_join_all(listings)
+        .await?
+        .into_iter()
+        .flatten()
+        .collect())
 }
 
 /// The shards with chunks whose UID begins with the hexadecimal `digit`. A shard takes one listing at most.

@@ -1,4 +1,4 @@
-//! The chunks of shards that a restore leaves behind.
+//! The chunks of shards that a restore or an unseen deletion leaves behind.
 
 use super::*;
 
@@ -35,8 +35,12 @@ impl Site {
     async fn collect_after(&mut self, rounds: usize) {
         for _ in 0..rounds {
             self.round().await;
-            self.backup.collector().collect(Scope::All).await.unwrap();
+            self.backup.collect(Scope::All).await.unwrap();
         }
+    }
+
+    fn delete_log(&self, shard: ShardUid) {
+        self.quiet.1.lock().unwrap().logs.remove(&shard);
     }
 
     fn chunk_count(&self, shard: ShardUid) -> usize {
@@ -81,5 +85,25 @@ async fn volumes_that_take_the_prefix_back_keep_the_shards_that_a_restore_had_lo
     site.take_over(3).await;
     site.collect_after(6).await;
     assert_eq!(site.chunk_count(retained), 1);
+    assert_eq!(site.names("deletions/"), [""; 0]);
+}
+
+#[tokio::test]
+async fn a_shard_that_no_point_names_leaves_after_the_window_unless_its_log_is_back() {
+    let mut site = Site::new();
+    let [deleted, retained, returned] = [1, 2, 3].map(ShardUid::from_bits);
+    let shards = [deleted, retained, returned, site.shard];
+    for shard in shards {
+        site.add_chunks(shard, 1);
+    }
+    site.delete_log(deleted);
+    site.delete_log(returned);
+    site.collect_after(2).await;
+    assert_eq!(shards.map(|it| site.chunk_count(it)), [1; 4]);
+
+    site.quiet.log(returned, |_| ());
+    site.backup = Site::start(&site.quiet, &site.clock);
+    site.collect_after(12).await;
+    assert_eq!(shards.map(|it| site.chunk_count(it)), [0, 1, 1, 1]);
     assert_eq!(site.names("deletions/"), [""; 0]);
 }

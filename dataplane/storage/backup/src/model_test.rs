@@ -308,6 +308,13 @@ impl Installation for Model {
     fn is_deleted(&self, _: StreamUid) -> bool {
         true
     }
+
+    async fn unused_shards(
+        &self,
+        shards: BTreeSet<ShardUid>,
+    ) -> Result<BTreeSet<ShardUid>, String> {
+        Ok(shards)
+    }
 }
 
 /// Checks the restore of a point against the installation that wrote it. Returns the plan, and the logs that it gives.
@@ -423,7 +430,7 @@ async fn run(seed: u64) -> usize {
             clock.0.fetch_add(random.u64(..10), Ordering::Relaxed);
             match random.u8(..10) {
                 0 => backup = start(),
-                1..=2 => drop(backup.collector().collect(Scope::All).await),
+                1..=2 => drop(backup.collect(Scope::All).await),
                 3..=5 => model.upload_chunk().await,
                 _ => drop(backup.run_round().await),
             }
@@ -458,7 +465,7 @@ async fn run(seed: u64) -> usize {
             Err(BackupError::Superseded { .. })
         ));
         clock.0.fetch_add(random.u64(..60), Ordering::Relaxed);
-        drop(backup.collector().collect(Scope::All).await);
+        drop(backup.collect(Scope::All).await);
         assert_eq!(
             backend.objects(),
             objects,

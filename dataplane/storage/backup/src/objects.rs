@@ -72,6 +72,19 @@ pub(crate) struct CatalogObject {
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Deletions {
     pub shards: Vec<ShardUid>,
+    /// Shards with chunks that nothing used before the round. They count as deleted only if the collector finds that again, so they
+    /// have a member that releases before 0.5 ignore.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unused: BTreeSet<ShardUid>,
+}
+
+impl Deletions {
+    pub(crate) fn of(shards: Vec<ShardUid>) -> Self {
+        Self {
+            shards,
+            unused: BTreeSet::new(),
+        }
+    }
 }
 
 /// Identifies a round among those of all generations.

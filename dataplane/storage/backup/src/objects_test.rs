@@ -32,6 +32,7 @@ fn owners_points_and_deletions_have_their_golden_bytes() {
         owner
     );
     let deletions = Deletions {
+        unused: std::collections::BTreeSet::new(),
         shards: vec![SHARD],
     };
     assert_eq!(stable("deletions", "deletions/x", &deletions), deletions);

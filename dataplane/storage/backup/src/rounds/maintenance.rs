@@ -14,6 +14,8 @@ use crate::checker::Checker;
 use crate::collector::{Collector, Scope};
 use crate::key_check::{KeyCheck, KeyCheckResult};
 use crate::key_removal::KeyRemoval;
+use crate::objects::{self, DELETIONS, Deletions, round_name};
+use crate::{BackupError, lost_shards, owners};
 
 /// The collector runs this often in one restore window, within the following limits.
 const COLLECTIONS_PER_WINDOW: u32 = 24;
@@ -28,11 +30,38 @@ impl Backup {
     pub(crate) fn collector(&self) -> Collector<'_> {
         Collector {
             bucket: &self.bucket,
+            installation: &*self.installation,
             claim: self.claim,
             horizon: self.clock.horizon(self.options.window),
             now: self.clock.now(),
             collected: &self.collected,
         }
+    }
+
+    /// Runs one pass of the collector. A full pass also records the unused shards for a later one.
+    pub(crate) async fn collect(&self, scope: Scope) -> Result<(), BackupError> {
+        self.collector().collect(scope).await?;
+        if scope == Scope::All {
+            self.record_unused_shards().await?;
+        }
+        Ok(())
+    }
+
+    async fn record_unused_shards(&self) -> Result<(), BackupError> {
+        let listed = lost_shards::all_shards(&self.bucket).await?;
+        let unused = lost_shards::unused(&*self.installation, listed).await?;
+        if unused.is_empty() {
+            return Ok(());
+        }
+        // Later rounds read the catalog after this moment, so none of their points has these shards.
+        let Some(round) = self.state.lock().await.as_ref().map(|state| state.round) else {
+            return Ok(());
+        };
+        let ownership = owners::ownership(&self.bucket, &self.claim).await?;
+        owners::require(&self.bucket, self.claim, ownership)?;
+        let name = round_name(DELETIONS, self.claim.generation, round, "");
+        let shards = Vec::new();
+        objects::write(&self.bucket, &name, Deletions { shards, unused }).await
     }
 
     /// Checks the newest point if that is due.
@@ -174,7 +203,7 @@ impl Backup {
             } else {
                 Scope::Cheap
             };
-            let collected = self.collector().collect(scope).await;
+            let collected = Box::pin(self.collect(scope)).await;
             self.findings.lock().collection_error =
                 collected.as_ref().err().map(|error| with_causes(error));
             match collected {

@@ -278,7 +278,7 @@ impl Backup {
             return Ok(());
         }
         let name = round_name(DELETIONS, self.claim.generation, round, "");
-        objects::write(&self.bucket, &name, Deletions { shards }).await
+        objects::write(&self.bucket, &name, Deletions::of(shards)).await
     }
 
     /// Uploads `point`, and makes it the newest. Everything that it names must be in the bucket.

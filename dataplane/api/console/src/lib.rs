@@ -15,6 +15,7 @@ mod decoded;
 mod origin;
 mod outage_sessions;
 mod pages;
+mod reviews;
 mod session;
 mod yaml;
 
@@ -28,7 +29,7 @@ use axum::{Router, middleware};
 use futures_util::future::BoxFuture;
 pub use origin::Hosts;
 use outage_sessions::OutageSessions;
-use session::Reviews;
+use reviews::Reviews;
 
 /// What the console needs.
 pub struct Console {

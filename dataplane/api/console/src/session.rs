@@ -7,7 +7,6 @@
 //! While the lease tables are down, so are the sign-outs, and the console is needed most. Users then sign in again, for a short
 //! session that only their gateway knows.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,8 +21,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::api::refused;
 
@@ -37,8 +35,6 @@ const SESSION_TIME: Duration = Duration::from_hours(12);
 const OUTAGE_SESSION_TIME: Duration = Duration::from_mins(15);
 /// If the sign-outs take longer, the pods are asked whether waiting is of any use.
 const OUTAGE_CHECK_DELAY: Duration = Duration::from_millis(300);
-/// How long the permissions of a token are kept.
-const REVIEW_TIME: Duration = Duration::from_mins(1);
 
 /// Proves who the user is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,15 +84,6 @@ enum SignIn {
     },
     #[serde(rename_all = "PascalCase")]
     Token { token: String },
-}
-
-/// The users of tokens that were reviewed lately.
-#[derive(Default)]
-pub(crate) struct Reviews(Mutex<HashMap<String, Review>>);
-
-struct Review {
-    at: Instant,
-    caller: Caller,
 }
 
 impl crate::State {
@@ -225,25 +212,12 @@ impl crate::State {
     }
 
     async fn review(&self, token: &str) -> Result<Caller, String> {
-        let mut reviews = self.reviews.0.lock().await;
-        reviews.retain(|_, review| review.at.elapsed() < REVIEW_TIME);
-        if let Some(review) = reviews.get(token) {
-            return Ok(review.caller.clone());
-        }
         let reviewer = self
             .console
             .tokens
             .as_ref()
             .ok_or("This server accepts no Kubernetes tokens.")?;
-        let caller = reviewer.review(token).await?;
-        reviews.insert(
-            token.to_owned(),
-            Review {
-                at: Instant::now(),
-                caller: caller.clone(),
-            },
-        );
-        Ok(caller)
+        self.reviews.user_of(token, reviewer.as_ref()).await
     }
 
     fn describe(&self, caller: Option<&Caller>) -> Response {

@@ -37,7 +37,7 @@ pub use pattern::{InvalidResourcePattern, ResourcePattern};
 pub use permissions::{InvalidRule, Permissions, Rule};
 pub use policy::{InvalidPolicy, POLICY_BYTES_MAX, ResourcePolicy};
 pub use principal::{InvalidPrincipal, without_partition};
-pub use resource::{Owner, Resource, StreamPart};
+pub use resource::{Owner, Resource, ResourceKind, StreamPart};
 
 #[cfg(test)]
 mod access_test;

@@ -3,7 +3,9 @@
 use anabranch_domain::StreamArn;
 
 use crate::pattern::NamePattern;
-use crate::{ActionPattern, InvalidActionPattern, InvalidResourcePattern, Owner, Resource};
+use crate::{
+    ActionPattern, InvalidActionPattern, InvalidResourcePattern, Owner, Resource, ResourceKind,
+};
 
 /// The rule is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -28,6 +30,7 @@ pub struct Rule {
     pub(crate) tables: Vec<NamePattern>,
     /// The exact names of pipes. Only rules that come from Kubernetes RBAC name pipes.
     pipes: Vec<String>,
+    only_kind: Option<ResourceKind>,
 }
 
 impl Rule {
@@ -46,6 +49,7 @@ impl Rule {
             streams: parse_names(streams)?,
             tables: parse_names(tables)?,
             pipes: Vec::new(),
+            only_kind: None,
         })
     }
 
@@ -56,7 +60,15 @@ impl Rule {
             streams: Vec::new(),
             tables: Vec::new(),
             pipes,
+            only_kind: None,
         })
+    }
+
+    /// Limits the rule to one kind, as in Kubernetes, where a permission for a stream does not cover its queues.
+    #[must_use]
+    pub fn only_for(mut self, kind: ResourceKind) -> Self {
+        self.only_kind = Some(kind);
+        self
     }
 
     pub(crate) fn has_action(&self, action: &str) -> bool {
@@ -72,6 +84,9 @@ impl Rule {
     }
 
     fn covers(&self, resource: &Resource) -> bool {
+        if self.only_kind.is_some_and(|kind| !resource.is(kind)) {
+            return false;
+        }
         let mut streams = self.streams.iter();
         match resource {
             Resource::AllStreams(_) => self.has_all_streams(),

@@ -45,7 +45,23 @@ pub enum Owner {
     None,
 }
 
+/// A kind of resource that has a resource policy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ResourceKind {
+    Stream,
+    Consumer,
+    Queue,
+}
+
 impl Resource {
+    pub(crate) fn is(&self, kind: ResourceKind) -> bool {
+        match kind {
+            ResourceKind::Stream => matches!(self, Self::Stream(_)),
+            ResourceKind::Consumer => matches!(self, Self::Consumer(_)),
+            ResourceKind::Queue => matches!(self, Self::Queue(_)),
+        }
+    }
+
     pub fn account(&self) -> AccountId {
         match self {
             Self::AllStreams(account)

@@ -108,7 +108,7 @@ async fn run_until_stop(options: &GatewayOptions) -> anyhow::Result<()> {
         options,
         admin,
         reach,
-        &gateway,
+        console_pages(options, &gateway, &catalog),
         certificate.clone(),
         &process,
     )
@@ -328,10 +328,13 @@ fn channels(options: &GatewayOptions, client: &Client, tasks: &Tasks) -> Arc<Cha
     Channels::new(pipes, options.limits.channel_freshness_min)
 }
 
-fn console_pages(options: &GatewayOptions, gateway: &Arc<Gateway>) -> AdminPages {
+fn console_pages(
+    options: &GatewayOptions,
+    gateway: &Arc<Gateway>,
+    catalog: &Arc<KubernetesCatalog>,
+) -> AdminPages {
     let reviews = TokenReviews {
-        namespace: options.cluster.namespace.clone(),
-        account: gateway.services.snapshot().account.id,
+        catalog: Arc::clone(catalog),
     };
     gateways::console(
         &options.listeners,
@@ -355,11 +358,10 @@ async fn serve_admin(
     options: &GatewayOptions,
     admin: Admin,
     reach: Arc<Reach>,
-    gateway: &Arc<Gateway>,
+    console: AdminPages,
     certificate: Option<Certificate>,
     process: &Process,
 ) -> anyhow::Result<()> {
-    let console = console_pages(options, gateway);
     let (plain, secure) = match options.console_tls_listen {
         Some(_) => (reach.page(), console),
         None => (console.merge(reach.page()), AdminPages::new()),

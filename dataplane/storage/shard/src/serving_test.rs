@@ -483,7 +483,7 @@ async fn a_throttled_record_takes_the_later_ones_of_its_key_with_it() {
     let cluster = cluster(limits).await;
     let shard = cluster.shard(0);
     cluster.create(&shard).await;
-    let large = "x".repeat(19);
+    let large = "x".repeat(18);
     let records = [("a", "1"), ("a", &large), ("b", "2"), ("a", "3")];
     let result = cluster.append_keyed(&shard, &records, 1, Attempt::First);
     assert_eq!(result.await.throttled, [1, 3]);

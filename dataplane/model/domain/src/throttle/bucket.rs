@@ -35,6 +35,16 @@ impl Bucket {
         Ok(())
     }
 
+    /// Takes an amount whatever the level is. What is missing becomes debt.
+    pub(super) fn overdraw(&mut self, now: Timestamp, amount: u64) {
+        self.fill(now);
+        self.level_thousandths = self.level_thousandths.saturating_sub(thousandths(amount));
+    }
+
+    pub(super) fn size(&self) -> u64 {
+        self.rate_per_sec
+    }
+
     /// Returns an amount that was taken for work that was not done.
     pub fn give_back(&mut self, amount: u64) {
         let level = self.level_thousandths.saturating_add(thousandths(amount));

@@ -7,16 +7,20 @@ use crate::quota::ShardLimits;
 /// A shard's limits for written bytes and records.
 #[derive(Clone, Debug)]
 pub struct WriteThrottle {
-    bytes: Option<Bucket>,
+    bytes: Option<WrittenBytes>,
     records: Option<Bucket>,
 }
 
 impl WriteThrottle {
     pub fn new(limits: &ShardLimits, now: Timestamp) -> Self {
-        let bucket = |rate: Option<u64>| rate.map(|rate| Bucket::new(rate, now));
         Self {
-            bytes: bucket(limits.write_bytes_per_sec),
-            records: bucket(limits.write_records_per_sec),
+            bytes: limits.write_bytes_per_sec.map(|rate| WrittenBytes {
+                small: Bucket::new(rate, now),
+                all: Bucket::new(rate, now),
+            }),
+            records: limits
+                .write_records_per_sec
+                .map(|rate| Bucket::new(rate, now)),
         }
     }
 
@@ -36,11 +40,36 @@ impl WriteThrottle {
 
     /// Refunds admitted records that were not written and will be sent again.
     pub fn give_back(&mut self, records: u64, bytes: u64) {
-        for (bucket, amount) in [(&mut self.records, records), (&mut self.bytes, bytes)] {
-            if let Some(bucket) = bucket {
-                bucket.give_back(amount);
-            }
+        if let Some(of_records) = &mut self.records {
+            of_records.give_back(records);
         }
+        if let Some(of_bytes) = &mut self.bytes {
+            of_bytes.small.give_back(bytes);
+            of_bytes.all.give_back(bytes);
+        }
+    }
+}
+
+/// The limit on bytes, with a burst capacity for large records: those that need a whole second of the limit, or more.
+///
+/// Other traffic keeps a bucket from ever being full, so a large record is admitted on credit. The capacity that small records
+/// leave unused repays the debt, and the next large record waits for that. Over time, both together stay within the limit.
+/// Source: <https://docs.aws.amazon.com/streams/latest/dev/large-records.html>
+#[derive(Clone, Debug)]
+struct WrittenBytes {
+    small: Bucket,
+    all: Bucket,
+}
+
+impl WrittenBytes {
+    fn take(&mut self, now: Timestamp, bytes: u64) -> Result<(), RetryAfter> {
+        if bytes < self.small.size() {
+            self.small.take(now, bytes)?;
+        } else {
+            self.all.check_debt(now)?;
+        }
+        self.all.overdraw(now, bytes);
+        Ok(())
     }
 }
 

@@ -33,18 +33,41 @@ fn a_shard_accepts_a_burst_of_1000_records_and_then_one_per_millisecond() {
 fn a_record_larger_than_the_bucket_is_accepted_and_causes_debt() {
     let mut throttle = WriteThrottle::new(&ShardLimits::aws(), at(0));
     assert_eq!(throttle.take(at(0), 10 * MIB), Ok(()));
-    // Nine seconds of debt, and one second for the next MiB.
-    assert_eq!(throttle.take(at(0), MIB), Err(retry(10_000)));
-    assert_eq!(throttle.take(at(9_999), MIB), Err(retry(1)));
-    assert_eq!(throttle.take(at(10_000), MIB), Ok(()));
+    assert_eq!(throttle.take(at(0), MIB), Err(retry(9_000)));
+    assert_eq!(throttle.take(at(8_999), MIB), Err(retry(1)));
+    assert_eq!(throttle.take(at(9_000), MIB), Ok(()));
+}
+
+#[test]
+fn an_idle_shard_accepts_a_large_record_among_small_ones_and_again_after_a_refund() {
+    for large in [MIB, MIB + 5, 2 * MIB, 10 * MIB] {
+        let mut throttle = WriteThrottle::new(&ShardLimits::aws(), at(0));
+        let batch = [64, 64, large, 64, 64];
+        for _ in 0..2 {
+            assert_eq!(batch.map(|bytes| throttle.take(at(0), bytes)), [Ok(()); 5]);
+            throttle.give_back(5, batch.iter().sum());
+        }
+    }
+}
+
+#[test]
+fn large_records_get_the_capacity_that_small_ones_leave() {
+    let mut throttle = WriteThrottle::new(&ShardLimits::aws(), at(0));
+    let mut large = 0;
+    for now in (0..100_000).step_by(100) {
+        assert_eq!(throttle.take(at(now), MIB * 8 / 100), Ok(()));
+        large += u64::from(throttle.take(at(now), 2 * MIB).is_ok());
+    }
+    // A fifth of 100 MiB, and one record on credit.
+    assert_eq!(large, 11);
 }
 
 #[test]
 fn a_refused_record_takes_nothing() {
     let mut throttle = WriteThrottle::new(&ShardLimits::aws(), at(0));
-    throttle.take(at(0), MIB).unwrap();
+    throttle.take(at(0), MIB - 1).unwrap();
     for _ in 0..2_000 {
-        assert!(throttle.take(at(0), 1).is_err());
+        assert!(throttle.take(at(0), 2).is_err());
     }
     // If refused records counted, one second would not be enough.
     for _ in 0..999 {

@@ -12,6 +12,9 @@ use bytes::BytesMut;
 
 use super::{put, render};
 
+/// In recordings of AWS, the newest record comes with a lag of 0 if it has just arrived, and with its age if it is seconds old.
+const FRESH_MILLIS: i64 = 1_000;
+
 /// Records of a response. `counted_bytes`, the size of data and partition keys, counts towards the read limit of the
 /// shard.
 pub(crate) struct Rendered {
@@ -75,19 +78,17 @@ pub(crate) fn show_misrouted(batch: &ReadBatch, rendered: &mut Rendered) {
     }
 }
 
-/// `MillisBehindLatest`: the age of the last record in `batch`, or 0 for an empty batch at the tip. If more records may
-/// follow, the value is never 0, because some consumers stop at 0.
+/// `MillisBehindLatest`: the age of the last record in `batch`. At the end of the shard it is 0, unless the batch ends with an old
+/// record. If more records may follow, the value is never 0, because some consumers stop at 0.
 pub(crate) fn millis_behind_latest(batch: &ReadBatch, now: Timestamp) -> i64 {
     let may_be_behind = batch.may_be_behind && !batch.is_at_end_of_closed();
     let has_more = !batch.is_at_end() || may_be_behind;
-    if batch.is_empty() && !has_more {
-        return 0;
-    }
     let last = batch
         .last_arrival()
         .unwrap_or(batch.high_watermark.last_arrival);
     let behind = i64::try_from(now.saturating_since(last).as_millis()).unwrap_or(i64::MAX);
-    behind.max(i64::from(has_more))
+    let is_caught_up = !has_more && (batch.is_empty() || behind < FRESH_MILLIS);
+    if is_caught_up { 0 } else { behind.max(1) }
 }
 
 /// The child shards of `parent`.

@@ -140,6 +140,13 @@ impl ServiceCall {
     }
 }
 
+/// The header `x-amz-crc32`, which every response of DynamoDB has. The SDK for Go logs a warning for each response without it.
+pub fn response_checksum(head: &Head<'_>, body: &[u8]) -> Option<u32> {
+    head.target?
+        .starts_with(DYNAMODB_TARGET)
+        .then(|| crc32fast::hash(body))
+}
+
 /// The response to a request that is signed for a service that this server does not answer.
 pub fn unknown_service(head: &Head<'_>, service: &str) -> Response {
     let message = format!(

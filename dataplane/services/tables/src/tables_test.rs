@@ -426,3 +426,21 @@ fn a_deeply_nested_unknown_member_costs_no_table() {
     }
     assert!(accepted > 0);
 }
+
+#[test]
+fn only_an_item_that_existed_has_old_attributes() {
+    let mut state = jobs(1 << 20);
+    for (id, operation, request) in [
+        ("a", "UpdateItem", key("a")),
+        (
+            "b",
+            "UpdateItem",
+            using(update("b", "SET worker = :v"), &text(1)),
+        ),
+        ("c", "PutItem", put("c", &json!({}))),
+    ] {
+        let request = with(request, &json!({ "ReturnValues": "ALL_OLD" }));
+        assert_eq!(state.ok(operation, &request), json!({}));
+        assert_eq!(state.ok(operation, &request)["Attributes"]["id"]["S"], id);
+    }
+}

@@ -310,7 +310,7 @@ async fn serve(gateway: Arc<Gateway>, request: Request<Body>, id: RequestId) -> 
     let mut summary = RequestSummary::default();
     let response = match gateway.process(&parts, &head, body, &mut summary).await {
         Ok((codec, output)) => respond::success(summary.action, codec, output),
-        Err(response) => respond::complete(response),
+        Err(response) => respond::complete(response, &head),
     };
     let took = started.elapsed();
     record(&gateway, &summary, response.status().as_u16(), took);

@@ -3,7 +3,7 @@
 use anabranch_domain::Timestamp;
 use anabranch_wire::protocol::{self, Head};
 use anabranch_wire::shapes::PutRecordsOutput;
-use anabranch_wire::{Action, Codec};
+use anabranch_wire::{Action, Codec, service};
 use axum::body::Body;
 use axum::http::header::{CONTENT_LENGTH, CONTENT_TYPE, DATE, HeaderName, HeaderValue};
 use axum::http::{Response, StatusCode};
@@ -15,6 +15,7 @@ use crate::operations;
 const REQUEST_ID: HeaderName = HeaderName::from_static("x-amzn-requestid");
 const EXTENDED_ID: HeaderName = HeaderName::from_static("x-amz-id-2");
 const ERROR_TYPE: HeaderName = HeaderName::from_static("x-amzn-errortype");
+const CHECKSUM: HeaderName = HeaderName::from_static("x-amz-crc32");
 const KEY_ORDER: HeaderName = HeaderName::from_static(PutRecordsOutput::KEY_ORDER_HEADER);
 /// Required in responses of Smithy RPC v2.
 const SMITHY_PROTOCOL: HeaderName = HeaderName::from_static("smithy-protocol");
@@ -51,7 +52,8 @@ pub(crate) fn success(
 }
 
 /// An error, or the response of another service.
-pub(crate) fn complete(complete: protocol::Response) -> Response<Body> {
+pub(crate) fn complete(complete: protocol::Response, head: &Head<'_>) -> Response<Body> {
+    let checksum = service::response_checksum(head, &complete.body);
     let length = HeaderValue::from(complete.body.len());
     let mut response = Response::new(Body::from(complete.body));
     *response.status_mut() =
@@ -63,6 +65,9 @@ pub(crate) fn complete(complete: protocol::Response) -> Response<Body> {
         if content_type == "application/cbor" {
             headers.insert(SMITHY_PROTOCOL, HeaderValue::from_static("rpc-v2-cbor"));
         }
+    }
+    if let Some(checksum) = checksum {
+        headers.insert(CHECKSUM, HeaderValue::from(checksum));
     }
     if let Some(error_type) = complete.error_type {
         headers.insert(ERROR_TYPE, HeaderValue::from_static(error_type));

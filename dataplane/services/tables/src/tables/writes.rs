@@ -72,11 +72,17 @@ impl Tables {
                     key.as_ref(),
                 )?;
                 check_update(&request, &stored_item(key.as_ref(), values)?)?;
-                self.store(
-                    &run(update_item::execute(storage, request))?,
-                    vec![key],
-                    values,
-                )
+                let is_new = key
+                    .as_ref()
+                    .is_some_and(|key| !values.contains_key(&key.stored));
+                let returned = request.return_values.as_deref().unwrap_or_default();
+                let returns_old_item = returned.eq_ignore_ascii_case("ALL_OLD");
+                let mut updated = run(update_item::execute(storage, request))?;
+                // The library returns the key of a new item as its old attributes.
+                if is_new && returns_old_item {
+                    updated.attributes = None;
+                }
+                self.store(&updated, vec![key], values)
             }
             TableOperation::DeleteItem => {
                 let request: delete_item::DeleteItemRequest = parse(body)?;

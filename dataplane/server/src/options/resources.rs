@@ -62,7 +62,7 @@ impl ResourceOptions {
 #[command(next_help_heading = "Resource limits of this process")]
 pub struct MemoryOptions {
     /// Memory of this process. Caches, queues and buffers get shares of it, unless their flags have other values than the
-    /// defaults [default: the limit of the container, or else 4GiB]
+    /// defaults [default: the limit of the container or the systemd unit, or else up to 4GiB]
     #[arg(long, value_name = "SIZE", env = "ANABRANCH_MEMORY_LIMIT", value_parser = memory_limit::parse)]
     pub memory_limit: Option<usize>,
 }

@@ -14,6 +14,7 @@ use anabranch_crds::Manifests;
 use anabranch_crds::pipe::PipeSource;
 use anabranch_pipes::{Connections, SourceClient, source_problem};
 use anabranch_status::shapes::{Consumer, ConsumerKind, Pipe};
+use anabranch_user_files::read_text;
 use anabranch_wire::Timestamp;
 use anabranch_wire::pipe_state::MirrorProgress;
 use anabranch_wire::shapes::StreamDescriptionSummary;
@@ -27,6 +28,8 @@ use super::{WatchArgs, list, reset_stopped};
 use crate::pipe::wait::{rejected_records, wait_for_mirror};
 use crate::table::counted;
 
+/// Has room for 20,000 indented leases of 1,500 characters in UTF-16.
+const LEASES_BYTES_MAX: u64 = 64 << 20;
 const MARGIN_MILLIS: i64 = MirrorProgress::IMPORT_MARGIN_MILLIS;
 /// The largest accepted difference between the clocks of the two servers.
 const SKEW_MAX_MILLIS: i64 = MARGIN_MILLIS / 2;
@@ -204,7 +207,7 @@ async fn read_source(
 }
 
 fn read_leases(file: &Path, arn: &str) -> anyhow::Result<Leases> {
-    let scan: Value = serde_json::from_slice(&std::fs::read(file)?)
+    let scan: Value = serde_json::from_str(&read_text(file, LEASES_BYTES_MAX)?)
         .context("not the JSON of `aws dynamodb scan`")?;
     Leases::of_scan(&scan, arn)
 }

@@ -15,8 +15,11 @@ use anabranch_pipes_records::{DeliveryError, shorten};
 use async_trait::async_trait;
 use iceberg::io::{S3_ACCESS_KEY_ID, S3_SECRET_ACCESS_KEY, S3_SESSION_TOKEN};
 use iceberg::{Error, ErrorKind};
-use iceberg_catalog_rest::{AuthManager, AuthSession, HttpClient, HttpRequest, RestCatalogBuilder};
-use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderName};
+use iceberg_catalog_rest::{
+    AuthManager, AuthSession, HttpClient, HttpRequest, NoopAuthManager, OAuth2Manager,
+    RestCatalogBuilder,
+};
+use reqwest::header::AUTHORIZATION;
 use serde_json::Value;
 
 use super::client::CONNECT_TIMEOUT;
@@ -24,10 +27,12 @@ use super::http::sensitive_header;
 use super::redirect::is_followed;
 use super::s3::{keys_in, region_in};
 use super::tls::Verification;
+use super::vended_keys::{VendedKeys, headers_in};
 use super::{AwsSigner, Connector, S3Stores, connection_failure, misconfigured};
 
 /// The header that asks the catalog for temporary credentials for the object store.
 const ACCESS_DELEGATION: &str = "header.X-Iceberg-Access-Delegation";
+const AUTH_TYPE: &str = "rest.auth.type";
 /// How long the catalog may take to respond.
 const TIMEOUT: Duration = Duration::from_mins(1);
 /// The lifetime of a token without `expires_in`.
@@ -41,6 +46,7 @@ pub(crate) struct IcebergConnection {
     pub properties: Properties,
     pub stores: S3Stores,
     pub token: CatalogToken,
+    pub vended: VendedKeys,
 }
 
 /// The OAuth token of a catalog, if it uses one.
@@ -93,7 +99,6 @@ impl Connector<'_> {
             .timeout(TIMEOUT)
             .build()
             .map_err(|error| misconfigured(with_causes(&error)))?;
-        let mut builder = RestCatalogBuilder::default().with_client(client);
 
         let keys = settings.aws_credentials.as_deref();
         let region = region_in(&properties);
@@ -103,24 +108,50 @@ impl Connector<'_> {
         };
 
         let token = CatalogToken(Arc::new(Renewing::default()));
+        let manager = self.auth_manager(settings, &properties, &token)?;
+        let vended = VendedKeys::new(client.clone(), manager);
+        Ok(IcebergConnection {
+            builder: RestCatalogBuilder::default()
+                .with_client(client)
+                .with_auth_manager(vended.clone()),
+            stores: S3Stores::new(tls, identity)?,
+            properties,
+            token,
+            vended,
+        })
+    }
+
+    fn auth_manager(
+        &self,
+        settings: &IcebergTarget,
+        properties: &Properties,
+        token: &CatalogToken,
+    ) -> Result<Arc<dyn AuthManager>, DeliveryError> {
+        let has = |name: &str| properties.contains_key(name);
         let is = |name: &str, value: &str| {
             properties
                 .get(name)
                 .is_some_and(|set| set.eq_ignore_ascii_case(value))
         };
-        if is("rest.auth.type", "sigv4") || is("rest.sigv4-enabled", "true") {
-            builder =
-                builder.with_auth_manager(Signatures(self.catalog_signer(&properties, keys)?));
-        } else if properties.contains_key("credential") && !is("rest.auth.type", "none") {
-            builder = builder.with_auth_manager(token.clone());
+        if is(AUTH_TYPE, "sigv4") || is("rest.sigv4-enabled", "true") {
+            let signer = self.catalog_signer(properties, settings.aws_credentials.as_deref())?;
+            Ok(Arc::new(Signatures(signer)))
+        } else if is(AUTH_TYPE, "none")
+            || ![AUTH_TYPE, "credential", "token", "oauth2-server-uri"]
+                .into_iter()
+                .any(has)
+        {
+            Ok(Arc::new(NoopAuthManager))
+        } else if has("credential") {
+            Ok(Arc::new(token.clone()))
+        } else if is(AUTH_TYPE, "oauth2") || !has(AUTH_TYPE) {
+            let endpoint = format!("{}/v1/oauth/tokens", settings.catalog);
+            Ok(Arc::new(OAuth2Manager::new(endpoint)))
+        } else {
+            Err(misconfigured(
+                "rest.auth.type must be none, oauth2 or sigv4",
+            ))
         }
-
-        Ok(IcebergConnection {
-            builder,
-            stores: S3Stores::new(tls, identity)?,
-            properties,
-            token,
-        })
     }
 
     fn catalog_signer(
@@ -247,13 +278,7 @@ impl OAuthSession {
             form.extend(self.property(name).map(|value| (name, value)));
         }
 
-        let mut headers = HeaderMap::new();
-        for (name, value) in &self.properties {
-            if let Some(Ok(header)) = name.strip_prefix("header.").map(HeaderName::try_from) {
-                headers.insert(header, sensitive_header(name, value)?);
-            }
-        }
-
+        let headers = headers_in(&self.properties)?;
         let default = format!(
             "{}/v1/oauth/tokens",
             self.property("uri").unwrap_or_default()

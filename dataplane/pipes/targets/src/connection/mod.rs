@@ -17,6 +17,7 @@ mod secret_mask;
 mod secrets_in_errors;
 mod source;
 mod tls;
+mod vended_keys;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -39,6 +40,7 @@ pub use self::secret_mask::SecretMask;
 pub(crate) use self::secrets_in_errors::{without_catalog_details, without_signed_request};
 pub use self::source::{SourceClient, source_problem};
 pub(crate) use self::tls::connection_failure;
+pub(crate) use self::vended_keys::VendedKeys;
 pub(crate) use anabranch_aws::{aws_endpoint, cause, is_aws_region};
 
 /// What the connections of all pipes take from the process.

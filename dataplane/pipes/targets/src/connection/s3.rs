@@ -46,6 +46,8 @@ struct Address<'a> {
     region: &'a str,
     endpoint: Option<&'a str>,
     expected_owner: Option<&'a str>,
+    /// The header `x-amz-server-side-encryption`.
+    encryption: Option<&'a str>,
     kms_key: Option<&'a str>,
 }
 
@@ -64,6 +66,7 @@ impl Connector<'_> {
             region: &location.region,
             endpoint: location.endpoint.as_deref(),
             expected_owner: location.expected_owner.as_deref(),
+            encryption: None,
             kms_key: location.kms_key.as_deref(),
         };
         let credentials = self.aws(location.credentials.as_deref(), address.region)?;
@@ -122,12 +125,22 @@ impl S3Stores {
         let names = [S3_ACCESS_KEY_ID, S3_SECRET_ACCESS_KEY, S3_SESSION_TOKEN];
         let credentials = keys_in(properties, names).unwrap_or(identity);
         let property = |name| properties.get(name).map(String::as_str);
-        let uses_kms = property(S3_SSE_TYPE).is_some_and(|kind| kind.eq_ignore_ascii_case("kms"));
+        let encryption = match property(S3_SSE_TYPE)
+            .map(str::to_ascii_lowercase)
+            .as_deref()
+        {
+            Some("s3") => Some("AES256"),
+            Some("kms") => Some("aws:kms"),
+            Some("dsse-kms") => Some("aws:kms:dsse"),
+            _ => None,
+        };
+        let uses_kms = encryption.is_some_and(|kind| kind.starts_with("aws:kms"));
         let address = Address {
             bucket,
             region: region_in(properties),
             endpoint: property(S3_ENDPOINT),
             expected_owner: None,
+            encryption,
             kms_key: property(S3_SSE_KEY).filter(|_| uses_kms),
         };
         store(&address, credentials, transport)
@@ -193,6 +206,12 @@ fn store(
     }
     if let Some(key) = address.kms_key {
         builder = builder.with_sse_kms_encryption(key);
+    }
+    if let Some(kind) = address.encryption {
+        let setting = "aws_server_side_encryption"
+            .parse()
+            .expect("object_store documents this setting");
+        builder = builder.with_config(setting, kind);
     }
     if let Some(endpoint) = address.endpoint {
         let url = Url::parse(endpoint)

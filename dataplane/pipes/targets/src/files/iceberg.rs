@@ -58,15 +58,15 @@ impl IcebergTable {
         let name = &settings.table;
         let failed = |error| failure(name, &error);
         let connection = connector.iceberg(settings)?;
-        let stores = connection.stores;
+        let table = TableIdent::from_strs(name.split('.')).map_err(failed)?;
+        let factory = S3StorageFactory::new(connection.stores, connection.vended, table.clone());
         let catalog = connection
             .builder
-            .with_storage_factory(Arc::new(S3StorageFactory { stores }))
+            .with_storage_factory(Arc::new(factory))
             .load("anabranch", connection.properties)
             .await
             .map_err(failed)?;
 
-        let table = TableIdent::from_strs(name.split('.')).map_err(failed)?;
         let creation = settings.create.as_ref().map(Creation::new).transpose()?;
         let columns = if let Some(creation) = &creation {
             columns(&creation.schema, &pipe.mapping, Some(creation))?

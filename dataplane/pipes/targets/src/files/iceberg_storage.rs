@@ -10,23 +10,39 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::BoxStream;
 use iceberg::io::{
-    FileMetadata, FileRead, FileWrite, InputFile, OutputFile, Storage, StorageConfig,
-    StorageFactory,
+    FileMetadata, FileRead, FileWrite, InputFile, OutputFile, S3_ACCESS_KEY_ID, Storage,
+    StorageConfig, StorageFactory,
 };
-use iceberg::{Error, ErrorKind, Result};
+use iceberg::{Error, ErrorKind, Result, TableIdent};
+use iceberg_catalog_rest::StorageCredential;
 use object_store::aws::AmazonS3;
 use object_store::path::Path;
 use object_store::{ObjectStore as _, ObjectStoreExt as _, PutPayload};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use tokio::sync::OnceCell;
 
-use crate::connection::{S3Stores, s3_failure};
+use crate::connection::{S3Stores, VendedKeys, s3_failure};
 
 /// Opens the store with the properties of the catalog.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct S3StorageFactory {
     #[serde(skip)]
-    pub(super) stores: S3Stores,
+    stores: S3Stores,
+    /// Is optional only for `#[serde(skip)]`.
+    #[serde(skip)]
+    catalog: Option<VendedKeys>,
+    table: TableIdent,
+}
+
+impl S3StorageFactory {
+    pub(super) fn new(stores: S3Stores, catalog: VendedKeys, table: TableIdent) -> Self {
+        Self {
+            stores,
+            catalog: Some(catalog),
+            table,
+        }
+    }
 }
 
 #[typetag::serde]
@@ -34,7 +50,8 @@ impl StorageFactory for S3StorageFactory {
     fn build(&self, config: &StorageConfig) -> Result<Arc<dyn Storage>> {
         Ok(Arc::new(S3Storage {
             properties: config.props().clone(),
-            stores: self.stores.clone(),
+            factory: self.clone(),
+            vended: Arc::default(),
             buckets: Arc::default(),
         }))
     }
@@ -43,15 +60,35 @@ impl StorageFactory for S3StorageFactory {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct S3Storage {
     properties: HashMap<String, String>,
+    factory: S3StorageFactory,
+    /// Each load of the table makes a new storage, so these keys are no older than a batch.
     #[serde(skip)]
-    stores: S3Stores,
+    vended: Arc<OnceCell<Vec<StorageCredential>>>,
+    /// By the name of the bucket and the prefix of its vended keys.
     #[serde(skip)]
     buckets: Arc<Mutex<HashMap<String, Arc<AmazonS3>>>>,
 }
 
 impl S3Storage {
+    /// The catalog's keys with the longest prefix of `address`. Keys in the properties save the request.
+    async fn vended_for(&self, address: &str) -> Result<Option<&StorageCredential>> {
+        let needs_keys = !self.properties.contains_key(S3_ACCESS_KEY_ID);
+        let Some(catalog) = self.factory.catalog.as_ref().filter(|_| needs_keys) else {
+            return Ok(None);
+        };
+        let vended = self
+            .vended
+            .get_or_try_init(|| catalog.of(&self.factory.table))
+            .await
+            .map_err(unusable)?;
+        Ok(vended
+            .iter()
+            .filter(|keys| address.starts_with(&keys.prefix))
+            .max_by_key(|keys| keys.prefix.len()))
+    }
+
     /// Finds the object with an address such as `s3://bucket/path`.
-    fn locate(&self, address: &str) -> Result<Object> {
+    async fn locate(&self, address: &str) -> Result<Object> {
         let schemes = ["s3://", "s3a://", "s3n://"];
         let path = schemes
             .iter()
@@ -61,13 +98,19 @@ impl S3Storage {
                 format!("{address} is not in S3, which is the only store that pipes write to");
             Error::new(ErrorKind::FeatureUnsupported, message)
         })?;
+        let vended = self.vended_for(address).await?;
+        let name = format!(
+            "{bucket} {}",
+            vended.map_or("", |keys| keys.prefix.as_str())
+        );
         let mut buckets = self.buckets.lock();
-        if !buckets.contains_key(bucket) {
-            let store = self.stores.open(bucket, &self.properties);
-            let store = Arc::new(store.map_err(unusable)?);
-            buckets.insert(bucket.to_owned(), store);
+        if !buckets.contains_key(&name) {
+            let mut properties = vended.map(|keys| keys.config.clone()).unwrap_or_default();
+            properties.extend(self.properties.clone());
+            let store = self.factory.stores.open(bucket, &properties);
+            buckets.insert(name.clone(), Arc::new(store.map_err(unusable)?));
         }
-        let store = Arc::clone(&buckets[bucket]);
+        let store = Arc::clone(&buckets[&name]);
         // The address is the key as it is. `Path::from` would escape it again.
         let path = Path::parse(path).unwrap_or_else(|_| Path::from(path));
         Ok(Object { store, path })
@@ -88,7 +131,7 @@ fn unusable(error: DeliveryError) -> Error {
 #[typetag::serde]
 impl Storage for S3Storage {
     async fn exists(&self, path: &str) -> Result<bool> {
-        let Object { store, path } = self.locate(path)?;
+        let Object { store, path } = self.locate(path).await?;
         match store.head(&path).await {
             Ok(_) => Ok(true),
             Err(object_store::Error::NotFound { .. }) => Ok(false),
@@ -97,29 +140,29 @@ impl Storage for S3Storage {
     }
 
     async fn metadata(&self, path: &str) -> Result<FileMetadata> {
-        let Object { store, path } = self.locate(path)?;
+        let Object { store, path } = self.locate(path).await?;
         let found = store.head(&path).await.map_err(failed)?;
         Ok(FileMetadata { size: found.size })
     }
 
     async fn read(&self, path: &str) -> Result<Bytes> {
-        let Object { store, path } = self.locate(path)?;
+        let Object { store, path } = self.locate(path).await?;
         let found = store.get(&path).await.map_err(failed)?;
         found.bytes().await.map_err(failed)
     }
 
     async fn reader(&self, path: &str) -> Result<Box<dyn FileRead>> {
-        Ok(Box::new(self.locate(path)?))
+        Ok(Box::new(self.locate(path).await?))
     }
 
     async fn write(&self, path: &str, content: Bytes) -> Result<()> {
-        let Object { store, path } = self.locate(path)?;
+        let Object { store, path } = self.locate(path).await?;
         let written = store.put(&path, PutPayload::from(content)).await;
         written.map(drop).map_err(failed)
     }
 
     async fn writer(&self, path: &str) -> Result<Box<dyn FileWrite>> {
-        let Object { store, path } = self.locate(path)?;
+        let Object { store, path } = self.locate(path).await?;
         Ok(Box::new(Writer {
             store,
             path,
@@ -128,12 +171,12 @@ impl Storage for S3Storage {
     }
 
     async fn delete(&self, path: &str) -> Result<()> {
-        let Object { store, path } = self.locate(path)?;
+        let Object { store, path } = self.locate(path).await?;
         store.delete(&path).await.map_err(failed)
     }
 
     async fn delete_prefix(&self, path: &str) -> Result<()> {
-        let Object { store, path } = self.locate(path)?;
+        let Object { store, path } = self.locate(path).await?;
         let mut files = store.list(Some(&path));
         while let Some(file) = files.next().await {
             let file = file.map_err(failed)?;

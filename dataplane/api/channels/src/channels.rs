@@ -123,13 +123,19 @@ impl Channels {
         let pipe = manifest.build()?;
         let mut channel = Channel::new(id, settings, pipe);
         channel.set_freshness(freshness_secs);
-        self.insert(account, &channel).await?;
+        self.insert(account, stream, &channel).await?;
         Ok(channel)
     }
 
     /// Stores a new channel, unless its name is taken or its stream has a channel of the same kind.
-    async fn insert(&self, account: &Account, channel: &Channel) -> Result<(), ApiError> {
+    async fn insert(
+        &self,
+        account: &Account,
+        source: &Stream,
+        channel: &Channel,
+    ) -> Result<(), ApiError> {
         let name = &channel.settings.name;
+        let stream_arn = account.stream_arn(&source.name);
         let account = account.id;
         let exists = || {
             let message = format!("Channel {name} under account {account} already exists.");
@@ -149,7 +155,8 @@ impl Channels {
             .any(|other| other.stream() == stream && other.settings.destination.kind() == kind)
         {
             let message = format!(
-                "Stream {stream} under account {account} already has a channel to {kind}. Limit: 1."
+                "This request exceeds the limit on the number of channels with destination type {kind} that can be associated with \
+                 stream {stream_arn}. Limit: 1."
             );
             return Err(ApiError::new(ErrorKind::LimitExceededException, message));
         }
@@ -213,7 +220,9 @@ impl Channels {
 fn check_stream(account: &Account, stream: &Stream) -> Result<(), ApiError> {
     let subject = format!("Stream {} under account {}", stream.name, account.id);
     if stream.mode != StreamMode::OnDemand {
-        let message = format!("{subject} is in Provisioned mode. Channels require On-Demand mode.");
+        let message = format!(
+            "Request is invalid. {subject} is in Provisioned mode. Please enable On-demand mode to use this feature."
+        );
         return Err(validation(message));
     }
     let key = stream.encryption.as_ref();
@@ -231,7 +240,9 @@ fn check_stream(account: &Account, stream: &Stream) -> Result<(), ApiError> {
 }
 
 pub fn not_found(arn: &str) -> ApiError {
-    let message = format!("Channel {arn} not found.");
+    let id = arn.split_once(":channel/").map_or(arn, |(_, id)| id);
+    let account = arn.split(':').nth(4).unwrap_or_default();
+    let message = format!("Channel {id} under account {account} not found.");
     ApiError::new(ErrorKind::ResourceNotFoundException, message)
 }
 

@@ -1,6 +1,6 @@
 //! The rules of `CreateChannel` and `UpdateChannel` that the service model does not have, and the defaults. Pure.
 //!
-//! The error messages are our own, because those of AWS were not recorded.
+//! The error messages are those of AWS where a recording has them.
 
 use anabranch_crds::pipe::{Compression, KeyTemplate};
 use anabranch_wire::ApiError;
@@ -44,7 +44,7 @@ pub(crate) fn validate(
     freshness_min: i32,
 ) -> Result<ValidRequest, ApiError> {
     let [stream] = input.stream_configuration_list.as_slice() else {
-        let message = "StreamConfigurationList must contain exactly one stream.";
+        let message = "StreamConfigurationList should contain exactly 1 stream.";
         return Err(validation(message));
     };
     let records = &stream.record_configuration;
@@ -150,7 +150,7 @@ fn table(
     let has_schema = records.gsr_schema_arn.is_some();
     require(has_schema, "A table requires GSRSchemaARN.")?;
     let [table] = given.s3_tables_configuration_list.as_slice() else {
-        let message = "S3TablesConfigurationList must contain exactly one table.";
+        let message = "S3TablesConfigurationList should contain exactly 1 table configuration.";
         return Err(validation(message));
     };
     let partitions = table.partition_spec.as_ref();
@@ -185,7 +185,7 @@ fn freshness(seconds: i32, min: i32) -> Result<i32, ApiError> {
         return Ok(seconds);
     }
     Err(validation(format!(
-        "DataFreshnessInSeconds must be between {min} and {max}, but is {seconds}."
+        "DataFreshnessInSeconds must be between {min} and {max}."
     )))
 }
 
@@ -196,13 +196,13 @@ pub(crate) fn key_template(
     compression: Compression,
 ) -> Result<String, ApiError> {
     let invalid = |reason| validation(format!("OutputKeyTemplate is not valid: {reason}."));
-    if template.contains("..") {
-        return Err(invalid("it must not have two periods in a row"));
-    }
     let filled = template
         .replace("!{channel-name}", names.channel)
         .replace("!{channel-id}", names.channel_id)
         .replace("!{stream-name}", names.stream);
+    if let Some(fault) = recorded_fault(template) {
+        return Err(validation(format!("OutputKeyTemplate {fault}")));
+    }
     let has_extension = KeyTemplate::parse(&filled)
         .map_err(invalid)?
         .has_extension();
@@ -210,6 +210,31 @@ pub(crate) fn key_template(
         return Err(invalid("with compression, it must end with !{extension}"));
     }
     Ok(filled)
+}
+
+/// The faults of a template for which the words of AWS are known.
+fn recorded_fault(template: &str) -> Option<String> {
+    if template.contains("..")
+        || template.starts_with('/')
+        || template.split('/').any(|it| it == ".")
+    {
+        return Some(
+            "must not contain consecutive periods, period-only path segments, or start with /"
+                .to_owned(),
+        );
+    }
+    if template.contains("//") {
+        return Some("must not contain consecutive slashes (//)".to_owned());
+    }
+    template.split("!{").skip(1).find_map(|piece| {
+        let Some((name, _)) = piece.split_once('}') else {
+            return Some("contains an unclosed variable placeholder".to_owned());
+        };
+        let variable = format!("!{{{name}}}");
+        let is_valid = matches!(name, "channel-name" | "channel-id" | "stream-name")
+            || KeyTemplate::parse(&variable).is_ok();
+        (!is_valid).then(|| format!("contains invalid variable: {variable}"))
+    })
 }
 
 /// Applies an `UpdateChannel` request to `channel`.

@@ -10,6 +10,7 @@ mod path;
 use display::DisplayValue;
 use path::Path;
 
+use crate::action::Action;
 use crate::error::{ApiError, ErrorKind};
 use crate::schema::{Length, ListRules, MapRules, Range, Shape, StringRules, Structure, kinesis};
 use crate::shapes::PUT_RECORDS_REQUEST_ENTRY_LIST;
@@ -55,6 +56,8 @@ impl Bounds {
 pub struct Violations {
     texts: Vec<String>,
     bounds: Bounds,
+    /// AWS does not repeat the values of its newer operations.
+    omits_values: bool,
 }
 
 impl Default for Violations {
@@ -62,6 +65,7 @@ impl Default for Violations {
         Self {
             texts: Vec::new(),
             bounds: Bounds::AWS,
+            omits_values: false,
         }
     }
 }
@@ -124,21 +128,27 @@ impl Violations {
         value: &WireValue<'_>,
         constraint: impl std::fmt::Display,
     ) {
-        self.push(DisplayValue(value), path, constraint);
+        if self.omits_values && !matches!(value, WireValue::Absent) {
+            self.push("", path, constraint);
+        } else {
+            self.push(DisplayValue(value), path, constraint);
+        }
     }
 }
 
 /// Checks the members of a request against its table.
 pub(crate) fn check(
-    table: &Structure,
+    action: Action,
     members: &WireValue<'_>,
     bounds: Bounds,
 ) -> Result<(), ApiError> {
     let mut violations = Violations {
         bounds,
+        omits_values: action.is_channel()
+            || action == Action::UpdateStreamRecordDistributionStrategy,
         ..Violations::new()
     };
-    check_structure(table, members, None, &mut violations);
+    check_structure(action.input_structure(), members, None, &mut violations);
     violations.into_result()
 }
 

@@ -32,7 +32,7 @@ pub fn decode_within(
         TypedDecodeError::Malformed => MALFORMED,
         TypedDecodeError::WrongType(text) => ApiError::new(ErrorKind::SerializationException, text),
     })?;
-    constraint::check(table, &members, bounds)?;
+    constraint::check(action, &members, bounds)?;
     Request::from_wire(action, members, body)
         .map_err(|SchemaMismatch| ApiError::bare(ErrorKind::InternalFailure))
 }

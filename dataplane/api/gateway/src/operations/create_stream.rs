@@ -41,17 +41,23 @@ fn validate(input: &CreateStreamInput) -> Result<Requested, ApiError> {
             "Stream names that begin with {INTERNAL_PREFIX} are reserved for Anabranch: choose another name."
         )));
     }
+    let record_distribution = input
+        .record_distribution_strategy
+        .as_deref()
+        .map(parse::record_distribution)
+        .transpose()?;
+    if mode == StreamMode::Provisioned && record_distribution == Some(RecordDistribution::Auto) {
+        return Err(errors::invalid_argument(
+            "RecordDistributionStrategy can only be set for On-Demand streams",
+        ));
+    }
     Ok(Requested {
         name,
         mode,
         shard_count: input.shard_count.map(parse::count).transpose()?,
         warm_throughput_mibps: input.warm_throughput_mibps.map(parse::count).transpose()?,
         max_record_size_kib: input.max_record_size_in_kib.map(parse::count).transpose()?,
-        record_distribution: input
-            .record_distribution_strategy
-            .as_deref()
-            .map(parse::record_distribution)
-            .transpose()?,
+        record_distribution,
     })
 }
 

@@ -52,6 +52,7 @@ fn validate(
     let places = (0..).map(RecordPlace::InBatch);
     let sizes = input.records.iter().map(|entry| &entry.data);
     put::check_sizes(stream, places.zip(sizes))?;
+    put::check_keys(stream, &input.records)?;
     let mut request_bytes = 0;
     let mut records = Vec::with_capacity(input.records.len());
     for (place, entry) in input.records.into_iter().enumerate() {

@@ -20,9 +20,9 @@ fn validate(input: &PutResourcePolicyInput) -> Result<(), ApiError> {
     });
     match checked {
         Ok(()) => Ok(()),
-        Err(reason @ (InvalidPolicy::NotJson | InvalidPolicy::Form(_))) => {
-            Err(errors::invalid_argument(reason.to_string()))
-        }
+        Err(reason @ (InvalidPolicy::NotJson | InvalidPolicy::Form(_))) => Err(
+            errors::invalid_argument(format!("Policy validation error: {reason}")),
+        ),
         Err(reason) => Err(errors::invalid_argument(format!(
             "Invalid resource policy: {reason}"
         ))),

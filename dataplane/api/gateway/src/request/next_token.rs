@@ -10,7 +10,6 @@ use anabranch_wire::{Action, ApiError, ErrorKind};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::errors;
 use super::shard_iterators::java_date;
 use crate::services::Services;
 
@@ -49,8 +48,11 @@ pub(crate) fn open<T: DeserializeOwned>(
     kind: TokenKind,
     text: &str,
 ) -> Result<T, ApiError> {
-    let content = services.token_key.open(kind, text).map_err(|_| invalid())?;
-    let content: TokenContent<T> = serde_json::from_slice(&content).map_err(|_| invalid())?;
+    let content = services
+        .token_key
+        .open(kind, text)
+        .map_err(|_| invalid(kind))?;
+    let content: TokenContent<T> = serde_json::from_slice(&content).map_err(|_| invalid(kind))?;
     let expires = Timestamp::from_millis(content.issued_ms).plus(TOKEN_LIFETIME);
     if services.now() > expires {
         return Err(expired(kind, expires));
@@ -80,6 +82,10 @@ fn expired(kind: TokenKind, expires: Timestamp) -> ApiError {
     )
 }
 
-fn invalid() -> ApiError {
-    errors::invalid_argument("Invalid NextToken.")
+fn invalid(kind: TokenKind) -> ApiError {
+    let error = match kind {
+        TokenKind::ListChannels => ErrorKind::ValidationException,
+        _ => ErrorKind::InvalidArgumentException,
+    };
+    ApiError::new(error, "Invalid NextToken.")
 }

@@ -7,6 +7,7 @@ use anabranch_domain::{AccountId, HashKey, Record, ShardId};
 use anabranch_status::misrouted::Producer;
 use anabranch_store::entry::RecordKey;
 use anabranch_wire::constraint::Violations;
+use anabranch_wire::shapes::PutRecordsRequestEntry;
 use anabranch_wire::{Action, ApiError, Blob, ErrorKind, Text};
 use bytestring::ByteString;
 
@@ -69,6 +70,22 @@ pub(crate) fn check_sizes<'a>(
     for (place, data) in records {
         if data.0.len() > limit {
             violations.too_long_blob(&member_path(place, "data"), limit);
+        }
+    }
+    violations.into_result()
+}
+
+/// Names all records of a batch that lack a key which the stream requires.
+pub(crate) fn check_keys(
+    stream: &Stream,
+    records: &[PutRecordsRequestEntry],
+) -> Result<(), ApiError> {
+    let mut violations = Violations::new();
+    if stream.record_distribution == RecordDistribution::UserPartitionKey {
+        for (index, record) in records.iter().enumerate() {
+            if record.partition_key.is_none() && record.explicit_hash_key.is_none() {
+                violations.missing(&member_path(RecordPlace::InBatch(index), "partitionKey"));
+            }
         }
     }
     violations.into_result()

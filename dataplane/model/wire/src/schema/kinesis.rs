@@ -25,10 +25,8 @@ pub(crate) static CONSUMER_STATUS: Shape = Shape::one_of(&["CREATING", "DELETING
 pub(crate) static ENCRYPTION_TYPE: Shape = Shape::one_of(&["KMS", "NONE"]);
 pub(crate) static ERROR_CODE: Shape = Shape::TEXT;
 pub(crate) static ERROR_MESSAGE: Shape = Shape::TEXT;
-pub(crate) static HASH_KEY: Shape = Shape::matching(
-    Length::ANY,
-    Pattern::displayed_as(r"^(0|([1-9]\d{0,38}))$", r"0|([1-9]\d{0,38})"),
-);
+pub(crate) static HASH_KEY: Shape =
+    Shape::matching(Length::ANY, Pattern::new(r"^(0|([1-9]\d{0,38}))$"));
 pub(crate) static KEY_ID: Shape = Shape::text(1, 2048);
 pub(crate) static METRICS_NAME: Shape = Shape::one_of(&[
     "ALL",

@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 use super::assert_violations;
 
 const NAME_PATTERN: &str = "Member must satisfy regular expression pattern: [a-zA-Z0-9_.-]+";
-const HASH_KEY_PATTERN: &str = r"Member must satisfy regular expression pattern: 0|([1-9]\d{0,38})";
+const HASH_KEY_PATTERN: &str =
+    r"Member must satisfy regular expression pattern: ^(0|([1-9]\d{0,38}))$";
 const NUMBER_PATTERN: &str = r"Member must satisfy regular expression pattern: 0|([1-9]\d{0,128})";
 const ITERATOR_TYPES: &str = "Member must satisfy enum value set: [AFTER_SEQUENCE_NUMBER, LATEST, AT_TIMESTAMP, AT_SEQUENCE_NUMBER, TRIM_HORIZON]";
 

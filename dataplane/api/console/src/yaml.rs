@@ -13,6 +13,8 @@ use serde_json::Value;
 use crate::api::{refused, succeeded};
 
 const BODY_BYTES_MAX: usize = 256 << 10;
+/// A few aliases can stand for more values than a gateway has memory for.
+const VALUES_MAX: usize = 100_000;
 
 /// Takes the YAML as a JSON string, and returns the list of its documents.
 pub(crate) async fn read(
@@ -20,32 +22,49 @@ pub(crate) async fn read(
     headers: HeaderMap,
     body: Bytes,
 ) -> Response {
-    match state.caller(&headers).await {
-        Ok(Some(_)) => {}
+    let caller = match state.caller(&headers).await {
+        Ok(Some(caller)) => caller,
         Ok(None) => return StatusCode::UNAUTHORIZED.into_response(),
         Err(error) => return refused(&error),
-    }
-    let invalid =
-        |message: String| refused(&ApiError::new(ErrorKind::ValidationException, message));
-    if body.len() > BODY_BYTES_MAX {
-        let kibibytes = BODY_BYTES_MAX >> 10;
-        return invalid(format!(
-            "The manifest has more than {kibibytes} KiB: use `anabranch apply -f FILE`."
-        ));
-    }
-    let Ok(text) = serde_json::from_slice::<String>(&body) else {
-        return invalid("Send the YAML as a JSON string.".to_owned());
     };
-    match documents(&text) {
-        Ok(documents) => succeeded(&headers, Value::Array(documents).to_string().into()),
-        Err(error) => invalid(format!("The manifest is not valid YAML: {error}")),
+    if body.len() > BODY_BYTES_MAX {
+        return refused(&too_large(&format!("{} KiB", BODY_BYTES_MAX >> 10)));
+    }
+    // With aliases, a short text needs as much memory as the longest.
+    let calls = &state.console.gateway.services.long_calls;
+    match calls
+        .run(&caller, BODY_BYTES_MAX, async move { to_json(&body) })
+        .await
+    {
+        Ok(json) => succeeded(&headers, json),
+        Err(error) => refused(&error),
     }
 }
 
-fn documents(text: &str) -> Result<Vec<Value>, YamlError> {
-    let yaml = Yaml::new(text)?;
-    yaml.documents()
+fn to_json(body: &[u8]) -> Result<Bytes, ApiError> {
+    let text: String =
+        serde_json::from_slice(body).map_err(|_| invalid("Send the YAML as a JSON string."))?;
+    let not_yaml = |error: YamlError| invalid(format!("The manifest is not valid YAML: {error}"));
+    let yaml = Yaml::new(&text).map_err(not_yaml)?;
+    if yaml.value_count() > VALUES_MAX {
+        return Err(too_large(&format!("{VALUES_MAX} values")));
+    }
+    let documents: Result<Vec<Value>, YamlError> = yaml
+        .documents()
         .filter(|document| !document.as_ref().is_ok_and(Document::is_empty))
         .map(|document| document?.to_json())
-        .collect()
+        .collect();
+    Ok(Value::Array(documents.map_err(not_yaml)?)
+        .to_string()
+        .into())
+}
+
+fn too_large(limit: &str) -> ApiError {
+    invalid(format!(
+        "The manifest has more than {limit}: use `anabranch apply -f FILE`."
+    ))
+}
+
+fn invalid(message: impl Into<String>) -> ApiError {
+    ApiError::new(ErrorKind::ValidationException, message)
 }

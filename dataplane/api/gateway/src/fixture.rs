@@ -57,6 +57,7 @@ pub(crate) fn services(pods: PodAddresses) -> Services {
         responses: crate::ResponseBudget::new(1 << 20),
         failed_puts: crate::FailedPuts::default(),
         offers_tables: true,
+        long_calls: crate::LongCalls::default(),
         routine_changes: crate::RoutineChanges::default(),
         calls: CallRates::unlimited(),
         put_time_limit: Duration::ZERO,

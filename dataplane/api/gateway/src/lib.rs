@@ -17,6 +17,7 @@ mod fanout;
 #[cfg(test)]
 mod fixture;
 mod http;
+mod long_calls;
 mod metrics;
 mod operations;
 mod own_operations;
@@ -37,6 +38,7 @@ pub use credentials::{
 pub use failed_puts::FailedPuts;
 pub use fanout::{EventStream, Subscriptions, store_positions};
 pub use http::{AdminKey, Authenticator, BodyBudget, Gateway, PutAdmission};
+pub use long_calls::LongCalls;
 pub use metrics::Metrics;
 pub use operations::{Client, OperationOutput, dispatch};
 pub use own_operations::is_read_only;

@@ -20,6 +20,7 @@ use tokio::time::{Instant, sleep};
 use crate::audit::RoutineChanges;
 use crate::failed_puts::FailedPuts;
 use crate::fanout::Subscriptions;
+use crate::long_calls::LongCalls;
 use crate::metrics::Metrics;
 use crate::request::call_limits::CallRates;
 use crate::request::errors::tables_unavailable;
@@ -64,6 +65,7 @@ pub struct Services {
     pub calls: CallRates,
     /// Keeps changes that workers repeat from flooding the audit log.
     pub routine_changes: RoutineChanges,
+    pub long_calls: LongCalls,
     pub failed_puts: FailedPuts,
     /// Recognizes the retries of an SDK call.
     pub invocation_ids: InvocationIds,

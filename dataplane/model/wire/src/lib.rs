@@ -29,6 +29,7 @@ pub mod failure_record;
 mod field;
 pub mod lease;
 pub mod opaque_token;
+pub mod own_limits;
 pub mod pipe_limits;
 pub mod pipe_state;
 pub mod protocol;

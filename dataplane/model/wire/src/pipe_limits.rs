@@ -51,7 +51,7 @@ pub fn check(body: &[u8]) -> Result<(), String> {
 }
 
 /// Skips to the end of a string. Returns at most the bytes that it has when it is stored.
-fn skip_string(rest: &mut &[u8]) -> usize {
+pub(crate) fn skip_string(rest: &mut &[u8]) -> usize {
     let mut bytes = 0;
     while let Some(at) = memchr::memchr2(b'"', b'\\', rest) {
         bytes += at + 1;
@@ -64,9 +64,6 @@ fn skip_string(rest: &mut &[u8]) -> usize {
             _ => 2,
         };
         *rest = rest.get(at + skipped..).unwrap_or_default();
-        if bytes > ENTRY_BYTES_MAX {
-            break;
-        }
     }
     bytes + std::mem::take(rest).len()
 }

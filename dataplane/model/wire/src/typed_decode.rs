@@ -24,7 +24,7 @@ use crate::timestamp::Timestamp;
 /// The maximum number of values in a body. The largest valid request has about 2,500. A list that is far too long must
 /// still be read, because AWS reports it as a constraint violation. At about 64 bytes per value, a request is bounded
 /// to about 8 MiB.
-const VALUES_MAX: usize = 131_072;
+pub(crate) const VALUES_MAX: usize = 131_072;
 
 /// A value of a request, converted to the type that the schema table requires.
 #[derive(Debug, Clone, PartialEq)]

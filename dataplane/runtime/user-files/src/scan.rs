@@ -19,10 +19,15 @@ struct Size {
     merge_keys: usize,
 }
 
+/// What `serde_yaml` does not tell about a text. Aliases count as expanded.
+pub(crate) struct Scanned {
+    /// For each `<<`, whether it has no quotes.
+    pub unquoted: Vec<bool>,
+    pub values: usize,
+}
+
 /// Checks the limits. Leaves syntax errors to `serde_yaml`, which decides what is valid.
-///
-/// Returns for each `<<`, with aliases expanded, whether it has no quotes. `serde_yaml` does not tell.
-pub(crate) fn scan(text: &str) -> Result<Vec<bool>, YamlError> {
+pub(crate) fn scan(text: &str) -> Result<Scanned, YamlError> {
     let mut unquoted = Vec::new();
     let mut total = Size::default();
     // The anchor of each open list or map, and the total before it. Anchor 0 stands for none.
@@ -79,5 +84,8 @@ pub(crate) fn scan(text: &str) -> Result<Vec<bool>, YamlError> {
             return Err(YamlError::TooLarge { line });
         }
     }
-    Ok(unquoted)
+    Ok(Scanned {
+        unquoted,
+        values: total.values,
+    })
 }

@@ -7,7 +7,7 @@ use serde::Deserialize as _;
 use serde::de::DeserializeOwned;
 use serde_yaml::{Deserializer, Value};
 
-use crate::scan::{MERGE_KEY, scan};
+use crate::scan::{MERGE_KEY, Scanned, scan};
 use crate::{YamlError, exact_json, json};
 
 /// Before a number, a boolean or null, this prefix makes it text that needs no quotes. A `Value` then keeps its spelling.
@@ -18,14 +18,24 @@ pub struct Yaml<'a> {
     text: Cow<'a, str>,
     /// For each `<<`, whether it has no quotes. With them, it is an ordinary key.
     unquoted: Vec<bool>,
+    values: usize,
 }
 
 impl<'a> Yaml<'a> {
     /// Checks the limits.
     pub fn new(text: &'a str) -> Result<Self, YamlError> {
         let text = json::to_yaml(text).map_or(Cow::Borrowed(text), Cow::Owned);
-        let unquoted = scan(&text)?;
-        Ok(Self { text, unquoted })
+        let Scanned { unquoted, values } = scan(&text)?;
+        Ok(Self {
+            text,
+            unquoted,
+            values,
+        })
+    }
+
+    /// The number of keys, scalars, lists, maps and anchors, with aliases expanded.
+    pub fn value_count(&self) -> usize {
+        self.values
     }
 
     /// Parses a text that has one document, besides empty ones.
@@ -83,6 +93,7 @@ impl Place<'_> {
         let marked = Yaml {
             text: mark_scalars(&self.file.text)?.into(),
             unquoted: self.file.unquoted.clone(),
+            values: self.file.values,
         };
         let document = marked.documents().nth(self.index)?.ok()?;
         let text = serde_yaml::to_string(&document.value).ok()?;

@@ -13,8 +13,8 @@ use anabranch_catalog::{Catalog, HandoverCatalog, StatusSource};
 use anabranch_channels::Channels;
 use anabranch_consumers::LagCache;
 use anabranch_gateway::{
-    CallRates, FailedPuts, InvocationIds, Metrics, ResponseBudget, RoutineChanges, Services,
-    Subscriptions, TokenKeys, reseal_pipe_state, store_positions,
+    CallRates, FailedPuts, InvocationIds, LongCalls, Metrics, ResponseBudget, RoutineChanges,
+    Services, Subscriptions, TokenKeys, reseal_pipe_state, store_positions,
 };
 use anabranch_net::{RELOAD_INTERVAL, Source, WatchedFile};
 use anabranch_process::{Clock, Entropy, Tasks};
@@ -114,6 +114,7 @@ pub fn assemble(parts: ServiceParts, metrics: &Registry) -> anyhow::Result<Arc<S
         lags: LagCache::default(),
         failed_puts: FailedPuts::default(),
         invocation_ids: InvocationIds::default(),
+        long_calls: LongCalls::default(),
         routine_changes: RoutineChanges::default(),
         put_time_limit: PUT_TIME_LIMIT,
     }))

@@ -58,6 +58,10 @@ impl<'a> Access<'a> {
         }
     }
 
+    pub(crate) fn caller(&self) -> &'a Caller {
+        self.caller
+    }
+
     /// Checks the permissions of a call, and begins its audit line.
     pub(crate) fn admit(&self, declaration: &Declaration<'_>) -> Result<Admitted, ApiError> {
         let checked = declaration.needs.iter().try_for_each(|it| self.meet(it));

@@ -6,6 +6,8 @@ mod compression;
 mod identity;
 mod tables;
 
+use std::sync::Arc;
+
 use anabranch_access::Caller;
 use anabranch_wire::cloudwatch::PutMetricData;
 use anabranch_wire::dynamodb::TableOperation;
@@ -44,7 +46,7 @@ pub(crate) fn operation_name(call: &ServiceCall) -> Option<&'static str> {
 
 /// Executes a call. `body` is not compressed.
 pub(crate) async fn execute(
-    services: &Services,
+    services: &Arc<Services>,
     caller: &Caller,
     call: &ServiceCall,
     body: Bytes,

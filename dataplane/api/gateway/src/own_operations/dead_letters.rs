@@ -7,6 +7,7 @@ mod entries;
 mod stream;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use anabranch_status::shapes::{DeadLetterSummary, Pipe};
 use anabranch_wire::dead_letters::{
@@ -57,8 +58,11 @@ pub(super) async fn list(
         return bucket::page(services, name, &query).await;
     };
     let snapshot = services.snapshot();
-    let failures = find_stream(&snapshot, failures)?;
-    stream::page(&*services.shards, failures, name, &query).await
+    let failures = Arc::clone(find_stream(&snapshot, failures)?);
+    let shards = Arc::clone(&services.shards);
+    let name = name.clone();
+    let scan = Box::pin(async move { stream::page(&*shards, &failures, &name, &query).await });
+    services.long_calls.run(access.caller(), 0, scan).await
 }
 
 /// Stores the order for the worker, which marks the dead letters when it has delivered them.

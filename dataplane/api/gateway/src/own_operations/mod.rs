@@ -24,7 +24,7 @@ use anabranch_wire::dead_letters::{
 };
 use anabranch_wire::dynamodb::TableOperation;
 use anabranch_wire::pipe_state::UpdatePipeInput;
-use anabranch_wire::{Action, ApiError, ErrorKind};
+use anabranch_wire::{Action, ApiError, ErrorKind, own_limits};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -34,6 +34,7 @@ pub(crate) use pipes::reports as pipe_reports;
 use self::manifests::ManifestRequest;
 use self::pipe_write::PipeWrite;
 use crate::access::{Access, Admitted, Audit, Authorized, Declaration};
+use crate::long_calls::SMALL_REQUEST_BYTES_MAX;
 use crate::request::addressing;
 use crate::services::Services;
 
@@ -137,6 +138,33 @@ enum OwnRequest {
 
 /// Executes an operation, and returns its output as JSON.
 pub(crate) async fn execute(
+    services: &Arc<Services>,
+    caller: &Caller,
+    operation: OwnOperation,
+    body: &Bytes,
+) -> Result<Authorized<Bytes>, ApiError> {
+    let is_long = match (operation, own_limits::check(body)) {
+        // The state of a window needs the wider `pipe_limits`, which are checked after the permission and before the decoding.
+        // Ordinary checkpoints and leases must not wait for searches.
+        (OwnOperation::ListPipeState | OwnOperation::WritePipeState, checked) => checked.is_err(),
+        (_, Err(exceeded)) => return Err(exceeded),
+        (OwnOperation::ApplyManifests | OwnOperation::SearchRecords, _) => true,
+        _ => body.len() > SMALL_REQUEST_BYTES_MAX,
+    };
+    let call = {
+        let services = Arc::clone(services);
+        let caller = caller.clone();
+        let body = body.clone();
+        Box::pin(async move { decode_and_run(&services, &caller, operation, &body).await })
+    };
+    if is_long {
+        services.long_calls.run(caller, body.len(), call).await
+    } else {
+        call.await
+    }
+}
+
+async fn decode_and_run(
     services: &Services,
     caller: &Caller,
     operation: OwnOperation,

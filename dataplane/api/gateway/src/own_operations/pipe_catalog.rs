@@ -8,15 +8,12 @@ use anabranch_catalog::pipes::api::{
     ApplyPipesInput, ApplyPipesOutput, DeletePipeInput, GetPipesOutput,
 };
 use anabranch_catalog::pipes::{PipeCatalog, PipeCatalogError};
-use anabranch_wire::{ApiError, ErrorKind};
+use anabranch_wire::{ApiError, ErrorKind, own_limits};
 use bytes::Bytes;
 
 use super::{OwnOperation, output, parse};
 use crate::access::{Access, Audit, Authorized, Declaration};
 use crate::services::Services;
-
-/// A request is one write of the store.
-const REQUEST_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CatalogOperation {
@@ -51,6 +48,7 @@ impl CatalogOperation {
         body: &[u8],
     ) -> Result<Authorized<Bytes>, ApiError> {
         let catalog = catalog(services)?;
+        own_limits::check(body)?;
         let access = Access::new(services, caller);
         let admit = |audit| access.admit(&Declaration::for_admin_key(self.label(), audit));
         match self {
@@ -58,7 +56,7 @@ impl CatalogOperation {
                 // The manifests of another caller are not read, and the line has no value of a Secret.
                 let input = caller
                     .has_admin_key()
-                    .then(|| parse_apply(body))
+                    .then(|| parse::<ApplyPipesInput>(body))
                     .transpose()?
                     .unwrap_or_default();
                 let admitted = admit(Audit::Always(input.names().to_string().into()))?;
@@ -121,14 +119,6 @@ fn catalog(services: &Services) -> Result<&dyn PipeCatalog, ApiError> {
         let message = "The pipes of a cluster are Kubernetes objects: use kubectl, or --namespace.";
         ApiError::new(ErrorKind::UnknownOperationException, message)
     })
-}
-
-fn parse_apply(body: &[u8]) -> Result<ApplyPipesInput, ApiError> {
-    if body.len() > REQUEST_BYTES_MAX {
-        let message = format!("The manifests of a request may have {REQUEST_BYTES_MAX} bytes.");
-        return Err(ApiError::new(ErrorKind::ValidationException, message));
-    }
-    parse(body)
 }
 
 async fn apply(catalog: &dyn PipeCatalog, input: ApplyPipesInput) -> Result<Bytes, ApiError> {

@@ -31,7 +31,6 @@ use crate::services::Services;
 
 /// The objects of a request, and of a page.
 const OBJECTS_MAX: usize = 500;
-const REQUEST_BYTES_MAX: usize = 4 << 20;
 
 pub(super) enum ManifestRequest {
     Apply(ApplyManifestsInput),
@@ -41,11 +40,6 @@ pub(super) enum ManifestRequest {
 
 impl ManifestRequest {
     pub(super) fn parse_apply(body: &[u8]) -> Result<Self, ApiError> {
-        if body.len() > REQUEST_BYTES_MAX {
-            return Err(validation(format!(
-                "The manifests of a request may have {REQUEST_BYTES_MAX} bytes."
-            )));
-        }
         let input: ApplyManifestsInput = parse(body)?;
         check_count(input.manifests.len())?;
         Ok(Self::Apply(input))

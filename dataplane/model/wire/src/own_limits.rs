@@ -1,0 +1,75 @@
+//! The limits of a request for one of Anabranch's own operations. Decoded JSON can take a hundred times the memory of its text,
+//! and the permissions depend on the content. So a request is measured before it is decoded.
+
+use crate::pipe_limits::skip_string;
+use crate::typed_decode::VALUES_MAX;
+use crate::{ApiError, ErrorKind};
+
+/// The pipes of a request are one write of the store.
+const BYTES_MAX: usize = 4 << 20;
+/// Objects and lists take the most memory. This is 50 for each of the 500 manifests of a request.
+const CONTAINERS_MAX: usize = 25_000;
+
+/// What is not JSON passes: the decoder names the error, and limits the depth to 128.
+pub fn check(body: &[u8]) -> Result<(), ApiError> {
+    let exceeded = |limit: String| {
+        let message = format!("A request may have {limit}: split it.");
+        Err(ApiError::new(ErrorKind::ValidationException, message))
+    };
+    if body.len() > BYTES_MAX {
+        return exceeded(format!("{BYTES_MAX} bytes"));
+    }
+    let mut containers = 0;
+    let mut commas = 0;
+    let mut rest = body;
+    while let Some(byte) = rest.split_off_first() {
+        match byte {
+            b'"' => {
+                skip_string(&mut rest);
+            }
+            b'{' | b'[' => containers += 1,
+            b',' => commas += 1,
+            _ => {}
+        }
+        // Each inner value is the first of its container, or follows a comma.
+        if containers + commas > VALUES_MAX || containers > CONTAINERS_MAX {
+            return exceeded(format!(
+                "{VALUES_MAX} JSON values, of which {CONTAINERS_MAX} may be objects or lists"
+            ));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn list(element: &str, count: usize) -> String {
+        format!("[{}]", vec![element; count].join(","))
+    }
+
+    #[test]
+    fn each_limit_is_exact() {
+        for (element, most) in [
+            ("0", VALUES_MAX),
+            (r#""{[,\",\\""#, VALUES_MAX),
+            (r#"{"a":0}"#, CONTAINERS_MAX - 1),
+            ("[[[0]]]", CONTAINERS_MAX / 3),
+        ] {
+            assert_eq!(check(list(element, most).as_bytes()), Ok(()), "{element}");
+            assert!(
+                check(list(element, most + 1).as_bytes()).is_err(),
+                "{element}"
+            );
+        }
+        assert_eq!(check(&vec![b' '; BYTES_MAX]), Ok(()));
+        assert!(check(&vec![b' '; BYTES_MAX + 1]).is_err());
+    }
+
+    #[test]
+    fn a_long_string_hides_no_values() {
+        let body = format!(r#"["{}\n",{}]"#, "x".repeat(3 << 20), list("0", VALUES_MAX));
+        assert!(check(body.as_bytes()).is_err());
+    }
+}

@@ -220,8 +220,6 @@ pub const RETRY_ATTEMPTS: &str =
     "retry.attempts must be between 0 and 10000: remove it to retry without a limit";
 /// `Pipe.spec.retry.maxAge`.
 pub const RETRY_MAX_AGE: &str = "retry.maxAge must be between 60s and 8760h: for example 12h. Remove it to retry without a limit";
-/// `Pipe.spec.filter`.
-pub const PIPE_FILTER: &str = "a filter must be an event pattern: an object with the key data, and a list of values for each field, such as {data: {type: [card]}}";
 /// `Pipe.spec.to`.
 pub const PIPE_TARGET: &str = "set exactly one target: function, http, webhook, sns, alertmanager, stream, s3, postgresql, opensearch, iceberg or redshift";
 /// `headers` of a target.

@@ -16,19 +16,15 @@
 mod batch;
 mod decode;
 mod delivery_error;
-mod filter;
-#[cfg(test)]
-mod fuzz_test;
-pub mod json;
 pub mod mapping;
 mod record;
 mod record_error;
 mod target;
 
+pub use anabranch_json::{self as json, Filter, FilterVerdict};
 pub use batch::{Batch, Origin, PlannedFiles, RunKind, Source};
 pub use decode::Decoder;
 pub use delivery_error::{DeliveryError, RejectedRecord, Rejection, shorten};
-pub use filter::{Filter, FilterVerdict};
 pub use record::{Checkpoint, InvalidCheckpoint, Parsed, Piece, Prepared, UserRecord, is_blank};
 pub use record_error::{ChangeError, RecordError, ValueProblem};
 pub use target::{Capabilities, Confirmation, Target, Transform, Transformed, Unit};

@@ -1,4 +1,4 @@
-//! Decides which records a pipe delivers, by event patterns as in the event filters of AWS Lambda.
+//! Decides which records a pipe delivers or a search finds, by event patterns as in the event filters of AWS Lambda.
 //!
 //! A pattern repeats the structure of the record's JSON data. Each field has a list of allowed values or operators. All
 //! fields of a pattern must match, and one pattern of a filter.
@@ -9,14 +9,16 @@ mod filter_test;
 mod operator;
 mod pattern;
 
-use anabranch_crds::refusal;
 use serde_json::Value;
 
+pub use self::operator::lower_case;
 use self::pattern::Pattern;
-use crate::json::{Node, Tape};
+use crate::{Node, Tape};
 
 /// The field of a pattern that stands for the data of a record.
 const DATA: &str = "data";
+
+const NO_PATTERN: &str = "a filter must be an event pattern: an object with the key data, and a list of values for each field, such as {data: {type: [card]}}";
 
 /// The patterns of a pipe. Without patterns, all records match.
 #[derive(Debug, Default)]
@@ -38,7 +40,7 @@ impl Filter {
     pub fn parse(patterns: &[Value]) -> Result<Self, String> {
         let parse = |pattern: &Value| {
             if !names_only_data(pattern) {
-                return Err(refusal::PIPE_FILTER.to_owned());
+                return Err(NO_PATTERN.to_owned());
             }
             Pattern::parse(pattern)
         };

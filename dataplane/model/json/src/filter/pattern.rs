@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use serde_json::Value;
 
 use super::operator::Operator;
-use crate::json::{Kind, Node};
+use crate::{Kind, Node};
 
 /// Matching recurses once for each level of a pattern.
 const DEPTH_MAX: usize = 128;

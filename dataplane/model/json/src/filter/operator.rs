@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use serde_json::Value;
 
-use crate::json::{Kind, Node, Number};
+use crate::{Kind, Node, Number};
 
 /// A 64-bit float keeps this many digits of any number.
 const FLOAT_DIGITS: usize = 15;
@@ -157,7 +157,7 @@ fn text<'a>(name: &str, argument: &'a Value) -> Result<&'a str, String> {
 }
 
 /// Converts letter by letter, and uses one form of sigma. Otherwise the result for a letter would depend on its place in the word.
-fn lower_case(text: &str) -> String {
+pub fn lower_case(text: &str) -> String {
     let letters = text.chars().flat_map(char::to_lowercase);
     letters
         .map(|letter| if letter == 'ς' { 'σ' } else { letter })

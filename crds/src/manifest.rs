@@ -16,7 +16,9 @@ use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
 use std::{fs, io, mem};
 
-use anabranch_user_files::{Document, Yaml, YamlError, in_plain_words, read_text};
+use anabranch_user_files::{
+    Document, Yaml, YamlError, first_ambiguous_line, in_plain_words, read_text,
+};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{CustomResourceExt, Resource};
 use serde::Serialize;
@@ -355,6 +357,12 @@ impl Reader {
             path: file.to_owned(),
             reason,
         })?;
+        if let Some(line) = first_ambiguous_line(text) {
+            self.manifests.warnings.push(format!(
+                "{}: line {line} has a word that is text here, but a boolean or a number for kubectl: put it in quotes",
+                file.display()
+            ));
+        }
         for (number, document) in (1..).zip(yaml.documents()) {
             let location = DocumentLocation {
                 file: file.to_owned(),

@@ -6,6 +6,7 @@ use anabranch_catalog::pipes::{Applied, ApplyOutcome};
 use anabranch_client::command::{Failure, print_line, print_message};
 use anabranch_crds::{Manifests, pipe_loops};
 use anabranch_pipes::ConfiguredPipe;
+use anabranch_user_files::write_yaml;
 use anyhow::anyhow;
 use clap::Args;
 use serde_json::Value;
@@ -73,7 +74,7 @@ pub(crate) fn applied_line(applied: &Applied) -> String {
 
 /// Prints one YAML document, with a comment that names its owner.
 pub(crate) fn print_manifest(manifest: &Value, owner: Option<&str>) -> Result<(), Failure> {
-    let text = serde_yaml::to_string(manifest).map_err(anyhow::Error::new)?;
+    let text = write_yaml(manifest).map_err(anyhow::Error::new)?;
     print_line("---")?;
     if let Some(owner) = owner {
         // A line break in the name would end the comment.

@@ -17,6 +17,7 @@ use anabranch_client::command::{Failure, Outcome, print_line, print_message};
 use anabranch_client::{Kinesis, Operation};
 use anabranch_crds::manifest::ObjectParser;
 use anabranch_crds::{Manifests, StreamConsumer};
+use anabranch_user_files::write_yaml;
 use anyhow::anyhow;
 use clap::Args;
 use serde_json::Value;
@@ -361,10 +362,7 @@ async fn print_differences(args: &DiffArgs) -> Result<Outcome, Failure> {
 
 /// A missing object has no lines.
 fn yaml(manifest: Option<&Value>) -> anyhow::Result<String> {
-    Ok(manifest
-        .map(serde_yaml::to_string)
-        .transpose()?
-        .unwrap_or_default())
+    Ok(manifest.map(write_yaml).transpose()?.unwrap_or_default())
 }
 
 pub async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {

@@ -1,4 +1,7 @@
-//! Rewrites the two forms of JSON that the YAML parser rejects: several values in one file, and escaped surrogate pairs.
+//! Rewrites the forms of JSON that the YAML parser rejects or changes: several values in one file, escaped surrogate pairs, and
+//! characters that only YAML must escape.
+
+use std::fmt::Write as _;
 
 use serde::de::IgnoredAny;
 
@@ -20,10 +23,30 @@ pub(crate) fn to_yaml(text: &str) -> Option<String> {
             let is_new_line = yaml.ends_with('\n');
             yaml.push_str(if is_new_line { "--- " } else { "\n--- " });
         }
-        push_without_surrogates(&mut yaml, value);
+        push_without_surrogates(&mut yaml, &escaped(value));
         start = values.byte_offset();
     }
     Some(yaml)
+}
+
+/// Whether JSON allows the character in a string, while YAML forbids it or takes it for a line break.
+pub(crate) fn needs_escape(letter: char) -> bool {
+    matches!(
+        letter,
+        '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}'
+    )
+}
+
+fn escaped(json: &str) -> String {
+    let mut escaped = String::with_capacity(json.len());
+    for letter in json.chars() {
+        if needs_escape(letter) {
+            write!(escaped, "\\u{:04x}", u32::from(letter)).expect("a string takes everything");
+        } else {
+            escaped.push(letter);
+        }
+    }
+    escaped
 }
 
 /// Appends `json`, with each escaped surrogate pair replaced by its character.

@@ -8,6 +8,7 @@ mod exact_json;
 mod json;
 mod limits;
 mod plain_words;
+mod portable_yaml;
 mod position;
 mod scan;
 mod text;
@@ -17,6 +18,7 @@ mod yaml;
 mod yaml_error;
 
 pub use plain_words::in_plain_words;
+pub use portable_yaml::{first_ambiguous_line, write_yaml};
 pub use position::{NamedPosition, TimeError, parse_time};
 pub use text::{read_pem, read_text};
 pub use units::{DURATION_UNITS, is_ambiguous_size, parse_bytes, parse_duration};

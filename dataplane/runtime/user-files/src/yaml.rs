@@ -62,6 +62,12 @@ impl<'a> Yaml<'a> {
         }
     }
 
+    /// Whether the text has an alias, with which its value can be far larger than the text.
+    pub fn has_alias(text: &str) -> bool {
+        let mut events = Parser::new_from_str(text).map_while(Result::ok);
+        events.any(|(event, _)| matches!(event, Event::Alias(_)))
+    }
+
     /// All documents, also empty ones. The caller must stop at the first error.
     pub fn documents(&self) -> impl Iterator<Item = Result<Document<'_>, YamlError>> {
         // A `Deserializer` is used up by the value, and only it knows the lines. So the text is parsed twice.

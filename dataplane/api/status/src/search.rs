@@ -5,6 +5,8 @@
 
 mod cursor;
 mod decoded;
+mod displayed;
+mod query;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap, VecDeque};
@@ -24,7 +26,7 @@ use bytes::Bytes;
 use cursor::Place;
 use decoded::{Decoded, InDeadLetter, as_stored, decode, in_dead_letter};
 use futures_util::future::join_all;
-use memchr::memmem::Finder;
+use query::{Query, Verdict};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::Instant;
@@ -54,12 +56,21 @@ pub struct SearchInput {
     /// `TrimHorizon`, `Latest`, milliseconds since 1970, or a sequence number of the shard.
     #[serde(default)]
     pub from: Value,
+    /// Only records that arrived before this time, in milliseconds since 1970.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub until: Option<u64>,
     /// Only records with exactly this key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub partition_key: Option<String>,
     /// Only records with this text in their decoded data.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contains: Option<String>,
+    /// Whether `contains` ignores case.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ignore_case: bool,
+    /// Only records that match one of these filter patterns of pipes. Each text is a pattern or a list of them, in JSON or YAML.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub filter: Vec<String>,
     /// Searches and returns the data as it is stored: aggregated and compressed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub raw: bool,
@@ -85,6 +96,8 @@ struct Source<'a> {
     from: ReadFrom,
     /// The ordinal of the next record, as soon as it is known.
     next_ordinal: Option<u64>,
+    /// The search ends before the record with this ordinal.
+    end_ordinal: Option<u64>,
     begun: Option<BegunRecord>,
     queue: VecDeque<QueuedRecord>,
     /// Whether everything up to the end of the shard is in the queue.
@@ -124,7 +137,7 @@ impl QueuedRecord {
 /// One call of a search.
 struct Page {
     partition_key: Option<String>,
-    contains: Finder<'static>,
+    query: Query,
     is_raw: bool,
     limit: usize,
     deadline: Instant,
@@ -141,14 +154,26 @@ pub async fn search(
     input: SearchInput,
 ) -> Result<SearchOutput, SearchError> {
     let limit = input.limit.unwrap_or(RECORDS_DEFAULT).clamp(1, RECORDS_MAX);
+    let query = Query::new(&input)
+        .map_err(|reason| SearchError::Invalid(format!("The filter is invalid: {reason}")))?;
     let mut searched = open(sources, stream, &input).await?;
+    if let Some(until) = input.until {
+        end_at(
+            sources.shards,
+            stream,
+            &mut searched,
+            Timestamp::from_millis(until),
+        )
+        .await?;
+    }
+    let takes_all = query.matches_everything() && input.partition_key.is_none();
     let limits = ReadLimits {
-        records_max: BATCH_RECORDS,
+        records_max: if takes_all { limit } else { BATCH_RECORDS },
         bytes_max: (BUFFER_BYTES / searched.len().max(1)).max(BATCH_BYTES_MIN),
     };
     let mut page = Page {
         partition_key: input.partition_key.filter(|key| !key.is_empty()),
-        contains: Finder::new(&input.contains.unwrap_or_default()).into_owned(),
+        query,
         is_raw: input.raw,
         limit,
         deadline: Instant::now() + TIME_MAX,
@@ -281,24 +306,55 @@ async fn fill(
         .iter_mut()
         .filter(|source| source.queue.is_empty() && !source.is_at_end);
     let reads = empty.map(|source| async move {
-        let shard = source.shard;
-        let mut selector = ReplicaSelector::from_replicas(&shard.replicas, 1, 0, Instant::now());
-        let read = shards.follow(
-            &mut selector,
-            stream,
-            shard,
-            source.from,
-            limits,
-            ReadMode {
-                reader: Reader::Search,
-                freshness: Freshness::Applied,
-            },
-        );
-        let batch = read.await.map_err(SearchError::Read)?;
+        let batch = read(shards, stream, source.shard, source.from, limits).await?;
         source.add(&batch);
         Ok(())
     });
     join_all(reads).await.into_iter().collect()
+}
+
+/// Lets each shard end before its first record that arrived at `time` or later.
+async fn end_at(
+    shards: &dyn ShardClient,
+    stream: &Stream,
+    sources: &mut [Source<'_>],
+    time: Timestamp,
+) -> Result<(), SearchError> {
+    let one_record = ReadLimits {
+        records_max: 1,
+        bytes_max: BATCH_BYTES_MIN,
+    };
+    let unfinished = sources.iter_mut().filter(|source| !source.is_at_end);
+    let reads = unfinished.map(|source| async move {
+        let batch = read(
+            shards,
+            stream,
+            source.shard,
+            ReadFrom::Timestamp(time),
+            one_record,
+        )
+        .await?;
+        let first = batch.records().find_map(Result::ok);
+        source.end_ordinal = Some(first.map_or(batch.next.ordinal, |record| record.ordinal));
+        Ok(())
+    });
+    join_all(reads).await.into_iter().collect()
+}
+
+async fn read(
+    shards: &dyn ShardClient,
+    stream: &Stream,
+    shard: &Shard,
+    from: ReadFrom,
+    limits: ReadLimits,
+) -> Result<ReadBatch, SearchError> {
+    let mut selector = ReplicaSelector::from_replicas(&shard.replicas, 1, 0, Instant::now());
+    let mode = ReadMode {
+        reader: Reader::Search,
+        freshness: Freshness::Applied,
+    };
+    let batch = shards.follow(&mut selector, stream, shard, from, limits, mode);
+    batch.await.map_err(SearchError::Read)
 }
 
 /// Examines the queued records by arrival, until a shard needs more of them or the page is full.
@@ -378,19 +434,19 @@ impl Page {
                 continue;
             }
             let decoded = if self.is_raw {
-                as_stored(&part.data, &self.contains)
+                as_stored(&part.data, &self.query)
             } else {
-                decode(&part.data, &self.contains, EXPANDED_BYTES_MAX as u64)
+                decode(&part.data, &self.query, EXPANDED_BYTES_MAX as u64)
             };
-            if decoded.has_text {
+            if decoded.verdict == Verdict::Match {
                 self.response_bytes += decoded.shown.len() + key.map_or(0, <[u8]>::len);
                 self.output
                     .records
                     .push(shape(shard, record, &part, &decoded));
-            } else if decoded.is_incomplete || decoded.is_damaged {
+            } else if decoded.is_undecided() {
                 self.output.incomplete_records += 1;
             } else if !self.is_raw {
-                match in_dead_letter(&part.data, &self.contains) {
+                match in_dead_letter(&part.data, &self.query) {
                     InDeadLetter::Found { decoded, encodings } => {
                         self.response_bytes += decoded.shown.len() + key.map_or(0, <[u8]>::len);
                         let mut found = shape(shard, record, &part, &decoded);
@@ -442,6 +498,7 @@ impl<'a> Source<'a> {
                 ReadFrom::Ordinal(ordinal) => Some(ordinal),
                 _ => None,
             },
+            end_ordinal: None,
             begun: None,
             queue: VecDeque::new(),
             is_at_end: false,
@@ -451,14 +508,17 @@ impl<'a> Source<'a> {
 
     fn add(&mut self, batch: &ReadBatch) {
         self.from = ReadFrom::Resume(batch.next);
-        self.is_at_end = batch.is_at_end();
-        let end = batch.high_watermark.next_ordinal;
+        let bound = self.end_ordinal.unwrap_or(u64::MAX);
+        self.is_at_end = batch.is_at_end() || batch.next.ordinal >= bound;
+        let end = batch.high_watermark.next_ordinal.min(bound);
         self.unread = end.saturating_sub(batch.next.ordinal);
-        if batch.is_empty() {
-            self.next_ordinal = Some(batch.next.ordinal);
-        }
+        let first = batch.records().find_map(Result::ok);
+        self.next_ordinal = Some(first.map_or(batch.next.ordinal, |record| record.ordinal));
         // A damaged record ends the batch. The next read starts behind it.
-        let records = batch.records().map_while(Result::ok);
+        let records = batch
+            .records()
+            .map_while(Result::ok)
+            .take_while(|record| record.ordinal < bound);
         self.queue.extend(records.map(|record| QueuedRecord {
             ordinal: record.ordinal,
             arrival: record.arrival,

@@ -1,4 +1,4 @@
-//! Searches the content of a user record for a text. Pure.
+//! Searches the content of a user record. Pure.
 //!
 //! **Invariant:** the memory that it needs is bounded, however far the data expands.
 
@@ -7,9 +7,8 @@ use std::io::Read;
 use anabranch_wire::content::{Compression, EXCERPT_BYTES_MAX, EXPANDED_BYTES_MAX, Excerpt};
 use anabranch_wire::failure_record::{is_fragment, original_data};
 use bytes::Bytes;
-use memchr::memmem::Finder;
 
-const CHUNK_BYTES: usize = 64 << 10;
+use super::query::{Query, Verdict};
 
 /// What the data of a user record contains.
 #[derive(Debug, PartialEq, Eq)]
@@ -19,31 +18,38 @@ pub(super) struct Decoded {
     /// The bytes that were searched.
     pub(super) size: u64,
     pub(super) compression: Option<Compression>,
-    pub(super) has_text: bool,
+    pub(super) verdict: Verdict,
     /// Whether the data has more than `size` bytes.
     pub(super) is_incomplete: bool,
     /// Whether the data has gzip or zstd that cannot be expanded, and was searched as it is stored.
     pub(super) is_damaged: bool,
 }
 
-/// Searches `data` for `text`. If it is compressed, searches what it expands to, up to `bytes_max`.
-pub(super) fn decode(data: &Bytes, text: &Finder<'_>, bytes_max: u64) -> Decoded {
+impl Decoded {
+    /// Whether a part that was not searched may match.
+    pub(super) fn is_undecided(&self) -> bool {
+        self.is_incomplete || self.is_damaged || self.verdict == Verdict::Unknown
+    }
+}
+
+/// Searches `data` for `query`. If it is compressed, searches what it expands to, up to `bytes_max`.
+pub(super) fn decode(data: &Bytes, query: &Query, bytes_max: u64) -> Decoded {
     let Some(compression) = Compression::of(data) else {
-        return as_stored(data, text);
+        return as_stored(data, query);
     };
-    unzip(data, compression, text, bytes_max).unwrap_or_else(|| Decoded {
+    unzip(data, compression, query, bytes_max).unwrap_or_else(|| Decoded {
         is_damaged: compression.is_distinctive(),
-        ..as_stored(data, text)
+        ..as_stored(data, query)
     })
 }
 
-/// Searches `data` for `text` without decompressing it.
-pub(super) fn as_stored(data: &Bytes, text: &Finder<'_>) -> Decoded {
+/// Searches `data` for `query` without decompressing it.
+pub(super) fn as_stored(data: &Bytes, query: &Query) -> Decoded {
     Decoded {
         shown: data.slice(..data.len().min(EXCERPT_BYTES_MAX)),
         size: data.len() as u64,
         compression: None,
-        has_text: text.find(data).is_some(),
+        verdict: query.judge(data),
         is_incomplete: false,
         is_damaged: false,
     }
@@ -52,18 +58,18 @@ pub(super) fn as_stored(data: &Bytes, text: &Finder<'_>) -> Decoded {
 /// What a search finds in the records of a dead letter.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum InDeadLetter {
-    /// The first record that has the text, and the names of what was removed to get its content.
+    /// The first record that matches, and the names of what was removed to get its content.
     Found {
         decoded: Decoded,
         encodings: Vec<String>,
     },
-    /// The text may be in a part that was not searched.
+    /// A part that was not searched may match.
     Unknown,
-    /// No record has the text, or the data is not a dead letter.
+    /// No record matches, or the data is not a dead letter.
     Missing,
 }
 
-pub(super) fn in_dead_letter(data: &[u8], text: &Finder<'_>) -> InDeadLetter {
+pub(super) fn in_dead_letter(data: &[u8], query: &Query) -> InDeadLetter {
     let Some(originals) = original_data(data) else {
         return if is_fragment(data) {
             InDeadLetter::Unknown
@@ -78,13 +84,13 @@ pub(super) fn in_dead_letter(data: &[u8], text: &Finder<'_>) -> InDeadLetter {
         let decoded = Decoded {
             is_incomplete: excerpt.is_truncated,
             is_damaged: excerpt.is_damaged,
-            ..as_stored(&excerpt.data.0, text)
+            ..as_stored(&excerpt.data.0, query)
         };
-        if decoded.has_text {
+        if decoded.verdict == Verdict::Match {
             let encodings = excerpt.encodings;
             return InDeadLetter::Found { decoded, encodings };
         }
-        if decoded.is_incomplete || decoded.is_damaged {
+        if decoded.is_undecided() {
             outcome = InDeadLetter::Unknown;
         }
     }
@@ -92,40 +98,34 @@ pub(super) fn in_dead_letter(data: &[u8], text: &Finder<'_>) -> InDeadLetter {
 }
 
 /// `None` if the data is not valid for `compression`.
-fn unzip(
-    data: &[u8],
-    compression: Compression,
-    text: &Finder<'_>,
-    bytes_max: u64,
-) -> Option<Decoded> {
+fn unzip(data: &[u8], compression: Compression, query: &Query, bytes_max: u64) -> Option<Decoded> {
     let mut reader = compression.reader(data).take(bytes_max);
-    let mut shown = Vec::new();
-    let mut window = Vec::new();
+    let mut scan = query.scan();
+    let kept_bytes = EXCERPT_BYTES_MAX.max(query.filtered_bytes);
+    let mut beginning = Vec::new();
+    let mut chunk = Vec::new();
     let mut size = 0;
-    let mut has_text = text.needle().is_empty();
-    // A match can begin in the previous chunk. Chunks are longer than this overlap, so no byte is searched more than twice.
-    let overlap = text.needle().len().saturating_sub(1);
-    let chunk_bytes = CHUNK_BYTES.max(overlap) as u64;
     loop {
-        let kept = window.len();
+        chunk.clear();
         let read = (&mut reader)
-            .take(chunk_bytes)
-            .read_to_end(&mut window)
+            .take(scan.chunk_bytes() as u64)
+            .read_to_end(&mut chunk)
             .ok()?;
         if read == 0 {
             break;
         }
         size += read as u64;
-        shown.extend_from_slice(&window[kept..][..read.min(EXCERPT_BYTES_MAX - shown.len())]);
-        has_text = has_text || text.find(&window).is_some();
-        window.drain(..window.len().saturating_sub(overlap));
+        beginning.extend_from_slice(&chunk[..read.min(kept_bytes - beginning.len())]);
+        scan.add(&chunk);
     }
+    let verdict = scan.verdict(&beginning, size);
+    beginning.truncate(EXCERPT_BYTES_MAX);
     let is_incomplete = size == bytes_max && reader.into_inner().read(&mut [0]).ok()? > 0;
     Some(Decoded {
-        shown: shown.into(),
+        shown: beginning.into(),
         size,
         compression: Some(compression),
-        has_text,
+        verdict,
         is_incomplete,
         is_damaged: false,
     })
@@ -138,6 +138,16 @@ mod tests {
     use flate2::write::{GzEncoder, ZlibEncoder};
 
     use super::*;
+    use crate::search::SearchInput;
+    use crate::search::query::CHUNK_BYTES;
+
+    fn containing(text: &str) -> Query {
+        let input = SearchInput {
+            contains: Some(text.to_owned()),
+            ..SearchInput::default()
+        };
+        Query::new(&input).expect("it has no filter")
+    }
 
     fn zip(data: &[u8]) -> Bytes {
         let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::fast());
@@ -161,10 +171,10 @@ mod tests {
             (&broken, &broken, None),
             (&text, &text, None),
         ] {
-            let decoded = decode(data, &Finder::new(""), 100);
+            let decoded = decode(data, &containing(""), 100);
             assert_eq!(&decoded.shown, expected);
             assert_eq!(decoded.compression, compression);
-            assert!(decoded.has_text && !decoded.is_incomplete);
+            assert!(decoded.verdict == Verdict::Match && !decoded.is_incomplete);
             assert_eq!(decoded.is_damaged, *data == broken);
         }
     }
@@ -179,11 +189,15 @@ mod tests {
                 shown: data[..EXCERPT_BYTES_MAX].to_vec().into(),
                 size: size.min(bytes_max),
                 compression: Some(Compression::Gzip),
-                has_text: is_complete,
+                verdict: if is_complete {
+                    Verdict::Match
+                } else {
+                    Verdict::NoMatch
+                },
                 is_incomplete: !is_complete,
                 is_damaged: false,
             };
-            assert_eq!(decode(&zipped, &Finder::new("needle"), bytes_max), expected);
+            assert_eq!(decode(&zipped, &containing("needle"), bytes_max), expected);
         }
     }
 }

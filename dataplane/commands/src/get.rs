@@ -3,7 +3,9 @@
 use std::io::Write as _;
 
 use anabranch_client::command::{ClientArgs, Destination, Failure, Outcome, OutputArgs};
-use anabranch_client::{POSITION_FORMATS, Position};
+use anabranch_client::{
+    CATCH_UP_INTERVAL, POSITION_FORMATS, Position, ReadProgress, ReadStep, ReadTiming,
+};
 use anabranch_wire::Action;
 use anabranch_wire::shapes::{GetRecordsInput, GetRecordsOutput, GetShardIteratorOutput};
 use clap::Args;
@@ -73,6 +75,7 @@ pub async fn run(args: GetArgs) -> Result<Outcome, Failure> {
 
     let mut left = args.limit;
     let mut calls = 0;
+    let mut progress = ReadProgress::to_newest(kinesis.server_now());
     let mut stdout = std::io::BufWriter::new(std::io::stdout().lock());
     // The note tells the user why fewer records than `--limit` were printed.
     let note = loop {
@@ -95,15 +98,29 @@ pub async fn run(args: GetArgs) -> Result<Outcome, Failure> {
             shard_iterator,
             ..GetRecordsInput::default()
         };
-        let output: GetRecordsOutput = kinesis.call(Action::GetRecords, &input).await?;
+        let requested = kinesis.server_now();
+        let mut output: GetRecordsOutput = kinesis.call(Action::GetRecords, &input).await?;
+        let timing = ReadTiming {
+            requested,
+            received: kinesis.server_now(),
+            millis_behind: output.millis_behind_latest,
+        };
+        let step = progress.observe(&mut output.records, timing);
         for record in &output.records {
             style.write(&mut stdout, &shard, record)?;
             left = left.saturating_sub(1);
         }
-        if output.next_shard_iterator.is_some() && output.millis_behind_latest == Some(0) {
-            break (left > 0).then_some("no more records at the moment");
-        }
         iterator = output.next_shard_iterator;
+        if iterator.is_some() && left > 0 {
+            match step {
+                ReadStep::Continue => {}
+                ReadStep::Pause => tokio::time::sleep(CATCH_UP_INTERVAL).await,
+                ReadStep::Stop => break Some("no more records at the moment"),
+                ReadStep::StopUnconfirmed => {
+                    break Some("the server reports a lag, but returns no more records");
+                }
+            }
+        }
     };
     stdout.flush()?;
     if let Some(note) = note {

@@ -20,6 +20,7 @@ mod objects;
 pub mod pipe;
 pub mod put;
 pub mod queue;
+mod range;
 mod record;
 pub mod records;
 pub mod reshard;

@@ -1,20 +1,28 @@
 //! `anabranch records`: finds records by key and content.
 
+use std::collections::VecDeque;
 use std::io::Write as _;
+use std::ops::Range;
 
 use anabranch_client::command::{
     ClientArgs, Destination, Failure, Outcome, Output, OutputArgs, group_digits, print_line,
     print_message,
 };
-use anabranch_client::{Operation, POSITION_FORMATS, Position, rfc3339};
+use anabranch_client::{Kinesis, Operation, POSITION_FORMATS, Position, rfc3339};
 use anabranch_status::SearchInput;
 use anabranch_status::shapes::{FoundRecord, SearchOutput};
 use anabranch_wire::Timestamp;
 use clap::Args;
 use serde_json::{Value, json};
 
+use crate::range::{self, RangeArgs};
 use crate::record::warn_of_damage;
 use crate::server_time;
+
+/// The most records that `--last` searches before it checks whether it has found enough.
+const SECTION_RECORDS_MAX: u64 = 1_000_000;
+/// The most records that the server returns at once.
+const PAGE_RECORDS: usize = 1_000;
 
 /// Find records of a stream by partition key and content
 ///
@@ -30,6 +38,9 @@ pub struct RecordsArgs {
     #[arg(long, value_name = POSITION_FORMATS, default_value = "trim-horizon")]
     from: Position,
 
+    #[command(flatten)]
+    range: RangeArgs,
+
     /// Only records with exactly this partition key
     #[arg(long, short)]
     key: Option<String>,
@@ -38,12 +49,26 @@ pub struct RecordsArgs {
     #[arg(long, short)]
     contains: Option<String>,
 
+    /// Ignore the case of letters in --contains
+    #[arg(long, short, requires = "contains")]
+    ignore_case: bool,
+
+    /// Only records that match this filter pattern of a pipe, in JSON or YAML; if repeated, one pattern must match
+    #[arg(long, value_name = "PATTERN")]
+    filter: Vec<String>,
+
     /// Search and print the data as it is stored: aggregated and compressed
     #[arg(long)]
     raw: bool,
 
     /// Stop after this number of matching records
-    #[arg(long, short = 'n', value_name = "COUNT", default_value_t = 10)]
+    #[arg(
+        long,
+        short = 'n',
+        value_name = "COUNT",
+        default_value_t = 10,
+        conflicts_with = "last"
+    )]
     limit: usize,
 
     /// Stop after this number of searched records
@@ -62,57 +87,148 @@ Examples:
     anabranch records orders --from 1h --contains order-4711
 
   Print the records of one customer:
-    anabranch records orders --key customer-88 -n 100";
+    anabranch records orders --key customer-88 -n 100
+
+  Print the last five payments by card:
+    anabranch records payments --last 5 --filter '{data: {type: [card]}}'";
 
 pub async fn run(args: RecordsArgs) -> Result<Outcome, Failure> {
     let kinesis = args.client.connect()?;
     let from = server_time::resolve(&kinesis, args.from.clone()).await?;
-    let mut input = SearchInput {
+    let until = args.range.end(&kinesis, &from).await?;
+    let input = SearchInput {
         stream_name: args.stream.clone(),
         shard_id: from.shard(),
         from: start(&from),
         partition_key: args.key.clone(),
         contains: args.contains.clone(),
+        ignore_case: args.ignore_case,
+        filter: args.filter.clone(),
+        until: until.map(range::millis),
         raw: args.raw,
         ..SearchInput::default()
     };
-    let mut found = 0;
-    let mut searched = 0;
-    let mut incomplete = 0;
-    let mut misrouted = 0;
-    loop {
-        input.limit = Some(args.limit - found);
-        let page: SearchOutput = kinesis.call(Operation::SEARCH_RECORDS, &input).await?;
-        for record in &page.records {
+    let mut search = Search {
+        kinesis: &kinesis,
+        args: &args,
+        input,
+        searched: 0,
+        incomplete: 0,
+        misrouted: 0,
+    };
+    match args.range.last {
+        Some(count) => {
+            let period = range::period(&kinesis, &from, until).await?;
+            search.print_last(period, count).await?;
+        }
+        None => search.print_first().await?,
+    }
+    search.print_omissions();
+    Ok(Outcome::Done)
+}
+
+/// A search, with the sums of its pages.
+struct Search<'a> {
+    kinesis: &'a Kinesis,
+    args: &'a RecordsArgs,
+    input: SearchInput,
+    searched: u64,
+    incomplete: u64,
+    misrouted: u64,
+}
+
+impl Search<'_> {
+    async fn next_page(&mut self, limit: usize) -> Result<SearchOutput, Failure> {
+        self.input.limit = Some(limit);
+        let page: SearchOutput = self
+            .kinesis
+            .call(Operation::SEARCH_RECORDS, &self.input)
+            .await?;
+        self.input.cursor = Some(page.cursor.clone());
+        self.searched += page.searched_records;
+        self.incomplete += page.incomplete_records;
+        self.misrouted += page.misrouted_records;
+        Ok(page)
+    }
+
+    async fn print_first(&mut self) -> Result<(), Failure> {
+        let args = self.args;
+        let mut found = 0;
+        loop {
+            let page = self.next_page(args.limit - found).await?;
+            for record in &page.records {
+                print(record, args.output.output)?;
+            }
+            found += page.records.len();
+            if page.is_at_end || found >= args.limit || self.searched >= args.search {
+                let searched = group_digits(self.searched);
+                let left = group_digits(page.remaining_records);
+                args.output.print_status(&format!(
+                    "{found} found; searched {searched} records, {left} left"
+                ));
+                return Ok(());
+            }
+        }
+    }
+
+    /// Searches ever longer sections of `period`, from its end to its start.
+    async fn print_last(&mut self, mut period: Range<u64>, count: usize) -> Result<(), Failure> {
+        let args = self.args;
+        let mut found = VecDeque::new();
+        let mut section_records = count as u64;
+        while found.len() < count && !period.is_empty() && self.searched < args.search {
+            self.input.until = Some(period.end);
+            let records = section_records.min(args.search - self.searched);
+            period.end =
+                range::start_of_last(self.kinesis, &self.input, period.clone(), records).await?;
+            let mut earlier = self.last_since(period.end, count - found.len()).await?;
+            earlier.append(&mut found);
+            found = earlier;
+            section_records = (8 * self.searched).clamp(1, SECTION_RECORDS_MAX);
+        }
+        for record in &found {
             print(record, args.output.output)?;
         }
-        found += page.records.len();
-        searched += page.searched_records;
-        incomplete += page.incomplete_records;
-        misrouted += page.misrouted_records;
+        let searched = group_digits(self.searched);
+        args.output.print_status(&format!(
+            "{} found; searched the last {searched} records",
+            found.len()
+        ));
+        Ok(())
+    }
 
-        let is_done = page.is_at_end || found >= args.limit || searched >= args.search;
-        if is_done {
-            let searched = group_digits(searched);
-            let left = group_digits(page.remaining_records);
-            args.output.print_status(&format!(
-                "{found} found; searched {searched} records, {left} left"
-            ));
-            if incomplete > 0 {
-                args.output.print_status(&format!(
-                    "{} records are too large or damaged, and were searched only in part",
-                    group_digits(incomplete)
-                ));
+    async fn last_since(
+        &mut self,
+        time: u64,
+        count: usize,
+    ) -> Result<VecDeque<FoundRecord>, Failure> {
+        self.input.from = json!(time);
+        self.input.cursor = None;
+        let mut last = VecDeque::new();
+        loop {
+            let page = self.next_page(PAGE_RECORDS).await?;
+            last.extend(page.records);
+            last.drain(..last.len().saturating_sub(count));
+            if page.is_at_end {
+                return Ok(last);
             }
-            if misrouted > 0 {
-                args.output.print_status(&format!(
-                    "aggregated records left out, because the KPL sent them again after a split: {}",
-                    group_digits(misrouted)
-                ));
-            }
-            return Ok(Outcome::Done);
         }
-        input.cursor = Some(page.cursor);
+    }
+
+    fn print_omissions(&self) {
+        let output = &self.args.output;
+        if self.incomplete > 0 {
+            output.print_status(&format!(
+                "{} records are too large or damaged, and were searched only in part",
+                group_digits(self.incomplete)
+            ));
+        }
+        if self.misrouted > 0 {
+            output.print_status(&format!(
+                "aggregated records left out, because the KPL sent them again after a split: {}",
+                group_digits(self.misrouted)
+            ));
+        }
     }
 }
 

@@ -31,7 +31,7 @@ pub(crate) async fn boundary(kinesis: &Kinesis) -> Result<Timestamp, CallError> 
 }
 
 /// Makes a call, unless a response has shown the time of the server already.
-async fn ask_for_time(kinesis: &Kinesis) -> Result<(), CallError> {
+pub(crate) async fn ask_for_time(kinesis: &Kinesis) -> Result<(), CallError> {
     if kinesis.server_time().is_none() {
         let input = ListStreamsInput {
             limit: Some(1),

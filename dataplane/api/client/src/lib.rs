@@ -101,8 +101,8 @@ pub use page::read_page;
 pub use position::{POSITION_FORMATS, Position, rfc3339, timestamp};
 pub use server_clock::ServerTime;
 pub use stream_reader::{
-    ReadOptions, ShardEvent, ShardReader, ShardSubscriber, StreamEvent, StreamReader, StreamStart,
-    select_shards,
+    CATCH_UP_INTERVAL, ReadOptions, ReadProgress, ReadStep, ReadTiming, ShardEvent, ShardReader,
+    ShardSubscriber, StreamEvent, StreamReader, StreamStart, select_shards,
 };
 pub use streams::{STATUS_POLL_INTERVAL, list_shards, stream_summary, wait_until_active};
 pub use subscription::{Subscription, SubscriptionEnd};

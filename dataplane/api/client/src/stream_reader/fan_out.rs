@@ -8,7 +8,7 @@ use anabranch_wire::shapes::{ChildShard, SubscribeToShardInput};
 use tokio::time::Instant;
 
 use super::retry::retrying;
-use super::{Event, ReaderContext, ShardEvent};
+use super::{Event, ReadTiming, ReaderContext, ShardEvent};
 use crate::connection::Buffers;
 use crate::subscription::Arrival;
 use crate::{CallError, Kinesis, Position, Subscription, SubscriptionEnd};
@@ -56,20 +56,36 @@ pub(super) async fn read(
     let kinesis = Arc::clone(&context.kinesis);
     let mut subscriber = ShardSubscriber::new(kinesis, consumer_arn, shard, position);
     subscriber.patience = context.patience;
+    let mut progress = context.progress.clone();
+    let mut requested = context.kinesis.server_now();
     loop {
-        let shard = shard.to_owned();
         match subscriber.next().await? {
-            ShardEvent::Records(records) => {
-                if !context.send(Event::Records { shard, records }).await {
+            ShardEvent::Records(mut records) => {
+                let received = context.kinesis.server_now();
+                let timing = ReadTiming {
+                    requested,
+                    received,
+                    millis_behind: subscriber.millis_behind,
+                };
+                let step = progress.observe(&mut records, timing);
+                let event = Event::Records {
+                    shard: shard.to_owned(),
+                    records,
+                };
+                if !context.send(event).await {
                     return Ok(());
                 }
-                let is_caught_up = subscriber.millis_behind() == Some(0);
-                if is_caught_up && !context.options.follow {
-                    context.send(Event::CaughtUp).await;
+                if subscriber.children.is_none() && context.stops(shard, step).await {
                     return Ok(());
+                }
+                // An event may have waited in a buffer. Only those of a new subscription are known to be from after the end time.
+                if progress.is_due(received) && !progress.is_due(requested) {
+                    subscriber.open = None;
+                    requested = received;
                 }
             }
             ShardEvent::Ended { children } => {
+                let shard = shard.to_owned();
                 context.send(Event::Ended { shard, children }).await;
                 return Ok(());
             }

@@ -8,6 +8,7 @@
 
 mod fan_out;
 mod polling;
+mod progress;
 mod retry;
 mod shard;
 mod start;
@@ -16,8 +17,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use anabranch_wire::Timestamp;
 use anabranch_wire::shapes::{ChildShard, Record, Shard};
 pub use fan_out::ShardSubscriber;
+pub use polling::CATCH_UP_INTERVAL;
+pub use progress::{ReadProgress, ReadStep, ReadTiming};
 pub use shard::{ShardEvent, ShardReader};
 pub use start::StreamStart;
 use tokio::sync::mpsc;
@@ -42,6 +46,16 @@ pub struct ReadOptions {
     pub consumer_arn: Option<String>,
 }
 
+impl ReadOptions {
+    fn progress(&self, now: Timestamp) -> ReadProgress {
+        if self.follow {
+            ReadProgress::default()
+        } else {
+            ReadProgress::to_newest(now)
+        }
+    }
+}
+
 /// Reads all records of a stream, through splits and merges. A shard is read after its parent shards, so the records of
 /// one partition key stay in order. A reader that follows waits up to four minutes for an unavailable server. Dropping the
 /// reader stops it.
@@ -63,6 +77,8 @@ pub enum StreamEvent {
     Records { shard: String, records: Vec<Record> },
     /// A closed shard has been read to its end. `next` are the shards that are read from now on.
     ShardEnded { shard: String, next: Vec<String> },
+    /// The reader has left a shard that returns no records, although the server reports a lag. Records may be missing.
+    Unconfirmed { shard: String },
 }
 
 /// Messages from the task of a shard.
@@ -72,8 +88,11 @@ enum Event {
         shard: String,
         records: Vec<Record>,
     },
-    /// The task reached the newest record and ended, because the reader does not follow.
+    /// The task reached the end time, or the newest record for a reader that does not follow.
     CaughtUp,
+    Unconfirmed {
+        shard: String,
+    },
     /// The task reached the end of a closed shard.
     Ended {
         shard: String,
@@ -87,6 +106,8 @@ enum Event {
 struct ReaderContext {
     kinesis: Arc<Kinesis>,
     options: ReadOptions,
+    /// Each shard starts with a copy.
+    progress: ReadProgress,
     events: mpsc::Sender<Event>,
     /// How long calls are repeated while the server is unavailable.
     patience: Duration,
@@ -95,7 +116,17 @@ struct ReaderContext {
 impl StreamReader {
     /// Starts to read `shards` and their descendants. Pass all shards of [`list_shards`](crate::list_shards) to read the
     /// whole stream.
-    pub fn start(kinesis: Arc<Kinesis>, mut options: ReadOptions, shards: &[Shard]) -> Self {
+    pub fn start(kinesis: Arc<Kinesis>, options: ReadOptions, shards: &[Shard]) -> Self {
+        Self::start_until(kinesis, options, shards, None)
+    }
+
+    /// Like [`Self::start`], but the reader returns only records that arrive before `until`, and then ends.
+    pub fn start_until(
+        kinesis: Arc<Kinesis>,
+        mut options: ReadOptions,
+        shards: &[Shard],
+        until: Option<Timestamp>,
+    ) -> Self {
         options.from = options.from.resolve(SystemTime::now());
         let from = options.from.clone();
         let (sender, events) = mpsc::channel(CHANNEL_CAPACITY);
@@ -107,6 +138,7 @@ impl StreamReader {
         let mut reader = Self {
             start: Arc::new(StreamStart::new(&options.stream, from.clone())),
             context: Arc::new(ReaderContext {
+                progress: options.progress(kinesis.server_now()).until(until),
                 kinesis,
                 options,
                 events: sender,
@@ -142,6 +174,10 @@ impl StreamReader {
                     return Ok(Some(StreamEvent::Records { shard, records }));
                 }
                 Event::CaughtUp => self.active -= 1,
+                Event::Unconfirmed { shard } => {
+                    self.active -= 1;
+                    return Ok(Some(StreamEvent::Unconfirmed { shard }));
+                }
                 Event::Ended { shard, children } => {
                     self.active -= 1;
                     let next = self.order.finish(&shard, &children);
@@ -205,6 +241,19 @@ impl ReaderContext {
         if let Err(error) = result {
             self.send(Event::Failed(error)).await;
         }
+    }
+
+    /// Tells the reader if `step` is the last one in the shard, and returns whether it is.
+    async fn stops(&self, shard: &str, step: ReadStep) -> bool {
+        let event = match step {
+            ReadStep::Continue | ReadStep::Pause => return false,
+            ReadStep::Stop => Event::CaughtUp,
+            ReadStep::StopUnconfirmed => Event::Unconfirmed {
+                shard: shard.to_owned(),
+            },
+        };
+        self.send(event).await;
+        true
     }
 
     /// Returns false if the reader was dropped.

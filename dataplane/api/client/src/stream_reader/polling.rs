@@ -8,11 +8,13 @@ use anabranch_wire::shapes::{
 };
 
 use super::retry::retrying;
-use super::{Event, ReaderContext};
+use super::{Event, ReadStep, ReadTiming, ReaderContext};
 use crate::{CallError, Kinesis, Position, StreamAddress, list_shards};
 
 /// The pause after the service throttled a read.
 const THROTTLED_BACKOFF: Duration = Duration::from_secs(1);
+/// The pause of a reader that is about to stop at the newest record. It leaves other consumers most of a shard's five calls a second.
+pub const CATCH_UP_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Reads `shard` from `position` to its end. An open shard has no end.
 pub(super) async fn read(
@@ -21,14 +23,16 @@ pub(super) async fn read(
     mut position: Position,
 ) -> Result<(), CallError> {
     let mut iterator = new_iterator(context, shard, &position).await?;
+    let mut progress = context.progress.clone();
     loop {
+        let requested = context.kinesis.server_now();
         let input = GetRecordsInput {
             shard_iterator: iterator.clone(),
             stream_arn: StreamAddress::of(&context.options.stream).arn,
             ..GetRecordsInput::default()
         };
         let call = || context.kinesis.call(Action::GetRecords, &input);
-        let output: GetRecordsOutput = match retrying(context.patience, call).await {
+        let mut output: GetRecordsOutput = match retrying(context.patience, call).await {
             Ok(output) => output,
             // The process was suspended, or its caller blocked, for more than five minutes.
             Err(error) if error.kind() == Some("ExpiredIteratorException") => {
@@ -41,7 +45,12 @@ pub(super) async fn read(
             }
             Err(error) => return Err(error),
         };
-        let was_empty = output.records.is_empty();
+        let timing = ReadTiming {
+            requested,
+            received: context.kinesis.server_now(),
+            millis_behind: output.millis_behind_latest,
+        };
+        let step = progress.observe(&mut output.records, timing);
         if let Some(last) = output.records.last() {
             position = Position::After(last.sequence_number.to_string());
         }
@@ -67,15 +76,16 @@ pub(super) async fn read(
                 .await;
             return Ok(());
         };
-        let is_at_end = output
-            .millis_behind_latest
-            .map_or(was_empty, |behind| behind == 0);
-        if is_at_end && !context.options.follow {
-            context.send(Event::CaughtUp).await;
+        if context.stops(shard, step).await {
             return Ok(());
         }
-        if is_at_end {
-            tokio::time::sleep(context.options.poll_interval).await;
+        if step == ReadStep::Pause {
+            let pause = if context.options.follow {
+                context.options.poll_interval
+            } else {
+                CATCH_UP_INTERVAL
+            };
+            tokio::time::sleep(pause).await;
         }
         iterator = next;
     }

@@ -31,7 +31,7 @@ pub enum ShardEvent {
     Records(Vec<Record>),
     /// All records that arrived before this time were returned, in milliseconds since 1970. Only the reader of a mirror returns this.
     ReadUntil(i64),
-    /// The newest record was read, and the reader does not follow.
+    /// The server returns no more records, and the reader does not follow.
     CaughtUp,
     /// The closed shard was read to its end.
     Ended { children: Vec<ChildShard> },
@@ -45,6 +45,7 @@ impl ShardReader {
         let context = ReaderContext {
             // The caller reports an unavailable server, and starts again.
             patience: Duration::ZERO,
+            progress: options.progress(kinesis.server_now()),
             kinesis,
             options,
             events: sender,
@@ -78,7 +79,7 @@ impl ShardReader {
             Some(Event::Records { records, .. }) => Ok(ShardEvent::Records(records)),
             Some(Event::Ended { children, .. }) => Ok(ShardEvent::Ended { children }),
             Some(Event::Failed(error)) => Err(error),
-            Some(Event::CaughtUp) => Ok(ShardEvent::CaughtUp),
+            Some(Event::CaughtUp | Event::Unconfirmed { .. }) => Ok(ShardEvent::CaughtUp),
             None => {
                 pass_on_panic(&mut self.task).await;
                 Ok(ShardEvent::CaughtUp)

@@ -270,6 +270,12 @@ impl Reading {
             match event.map_err(|error| error.to_string())? {
                 Some(StreamEvent::Records { records, .. }) => self.records.extend(records),
                 Some(StreamEvent::ShardEnded { .. }) => {}
+                Some(StreamEvent::Unconfirmed { shard }) => {
+                    return Err(format!(
+                        "{shard} of {} does not confirm that it has no more records: try again",
+                        self.stream
+                    ));
+                }
                 None => {
                     let time = self.newest;
                     let number = Text::default();

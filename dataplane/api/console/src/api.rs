@@ -14,6 +14,7 @@ use flate2::Compression;
 
 use crate::decoded::with_decoded_records;
 use crate::pages::{accepts_gzip, zip};
+use crate::trial;
 
 /// The status of 10,000 streams has 2.4 MB, and compressed a tenth of it.
 const ZIPPED_BYTES_MIN: usize = 16 << 10;
@@ -53,7 +54,12 @@ pub(crate) async fn call(
             return deny(&user, &operation, &denial);
         }
     };
-    match gateway.call(&caller, &operation, &body).await {
+    let result = if operation == trial::OPERATION {
+        trial::call(state.console.trials.as_deref(), &caller, &body).await
+    } else {
+        gateway.call(&caller, &operation, &body).await
+    };
+    match result {
         Ok(output) if operation == Action::ReceiveDeadLetterQueueRecords.name() => {
             succeeded(&headers, with_decoded_records(&output).unwrap_or(output))
         }

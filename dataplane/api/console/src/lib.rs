@@ -4,6 +4,7 @@
 //! /console/…                   the pages, which are built from `ui/`
 //! /console/api/session         who is signed in
 //! /console/api/yaml            reads the YAML that a user has typed
+//! /console/api/TryPipe         says what a pipe would do
 //! /console/api/OPERATION       an operation of Kinesis, or one of Anabranch's own
 //! ```
 //!
@@ -17,6 +18,7 @@ mod outage_sessions;
 mod pages;
 mod reviews;
 mod session;
+mod trial;
 mod yaml;
 
 use std::sync::Arc;
@@ -30,6 +32,7 @@ use futures_util::future::BoxFuture;
 pub use origin::Hosts;
 use outage_sessions::OutageSessions;
 use reviews::Reviews;
+pub use trial::{PipeTrials, Trial, TriedRecord};
 
 /// What the console needs.
 pub struct Console {
@@ -41,6 +44,8 @@ pub struct Console {
     pub api_port: u16,
     /// Checks Kubernetes tokens. `None` outside of a cluster.
     pub tokens: Option<Arc<dyn TokenReviewer>>,
+    /// `None` in a cluster, whose gateways do not have the Secrets of pipes.
+    pub trials: Option<Arc<dyn PipeTrials>>,
 }
 
 /// Finds out who has a token, and what this user may do.

@@ -63,7 +63,7 @@ pub(super) async fn try_pipes(args: TryArgs) -> Result<Outcome, Failure> {
         print_line(&format!("{name}: the first records of {stream}"))?;
         let show = |record: PreviewedRecord| {
             has_rejected |= matches!(record.preview, Preview::Refused(_));
-            print_preview(record);
+            print_preview(&record);
         };
         let previewed = preview(&pipe, &environment, &streams, args.records, show).await;
         match previewed {
@@ -88,20 +88,8 @@ pub(super) async fn try_pipes(args: TryArgs) -> Result<Outcome, Failure> {
 }
 
 /// Prints a document, and what its pipe would do with it.
-fn print_preview(record: PreviewedRecord) {
-    let effect = match record.preview {
-        Preview::Skipped => "skipped: no pattern of the filter matches".to_owned(),
-        Preview::Unreadable => "skipped: the filter cannot read it as JSON".to_owned(),
-        Preview::Mixed => {
-            "skipped: its record stays whole, and the filter does not match all of its documents"
-                .to_owned()
-        }
-        Preview::NoDocument => "skipped: it has no document".to_owned(),
-        Preview::Blank => "skipped: it is empty".to_owned(),
-        Preview::Dropped => "dropped by the function".to_owned(),
-        Preview::Sent(effect) => format!("would {effect}"),
-        Preview::Refused(reason) => format!("rejected: {reason}"),
-    };
+fn print_preview(record: &PreviewedRecord) {
+    let effect = record.preview.to_string();
     let content = &record.content;
     let data = String::from_utf8_lossy(content.data.as_ref());
     let encodings = if content.is_damaged {

@@ -1,6 +1,7 @@
 //! Says what a pipe would do with the first records of its stream. Changes nothing: a function that transforms records is called,
 //! and everything else is only checked.
 
+use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
@@ -68,6 +69,21 @@ pub enum Preview {
     Sent(String),
     /// The target would reject the record, for this reason.
     Refused(String),
+}
+
+impl fmt::Display for Preview {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Skipped => f.write_str("skipped: no pattern of the filter matches"),
+            Self::Unreadable => f.write_str("skipped: the filter cannot read it as JSON"),
+            Self::Mixed => f.write_str("skipped: its record stays whole, and the filter does not match all of its documents"),
+            Self::NoDocument => f.write_str("skipped: it has no document"),
+            Self::Blank => f.write_str("skipped: it is empty"),
+            Self::Dropped => f.write_str("dropped by the function"),
+            Self::Sent(effect) => write!(f, "would {effect}"),
+            Self::Refused(reason) => write!(f, "rejected: {reason}"),
+        }
+    }
 }
 
 /// Passes the documents of up to `count` records to `show`. Returns warnings. The error says why the pipe could not run.

@@ -341,6 +341,7 @@ fn console_pages(
         options.listeners.listen.port(),
         gateway,
         Some(Arc::new(Tokens(reviews))),
+        None,
     )
 }
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anabranch_console::{Console, TokenReviewer};
+use anabranch_console::{Console, PipeTrials, TokenReviewer};
 use anabranch_gateway::{Authenticator, BodyBudget, Gateway, PutAdmission, Services};
 use anabranch_net::{CertificateMetrics, TlsFiles, WatchedFile};
 use anabranch_process::{AdminPages, Tasks};
@@ -39,6 +39,7 @@ pub(crate) fn console(
     api_port: u16,
     gateway: &Arc<Gateway>,
     tokens: Option<Arc<dyn TokenReviewer>>,
+    trials: Option<Arc<dyn PipeTrials>>,
 ) -> AdminPages {
     if listeners.console == ConsoleMode::Off {
         return AdminPages::new();
@@ -49,6 +50,7 @@ pub(crate) fn console(
         hosts: listeners.console_hosts.clone().unwrap_or_default(),
         api_port,
         tokens,
+        trials,
     };
     console.router()
 }

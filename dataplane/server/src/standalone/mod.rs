@@ -10,6 +10,7 @@ mod backup;
 mod model_test;
 mod options;
 mod pipe_runner;
+mod pipe_trials;
 #[cfg(test)]
 mod position_test;
 mod preflight;

@@ -22,6 +22,7 @@ use tracing::{info, warn};
 use super::assemble::{Components, stored_shards};
 use super::backup::ServerBackup;
 use super::pipe_runner::PipeRunner;
+use super::pipe_trials::LocalTrials;
 use super::{StandaloneOptions, admin_key};
 use crate::listeners::{admin_connections, bind};
 use crate::options::ConsoleMode;
@@ -100,8 +101,18 @@ impl RunningServer {
         server
             .serve_tls(options, &gateway, &components.metrics)
             .await?;
-        let console =
-            gateways::console(&options.listeners, server.listening.port(), &gateway, None);
+        let trials = LocalTrials::new(
+            Arc::clone(&components.pipes),
+            server.own_client(options)?,
+            LocalFunctions::new(options.storage.runtime_api),
+        );
+        let console = gateways::console(
+            &options.listeners,
+            server.listening.port(),
+            &gateway,
+            None,
+            Some(Arc::new(trials)),
+        );
         server.serve_admin(options, components, console).await?;
         let serving = server
             .connections
@@ -201,20 +212,24 @@ impl RunningServer {
         Ok(())
     }
 
+    /// The client with which pipes in this process call the server.
+    fn own_client(&self, options: &StandaloneOptions) -> anyhow::Result<Arc<Kinesis>> {
+        let endpoint: Endpoint = format!("http://{}", local(self.listening))
+            .parse()
+            .map_err(anyhow::Error::msg)?;
+        let kinesis = Kinesis::connect(endpoint, &options.access.region, self.own_key.clone());
+        kinesis.map(Arc::new).map_err(anyhow::Error::msg)
+    }
+
     /// Runs the pipes of the catalog.
     pub(super) async fn run_pipes(
         &self,
         options: &StandaloneOptions,
         components: &Components,
     ) -> anyhow::Result<()> {
-        let endpoint: Endpoint = format!("http://{}", local(self.listening))
-            .parse()
-            .map_err(anyhow::Error::msg)?;
-        let own_key = self.own_key.clone();
-        let kinesis = Kinesis::connect(endpoint, &options.access.region, own_key);
         let runner = PipeRunner {
             catalog: Arc::clone(&components.pipes),
-            kinesis: Arc::new(kinesis.map_err(anyhow::Error::msg)?),
+            kinesis: self.own_client(options)?,
             functions: LocalFunctions::new(options.storage.runtime_api),
             registry: components.metrics.clone(),
             update_metrics: Arc::clone(&self.update_pipe_metrics),

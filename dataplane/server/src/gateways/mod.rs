@@ -120,7 +120,7 @@ pub fn assemble(parts: ServiceParts, metrics: &Registry) -> anyhow::Result<Arc<S
     }))
 }
 
-/// Starts the tasks that open new queues, and remove the metrics of deleted streams.
+/// Starts the tasks that open new queues, remove the metrics of deleted streams, and end the subscriptions at a stop.
 pub fn follow_catalog(services: &Arc<Services>, process: &Process) {
     let removing =
         series_gc::remove_deleted_series(Arc::clone(services), process.background.stop_token());
@@ -128,6 +128,11 @@ pub fn follow_catalog(services: &Arc<Services>, process: &Process) {
 
     let opening = Arc::clone(&services.queues).run(process.requests.stop_token());
     process.requests.spawn_graceful("queue opening", opening);
+
+    let ending = Arc::clone(&services.subscriptions).end_at(process.requests.stop_token());
+    process
+        .requests
+        .spawn_graceful("subscription ending", ending);
 }
 
 /// Starts the tasks that write to the replicated state of tables: the positions of fan-out consumers, and the state of pipes

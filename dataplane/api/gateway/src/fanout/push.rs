@@ -1,8 +1,8 @@
 //! The body of one `SubscribeToShard` response: a stream of event frames.
 //!
 //! Sends records as soon as they are available, at most 2 MiB/s, and an empty event after five seconds without records.
-//! Ends after five minutes, at the end of the shard, or when another subscription replaces this one. The next records
-//! are read only after the client has received the previous ones, so a slow client needs little memory.
+//! Ends after five minutes, at the end of the shard, when the process stops, or when another subscription replaces this one.
+//! The next records are read only after the client has received the previous ones, so a slow client needs little memory.
 //! Source: <https://docs.aws.amazon.com/kinesis/latest/APIReference/API_SubscribeToShard.html>
 
 use std::io;
@@ -24,6 +24,7 @@ use anabranch_wire::{ApiError, Codec, ErrorKind, Text, encode_sized};
 use bytes::{Bytes, BytesMut};
 use futures_util::stream::{self, Stream};
 use tokio::time::{Instant, sleep_until};
+use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
 
 use super::Slot;
@@ -68,6 +69,8 @@ struct PushState {
     ends: Instant,
     heartbeat: Instant,
     stage: Stage,
+    /// A child token, so that the events of all subscriptions do not contend for one lock.
+    stopping: CancellationToken,
 }
 
 enum Stage {
@@ -98,6 +101,7 @@ impl Push {
             ends: now + DURATION_MAX,
             heartbeat: now + HEARTBEAT_INTERVAL,
             stage: Stage::Opening,
+            stopping: self.services.subscriptions.stopping.child_token(),
             push: self,
         };
         state.push.services.metrics.requests.subscriptions.inc();
@@ -146,8 +150,9 @@ impl PushState {
                 Some(self.initial_response())
             }
             Stage::Pushing => {
-                let event = self.next_event().await;
-                self.frame(event)
+                let stopping = self.stopping.clone();
+                let event = stopping.run_until_cancelled(self.next_event()).await;
+                self.frame(event.unwrap_or(Event::Expired))
             }
             Stage::Ended => None,
         }

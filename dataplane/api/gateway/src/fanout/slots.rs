@@ -38,6 +38,7 @@ pub struct Subscriptions {
     open: Mutex<OpenSubscriptions>,
     pub(super) positions: ChangedPositions,
     pace: EventPace,
+    pub(super) stopping: CancellationToken,
 }
 
 #[derive(Debug, Default)]
@@ -77,7 +78,14 @@ impl Subscriptions {
             open: Mutex::default(),
             positions: ChangedPositions::default(),
             pace: EventPace::default(),
+            stopping: CancellationToken::new(),
         })
+    }
+
+    /// Waits for `stop`, and then ends all subscriptions as if they had expired, so that their clients subscribe again.
+    pub async fn end_at(self: Arc<Self>, stop: CancellationToken) {
+        stop.cancelled().await;
+        self.stopping.cancel();
     }
 
     /// Counts an event that has reached the end of its shard. Returns how long its subscription waits before the next one.

@@ -74,7 +74,7 @@ pub(super) fn check_adoption(object: &str, stream: &str, retained: &[CheckedShar
         Adoption::Ready
     } else {
         Adoption::Waiting(format!(
-            "adopting the records of the deleted stream: waiting for the pods of {}",
+            "adopting the records of the deleted stream: waiting for the pods of {}. Let them start, {discard}",
             unknown.join(", ")
         ))
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use anabranch_catalog::CatalogError;
 use anabranch_crds::condition::Condition;
+use anabranch_crds::data_stream::StreamPhase;
 use anabranch_crds::{DataStream, DesiredStream};
 use anabranch_domain::catalog::{
     Account, CreateStream, ObjectKey, RecordDistribution, Snapshot, StreamMode,
@@ -193,12 +194,12 @@ impl Streams {
     }
 }
 
-/// Deletes the shards of a `DataStream` object that was deleted before its stream was complete. They have no records.
+/// Deletes the shards of a `DataStream` object that was deleted before its stream became active. They have no records.
 fn unfinished_shards(view: &View, object: &str) -> Vec<Write> {
     let Some(data_stream) = view.objects.streams.get(object) else {
         return Vec::new();
     };
-    if view.is_initialized(object) {
+    if view.is_initialized(object) && !has_never_started(view, data_stream) {
         return Vec::new();
     }
     view.objects
@@ -206,6 +207,21 @@ fn unfinished_shards(view: &View, object: &str) -> Vec<Write> {
         .filter(|shard| is_created_for(shard, data_stream))
         .map(|shard| deletion(Kind::Shard, shard.name_any(), object))
         .collect()
+}
+
+/// A restored stream is `Creating` too, but its shards have been open, or were created for another object.
+fn has_never_started(view: &View, object: &DataStream) -> bool {
+    let name = object.name_any();
+    let are_shards_new = view.objects.shards_of(&name).all(|shard| {
+        is_created_for(shard, object)
+            && shard.spec.parents.is_empty()
+            && shard.status.iter().all(|status| status.opened_at.is_none())
+    });
+    are_shards_new
+        && object
+            .status
+            .iter()
+            .all(|it| it.phase == StreamPhase::Creating)
 }
 
 /// The change that gives a new stream its shards.

@@ -43,6 +43,7 @@ use crate::refusal;
     status = "DataStreamStatus",
     validation = Rule::new("has(self.spec.streamName) || self.metadata.name.size() <= 128")
         .message(refusal::STREAM_NAME_IS_MISSING),
+    selectable = ".spec.streamName",
     scale(
         spec_replicas_path = ".spec.shards",
         status_replicas_path = ".status.shards.open",

@@ -2,6 +2,7 @@
 
 mod cached;
 mod gateway_readiness;
+mod lookups;
 mod operator_lease;
 mod origin;
 mod scaling;
@@ -26,6 +27,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 
 use self::gateway_readiness::GatewayReadiness;
+use self::lookups::Lookups;
 use self::operator_lease::OperatorLease;
 use crate::config::CatalogConfig;
 use crate::shared::Shared;
@@ -40,6 +42,7 @@ pub struct KubernetesCatalog {
     pub(crate) shared: Arc<Shared>,
     operator_lease: OperatorLease,
     gateways: GatewayReadiness,
+    lookups: Lookups,
     backup: ArcSwapOption<BackupReport>,
 }
 
@@ -57,6 +60,7 @@ impl KubernetesCatalog {
             shared: Arc::new(Shared::new(client, config, clock, snapshot)),
             operator_lease: OperatorLease::new(),
             gateways: GatewayReadiness::default(),
+            lookups: Lookups::default(),
             backup: ArcSwapOption::empty(),
         }
     }
@@ -115,6 +119,10 @@ impl Catalog for KubernetesCatalog {
 
     fn subscribe(&self) -> watch::Receiver<u64> {
         self.shared.version.subscribe()
+    }
+
+    fn catch_up<'a>(&'a self, stream: &'a StreamName) -> BoxFuture<'a, bool> {
+        Box::pin(self.lookups.catch_up(&self.shared, stream))
     }
 
     fn is_current(&self) -> bool {

@@ -689,6 +689,9 @@ async fn a_deletion_that_was_interrupted_between_two_shards_ends() {
 #[path = "import_test.rs"]
 mod import;
 
+#[path = "new_streams_test.rs"]
+mod new_streams;
+
 #[path = "manifests_test.rs"]
 mod manifests;
 

@@ -65,6 +65,12 @@ pub trait Catalog: Send + Sync + 'static {
         true
     }
 
+    /// Waits until the snapshot has `stream`, if that exists by now, and shows it as active, if it is. Returns false if this
+    /// could not be made sure within a few seconds.
+    fn catch_up<'a>(&'a self, _stream: &'a StreamName) -> BoxFuture<'a, bool> {
+        Box::pin(std::future::ready(true))
+    }
+
     /// When a single server opened its data directory, which may be an older copy than the one it served before. `None`
     /// in a cluster.
     fn opened_at(&self) -> Option<Timestamp> {

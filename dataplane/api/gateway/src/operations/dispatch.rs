@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_access::Caller;
+use anabranch_domain::StreamName;
 use anabranch_status::misrouted::Producer;
 use anabranch_wire::{ApiError, Codec, ErrorKind, Request, encode};
 use bytes::Bytes;
@@ -18,6 +19,7 @@ use super::{
 };
 use crate::access::{self, Access, Admitted, Authorized};
 use crate::fanout::EventStream;
+use crate::request::addressing::StreamAddress;
 use crate::request::call_rates;
 use crate::request::errors::not_implemented;
 use crate::routing::{Invocation, Sender};
@@ -77,6 +79,11 @@ pub async fn dispatch(
     request: Request,
     client: Client<'_>,
 ) -> Result<OperationOutput, ApiError> {
+    // This precedes the admission, which needs the resource policy of the stream.
+    let has_caught_up = match stream_to_look_up(services, &request) {
+        Some(stream) => services.catalog.catch_up(&stream).await,
+        None => true,
+    };
     let result = match admit(services, caller, &request) {
         Ok(admitted) => {
             let result = execute(services, caller, codec, request, client).await;
@@ -85,7 +92,9 @@ pub async fn dispatch(
         Err(error) => Err(error),
     };
     let is_unknown = |error: &ApiError| error.kind == ErrorKind::ResourceNotFoundException;
-    if !result.as_ref().err().is_some_and(is_unknown) || services.catalog.is_current() {
+    if !result.as_ref().err().is_some_and(is_unknown)
+        || (has_caught_up && services.catalog.is_current())
+    {
         return result;
     }
     let since = Instant::now();
@@ -96,6 +105,24 @@ pub async fn dispatch(
         ErrorKind::ServiceUnavailable,
         "The stream catalog is temporarily unavailable, so this stream cannot be looked up. Retry the request.",
     ))
+}
+
+/// The stream that `request` names, if the snapshot cannot serve it and the catalog may know better.
+fn stream_to_look_up(services: &Services, request: &Request) -> Option<StreamName> {
+    let address = StreamAddress {
+        name: request.stream_name(),
+        arn: request.text("StreamARN"),
+    };
+    let name = address.name();
+    if name.is_empty() || matches!(request, Request::CreateStream(_)) {
+        return None;
+    }
+    let snapshot = services.snapshot();
+    let is_serving = snapshot.streams.get(name).is_some_and(|it| it.is_serving());
+    if is_serving || !services.catalog.is_current() {
+        return None;
+    }
+    name.parse().ok()
 }
 
 fn admit(services: &Services, caller: &Caller, request: &Request) -> Result<Admitted, ApiError> {

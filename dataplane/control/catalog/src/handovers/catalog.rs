@@ -346,6 +346,10 @@ impl Catalog for HandoverCatalog {
         })
     }
 
+    fn catch_up<'a>(&'a self, stream: &'a StreamName) -> BoxFuture<'a, bool> {
+        self.stored.catch_up(stream)
+    }
+
     fn is_current(&self) -> bool {
         self.stored.is_current()
     }

@@ -18,7 +18,8 @@ use crate::time::Time;
 #[serde(rename_all = "camelCase")]
 pub struct Condition {
     /// Type of the condition: `Ready`, `Progressing`, `Degraded`, `Valid`, `ScalingLimited`, `MetricsAvailable`, `HotKey`,
-    /// `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled`, `RecoveryNeeded`, `SharedZone` or `BackupCurrent`.
+    /// `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled`, `RecoveryNeeded`, `SharedZone`, `BackupCurrent`,
+    /// `Reconciling` or `Stalled`.
     #[serde(rename = "type")]
     pub kind: ConditionType,
     /// Status of the condition: True, False, or Unknown if it cannot be determined.

@@ -14,27 +14,37 @@ use crate::{DataStream, Pipe, Queue, Reshard, Shard, ShardPool, StreamConsumer, 
 /// The definitions of all kinds.
 pub fn all() -> Vec<CustomResourceDefinition> {
     [
-        DataStream::crd(),
-        ShardPool::crd(),
-        with_default_phase(Shard::crd()),
+        unobserved_by_default(DataStream::crd()),
+        unobserved_by_default(ShardPool::crd()),
+        // The default saves a write for each new shard.
+        with_default_status(Shard::crd(), &json!({ "phase": "Creating" })),
+        // The CRDs outlast a rollback, and operators up to 0.4 write no `observedGeneration` for these two kinds.
         Reshard::crd(),
         StreamConsumer::crd(),
-        Queue::crd(),
-        Pipe::crd(),
+        unobserved_by_default(Queue::crd()),
+        unobserved_by_default(Pipe::crd()),
     ]
     .into_iter()
     .map(for_kubernetes)
     .collect()
 }
 
-/// A status cannot be written with the creation of its object. The default saves a write for each new shard.
-fn with_default_phase(mut definition: CustomResourceDefinition) -> CustomResourceDefinition {
+/// Helm and Flux take an object without a status for ready.
+fn unobserved_by_default(definition: CustomResourceDefinition) -> CustomResourceDefinition {
+    with_default_status(definition, &json!({ "observedGeneration": -1 }))
+}
+
+/// A status cannot be written with the creation of its object.
+fn with_default_status(
+    mut definition: CustomResourceDefinition,
+    default: &Value,
+) -> CustomResourceDefinition {
     let statuses = definition.spec.versions.iter_mut().filter_map(|version| {
         let schema = version.schema.as_mut()?.open_api_v3_schema.as_mut()?;
         schema.properties.as_mut()?.get_mut("status")
     });
     for status in statuses {
-        status.default = Some(JSON(json!({ "phase": "Creating" })));
+        status.default = Some(JSON(default.clone()));
     }
     definition
 }

@@ -39,6 +39,10 @@ pub enum ConditionType {
     SharedZone,
     /// The bucket has a recent and complete restore point, and no check has missed an object. Absent without an object store.
     BackupCurrent,
+    /// The object does not work as its spec says yet. Absent otherwise. Helm and Flux wait for its end.
+    Reconciling,
+    /// Replaces `Reconciling` once waiting is unlikely to help. Helm and Flux then report a failure.
+    Stalled,
     /// A type written by a later release. It can be read, but is never written.
     #[serde(other, skip_serializing)]
     Unrecognised,

@@ -20,8 +20,11 @@ pub fn condition_events(before: &[Condition], after: &[Condition]) -> Vec<EventM
         .collect()
 }
 
-/// Whether the condition only says that a change has finished, or that no problem exists.
+/// Whether the condition only says that a change has finished or that no problem exists, or repeats another one.
 fn is_redundant(current: &Condition, previous: Option<&Condition>) -> bool {
+    if current.kind == ConditionType::Reconciling {
+        return true;
+    }
     current.reason == Reason::NotDetected
         && (current.kind == ConditionType::Progressing
             || previous.is_none_or(|previous| previous.status != ConditionStatus::True))
@@ -32,6 +35,7 @@ fn message(condition: &Condition) -> EventMessage {
     EventMessage {
         severity: severity(condition),
         reason: match condition.reason {
+            _ if condition.kind == ConditionType::Stalled => kind.clone(),
             Reason::AsExpected => kind.clone(),
             Reason::NotDetected => "Recovered".to_owned(),
             reason => format!("{reason:?}"),
@@ -57,7 +61,8 @@ fn severity(condition: &Condition) -> Severity {
         | Type::ScheduleValid
         | Type::BackupCurrent
         | Type::Reconciled => ConditionStatus::True,
-        Type::Progressing | Type::Unrecognised => return Severity::Normal,
+        Type::Progressing | Type::Reconciling | Type::Unrecognised => return Severity::Normal,
+        Type::Stalled => return Severity::Warning,
         Type::Degraded
         | Type::ScalingLimited
         | Type::HotKey

@@ -9,6 +9,7 @@ use anabranch_domain::catalog::Account;
 use anabranch_queues::{Backlog, IN_FLIGHT_MAX, QueueError, STATE_BYTES_MAX};
 
 use crate::consumers::age_text;
+use crate::kstatus::summarize;
 
 /// The last measurement of a queue.
 pub(super) enum Observed {
@@ -81,6 +82,7 @@ pub(super) fn of(
         }
     };
     record(&mut status.conditions, ready, generation, now);
+    summarize(&mut status.conditions, None, generation, now);
     status
 }
 

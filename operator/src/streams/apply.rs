@@ -28,10 +28,12 @@ use super::placement::{PlacementSpec, desired_pool};
 use super::plan::{Decision, applied_shards, has_unwanted_reshard};
 use super::protection::{protection, protection_events};
 use super::status::{
-    ObservedHealth, PoolProblem, conditions, has_unaccepted_loss, with_health, without_stream,
+    ObservedHealth, PoolProblem, conditions, has_unaccepted_loss, unapplied, with_health,
+    without_stream,
 };
 use crate::events::EventMessage;
 use crate::health::HealthReport;
+use crate::kstatus::{summarize, summary};
 use crate::pools::Conditions;
 use crate::recovery::Start;
 use crate::resources::selector_text;
@@ -341,6 +343,8 @@ fn observed_health(
                 && object.spec.pool.is_none()
         });
     health.moves = moves.map(|condition| condition.message.clone());
+    let of_own_pool = of_pool.filter(|_| object.spec.pool.is_none());
+    health.own_pool_summary = of_own_pool.and_then(|it| summary(it)).cloned();
     health
 }
 
@@ -385,6 +389,13 @@ async fn patch_status(
         &mut conditions,
         backup.as_deref(),
         created,
+        object.metadata.generation,
+        now,
+    );
+    let change = unapplied(object, stream, &pool, health, &conditions);
+    summarize(
+        &mut conditions,
+        change.as_ref(),
         object.metadata.generation,
         now,
     );

@@ -130,7 +130,7 @@ pub(super) fn applied_shards(
 }
 
 /// Whether a change of `spec.shards` has caused the `running` reshard, or waits for its end.
-fn has_unapplied_shards(object: &DataStream, running: &Reshard) -> bool {
+pub(super) fn has_unapplied_shards(object: &DataStream, running: &Reshard) -> bool {
     let desired = object.spec.shards;
     running.trigger() == Some("SpecChanged")
         || (desired.is_some() && desired != recorded_shards(object))

@@ -74,6 +74,9 @@ pub async fn reconcile(
     let pending = streams.context.catalog.reshards().pending_reshards();
     let start = Instant::now();
     start_reshards(&streams.context, pending, start).await;
+    if let Err(failure) = streams.context.catalog.readiness().report().await {
+        warn!(%failure, "status of reshard or consumer not written, retrying");
+    }
     raise_internal_factors(streams, &objects, start).await;
 
     let named_pools: BTreeSet<_> = objects

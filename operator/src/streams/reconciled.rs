@@ -13,6 +13,7 @@ use serde_json::json;
 
 use super::controller::StreamController;
 use super::placement::desired_pool;
+use crate::kstatus::summarize;
 use crate::pools::Conditions;
 
 /// Writes the condition for the object `name`. `failure` is the error of its last reconcile.
@@ -27,6 +28,7 @@ pub(super) async fn write_reconciled(
     };
 
     let stream = object.spec.stream_name.as_deref().unwrap_or(name);
+    let is_status_outdated = failure.is_some();
     let failure = failure
         .map(str::to_owned)
         .or_else(|| streams.context.failures.lasting(stream, Instant::now()));
@@ -38,7 +40,11 @@ pub(super) async fn write_reconciled(
         .map_or(&[][..], |status| &status.conditions);
     let mut conditions = previous.to_vec();
     let now = Time::from_millis(SystemClock.now().as_millis())?;
+    let has_failed = is_status_outdated && update.reason == Reason::ReconcileFailed;
     record(&mut conditions, update, object.metadata.generation, now);
+    if has_failed {
+        summarize(&mut conditions, None, object.metadata.generation, now);
+    }
     if conditions != previous {
         let status = json!({ "conditions": conditions });
         streams

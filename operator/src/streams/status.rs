@@ -9,7 +9,8 @@ use anabranch_domain::StreamUid;
 use anabranch_domain::backup::BackupStatus;
 use anabranch_domain::catalog::{Stream, StreamStatus};
 
-use super::plan::Decision;
+use super::placement::desired_pool;
+use super::plan::{Decision, has_unapplied_shards};
 use crate::health::conditions::{amend, with_links};
 
 /// Why the pool of a stream is degraded.
@@ -50,6 +51,8 @@ pub(super) struct ObservedHealth {
     pub(super) pool_problem: Option<PoolProblem>,
     /// The progress of the stream's move to another pool, or of moves within its own pool.
     pub(super) moves: Option<String>,
+    /// The condition `Reconciling` or `Stalled` of the stream's own pool, whose spec is a part of the stream's.
+    pub(super) own_pool_summary: Option<Condition>,
 }
 
 /// The conditions of `object` after a reconcile.
@@ -83,6 +86,42 @@ pub(super) fn conditions(
         None => conditions.retain(|condition| condition.kind != ConditionType::ScheduleValid),
     }
     conditions
+}
+
+/// The condition that says why a part of the spec is not in effect yet. `pool` has the replicas now.
+pub(super) fn unapplied(
+    object: &DataStream,
+    stream: Option<&Stream>,
+    pool: &str,
+    health: &ObservedHealth,
+    conditions: &[Condition],
+) -> Option<Condition> {
+    let reshard = stream.and_then(Stream::running_reshard);
+    let is_changing = pool != desired_pool(object)
+        || reshard.is_some_and(|running| has_unapplied_shards(object, running));
+    let progress = find(conditions, ConditionType::Progressing)
+        .filter(|progress| is_changing && progress.reason != Reason::NotDetected);
+    let change = health.own_pool_summary.as_ref().or(progress).cloned();
+    change.or_else(|| unapplied_factor(object, stream?, conditions))
+}
+
+/// The condition `Degraded`, if an open shard has not got the pods for a raised replication factor.
+fn unapplied_factor(
+    object: &DataStream,
+    stream: &Stream,
+    conditions: &[Condition],
+) -> Option<Condition> {
+    let factor = object.spec.replication.factor as usize;
+    let mut open = stream.shards.values().filter(|it| it.status.is_routable());
+    let short = open.find(|shard| (1..factor).contains(&shard.replicas.len()))?;
+    Some(Condition {
+        reason: Reason::ReplicasMissing,
+        message: format!(
+            "{} has no pods for {factor} replicas yet: see the condition ScalingLimited of the pool",
+            short.id
+        ),
+        ..find(conditions, ConditionType::Degraded)?.clone()
+    })
 }
 
 /// `conditions` with the current health, and nothing else changed. Only a reconcile ends a creation or an adoption.
@@ -690,6 +729,26 @@ mod tests {
             let degraded = degraded(None, &health, &[]);
             assert_eq!(degraded.reason, reason);
             assert!(degraded.message.starts_with("the link"));
+        }
+    }
+
+    #[test]
+    fn a_replication_factor_without_pods_is_unapplied() {
+        let observer = Observer::new();
+        let health = ObservedHealth::default();
+        let conditions = conditions_of(&Decision::None, &health);
+        for (factor, expected) in [(3, None), (5, Some(Reason::ReplicasMissing))] {
+            let spec = serde_json::from_str("{}").expect("a spec");
+            let mut object = DataStream::new("clicks", spec);
+            object.spec.replication.factor = factor;
+            let found = unapplied(
+                &object,
+                Some(observer.stream()),
+                "clicks",
+                &health,
+                &conditions,
+            );
+            assert_eq!(found.map(|it| it.reason), expected);
         }
     }
 }

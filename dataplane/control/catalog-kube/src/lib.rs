@@ -74,9 +74,9 @@ pub use issuer_keys::issuer_keys;
 pub use kube::Client;
 pub use operator::{
     Archives, Archiving, Assignment, HEALTH_WRITES_MAX, Health, Import, KnownQueue,
-    OperatorCatalog, QueueAcceptance, QueueObject, Queues, Recovery, Replicas, Reshards, Restored,
-    RetainedSettings, RetainedShard, ShardHealthUpdate, ShardObjects, ShardOrigin, Streams,
-    VoterReport,
+    OperatorCatalog, QueueAcceptance, QueueObject, Queues, Readiness, Recovery, Replicas, Reshards,
+    Restored, RetainedSettings, RetainedShard, ShardHealthUpdate, ShardObjects, ShardOrigin,
+    Streams, VoterReport,
 };
 pub use owner::{deletion_policy, has_manifest};
 pub use pipes::Pipes;

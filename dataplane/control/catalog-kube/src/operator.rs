@@ -8,6 +8,7 @@ mod common_writes;
 mod health;
 mod import;
 mod queues;
+mod readiness;
 mod recovery;
 mod replicas;
 mod reshards;
@@ -29,6 +30,7 @@ pub use archives::{Archives, Archiving};
 pub use health::{HEALTH_WRITES_MAX, Health, ShardHealthUpdate};
 pub use import::Import;
 pub use queues::{KnownQueue, QueueAcceptance, QueueObject, Queues};
+pub use readiness::Readiness;
 pub use recovery::{
     Recovery, Restored, RetainedSettings, RetainedShard, ShardObjects, ShardOrigin,
 };
@@ -45,6 +47,7 @@ pub struct OperatorCatalog {
     health: Health,
     archives: Archives,
     queues: Queues,
+    readiness: Readiness,
     recovery: Recovery,
     import: Import,
 }
@@ -60,6 +63,7 @@ impl OperatorCatalog {
             health: Health { shared: shared() },
             archives: Archives { shared: shared() },
             queues: Queues { shared: shared() },
+            readiness: Readiness { shared: shared() },
             recovery: Recovery { shared: shared() },
             import: Import { shared: shared() },
             reader,
@@ -93,6 +97,10 @@ impl OperatorCatalog {
 
     pub fn queues(&self) -> &Queues {
         &self.queues
+    }
+
+    pub fn readiness(&self) -> &Readiness {
+        &self.readiness
     }
 
     pub fn recovery(&self) -> &Recovery {

@@ -14,7 +14,9 @@ use serde_json::{Value, json};
 use tracing::{info, warn};
 
 use super::claim_metadata::{metadata_patch, missing_claims, needs_patch};
-use super::claims::{has_volume, listed_streams, pod_of_claim, streams_patch};
+use super::claims::{
+    has_volume, is_unprovisioned, listed_streams, pod_of_claim, shard_pod_of, streams_patch,
+};
 use super::controller::PoolController;
 use super::observe::ObservedPool;
 use super::plan::Plan;
@@ -132,6 +134,23 @@ impl PoolController {
         let params = PatchParams::default();
         let patched = claims.patch(name, &params, &Patch::Merge(patch)).await;
         has_succeeded(patched).map(drop)
+    }
+
+    /// Deletes the claims for which an earlier `StatefulSet` got no volume. Their class and size are immutable, so they would
+    /// outlast the correction of either.
+    pub(super) async fn remove_unprovisioned_claims(
+        &self,
+        observed: &ObservedPool,
+    ) -> kube::Result<()> {
+        for claim in &observed.claims {
+            if is_unprovisioned(claim)
+                && let Some(pod) = shard_pod_of(claim)
+                && self.delete_claim(observed, &pod).await?
+            {
+                self.delete_pod(observed, &pod).await?;
+            }
+        }
+        Ok(())
     }
 
     /// Deletes the emptied volumes of `plan`, and the pool if it is retired.

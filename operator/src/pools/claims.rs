@@ -71,6 +71,14 @@ pub(super) fn is_blank(claim: &PersistentVolumeClaim, pool: &ShardPool) -> bool 
     !is_unread_restore(claim) && listed_streams(claim).map_or(is_of_pool, str::is_empty)
 }
 
+/// Whether the claim is from a `StatefulSet`, and waits for a new, empty volume. Velero fills a restored one afterwards.
+pub(super) fn is_unprovisioned(claim: &PersistentVolumeClaim) -> bool {
+    !has_volume(claim)
+        && claim.metadata.deletion_timestamp.is_none()
+        && claim.labels().contains_key(labels::POOL)
+        && !claim.labels().contains_key("velero.io/restore-name")
+}
+
 /// The zone in which the pod of the claim has last run. A restored volume can be in another one.
 pub(super) fn last_zone(claim: &PersistentVolumeClaim) -> Option<&String> {
     claim
@@ -194,5 +202,23 @@ mod tests {
             None,
             "nothing is known of its volume"
         );
+    }
+
+    #[test]
+    fn a_claim_that_may_lead_to_records_is_not_unprovisioned() {
+        let own = json!({ "labels": { labels::POOL: "p" } });
+        let restored = json!({ "labels": { labels::POOL: "p", "velero.io/restore-name": "r" } });
+        let snapshot = json!({ "dataSource": { "kind": "VolumeSnapshot", "name": "s" } });
+        for (metadata, spec, expected) in [
+            (&own, json!({}), true),
+            (&own, json!({ "volumeName": "v" }), false),
+            (&own, snapshot, false),
+            (&restored, json!({}), false),
+            (&json!({}), json!({}), false),
+        ] {
+            let object = json!({ "metadata": metadata, "spec": spec });
+            let claim = serde_json::from_value(object).expect("a claim");
+            assert_eq!(is_unprovisioned(&claim), expected, "{metadata} {spec}");
+        }
     }
 }

@@ -24,6 +24,7 @@ use super::candidates::{Candidates, foreign_candidates};
 use super::capacity::{CountedCapacity, Demand, PoolCapacity};
 use super::children::ReconciledPools;
 use super::claim_writes::LISTING_STREAMS;
+use super::claims::{is_unprovisioned, shard_pod_of};
 use super::conditions::Conditions;
 use super::controller::PoolController;
 use super::limits::limit;
@@ -38,6 +39,7 @@ use super::{apply, status, volumes};
 use crate::disks::DiskReport;
 use crate::events::EventMessage;
 use crate::failures::overrule;
+use crate::kstatus::summarize;
 use crate::recovery::without_used_children;
 use crate::resources::{network_policy, service, set_name, stateful_set};
 use crate::rollouts::stop_rolling_update;
@@ -454,6 +456,13 @@ async fn write_status(
         let generation = pool.metadata.generation;
         overrule(&mut status.conditions, previous, update, generation, now);
     }
+    let change = status::unapplied(&status, plan);
+    summarize(
+        &mut status.conditions,
+        change.as_ref(),
+        pool.metadata.generation,
+        now,
+    );
 
     apply::write_status(&pools.context.api(), pool, &status).await?;
     if let Some(text) = for_load.growth.filter(|_| is_applied) {
@@ -498,14 +507,22 @@ async fn expand_volumes(
         return Ok(VolumeState::RecreatingStatefulSet);
     }
 
+    if observed.set.is_none() {
+        pools.remove_unprovisioned_claims(observed).await?;
+    }
+
     let class = desired_class(observed);
+    // A file system grows only while it is mounted, so the claim of a removed pod waits for the return of that pod.
+    let has_pod = |pod: PodName| observed.set.is_none() || pod.ordinal() < observed.current_pods();
     let kept = observed
         .claims
         .iter()
-        .filter(|claim| !is_outdated(claim, class));
+        .filter(|claim| !is_outdated(claim, class) && !is_unprovisioned(claim))
+        .filter(|claim| shard_pod_of(claim).is_some_and(has_pod));
     let VolumeExpansion {
         to_expand,
         expanding,
+        failure,
         is_template_outdated,
     } = volume_expansion(size, observed.set.as_ref(), kept);
     if let Some(refusal) = apply::expand_volumes(&pools.context.api(), &to_expand, size).await? {
@@ -519,6 +536,9 @@ async fn expand_volumes(
         if is_template_outdated || is_terminating {
             return Ok(VolumeState::RecreatingStatefulSet);
         }
+    }
+    if let Some(failure) = failure {
+        return Ok(VolumeState::Failed { failure });
     }
     let claims = to_expand.into_iter().chain(expanding).collect();
     Ok(VolumeState::Expanding { claims })

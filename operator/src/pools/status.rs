@@ -35,6 +35,8 @@ pub(super) enum VolumeState {
     Expanding { claims: Vec<String> },
     /// The `StatefulSet` is being recreated, and its pods keep running.
     RecreatingStatefulSet,
+    /// The storage driver cannot expand a volume.
+    Failed { failure: String },
     /// The volumes keep their size.
     Refused {
         /// Message of the API server.
@@ -173,7 +175,7 @@ fn other_progress(volumes: &VolumeState, plan: &Plan) -> ConditionUpdate {
         VolumeState::Expanding { claims } if !claims.is_empty() => ConditionUpdate::holds(
             kind,
             Reason::GrowingVolumes,
-            format!("expanding {}", claims.join(", ")),
+            format!("expanding {}", list(claims.iter().cloned())),
         ),
         VolumeState::RecreatingStatefulSet => ConditionUpdate::holds(
             kind,
@@ -239,6 +241,13 @@ fn degraded(size: &str, volumes: Option<&VolumeState>, moves: &Moves) -> Conditi
             format!(
                 "volumes cannot be expanded to {size}: {refusal}. Use a StorageClass with allowVolumeExpansion: true, or \
                  set storage.size to the current size"
+            ),
+        ),
+        Some(VolumeState::Failed { failure }) => ConditionUpdate::holds(
+            kind,
+            Reason::Refused,
+            format!(
+                "a volume cannot be expanded to {size}: {failure}. Remove the cause, or lower storage.size"
             ),
         ),
         _ => not_degraded(),
@@ -447,6 +456,26 @@ fn record_zones(conditions: &mut Vec<Condition>, observed: &ObservedPool, now: T
         return;
     };
     record(conditions, update, observed.pool.metadata.generation, now);
+}
+
+/// The condition that says why a part of the pool's spec is not in effect yet.
+pub(super) fn unapplied(status: &ShardPoolStatus, plan: &Plan) -> Option<Condition> {
+    let with_reason = |reason| status.conditions.iter().find(|it| it.reason == reason);
+    if let Some(obstacle) = with_reason(Reason::Refused).or(with_reason(Reason::RolloutBlocked)) {
+        return Some(obstacle.clone());
+    }
+    let progress = find(&status.conditions, ConditionType::Progressing)?;
+    if progress.observed_generation != status.observed_generation {
+        let unknown = Condition {
+            reason: Reason::RollingOut,
+            message: "the pods are not compared with the new spec yet".to_owned(),
+            ..progress.clone()
+        };
+        return Some(with_reason(Reason::Paused).cloned().unwrap_or(unknown));
+    }
+    let follows_spec = matches!(progress.reason, Reason::RollingOut | Reason::GrowingVolumes)
+        || (progress.reason == Reason::MovingReplicas && plan.replacement.progress.is_some());
+    follows_spec.then(|| progress.clone())
 }
 
 /// The whole status of a pool after a reconcile.

@@ -249,3 +249,38 @@ fn a_pool_without_room_names_the_pods_that_do_not_answer() {
         );
     }
 }
+
+#[test]
+fn a_new_spec_is_unapplied_until_its_rollout_is_seen_complete() {
+    let plan = plan(
+        &empty_pool("p"),
+        &Candidates::default(),
+        Vec::new(),
+        PoolHistory::default(),
+    );
+    let step = |rollout| applied(Some(rollout), "image");
+    let mut observed = empty_pool("p");
+    for (generation, outcome, expected) in [
+        (1, step(Rollout::Complete), None),
+        (1, Outcome::Paused, None),
+        (2, Outcome::Paused, Some(Reason::Paused)),
+        (2, step(Rollout::Complete), None),
+        (3, applied(None, "image"), Some(Reason::RollingOut)),
+        (
+            3,
+            step(Rollout::Running(String::new())),
+            Some(Reason::RollingOut),
+        ),
+        (
+            3,
+            step(Rollout::Blocked(String::new())),
+            Some(Reason::RolloutBlocked),
+        ),
+        (4, step(Rollout::Complete), None),
+    ] {
+        observed.pool.metadata.generation = Some(generation);
+        let next = status(&observed, &plan, &outcome, None, now());
+        assert_eq!(unapplied(&next, &plan).map(|it| it.reason), expected);
+        observed.pool.status = Some(next);
+    }
+}

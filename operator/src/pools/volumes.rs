@@ -10,10 +10,12 @@ use kube::ResourceExt as _;
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct VolumeExpansion {
-    /// Claims that request less than the new size.
+    /// Claims that must request the new size.
     pub(super) to_expand: Vec<String>,
-    /// Claims that request the new size and do not have it yet.
+    /// Claims that request the new size and do not have it yet, each with what it waits for.
     pub(super) expanding: Vec<String>,
+    /// The error of the storage driver for one of them.
+    pub(super) failure: Option<String>,
     /// Whether the set's claim template has another size.
     pub(super) is_template_outdated: bool,
 }
@@ -32,13 +34,44 @@ pub(super) fn volume_expansion<'a>(
         return volume_expansion;
     };
     for claim in claims {
-        if requested(claim).is_some_and(|size| size < desired) {
-            volume_expansion.to_expand.push(claim.name_any());
-        } else if capacity(claim).is_some_and(|size| size < desired) {
-            volume_expansion.expanding.push(claim.name_any());
+        let name = claim.name_any();
+        let is_small = capacity(claim).is_some_and(|size| size < desired);
+        let error = message_of(claim, "ControllerResizeError")
+            .or_else(|| message_of(claim, "NodeResizeError"))
+            .filter(|_| is_small);
+        // After a failed expansion, Kubernetes accepts a lower request.
+        if requested(claim)
+            .is_some_and(|size| size < desired || (size > desired && error.is_some()))
+        {
+            volume_expansion.to_expand.push(name);
+        } else if let Some(error) = error {
+            volume_expansion.failure = Some(format!("{name}: {error}"));
+        } else if is_small {
+            volume_expansion
+                .expanding
+                .push(format!("{name} ({})", awaited_step(claim)));
         }
     }
     volume_expansion
+}
+
+fn awaited_step(claim: &PersistentVolumeClaim) -> &'static str {
+    if message_of(claim, "FileSystemResizePending").is_some() {
+        "the file system has yet to grow: if this lasts, restart the pod"
+    } else if message_of(claim, "Resizing").is_some() {
+        "the storage driver is at work: if this lasts, see the events of the claim"
+    } else {
+        "no storage driver has begun: if this lasts, check that it can expand volumes"
+    }
+}
+
+/// The message of a condition of the claim, if that condition holds.
+fn message_of<'a>(claim: &'a PersistentVolumeClaim, kind: &str) -> Option<&'a str> {
+    let conditions = claim.status.as_ref()?.conditions.as_ref()?;
+    let found = conditions
+        .iter()
+        .find(|condition| condition.type_ == kind && condition.status == "True")?;
+    Some(found.message.as_deref().unwrap_or_default())
 }
 
 /// Size of the volumes of new pods.
@@ -90,7 +123,8 @@ mod tests {
         ];
         let volume_expansion = volume_expansion("20Gi", Some(&set("10Gi")), &claims);
         assert_eq!(volume_expansion.to_expand, ["data-0"]);
-        assert_eq!(volume_expansion.expanding, ["data-1"]);
+        assert_eq!(volume_expansion.expanding.len(), 1);
+        assert!(volume_expansion.expanding[0].starts_with("data-1 (no storage driver"));
         assert!(volume_expansion.is_template_outdated);
     }
 
@@ -101,5 +135,28 @@ mod tests {
             !volume_expansion("20Gi", None, &[]).is_template_outdated,
             "no set exists yet"
         );
+    }
+
+    #[test]
+    fn a_volume_that_does_not_grow_says_why_and_follows_a_correction() {
+        let expansion = |desired: &str, kind: &str| {
+            let mut claim = claim("data-0", "1Ti", "10Gi");
+            let conditions = json!([{ "type": kind, "status": "True", "message": "too large" }]);
+            claim.status.get_or_insert_default().conditions =
+                serde_json::from_value(conditions).expect("conditions");
+            volume_expansion(desired, None, [&claim])
+        };
+        assert!(
+            expansion("1Ti", "FileSystemResizePending").expanding[0].contains("restart the pod")
+        );
+        assert_eq!(expansion("20Gi", "Resizing").to_expand.len(), 0);
+        for kind in ["ControllerResizeError", "NodeResizeError"] {
+            assert_eq!(
+                expansion("1Ti", kind).failure.as_deref(),
+                Some("data-0: too large")
+            );
+            assert_eq!(expansion("20Gi", kind).to_expand, ["data-0"]);
+            assert_eq!(expansion("10Gi", kind), VolumeExpansion::default());
+        }
     }
 }

@@ -33,6 +33,7 @@ pub use target::{
     S3Target, TableCompression,
 };
 
+use crate::condition::{ConditionStatus, ConditionType, find};
 use crate::opaque_fields::any_objects;
 use crate::refusal;
 
@@ -180,6 +181,19 @@ pub struct PipeSpec {
 
     /// Where the records go. Exactly one target is set.
     pub to: PipeTarget,
+}
+
+impl Pipe {
+    /// Whether the pipe has a function whose pods have not been seen with this generation of the spec yet.
+    pub fn awaits_function(&self) -> bool {
+        let status = self.status.as_ref();
+        let progress = status.and_then(|it| find(&it.conditions, ConditionType::Progressing));
+        let is_rolled_out = progress.is_some_and(|progress| {
+            progress.status == ConditionStatus::False
+                && progress.observed_generation == self.metadata.generation
+        });
+        !is_rolled_out && self.spec.function().is_some_and(|it| it.image.is_some())
+    }
 }
 
 impl PipeSpec {

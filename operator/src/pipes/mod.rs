@@ -11,6 +11,7 @@ mod function;
 #[cfg(test)]
 mod network_test;
 mod reconcile;
+mod rollout;
 
 pub use controller::PipeController;
 pub use function::{deployment, network_policy, service};

@@ -25,6 +25,7 @@ use tracing::{info, instrument, warn};
 
 use super::controller::PipeController;
 use super::function::{FUNCTION, SIDECAR, deployment, network_policy, service};
+use super::rollout::observe_rollout;
 
 const FIELD_MANAGER: &str = "anabranch-operator-pipes";
 /// Interval between reconciles without a change of a pipe. The lag changes without one.
@@ -94,7 +95,11 @@ impl PipeController {
                     Ok(_) => existing.and_then(creation_failure),
                     Err(error) => Some(with_causes(error)),
                 };
-                let status_error = self.write_reconciled(pipe, error.as_deref()).await.err();
+                let rollout = reconciled.ok().flatten();
+                let status_error = self
+                    .write_conditions(pipe, error.as_deref(), rollout)
+                    .await
+                    .err();
                 if let Some(error) = error.or_else(|| status_error.map(|it| with_causes(&it))) {
                     warn!(pipe = pipe.name_any(), %error, "reconcile of pipe failed, retrying");
                 }
@@ -104,12 +109,13 @@ impl PipeController {
     }
 
     /// Applies the objects of the pipe's function, and writes the lag of the pipe. `existing` is the function's Deployment.
+    /// Returns the condition `Progressing`.
     #[instrument(skip_all, fields(namespace = self.context.namespace, pipe = pipe.name_any()))]
     async fn reconcile_pipe(
         &self,
         pipe: &Pipe,
         existing: Option<&Deployment>,
-    ) -> Result<(), kube::Error> {
+    ) -> Result<Option<ConditionUpdate>, kube::Error> {
         let function = pipe.spec.function();
         // Kubernetes deletes a function only with its pipe.
         if let Some(unused) = existing.filter(|_| function.is_none()) {
@@ -145,7 +151,7 @@ impl PipeController {
         if self.lags.has_lost_workers(stream, &pipe.name_any()) {
             self.write_no_worker(pipe).await?;
         }
-        Ok(())
+        observe_rollout(&self.context.api(), pipe).await
     }
 
     /// Sets `Ready` to false if it has been true for a while. Any other state stays. The next worker writes its own
@@ -183,9 +189,14 @@ impl PipeController {
         }
     }
 
-    /// Writes the condition `Reconciled`, which a pipe gets with its first error. The worker writes the other
+    /// Writes `rollout` and the condition `Reconciled`, which a pipe gets with its first error. The worker writes the other
     /// conditions.
-    async fn write_reconciled(&self, pipe: &Pipe, error: Option<&str>) -> Result<(), kube::Error> {
+    async fn write_conditions(
+        &self,
+        pipe: &Pipe,
+        error: Option<&str>,
+        rollout: Option<ConditionUpdate>,
+    ) -> Result<(), kube::Error> {
         let kind = ConditionType::Reconciled;
         let previous = pipe
             .status
@@ -193,7 +204,6 @@ impl PipeController {
             .map_or(&[][..], |status| &status.conditions);
         let update = match error {
             Some(error) => ConditionUpdate::does_not_hold(kind, Reason::ReconcileFailed, error),
-            None if find(previous, kind).is_none() => return Ok(()),
             None => {
                 ConditionUpdate::holds(kind, Reason::AsExpected, "no step of the operator fails")
             }
@@ -203,7 +213,10 @@ impl PipeController {
         };
 
         let mut conditions = previous.to_vec();
-        record(&mut conditions, update, pipe.metadata.generation, now);
+        let has_failed = error.is_some() || find(previous, kind).is_some();
+        for update in rollout.into_iter().chain(has_failed.then_some(update)) {
+            record(&mut conditions, update, pipe.metadata.generation, now);
+        }
         if conditions != previous {
             let body = Patch::Merge(json!({
                 "metadata": { "resourceVersion": pipe.resource_version() },

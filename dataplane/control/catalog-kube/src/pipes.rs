@@ -186,15 +186,21 @@ impl Pipes {
         conditions: [ConditionUpdate; 2],
         now: Time,
     ) -> Result<PipeStatus, String> {
+        // While the function gets new pods, the status describes the old ones.
+        let observed_generation = if pipe.manifest.as_deref().is_some_and(Pipe::awaits_function) {
+            pipe.status.observed_generation
+        } else {
+            pipe.generation
+        };
         let mut status = PipeStatus {
-            observed_generation: pipe.generation,
+            observed_generation,
             lag: pipe.status.lag.clone(),
             conditions: pipe.status.conditions.clone(),
             ..status
         };
         for condition in conditions {
             let conditions = &mut status.conditions;
-            record(conditions, condition, pipe.generation, now);
+            record(conditions, condition, observed_generation, now);
         }
         if status == pipe.status {
             return Ok(status);

@@ -340,9 +340,16 @@ fn pipes(pipes: &[Pipe], problems: &[Problem]) -> String {
             .as_ref()
             .filter(is_new)
             .map(|error| format!("last error at {error}"));
+        let waiting_at = pipe.waiting_at.as_ref().map(|record| {
+            format!(
+                "waits at record {} of {}",
+                record.sequence_number, record.shard_id
+            )
+        });
         let notes = mirror_source(pipe)
             .into_iter()
             .chain(pipe_totals(pipe))
+            .chain(waiting_at)
             .chain(error)
             .chain(pipe.unmapped.clone());
         notes.map(|note| format!("{}: {}", pipe.pipe_name, Destination::Terminal.field(&note)))

@@ -242,6 +242,11 @@ fn pipe(pipe: &Pipe) -> Option<Problem> {
             format!("Pipe {name}: {state}."),
             "Start a worker, or check that the workers reach the server. `anabranch pipe delete` removes a pipe that is not needed.",
         )
+    } else if pipe.waiting_at.is_some() {
+        (
+            format!("Pipe {name}: {state}."),
+            "The pipe resumes when the target takes the record. If only this record fails, skip it.",
+        )
     } else {
         (
             format!("Pipe {name}: {state}."),

@@ -31,6 +31,7 @@ pub fn with_pipe_objects(reported: Vec<Pipe>, objects: &[PipeObject]) -> Vec<Pip
             records_per_second: None,
             last_error: None,
             blocked: None,
+            waiting_at: None,
             unmapped: None,
             target_detail: None,
             counts: None,

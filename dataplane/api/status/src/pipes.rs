@@ -160,6 +160,7 @@ pub fn pipes(
             rate,
             last_error: health.last_error.as_deref().map(single_line),
             blocked: health.blocked,
+            waiting_at: health.waiting_at,
             unmapped: health.unmapped.as_deref().map(single_line),
             target_detail: health.target_detail,
             counts: health.counts,

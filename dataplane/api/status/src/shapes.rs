@@ -314,6 +314,9 @@ pub struct Pipe {
     pub last_error: Option<String>,
     /// The record that the target rejects.
     pub blocked: Option<RecordId>,
+    /// The record at which the pipe waits for its target. A user can skip it.
+    #[serde(default)]
+    pub waiting_at: Option<RecordId>,
     /// A sentence about the fields that had no column.
     #[serde(default)]
     pub unmapped: Option<String>,

@@ -160,6 +160,9 @@ pub struct StoredPipeHealth {
     pub last_error: Option<String>,
     /// The record that the target rejects.
     pub blocked: Option<RecordId>,
+    /// The record at which the pipe waits for its target. A user can skip it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting_at: Option<RecordId>,
     /// A sentence about the fields that had no column.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unmapped: Option<String>,

@@ -29,6 +29,8 @@ pub struct PipeHealth {
     pub last_error: Option<String>,
     /// The record that the target rejects.
     pub blocked: Option<RecordId>,
+    /// The record at which the pipe waits for its target. A user can skip it.
+    pub waiting_at: Option<RecordId>,
 }
 
 impl PipeHealth {
@@ -47,6 +49,7 @@ impl PipeHealth {
             records_per_second: None,
             last_error: None,
             blocked: None,
+            waiting_at: None,
         }
     }
 

@@ -161,6 +161,7 @@ struct Trouble {
     started: Instant,
     cause: Cause,
     error: String,
+    waiting_at: Option<RecordId>,
 }
 
 /// How the state of a mirror begins while it cannot read.
@@ -328,6 +329,7 @@ impl PipeReport {
             since: health.since,
             last_error: health.last_error,
             blocked: health.blocked,
+            waiting_at: health.waiting_at,
             unmapped: health.unmapped_fields,
             per_minute: facts.per_minute,
             batches_percent: facts.sample_batches(now),
@@ -489,15 +491,22 @@ impl PipeReport {
     pub(crate) fn trouble(&self, place: Place, cause: Cause, error: &str) {
         let error = self.shown(error);
         self.facts.lock().last_error.note(&error);
-        self.hold_up(place, cause, &error);
+        self.hold_up(place, cause, &error, None);
+    }
+
+    /// Like [`Self::trouble`], for a place that waits at `record`.
+    pub(crate) fn trouble_at(&self, place: Place, cause: Cause, error: &str, record: RecordId) {
+        let error = self.shown(error);
+        self.facts.lock().last_error.note(&error);
+        self.hold_up(place, cause, &error, Some(record));
     }
 
     /// Notes a slow start, but only in the state. As the last error, it would outlast the start and hide the next dead letters.
     pub(crate) fn slow_start(&self, place: Place, cause: Cause) {
-        self.hold_up(place, cause, "the pipe has not started yet");
+        self.hold_up(place, cause, "the pipe has not started yet", None);
     }
 
-    fn hold_up(&self, place: Place, cause: Cause, error: &str) {
+    fn hold_up(&self, place: Place, cause: Cause, error: &str, waiting_at: Option<RecordId>) {
         let mut facts = self.facts.lock();
         let before = facts
             .troubles
@@ -512,6 +521,7 @@ impl PipeReport {
             started,
             cause,
             error: error.to_owned(),
+            waiting_at,
         };
         facts.troubles.insert(place, trouble);
     }
@@ -533,10 +543,13 @@ impl PipeReport {
             .troubles
             .values()
             .filter(|trouble| trouble.started.elapsed() >= TROUBLE_MIN)
-            .min_by_key(|trouble| match trouble.cause {
-                Cause::Record(_) => 0,
-                Cause::Configuration => 1,
-                Cause::Target | Cause::Stream | Cause::Source => 2,
+            .min_by_key(|trouble| {
+                let rank = match trouble.cause {
+                    Cause::Record(_) => 0,
+                    Cause::Configuration => 1,
+                    Cause::Target | Cause::Stream | Cause::Source => 2,
+                };
+                (rank, trouble.waiting_at.is_none())
             });
         let blocked = worst.and_then(|trouble| match &trouble.cause {
             Cause::Record(record) => Some(record.clone()),
@@ -612,6 +625,7 @@ impl Trouble {
         PipeHealth {
             state: format!("{summary}: {}", self.error),
             since: Some(anabranch_client::timestamp(self.since).as_millis()),
+            waiting_at: self.waiting_at.clone(),
             ..PipeHealth::new(phase, &summary)
         }
     }
@@ -740,6 +754,7 @@ mod tests {
             since: None,
             last_error: None,
             blocked: None,
+            waiting_at: None,
             unmapped: None,
             per_minute: Some(600),
             batches_percent: 150,

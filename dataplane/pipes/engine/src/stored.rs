@@ -198,6 +198,8 @@ pub(crate) struct ShareReport {
     pub since: Option<i64>,
     pub last_error: Option<String>,
     pub blocked: Option<RecordId>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting_at: Option<RecordId>,
     pub unmapped: Option<String>,
     /// Records that the target has taken in the last minute.
     pub per_minute: Option<u64>,

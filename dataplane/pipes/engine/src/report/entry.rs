@@ -156,6 +156,7 @@ impl PipeReport {
             rate: health.rate,
             last_error: health.last_error,
             blocked: health.blocked,
+            waiting_at: health.waiting_at,
             unmapped: health.unmapped_fields,
             starts: self.starts.of(pipe),
             rejected_records,

@@ -23,7 +23,7 @@ pub(super) fn add_share(health: &mut PipeHealth, worker: &str, share: Option<&Sh
             .filter(|_| share.phase != PipePhase::Blocked);
         health.last_error = own.max(share.last_error.clone());
     }
-    if share.phase > health.phase {
+    if (share.phase, share.waiting_at.is_some()) > (health.phase, health.waiting_at.is_some()) {
         health.phase = share.phase;
         let prefix = match share.phase {
             // Only this worker may have the problem, such as an outdated Secret.
@@ -37,6 +37,7 @@ pub(super) fn add_share(health: &mut PipeHealth, worker: &str, share: Option<&Sh
         health.summary = format!("{prefix}{}", sentence.summary);
         health.since = share.since;
         health.blocked.clone_from(&share.blocked);
+        health.waiting_at.clone_from(&share.waiting_at);
     }
     health.unmapped_fields = match (health.unmapped_fields.take(), share.unmapped.clone()) {
         (Some(own), Some(other)) => Some(format!("{own}; {other}")),

@@ -18,7 +18,7 @@ use anabranch_wire::Timestamp;
 use clap::Args;
 use serde_json::json;
 
-use crate::table::{LagCells, counted, level_prefix, state_with_lag, table};
+use crate::table::{LagCells, counted, level_prefix, pipe_table, state_with_lag, table};
 
 /// Show what the streams do, and what is wrong
 ///
@@ -97,9 +97,11 @@ async fn status(kinesis: &Kinesis, args: &StatusArgs) -> Result<String, Failure>
             format!("{:#}", json!(list))
         } else {
             let queues = queues::overview(&list.streams);
+            let unhealthy = Some(list.unhealthy_pipes).filter(|it| !it.is_empty());
             let parts = [
                 Some(overview(list.streams)),
                 queues,
+                unhealthy.map(pipe_table),
                 list.backup.map(backup),
             ];
             parts.into_iter().flatten().collect::<Vec<_>>().join("\n\n")

@@ -2,7 +2,7 @@
 
 use anabranch_client::command::{align_columns, group_digits};
 use anabranch_status::shapes::{Consumer, Lag, Level, Pipe};
-use anabranch_wire::pipe_state::single_line;
+use anabranch_wire::pipe_state::{PipePhase, single_line};
 
 /// Aligns `rows` below `header`. The text has no line feed at its end.
 pub(crate) fn table(header: &[&str], rows: impl Iterator<Item = Vec<String>>) -> String {
@@ -34,6 +34,48 @@ pub(crate) fn state_with_lag(pipe: &Pipe, state: &str) -> String {
         Some(None) => format!("{state} (lag unknown)"),
         None => state.to_owned(),
     }
+}
+
+/// A line for each pipe.
+pub(crate) fn pipe_table(pipes: Vec<Pipe>) -> String {
+    let rows = pipes.into_iter().map(|pipe| {
+        let state = format!(
+            "{}{}",
+            level_prefix(pipe.level),
+            state_with_lag(&pipe, &short_state(&pipe))
+        );
+        let rate = pipe.rate.unwrap_or_else(|| "-".to_owned());
+        match pipe.mirror {
+            Some(mirror) => {
+                let target = format!("{} {}", pipe.target, pipe.stream_name);
+                vec![pipe.pipe_name, mirror.source, target, rate, state]
+            }
+            None => vec![pipe.pipe_name, pipe.stream_name, pipe.target, rate, state],
+        }
+    });
+    table(&["PIPE", "STREAM", "TO", "RATE", "STATE"], rows)
+}
+
+/// The state of a blocked pipe has a shard, a sequence number and a time before its error. `anabranch status STREAM` shows all of it.
+fn short_state(pipe: &Pipe) -> String {
+    match pipe
+        .error
+        .as_ref()
+        .filter(|_| pipe.phase == Some(PipePhase::Blocked))
+    {
+        Some(error) => format!("blocked by a record: {}", one_line(error, 25)),
+        None => one_line(&pipe.state, 150),
+    }
+}
+
+/// Shortens a state, which may quote a whole document from a target. The end is kept too, because it says what to do.
+fn one_line(state: &str, kept_chars: usize) -> String {
+    let words: Vec<_> = state.split_whitespace().collect();
+    let mut chars: Vec<_> = words.join(" ").chars().collect();
+    if chars.len() > 2 * kept_chars {
+        chars.splice(kept_chars..chars.len() - kept_chars, ['…']);
+    }
+    chars.into_iter().collect()
 }
 
 /// The cells of the columns BEHIND and RECORDS.

@@ -43,6 +43,7 @@ pub(crate) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
     let mut problems = Vec::from_iter(facts.recovery.map(recovery_needed));
     problems.extend(rejected.or_else(|| lifecycle(facts.status)));
     problems.extend(facts.pipes.iter().filter_map(pipe));
+    problems.extend(facts.pipes.iter().filter_map(expiring_letters));
     problems.extend(facts.pipes.iter().filter_map(mirror_loss));
     problems.extend(facts.pipes.iter().filter_map(mirror_behind));
     problems.extend(write_load(facts));
@@ -76,6 +77,22 @@ fn lag_problem(consumer: &Consumer, pipes: &[Pipe], retention: Duration) -> Opti
         LAG_MAX.saturating_add(pipe.batch_window),
         retention,
     )
+}
+
+pub(crate) fn expiring_letters(pipe: &Pipe) -> Option<Problem> {
+    let left = Duration::from_secs(pipe.dead_letters.as_ref()?.expires_in_seconds?);
+    let name = &pipe.pipe_name;
+    (left < EXPIRY_MIN).then(|| Problem {
+        level: Level::Error,
+        text: format!(
+            "The oldest dead letter of pipe {name} expires in {}.",
+            duration(left)
+        ),
+        advice: "Replay or discard the dead letters, or increase the retention of their stream."
+            .to_owned(),
+        screen: Screen::Pipes,
+        name: Some(name.clone()),
+    })
 }
 
 fn mirror_loss(pipe: &Pipe) -> Option<Problem> {
@@ -230,7 +247,7 @@ fn pipe(pipe: &Pipe) -> Option<Problem> {
     } else if pipe.has_only_rejections && pipe.dead_letters.is_some() {
         (
             format!("Pipe {name}: {state}."),
-            "`anabranch pipe dead` shows the records. The warning ends when they are replayed or discarded, or 15 minutes after the last one.",
+            "`anabranch pipe dead` shows the records. The warning ends when they are replayed or discarded.",
         )
     } else if pipe.has_only_rejections {
         (

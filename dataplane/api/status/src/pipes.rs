@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
-use anabranch_consumers::{ConsumerLag, Kind, MirrorLag};
+use anabranch_consumers::{ConsumerLag, Kind, MirrorLag, WaitingLetters};
 use anabranch_domain::Timestamp;
 use anabranch_wire::dead_letters::Handled;
 use anabranch_wire::pipe_state::{
@@ -51,14 +51,10 @@ fn dead_letters(
     retention: impl Fn(&str) -> Option<Duration>,
     now: Timestamp,
 ) -> DeadLetterSummary {
-    let count = handled.map(|mut handled| {
-        if let Some(retention) = stored.stream.as_deref().and_then(retention) {
-            handled.add_before(now.minus(retention).as_millis().cast_signed());
-        }
-        stored.written.without(&handled, stored.counted_since)
-    });
+    let waiting = handled.map(|handled| WaitingLetters::of(stored, handled, retention, now));
     DeadLetterSummary {
-        count,
+        count: waiting.map(|it| it.count),
+        expires_in_seconds: waiting.and_then(|it| it.expires_in).map(|it| it.as_secs()),
         stream: stored.stream.clone(),
         bucket: stored.bucket.clone(),
         needs_overwrite: stored.needs_overwrite,
@@ -129,11 +125,12 @@ pub fn pipes(
         let has_marks = handled.as_ref().is_ok_and(Handled::has_marks);
         let stored = health.dead_letters.as_ref();
         let dead_letters = stored.map(|stored| dead_letters(stored, handled.ok(), &retention, now));
-        let are_handled = has_marks
-            && dead_letters
-                .as_ref()
-                .is_some_and(|letters| letters.count == Some(0));
-        let rejections = rejections(&health).filter(|_| level == Level::Ok && !are_handled);
+        let rejections = match dead_letters.as_ref().and_then(|letters| letters.count) {
+            _ if level > Level::Ok => None,
+            Some(0) if has_marks => None,
+            None | Some(0) => rejections(&health),
+            Some(_) => rejections(&health).or_else(|| Some("dead letters wait".to_owned())),
+        };
         if let Some(rejections) = &rejections {
             level = Level::Warning;
             state = format!("{state}, but {rejections}");
@@ -387,5 +384,18 @@ mod tests {
             assert_eq!(pipe.error.as_deref(), Some("bad value"));
             assert!(pipe.state.ends_with("bad value"));
         }
+    }
+
+    #[test]
+    fn an_old_dead_letter_warns_and_tells_when_it_expires() {
+        let letters = json!({ "stream": "failed", "written": { "5000": 1 } });
+        let pipe = listed(json!({ "isReady": true, "state": "running", "deadLetters": letters }));
+        assert_eq!(pipe.level, Level::Warning);
+        assert_eq!(pipe.state, "running, but dead letters wait");
+        let problem = crate::health::expiring_letters(&pipe).expect("a problem");
+        assert_eq!(
+            problem.text,
+            "The oldest dead letter of pipe a expires in 5 s."
+        );
     }
 }

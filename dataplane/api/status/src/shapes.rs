@@ -164,6 +164,9 @@ pub struct StreamList {
     pub version: Option<String>,
     pub now: u64,
     pub streams: Vec<StreamStatus>,
+    /// The pipes with a warning or an error, also those whose stream does not exist.
+    #[serde(default)]
+    pub unhealthy_pipes: Vec<Pipe>,
     /// `None` without a bucket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<Backup>,
@@ -332,7 +335,7 @@ pub struct Pipe {
     /// Only for a mirror. Its `stream_name` is that of its target, and it has no `lag`, because its records cannot be counted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mirror: Option<Mirror>,
-    /// Whether the pipe runs, and its only problem is that it has lately dead-lettered or discarded records.
+    /// Whether the pipe runs, and its only problem is that it has dead letters, or has lately discarded records.
     #[serde(skip)]
     pub has_only_rejections: bool,
     /// How long a record may wait for its batch.
@@ -376,6 +379,9 @@ pub struct DeadLetterSummary {
     /// Those that the workers have counted, and that are neither replayed, discarded nor expired. `None` if this release cannot read
     /// which ones are replayed or discarded.
     pub count: Option<u64>,
+    /// The time until the oldest of them expires with its stream's records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_in_seconds: Option<u64>,
     pub stream: Option<String>,
     pub bucket: Option<String>,
     /// Whether a replay can replace newer rows or documents.

@@ -13,15 +13,13 @@ use anabranch_client::command::{
     Failure, Outcome, Output, OutputArgs, print_json, print_line, print_message,
 };
 use anabranch_pipes::PipeState;
-use anabranch_status::shapes::Pipe;
-use anabranch_wire::pipe_state::PipePhase;
 use anyhow::anyhow;
 use clap::Args;
 use serde_json::{Value, json};
 
 use crate::admin::{ServerArgs, status_of_pipes, wait_until_removed};
 use crate::documents::{FileArgs, applied_line, print_manifest, title};
-use crate::table::{level_prefix, state_with_lag, table};
+use crate::table::pipe_table;
 
 #[derive(Debug, Args)]
 struct CatalogArgs {
@@ -181,45 +179,8 @@ pub(super) async fn list(args: ListArgs) -> Result<Outcome, Failure> {
         print_json(&json!(pipes))?;
         return Ok(Outcome::Done);
     }
-    let rows = pipes.into_iter().map(|pipe| {
-        let state = format!(
-            "{}{}",
-            level_prefix(pipe.level),
-            state_with_lag(&pipe, &short_state(&pipe))
-        );
-        let rate = pipe.rate.unwrap_or_else(|| "-".to_owned());
-        match pipe.mirror {
-            Some(mirror) => {
-                let target = format!("{} {}", pipe.target, pipe.stream_name);
-                vec![pipe.pipe_name, mirror.source, target, rate, state]
-            }
-            None => vec![pipe.pipe_name, pipe.stream_name, pipe.target, rate, state],
-        }
-    });
-    print_line(&table(&["PIPE", "STREAM", "TO", "RATE", "STATE"], rows))?;
+    print_line(&pipe_table(pipes))?;
     Ok(Outcome::Done)
-}
-
-/// The state of a blocked pipe has a shard, a sequence number and a time before its error. `anabranch status` shows all of it.
-fn short_state(pipe: &Pipe) -> String {
-    match pipe
-        .error
-        .as_ref()
-        .filter(|_| pipe.phase == Some(PipePhase::Blocked))
-    {
-        Some(error) => format!("blocked by a record: {}", one_line(error, 25)),
-        None => one_line(&pipe.state, 150),
-    }
-}
-
-/// Shortens a state, which may quote a whole document from a target. The end is kept too, because it says what to do.
-fn one_line(state: &str, kept_chars: usize) -> String {
-    let words: Vec<_> = state.split_whitespace().collect();
-    let mut chars: Vec<_> = words.join(" ").chars().collect();
-    if chars.len() > 2 * kept_chars {
-        chars.splice(kept_chars..chars.len() - kept_chars, ['…']);
-    }
-    chars.into_iter().collect()
 }
 
 pub(super) async fn delete(args: DeleteArgs) -> Result<Outcome, Failure> {

@@ -14,6 +14,7 @@
 
 mod application;
 mod cache;
+mod dead_letters;
 mod lag;
 mod lease;
 mod metrics;
@@ -23,6 +24,7 @@ mod monitor;
 pub use anabranch_wire::lease::Lease;
 pub use application::{Application, Kind, applications};
 pub use cache::LagCache;
+pub use dead_letters::WaitingLetters;
 pub use lag::{ConsumerLag, Lag, ShardLag, known_lags, measure, select_stream};
 pub use lease::{Checkpoint, LIST_LEASES, LeaseKey, ListedLease, STORE_POSITIONS, leases};
 pub use metrics::ConsumerMetrics;

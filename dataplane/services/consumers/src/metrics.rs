@@ -12,6 +12,7 @@ use prometheus::proto::MetricFamily;
 use prometheus::{IntGaugeVec, Opts, Registry};
 
 use crate::application::Kind;
+use crate::dead_letters::WaitingLetters;
 use crate::lag::{ConsumerLag, Lag};
 use crate::mirror::MirrorLag;
 
@@ -28,6 +29,9 @@ pub struct ConsumerMetrics {
     expiry: IntGaugeVec,
     unknown_shards: IntGaugeVec,
     mirrors: MirrorGauge,
+    dead_letters: IntGaugeVec,
+    /// The pipes that have a series in `dead_letters`.
+    pipes: Arc<Mutex<HashSet<String>>>,
     shown: Arc<Mutex<Shown>>,
 }
 
@@ -122,7 +126,17 @@ impl ConsumerMetrics {
             known: Arc::default(),
         };
         registry.register(Box::new(mirrors.clone()))?;
+        let dead_letters = IntGaugeVec::new(
+            Opts::new(
+                "anabranch_pipe_dead_letters",
+                "Dead letters of a pipe that are neither replayed, discarded nor expired",
+            ),
+            &["pipe"],
+        )?;
+        registry.register(Box::new(dead_letters.clone()))?;
         Ok(Self {
+            dead_letters,
+            pipes: Arc::default(),
             unknown_shards,
             mirrors,
             seconds: gauge(
@@ -189,6 +203,22 @@ impl ConsumerMetrics {
             let _ = self.seconds.remove_label_values(&values);
             let _ = self.records.remove_label_values(&values);
             let _ = self.expiry.remove_label_values(&values);
+        }
+        *before = shown;
+    }
+
+    /// Exports the dead letters of these pipes, and removes the series of all others.
+    pub(crate) fn show_dead_letters(&self, pipes: &[(&str, WaitingLetters)]) {
+        let mut shown = HashSet::new();
+        for &(pipe, letters) in pipes {
+            self.dead_letters
+                .with_label_values(&[pipe])
+                .set(gauge(letters.count));
+            shown.insert(pipe.to_owned());
+        }
+        let mut before = self.pipes.lock();
+        for pipe in before.difference(&shown) {
+            let _ = self.dead_letters.remove_label_values(&[pipe]);
         }
         *before = shown;
     }

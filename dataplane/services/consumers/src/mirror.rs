@@ -9,8 +9,8 @@ use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::Snapshot;
 use anabranch_shard_api::{StateClient, StateError};
 use anabranch_wire::pipe_state::{
-    HEALTH, LEASES, LIST_PIPE_STATE, ListPipeStateOutput, MirrorProgress, PipeEntries, PipeLease,
-    StoredPipeHealth, WORKERS,
+    HANDLED, HEALTH, LEASES, LIST_PIPE_STATE, ListPipeStateOutput, MirrorProgress, PipeEntries,
+    PipeLease, StoredPipeHealth, WORKERS,
 };
 use anabranch_wire::versioned_json::decode;
 use serde_json::json;
@@ -84,12 +84,12 @@ fn is_running(worker: &str, entries: &PipeEntries, now: Timestamp) -> bool {
     heartbeats.any(|heartbeat| now.saturating_since(heartbeat) < STOPPED_AFTER)
 }
 
-/// Reads the entries for [`MirrorLag::all`].
+/// Reads the entries for [`MirrorLag::all`], and for the counts of dead letters.
 pub(crate) async fn pipe_entries(
     snapshot: &Snapshot,
     states: &dyn StateClient,
 ) -> Result<PipeEntries, StateError> {
-    let input = json!({ "Prefixes": [HEALTH, LEASES, WORKERS] }).to_string();
+    let input = json!({ "Prefixes": [HANDLED, HEALTH, LEASES, WORKERS] }).to_string();
     let listed: Option<ListPipeStateOutput> =
         ask_tables(snapshot, states, LIST_PIPE_STATE, input.into()).await?;
     Ok(listed.map(|output| output.entries).unwrap_or_default())

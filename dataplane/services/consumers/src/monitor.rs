@@ -11,6 +11,7 @@ use tokio::time::{MissedTickBehavior, interval};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
+use crate::dead_letters::WaitingLetters;
 use crate::lag::{ConsumerLag, measure_given};
 use crate::metrics::ConsumerMetrics;
 use crate::mirror::{MirrorLag, pipe_entries};
@@ -68,6 +69,8 @@ impl ConsumerMonitor {
                 // Without new entries, the lag of a mirror grows from its last known progress.
                 let mirrors = MirrorLag::all(&entries, self.clock.now());
                 self.metrics.show_mirrors(&mirrors, Instant::now());
+                let letters = WaitingLetters::all(&entries, &snapshot, self.clock.now());
+                self.metrics.show_dead_letters(&letters);
                 report(&lags, &mirrors);
             }
         };

@@ -11,7 +11,7 @@ use anabranch_domain::catalog::{Snapshot, Stream};
 use anabranch_domain::names::QUEUES_STREAM;
 use anabranch_domain::{ShardId, StreamName, Timestamp};
 use anabranch_status::shapes::{
-    Pipe, PodList, ShardDetails, StreamDetails, StreamHistory, StreamList,
+    Level, Pipe, PodList, ShardDetails, StreamDetails, StreamHistory, StreamList,
 };
 use anabranch_status::{
     Audience, GatewayView, HistoryRange, KeyNames, PodSelection, Readers, Sources, VisibleQueue,
@@ -164,6 +164,10 @@ pub(super) async fn list(services: &Services, access: &Access<'_>) -> Result<Str
         version: Some(env!("CARGO_PKG_VERSION").to_owned()),
         now: now.as_millis(),
         streams,
+        unhealthy_pipes: pipes
+            .into_iter()
+            .filter(|it| it.level > Level::Ok)
+            .collect(),
         backup: backup
             .map(|report| anabranch_status::describe_backup(&report, sources.audience, now)),
     })

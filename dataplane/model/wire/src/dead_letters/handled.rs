@@ -107,6 +107,12 @@ impl Handled {
         self.skipped.retain(|id| !ids.contains(id));
     }
 
+    /// Marks all dead letters before `time`, because their stream no longer has them.
+    pub fn expire_before(&mut self, time: i64) {
+        self.add_before(time);
+        self.skipped.retain(|id| time_of(id) >= time);
+    }
+
     /// Marks all dead letters before `time`, except the skipped ones.
     pub fn add_before(&mut self, time: i64) {
         self.before = self.before.max(time);
@@ -142,6 +148,25 @@ impl LetterCounts {
         let written: u64 = self.0.range(handled.before..).map(|(_, count)| count).sum();
         let counted = handled.ids.iter().filter(|id| time_of(id) >= counted_since);
         written.saturating_sub(counted.count() as u64) + handled.skipped.len() as u64
+    }
+
+    /// The time of the oldest dead letter that [`Self::without`] counts. It is later than the true one if its entry was merged.
+    pub fn oldest_without(&self, handled: &Handled, counted_since: i64) -> Option<i64> {
+        if let Some(skipped) = handled.skipped.first() {
+            return Some(time_of(skipped));
+        }
+        // IDs sort by their time.
+        let marks: Vec<_> = handled
+            .ids
+            .iter()
+            .map(|id| time_of(id))
+            .filter(|time| *time >= counted_since)
+            .collect();
+        let mut written = 0;
+        self.0.range(handled.before..).find_map(|(time, count)| {
+            written += count;
+            (written > marks.partition_point(|mark| mark <= time) as u64).then_some(*time)
+        })
     }
 }
 
@@ -248,5 +273,22 @@ pub(super) mod tests {
         let mut handled = Handled::default();
         handled.add(&[id_at(1), id_at(9), id_at(10)].into());
         assert_eq!(counts.without(&handled, 10), 2);
+    }
+
+    #[test]
+    fn the_oldest_dead_letter_is_neither_marked_nor_expired() {
+        let counts = LetterCounts([(100, 1), (200, 2)].into());
+        let mut handled = Handled {
+            before: 60,
+            skipped: [id_at(50)].into(),
+            ..Handled::default()
+        };
+        assert_eq!(counts.oldest_without(&handled, 0), Some(50));
+        handled.expire_before(70);
+        for (oldest, marked) in [(100, 100), (200, 150), (200, 200)] {
+            assert_eq!(counts.oldest_without(&handled, 0), Some(oldest));
+            handled.add(&[id_at(marked)].into());
+        }
+        assert_eq!(counts.oldest_without(&handled, 0), None);
     }
 }

@@ -121,9 +121,9 @@ enum PipeCommand {
     Skip(ControlArgs),
     /// Reset a pipe to another position
     Move(MoveArgs),
-    /// Wait until a mirror has copied all records that its source has now
+    /// Wait until a pipe has processed all records that its source has now
     ///
-    /// The exit code is 3 if the mirror has discarded records, has dead letters, or may have lost records.
+    /// The exit code is 3 if the pipe has discarded records, has dead letters, or may have lost records.
     Wait(wait::WaitArgs),
     Dead(dead_letters::DeadArgs),
     /// Replay dead letters, so that the pipe delivers them again

@@ -35,6 +35,7 @@ pub fn with_pipe_objects(reported: Vec<Pipe>, objects: &[PipeObject]) -> Vec<Pip
             unmapped: None,
             target_detail: None,
             counts: None,
+            uncounted_rejections: 0,
             dead_letters: None,
             mirror: source.map(|source| Mirror {
                 source: source.arn.clone(),

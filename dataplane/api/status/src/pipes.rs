@@ -7,8 +7,8 @@ use anabranch_consumers::{ConsumerLag, Kind, MirrorLag, WaitingLetters};
 use anabranch_domain::Timestamp;
 use anabranch_wire::dead_letters::Handled;
 use anabranch_wire::pipe_state::{
-    HEALTH, LEASES, PAUSED, PAUSED_STATE, PipeEntries, PipeLease, PipePhase, StateSentence,
-    StoredDeadLetters, StoredPipeHealth, WORKERS, single_line,
+    HEALTH, LEASES, PAUSED, PAUSED_STATE, PipeCounts, PipeEntries, PipeLease, PipePhase,
+    StateSentence, StoredDeadLetters, StoredPipeHealth, TOTALS, WORKERS, single_line,
 };
 use anabranch_wire::versioned_json::{Unreadable, decode};
 
@@ -61,8 +61,8 @@ fn dead_letters(
     }
 }
 
-/// The pipes in `entries`, which has those with the prefixes `handled/`, `health/`, `lease/`, `paused/` and `worker/`. `retention`
-/// gives the retention period of a stream.
+/// The pipes in `entries`, which has those with the prefixes `handled/`, `health/`, `lease/`, `paused/`, `totals/` and `worker/`.
+/// `retention` gives the retention period of a stream.
 pub fn pipes(
     entries: &PipeEntries,
     lags: &[ConsumerLag],
@@ -161,12 +161,28 @@ pub fn pipes(
             unmapped: health.unmapped.as_deref().map(single_line),
             target_detail: health.target_detail,
             counts: health.counts,
+            uncounted_rejections: uncounted_rejections(name, health.counts, entries),
             dead_letters,
             has_only_rejections: rejections.is_some(),
             batch_window: Duration::from_secs(health.batch_window_seconds),
         }
     });
     pipes.collect()
+}
+
+/// How many more rejected records are stored with the positions of a pipe than its worker has `reported`.
+fn uncounted_rejections(pipe: &str, reported: Option<PipeCounts>, entries: &PipeEntries) -> u64 {
+    let rejected = |counts: PipeCounts| counts.dead_lettered.saturating_add(counts.discarded);
+    let prefix = format!("{TOTALS}{pipe}/");
+    let stored = entries
+        .range(prefix.clone()..)
+        .take_while(|(key, _)| key.starts_with(&prefix))
+        // A replay stores a second copy of its share's counts.
+        .filter(|(key, _)| key[prefix.len()..].parse::<usize>().is_ok())
+        .filter_map(|(key, totals)| decode(key, &totals["records"]).ok())
+        .map(rejected)
+        .fold(0, u64::saturating_add);
+    reported.map_or(0, |counts| stored.saturating_sub(rejected(counts)))
 }
 
 fn mirror_shape(lag: MirrorLag, now: Timestamp) -> Mirror {
@@ -257,7 +273,6 @@ fn unreadable(error: &Unreadable) -> StoredPipeHealth {
 
 #[cfg(test)]
 mod tests {
-    use anabranch_wire::pipe_state::PipeCounts;
     use serde_json::json;
 
     use super::*;
@@ -396,6 +411,26 @@ mod tests {
         assert_eq!(
             problem.text,
             "The oldest dead letter of pipe a expires in 5 s."
+        );
+    }
+
+    #[test]
+    fn rejections_count_before_the_worker_reports_them() {
+        let totals = json!({ "records": { "Discarded": 2, "DeadLettered": 1 } });
+        let entries = [
+            "totals/a/0",
+            "totals/a/0/replay",
+            "totals/a/1",
+            "totals/ab/0",
+        ]
+        .map(|key| (key.to_owned(), totals.clone()));
+        let reported = PipeCounts {
+            discarded: 2,
+            ..PipeCounts::default()
+        };
+        assert_eq!(
+            uncounted_rejections("a", Some(reported), &entries.into()),
+            4
         );
     }
 }

@@ -329,6 +329,10 @@ pub struct Pipe {
     /// `None` until a worker that counts has reported.
     #[serde(default)]
     pub counts: Option<PipeCounts>,
+    /// The records that were dead-lettered or discarded after the worker's last report. `lag` may have passed them already, while
+    /// `counts` and `dead_letters` lack them for a few seconds.
+    #[serde(default)]
+    pub uncounted_rejections: u64,
     /// `None` if the pipe keeps no dead letters that can be listed.
     #[serde(default)]
     pub dead_letters: Option<DeadLetterSummary>,

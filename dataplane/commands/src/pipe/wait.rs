@@ -1,4 +1,4 @@
-//! `anabranch pipe wait`: waits until a mirror has caught up.
+//! `anabranch pipe wait`: waits until a pipe has caught up.
 
 use std::time::Duration;
 
@@ -6,8 +6,9 @@ use anabranch_client::command::{
     ClientArgs, Failure, Outcome, parse_duration, print_line, print_message,
 };
 use anabranch_client::{Kinesis, rfc3339};
-use anabranch_status::shapes::{Level, Pipe};
+use anabranch_status::shapes::{Lag, Level, Pipe};
 use anabranch_wire::Timestamp;
+use anabranch_wire::pipe_state::PipePhase;
 use anyhow::anyhow;
 use clap::Args;
 use tokio::time::{Instant, sleep};
@@ -16,10 +17,19 @@ use crate::admin::status_of_pipes;
 use crate::table::{counted, state_with_lag};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// A server caches the lag in its own streams for this long. After such a pause, a lag is newer than the request before it.
+const LAG_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The pipes that a caller waits for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Expected {
+    AnyPipe,
+    Mirror,
+}
 
 #[derive(Debug, Args)]
 pub(super) struct WaitArgs {
-    /// Name of the mirror
+    /// Name of the pipe
     pipe: String,
     /// How long to wait before the command fails
     #[arg(long, value_name = "TIME", default_value = "5m", value_parser = parse_duration)]
@@ -29,7 +39,8 @@ pub(super) struct WaitArgs {
 }
 
 pub(super) async fn run(args: WaitArgs) -> Result<Outcome, Failure> {
-    let pipe = wait_for_mirror(&args.client.connect()?, &args.pipe, args.wait).await?;
+    let kinesis = args.client.connect()?;
+    let pipe = wait_for(&kinesis, &args.pipe, args.wait, Expected::AnyPipe).await?;
     print_line(&format!("{} has caught up", args.pipe))?;
     let gaps = [possible_loss(&pipe), rejected_records(&pipe)];
     let mut outcome = Outcome::Done;
@@ -40,9 +51,14 @@ pub(super) async fn run(args: WaitArgs) -> Result<Outcome, Failure> {
     Ok(outcome)
 }
 
-/// A sentence about the last loss at the source or in the target, since the mirror began or was moved.
+/// A sentence about expired records. For a mirror, it is about the last loss on either side since the mirror began or was moved.
 fn possible_loss(pipe: &Pipe) -> Option<String> {
-    let mirror = pipe.mirror.as_ref()?;
+    let Some(mirror) = &pipe.mirror else {
+        let expired = pipe.counts?.expired;
+        let records = counted(expired, "record");
+        return (expired > 0)
+            .then(|| format!("{records} expired before {} read them", pipe.pipe_name));
+    };
     let time = |millis| rfc3339(Timestamp(millis));
     let since = mirror.copied_since.filter(|since| *since > 0);
     let extent = since.map(|since| format!(", and its copy is complete only from {}", time(since)));
@@ -61,7 +77,18 @@ pub(crate) async fn wait_for_mirror(
     name: &str,
     wait: Duration,
 ) -> Result<Pipe, Failure> {
+    wait_for(kinesis, name, wait, Expected::Mirror).await
+}
+
+async fn wait_for(
+    kinesis: &Kinesis,
+    name: &str,
+    wait: Duration,
+    expected: Expected,
+) -> Result<Pipe, Failure> {
     let started = Instant::now();
+    // How long after the start the next lag in records is measured at the earliest. The first one may be from before the start.
+    let mut measured_after = None;
     let mut has_warned = false;
     loop {
         // The lag is compared with a duration, so the clock of this machine does not matter.
@@ -70,21 +97,38 @@ pub(crate) async fn wait_for_mirror(
         // A gateway may know a new pipe, and that it is a mirror, only from the report of a worker.
         let pipe = pipes.find(|pipe| pipe.pipe_name == name);
         let is_problem = pipe.as_ref().is_none_or(|pipe| {
-            pipe.mirror.is_none()
+            (expected == Expected::Mirror && pipe.mirror.is_none())
                 || pipe.level == Level::Error
                 || pipe.has_lost_worker
                 || pipe.is_paused
         });
+        // Only a pipe that reads a stream of this server has a lag in records.
+        let lag = pipe
+            .as_ref()
+            .filter(|pipe| pipe.mirror.is_none())
+            .and_then(|pipe| pipe.lag);
+        let is_past_start = lag
+            .zip(measured_after)
+            .is_some_and(|(lag, after)| is_past_start(lag, after));
+        // A pipe that has not started with its spec may still move, or never run.
+        let phase = pipe.as_ref().and_then(|pipe| pipe.phase);
+        let has_started = !matches!(phase, Some(PipePhase::Starting | PipePhase::NotRunning));
         let state = match pipe {
-            Some(pipe) if has_caught_up(&pipe, waited) => return Ok(pipe),
-            // Only a pipe that reads a stream of this server has a lag in records.
-            Some(pipe) if pipe.mirror.is_none() && pipe.lag.is_some() => {
+            Some(_) if expected == Expected::Mirror && lag.is_some() => {
                 let advice = "`anabranch consumers` shows how far it is behind";
                 return Err(anyhow!("{name} is no mirror: {advice}").into());
             }
-            Some(pipe) if pipe.mirror.is_none() => {
+            Some(pipe) if (has_started && is_past_start) || has_copied(&pipe, waited) => {
+                return Ok(pipe);
+            }
+            Some(pipe) if expected == Expected::Mirror && pipe.mirror.is_none() => {
                 format!("no worker has reported it as a mirror: {}", pipe.state)
             }
+            Some(Pipe {
+                state,
+                lag: Some(lag),
+                ..
+            }) => format!("{state} ({} behind)", counted(lag.records, "record")),
             Some(pipe) => state_with_lag(&pipe, &pipe.state),
             None => format!(
                 "no pipe {name} is listed yet, or the key lacks kinesis:ListStreamConsumers for its stream"
@@ -97,21 +141,28 @@ pub(crate) async fn wait_for_mirror(
             print_message(&format!("{name}: {state}"));
             has_warned = true;
         }
-        sleep(POLL_INTERVAL).await;
+        measured_after = lag.and(Some(waited));
+        sleep(lag.map_or(POLL_INTERVAL, |_| LAG_INTERVAL)).await;
     }
 }
 
-fn has_caught_up(pipe: &Pipe, waited: Duration) -> bool {
+/// Whether all records of `lag` have arrived after the start of the command. Their age is rounded down.
+fn is_past_start(lag: Lag, measured_after: Duration) -> bool {
+    lag.records == 0 || lag.seconds < measured_after.as_secs()
+}
+
+fn has_copied(pipe: &Pipe, waited: Duration) -> bool {
     let lag = pipe.mirror.as_ref().and_then(|mirror| mirror.lag_seconds);
     lag.is_some_and(|lag| lag <= waited.as_secs())
 }
 
-/// A sentence about the records that the mirror has passed without a copy, except those that a user has dealt with.
+/// A sentence about the records that the pipe has passed without delivering them, except those that a user has dealt with.
 pub(crate) fn rejected_records(pipe: &Pipe) -> Option<String> {
     let counts = pipe.counts?;
     let letters = pipe.dead_letters.as_ref();
     let waiting = letters.and_then(|letters| letters.count);
-    let count = counts.discarded + waiting.unwrap_or(counts.dead_lettered);
+    let count =
+        counts.discarded + pipe.uncounted_rejections + waiting.unwrap_or(counts.dead_lettered);
     let records = counted(count, "record");
     (count > 0).then(|| {
         format!(
@@ -119,4 +170,22 @@ pub(crate) fn rejected_records(pipe: &Pipe) -> Option<String> {
             pipe.pipe_name
         )
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_records_from_after_the_start_may_still_wait() {
+        for (records, seconds, millis, expected) in [
+            (0, 0, 0, true),
+            (5, 0, 0, false),
+            (5, 2, 2_900, false),
+            (5, 1, 2_000, true),
+        ] {
+            let after = Duration::from_millis(millis);
+            assert_eq!(is_past_start(Lag { records, seconds }, after), expected);
+        }
+    }
 }

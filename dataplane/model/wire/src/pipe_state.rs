@@ -46,6 +46,8 @@ pub const SKIPPED: &str = "skip/";
 pub const PIPE_POSITIONS: &str = "position/";
 pub const FILES: &str = "file/";
 pub const WINDOWS: &str = "window/";
+/// `totals/PIPE/SHARE`: the counts of one share. Its member `records` has [`PipeCounts`]. It is written together with the positions.
+pub const TOTALS: &str = "totals/";
 /// `columns/PIPE`: the columns that the pipe has inferred.
 pub const COLUMNS: &str = "columns/";
 /// `replay/PIPE`: the order to replay dead letters, and then its result.

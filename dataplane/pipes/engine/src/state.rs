@@ -10,6 +10,7 @@ use std::time::SystemTime;
 use anabranch_client::{CallError, Kinesis, Operation, timestamp};
 use anabranch_pipes_targets::{DOCUMENTS, VERSIONS};
 use anabranch_wire::dead_letters::{HANDLED_BEFORE, Handled};
+pub(crate) use anabranch_wire::pipe_state::TOTALS;
 use anabranch_wire::pipe_state::{
     COLUMNS, FILES, HANDLED, HEALTH, IDENTITIES, LEASES, LETTER_PAGES, LETTER_QUERIES,
     ListPipeStateInput, ListPipeStateOutput, PAUSED, PIPE_POSITIONS, PipeEntries, PipeLease,
@@ -31,8 +32,6 @@ use crate::witnesses::Witnesses;
 pub(crate) const REVISIONS: &str = "revision/";
 /// `origin/PIPE`: a [`crate::stored::PipeOrigin`].
 pub(crate) const ORIGINS: &str = "origin/";
-/// `totals/PIPE/SHARE`: a [`crate::stored::ShareTotals`]. A replay stores its copy as `totals/PIPE/0/replay`.
-pub(crate) const TOTALS: &str = "totals/";
 /// `witnesses/PIPE`: the [`Witnesses`] of a mirror.
 pub(crate) const WITNESSES: &str = "witnesses/";
 

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 
 use crate::lag::ConsumerLag;
 
+/// `anabranch pipe wait` relies on a new measurement after this time.
 const CACHED_FOR: Duration = Duration::from_secs(2);
 
 /// The last measurement.

@@ -7,7 +7,7 @@ use anabranch_consumers::ConsumerLag;
 use anabranch_domain::names::TABLES_STREAM;
 use anabranch_status::shapes::{Level, Pipe, PipeList};
 use anabranch_wire::pipe_state::{
-    HANDLED, HEALTH, LEASES, ListPipeStateInput, ListPipeStateOutput, PAUSED, PipeEntries,
+    HANDLED, HEALTH, LEASES, ListPipeStateInput, ListPipeStateOutput, PAUSED, PipeEntries, TOTALS,
     UPDATE_PIPE, UpdatePipeInput, WINDOWS, WORKERS,
 };
 use anabranch_wire::{Action, ApiError};
@@ -94,7 +94,7 @@ pub(crate) async fn reports(
     // A request would create the stream of the state.
     if services.snapshot().streams.contains_key(TABLES_STREAM) {
         let input = ListPipeStateInput {
-            prefixes: [HANDLED, HEALTH, LEASES, PAUSED, WORKERS]
+            prefixes: [HANDLED, HEALTH, LEASES, PAUSED, TOTALS, WORKERS]
                 .map(str::to_owned)
                 .into(),
         };

@@ -4,6 +4,7 @@ mod catalog;
 mod control;
 mod dead_letters;
 mod local;
+mod missing_stream;
 mod replay;
 pub(crate) mod wait;
 

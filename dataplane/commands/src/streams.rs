@@ -9,7 +9,7 @@ use anabranch_client::command::{
     ClientArgs, Failure, Outcome, Output, OutputArgs, align_columns, parse_duration, print_json,
     print_line, print_message,
 };
-use anabranch_client::{STATUS_POLL_INTERVAL, rfc3339, stream_summary, wait_until_active};
+use anabranch_client::{Kinesis, STATUS_POLL_INTERVAL, rfc3339, stream_summary, wait_until_active};
 use anabranch_wire::Action;
 use anabranch_wire::shapes::{
     CreateStreamInput, DeleteStreamInput, ListStreamsInput, ListStreamsOutput,
@@ -17,10 +17,15 @@ use anabranch_wire::shapes::{
 };
 use clap::{ArgGroup, Args, Subcommand};
 use serde_json::{Value, json};
+use tokio::time::timeout;
 
 use self::settings::{AutoscalingArgs, ON_DEMAND, PROVISIONED, parse_retention};
+use crate::admin::status_of_pipes;
 use crate::table::table;
 use crate::{objects, reshard};
+
+/// How long a deletion waits for the list of pipes, which it needs only for a warning.
+const PIPES_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// List, create, change and delete streams
 #[derive(Debug, Args)]
@@ -339,12 +344,27 @@ async fn update(args: &UpdateArgs) -> Result<(), Failure> {
         && active().await?.open_shard_count != count
     {
         reshard::scale(&kinesis, name, count, args.wait, &args.common.output).await?;
+        warn_of_autoscaler(&kinesis, name, count).await;
     }
     // This comes last, because a shorter retention cannot be undone.
     if let Some(hours) = args.retention {
         settings::set_retention(&kinesis, &active().await?, hours).await?;
     }
     show(&active().await?, &args.common)
+}
+
+/// Warns if `count` is outside of the autoscaler's bounds, as far as the caller may read them.
+async fn warn_of_autoscaler(kinesis: &Kinesis, name: &str, count: i32) {
+    let manifest = objects::manifest_of(kinesis, Kind::DataStream, name)
+        .await
+        .unwrap_or_default();
+    let bound = |field: &str| manifest["spec"]["autoscaling"][field].as_i64();
+    let bounds = bound("minShards").unwrap_or(1)..=bound("maxShards").unwrap_or(i64::MAX);
+    if !bounds.contains(&i64::from(count)) {
+        print_message(
+            "warning: the autoscaler will undo this: change --min-shards or --max-shards too",
+        );
+    }
 }
 
 async fn describe(name: &str, common: &CommonArgs) -> Result<(), Failure> {
@@ -366,9 +386,19 @@ async fn delete(
         )),
         Err(error) => print_message(&format!("warning: the owner of {name} is unknown: {error}")),
     }
+    // An endpoint such as AWS lists no pipes.
+    let pipes = timeout(PIPES_TIMEOUT, status_of_pipes(&kinesis)).await;
     kinesis
         .call_without_output(Action::DeleteStream, input)
         .await?;
+    for pipe in pipes.ok().and_then(Result::ok).unwrap_or_default() {
+        for part in pipe.parts_in_stream(name) {
+            print_message(&format!(
+                "warning: the pipe {} loses its {part}",
+                pipe.pipe_name
+            ));
+        }
+    }
     if let Some(wait) = wait {
         let started = Instant::now();
         loop {

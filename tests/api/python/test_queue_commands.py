@@ -278,6 +278,14 @@ def test_a_discard_of_all_stops_at_the_count_of_its_start_if_the_server_tells_no
     assert len(strict.take(1, dead=True)) == 1
 
 
+def test_all_is_no_success_while_another_caller_has_a_dead_letter(server, strict):
+    add_dead_letters(strict, 1)
+    strict.take(1, dead=True, VisibilityTimeoutSeconds=600)
+    done = run(server, "queue", "replay", strict.name, "--all")
+    assert done.returncode == 3
+    assert "left out 1 dead letter" in done.stderr
+
+
 def test_a_dead_letter_is_decoded_on_one_line(server, strict):
     strict.put(gzip.compress(b"two\nlines"))
     strict.set_visibility(strict.take(1), 0)

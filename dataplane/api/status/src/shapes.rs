@@ -348,6 +348,22 @@ pub struct Pipe {
 }
 
 impl Pipe {
+    /// What `stream` is to the pipe. The stream of a mirror is its target.
+    pub fn parts_in_stream(&self, stream: &str) -> impl Iterator<Item = &'static str> {
+        let is_own = self.stream_name == stream;
+        let is_mirror = self.mirror.is_some();
+        // The detail of a stream at another endpoint also has that endpoint.
+        let is_written = self.target == "stream" && self.target_detail.as_deref() == Some(stream);
+        let letters = self.dead_letters.as_ref();
+        let has_letters = letters.is_some_and(|letters| letters.stream.as_deref() == Some(stream));
+        let parts = [
+            (is_own && !is_mirror).then_some("source"),
+            (is_written || (is_own && is_mirror)).then_some("target"),
+            has_letters.then_some("dead letters"),
+        ];
+        parts.into_iter().flatten()
+    }
+
     pub(crate) fn has_unknown_lag(&self) -> bool {
         let mirror = self.mirror.as_ref();
         mirror.map_or(self.lag.is_none(), |mirror| mirror.lag_seconds.is_none())

@@ -49,8 +49,11 @@ pub(super) async fn skip_record(args: &ControlArgs) -> Result<Outcome, Failure> 
             format!("no pipe {name}, or the key lacks kinesis:ListStreamConsumers for its stream");
         return Err(Failure::Other(anyhow::anyhow!(text)));
     };
-    let Some(record) = pipe.blocked else {
-        let text = format!("{} is not blocked by a record", args.pipe);
+    let Some(record) = pipe.blocked.or(pipe.waiting_at) else {
+        let text = format!(
+            "{} is not blocked by a record: `anabranch pipe list` shows its state",
+            args.pipe
+        );
         return Err(Failure::Other(anyhow::anyhow!(text)));
     };
     let effect = format!("skips record {}", record.sequence_number);
@@ -93,7 +96,7 @@ async fn pause_for_move(kinesis: &Kinesis, args: &ControlArgs) -> Result<bool, F
         is_paused: Some(true),
         ..update_of(args)
     };
-    let UpdatePipeOutput {} = kinesis.call(Operation::UPDATE_PIPE, &update).await?;
+    let UpdatePipeOutput { .. } = kinesis.call(Operation::UPDATE_PIPE, &update).await?;
     print_message(&format!("{} is paused until it has moved", args.pipe));
 
     let deadline = Instant::now() + PAUSE_TIMEOUT;
@@ -130,7 +133,14 @@ async fn send(
     effect: &str,
 ) -> Result<Outcome, Failure> {
     let kinesis = args.client.connect()?;
-    let UpdatePipeOutput {} = kinesis.call(Operation::UPDATE_PIPE, update).await?;
-    print_line(&format!("{} {effect} within seconds", args.pipe))?;
+    let UpdatePipeOutput { is_unchanged } = kinesis.call(Operation::UPDATE_PIPE, update).await?;
+    let pipe = &args.pipe;
+    print_line(&match update.is_paused.filter(|_| is_unchanged) {
+        Some(true) => format!("{pipe} is paused already"),
+        Some(false) => format!(
+            "nothing changed: no command has paused {pipe}. If its manifest has `paused`, change that"
+        ),
+        None => format!("{pipe} {effect} within seconds"),
+    })?;
     Ok(Outcome::Done)
 }

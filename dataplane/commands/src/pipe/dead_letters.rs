@@ -19,6 +19,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
+use crate::admin::status_of_pipes;
 use crate::record::{data_member, one_field, warn_of_damage};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -184,7 +185,14 @@ pub(super) async fn discard(args: DiscardArgs) -> Result<Outcome, Failure> {
     let discard =
         || kinesis.call::<_, DiscardDeadLettersOutput>(Operation::DISCARD_DEAD_LETTERS, &input);
     let result = if input.all {
+        let had_none = has_no_dead_letters(&kinesis, &input.pipe_name).await;
         discard().await?;
+        if had_none {
+            print_message(&format!(
+                "warning: the status of {} had no dead letters",
+                input.pipe_name
+            ));
+        }
         format!("all dead letters of {} discarded", input.pipe_name)
     } else if input.ids.is_empty() {
         "0 discarded".to_owned()
@@ -201,6 +209,16 @@ pub(super) async fn discard(args: DiscardArgs) -> Result<Outcome, Failure> {
     };
     print_line(&result)?;
     Ok(Outcome::Done)
+}
+
+/// False also if the caller may not see their number.
+async fn has_no_dead_letters(kinesis: &Kinesis, name: &str) -> bool {
+    let pipes = status_of_pipes(kinesis).await.unwrap_or_default();
+    pipes
+        .into_iter()
+        .filter(|pipe| pipe.pipe_name == name && pipe.uncounted_rejections == 0)
+        .filter_map(|pipe| pipe.dead_letters)
+        .any(|letters| letters.count == Some(0))
 }
 
 /// Lets the pipe deliver the dead letters, and waits for the result.
@@ -280,7 +298,7 @@ fn with_ids_of_input(mut input: HandleDeadLettersInput) -> Result<HandleDeadLett
     Ok(input)
 }
 
-fn read_ids() -> Result<Vec<String>, Failure> {
+pub(super) fn read_ids() -> Result<Vec<String>, Failure> {
     let mut stdin = io::stdin().lock();
     let mut ids = Vec::new();
     let mut line = Vec::new();

@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
+use anabranch_client::Position;
 use anabranch_client::command::{
     ClientArgs, Destination, Failure, Outcome, group_digits, print_line, print_message,
 };
@@ -13,6 +14,7 @@ use anabranch_pipes::{ConfiguredPipe, Environment, Preview, PreviewedRecord, pre
 use anabranch_process::{LogFormat, LogOptions, logging};
 use serde_json::json;
 
+use super::missing_stream::wait_for_stream;
 use super::{PipeArgs, TryArgs, manifest_position};
 use crate::server_time;
 
@@ -128,13 +130,22 @@ pub(super) async fn run_pipes(args: PipeArgs) -> Result<Outcome, Failure> {
 
     let Manifests { pipes, secrets, .. } = manifests;
     let names: Vec<_> = pipes.iter().map(|pipe| pipe.name.as_str()).collect();
+    let environment = environment(&pipes, &args.client, args.runtime_api).await?;
+    // With a name or a position, the user has certainly meant a stream, and a wait would move `latest`.
+    if let Some(stream) = &args.stream
+        && args.name.is_none()
+        && args.from == Position::TrimHorizon
+    {
+        tokio::select! {
+            found = wait_for_stream(&environment.kinesis, stream) => found?,
+            signal = anabranch_process::stop_signal() => {
+                signal?;
+                return Ok(Outcome::Interrupted);
+            }
+        }
+    }
     let tasks = anabranch_process::Tasks::default();
-    let worker = LocalWorker::start(
-        &names.join(","),
-        new_worker_id(),
-        environment(&pipes, &args.client, args.runtime_api).await?,
-        &tasks,
-    );
+    let worker = LocalWorker::start(&names.join(","), new_worker_id(), environment, &tasks);
     worker.replace(ConfiguredPipe::all(&pipes, &secrets));
 
     let reports = Arc::clone(&worker.reports);

@@ -1,17 +1,22 @@
 //! `anabranch pipe replay`: sends dead letters again, either to the target of their pipe or into their source streams.
 
+use std::io::{self, IsTerminal as _};
 use std::sync::Arc;
 
 use anabranch_client::command::{Failure, Outcome, group_digits, print_line};
 use anabranch_client::{Position, rfc3339};
 use anabranch_pipes::{FinishedReplay, PipeState, replay, replay_to_pipe, start_of_replay};
 use anabranch_wire::Timestamp;
-use anabranch_wire::dead_letters::HandleDeadLettersInput;
+use anabranch_wire::dead_letters::{HandleDeadLettersInput, is_id_of};
 
 use super::{ReplayArgs, dead_letters, manifest_position};
+use crate::admin::status_of_pipes;
 use crate::server_time;
 
-pub(super) async fn run(args: ReplayArgs) -> Result<Outcome, Failure> {
+pub(super) async fn run(mut args: ReplayArgs) -> Result<Outcome, Failure> {
+    if !args.all && args.ids.is_empty() {
+        args.ids = piped_ids(&args).await?;
+    }
     if args.all || !args.ids.is_empty() {
         let chosen = HandleDeadLettersInput {
             pipe_name: args.pipe.or(args.stream).unwrap_or_default(),
@@ -26,6 +31,30 @@ pub(super) async fn run(args: ReplayArgs) -> Result<Outcome, Failure> {
         None if args.overwrite => Err(Failure::usage("--overwrite needs IDs, --all or --pipe")),
         None => replay_into_streams(args).await,
     }
+}
+
+/// The IDs on standard input, if the command names a pipe. The name of a dead-letter stream keeps its meaning.
+async fn piped_ids(args: &ReplayArgs) -> Result<Vec<String>, Failure> {
+    let may_have_ids = args.from == Position::TrimHorizon && !io::stdin().is_terminal();
+    let Some(name) = args.stream.as_ref().filter(|_| may_have_ids) else {
+        return Ok(Vec::new());
+    };
+    let pipes = status_of_pipes(&args.client.connect()?)
+        .await
+        .unwrap_or_default();
+    let is_pipe = pipes
+        .iter()
+        .any(|pipe| pipe.pipe_name == *name && pipe.dead_letters.is_some());
+    let is_stream = pipes
+        .iter()
+        .filter_map(|pipe| pipe.dead_letters.as_ref())
+        .any(|letters| letters.stream.as_ref() == Some(name));
+    if is_stream || !is_pipe {
+        return Ok(Vec::new());
+    }
+    let ids = dead_letters::read_ids()?;
+    let are_its_own = ids.iter().any(|id| is_id_of(name, id));
+    Ok(if are_its_own { ids } else { Vec::new() })
 }
 
 /// Asks the running pipe to deliver its own dead letters again.

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anabranch_client::command::Failure;
 use anabranch_client::{CallError, Kinesis, Operation};
-use anabranch_status::shapes::StreamDetails;
+use anabranch_status::shapes::{Backlog, StreamDetails};
 use anabranch_wire::Action;
 use anabranch_wire::shapes::{
     AcknowledgeQueueRecordsErrorEntry, AcknowledgeQueueRecordsInput, AcknowledgeQueueRecordsOutput,
@@ -70,8 +70,8 @@ impl Queue {
         &self.arn
     }
 
-    /// The number of dead letters, as the status has it.
-    pub(super) async fn count_dead_letters(&self) -> Result<u64, Failure> {
+    /// The numbers of records and dead letters, as the status has them.
+    pub(super) async fn backlog(&self) -> Result<Backlog, Failure> {
         let queues = list_queues(&self.kinesis).await?;
         let own = queues.iter().find(|queue| queue.queue_arn == self.arn);
         let own = own.ok_or_else(|| anyhow::anyhow!("queue {} does not exist", self.arn))?;
@@ -90,7 +90,7 @@ impl Queue {
             anyhow::anyhow!("the number of dead letters is not known: see `anabranch status`")
                 .into()
         };
-        backlog.map(|it| it.dead_letters).ok_or_else(unknown)
+        backlog.ok_or_else(unknown)
     }
 
     /// Makes one call of `action`, which is one of the two receives. It may wait for a shorter time than `wait`.

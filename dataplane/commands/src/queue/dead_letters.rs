@@ -19,6 +19,7 @@ use super::record::Style;
 use super::tally::Tally;
 use super::{Target, handles};
 use crate::record::one_field;
+use crate::table::counted;
 
 /// How long dead letters stay in flight if the command is killed.
 const VISIBILITY: Duration = Duration::from_mins(5);
@@ -94,6 +95,24 @@ impl<'a> InFlight<'a> {
         Ok(records)
     }
 
+    /// Warns of the dead letters that other callers keep in flight, and returns whether any are known.
+    async fn warn_of_others(&self) -> bool {
+        // The caller need not have the permission to read the status.
+        let all = self
+            .queue
+            .backlog()
+            .await
+            .map_or(0, |it| it.dead_letters_in_flight);
+        let others = all.saturating_sub(self.handles.len() as u64);
+        if others > 0 {
+            print_message(&format!(
+                "warning: left out {} that another caller, such as the console, has in flight: try again after the visibility timeout",
+                counted(others, "dead letter")
+            ));
+        }
+        others > 0
+    }
+
     /// Makes the dead letters visible, and returns the `result` of the command. A failure makes a success partial.
     async fn release(self, result: Result<Outcome, Failure>) -> Result<Outcome, Failure> {
         let handles: Vec<String> = self.handles.into_values().collect();
@@ -161,6 +180,7 @@ async fn print_each(args: &DeadArgs, in_flight: &mut InFlight<'_>) -> Result<Out
             if seen.is_empty() {
                 output.print_status("no visible dead letters");
             }
+            in_flight.warn_of_others().await;
             return Ok(Outcome::Done);
         }
         records.retain(|record| seen.insert(record.record_id.clone()));
@@ -217,7 +237,16 @@ async fn settle_all(target: &Target, settlement: Settlement) -> Result<Outcome, 
     let queue = target.find().await?;
     let mut in_flight = InFlight::new(&queue);
     let mut tally = Tally::new(settlement);
-    let result = until_interrupted(settle_each(&mut in_flight, &mut tally, settlement)).await;
+    let settling = async {
+        let outcome = settle_each(&mut in_flight, &mut tally, settlement).await?;
+        let is_incomplete = !tally.has_failures() && in_flight.warn_of_others().await;
+        Ok(if is_incomplete {
+            Outcome::Partly
+        } else {
+            outcome
+        })
+    };
+    let result = until_interrupted(settling).await;
     let left = in_flight.handles.len() as u64;
     let result = in_flight.release(result).await;
     let reported = tally.report(&target.output);
@@ -246,7 +275,7 @@ async fn settle_each(
     // Release 0.3 does not tell when a record has failed. So a discard takes no more such dead letters than the queue has now.
     // Other dead letters need no count, which the caller may not be allowed to read.
     let limit = match settlement {
-        Settlement::Discard => in_flight.queue.count_dead_letters().await,
+        Settlement::Discard => in_flight.queue.backlog().await.map(|it| it.dead_letters),
         _ => Ok(u64::MAX),
     };
     // The start is the server's time of the first receive. A server of release 0.3 does not tell it.

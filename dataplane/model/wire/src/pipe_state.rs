@@ -313,4 +313,8 @@ pub struct UpdatePipeInput {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct UpdatePipeOutput {}
+pub struct UpdatePipeOutput {
+    /// Whether the request has only asked for a pause that was set already, or has ended one that was not set.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_unchanged: bool,
+}

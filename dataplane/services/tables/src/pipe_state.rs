@@ -209,6 +209,11 @@ fn update_pipe(input: UpdatePipeInput, values: &Values) -> Outcome {
     let lease: PipeLease =
         decode(&lease_name, &entry(stored_lease)).map_err(|error| error.to_string())?;
 
+    let pause = values.get(&stored_keys::pipe_entry(&format!("{PAUSED}{pipe}")));
+    let is_unchanged = input.is_paused == Some(pause.is_some())
+        && input.start.is_none()
+        && input.skip_record.is_none();
+
     let mut changes = Vec::new();
     let mut set = |prefix: &str, value: Value| {
         changes.push(Change {
@@ -240,7 +245,7 @@ fn update_pipe(input: UpdatePipeInput, values: &Values) -> Outcome {
         }
     }
     Ok(Output {
-        body: json!(UpdatePipeOutput {}).to_string().into(),
+        body: json!(UpdatePipeOutput { is_unchanged }).to_string().into(),
         changes,
     })
 }

@@ -188,7 +188,7 @@ pub(crate) fn from_change_error(refusal: &ChangeError, context: ErrorContext<'_>
         )),
         E::QueueNotFound { id } => queue_not_found(context.account.queue_arn(*id)),
         E::StreamHasQueues { stream } => in_use(format!(
-            "Stream {stream} under account {account} has queues. Delete them first."
+            "Stream {stream} under account {account} has queues, so it can neither be deleted nor leave the on-demand mode. Keep the mode, or delete the queues with their progress first."
         )),
 
         E::ShardNotFound { stream, shard } => {

@@ -164,7 +164,7 @@ pub(crate) async fn check_none(services: &Services, stream: &Stream) -> Result<(
         return Ok(());
     }
     Err(errors::in_use(format!(
-        "Stream {} under account {} has channels. Delete them first.",
+        "Stream {} under account {} has channels, so it can neither be deleted nor leave the on-demand mode. Keep the mode, or delete the channels first.",
         stream.name,
         services.snapshot().account.id
     )))

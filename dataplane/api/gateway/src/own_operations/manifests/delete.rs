@@ -242,26 +242,10 @@ fn stream_losses(access: &Access<'_>, stream: &Stream, pipes: Option<&[Pipe]>) -
         return losses;
     };
     for pipe in pipes {
-        let parts = parts_in_stream(pipe, name);
+        let parts = pipe.parts_in_stream(name);
         losses.extend(parts.map(|part| format!("The pipe {} loses its {part}.", pipe.pipe_name)));
     }
     losses
-}
-
-/// What `stream` is to a pipe. The stream of a mirror is its target.
-fn parts_in_stream(pipe: &Pipe, stream: &str) -> impl Iterator<Item = &'static str> {
-    let is_own = pipe.stream_name == stream;
-    let is_mirror = pipe.mirror.is_some();
-    // The detail of a stream at another endpoint also has that endpoint.
-    let is_written = pipe.target == "stream" && pipe.target_detail.as_deref() == Some(stream);
-    let letters = pipe.dead_letters.as_ref();
-    let has_letters = letters.is_some_and(|letters| letters.stream.as_deref() == Some(stream));
-    let parts = [
-        (is_own && !is_mirror).then_some("source"),
-        (is_written || (is_own && is_mirror)).then_some("target"),
-        has_letters.then_some("dead letters"),
-    ];
-    parts.into_iter().flatten()
 }
 
 async fn queue_losses(

@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, SystemTime};
 
+use anabranch_crds::DesiredPipe;
 use anabranch_pipes_records::mapping::UnmappedSummary;
 use anabranch_pipes_records::shorten;
 use anabranch_pipes_targets::SecretMask;
@@ -55,6 +56,8 @@ pub struct PipeReport {
 struct Facts {
     /// The stream that the errors are about. Empty before the first run.
     stream: String,
+    /// The spec that the state is about. `None` if the state holds for any.
+    spec: Option<DesiredPipe>,
     /// Why the pipe does not run at all.
     problem: Option<String>,
     is_paused: bool,
@@ -199,6 +202,28 @@ impl PipeReport {
         facts.load = Load::default();
         facts.fill = Fill::default();
         facts.problem = problem.map(|problem| self.shown(&problem));
+    }
+
+    /// Notes a problem that keeps this worker from taking the pipe, whatever its spec.
+    pub(crate) fn cannot_take(&self, problem: String) {
+        self.stopped(Some(problem));
+        self.facts.lock().spec = None;
+    }
+
+    /// Notes that this worker takes the pipe. What it has observed with another spec no longer counts.
+    pub(crate) fn takes(&self, spec: &DesiredPipe) {
+        if self.facts.lock().spec.as_ref() != Some(spec) {
+            self.stopped(None);
+            self.facts.lock().spec = Some(spec.clone());
+        }
+    }
+
+    /// The health for a status that names the generation of `spec`. A pipe that still runs with another spec is starting.
+    pub fn health_with(&self, spec: &DesiredPipe) -> PipeHealth {
+        if self.facts.lock().spec.as_ref().is_some_and(|it| it != spec) {
+            return PipeHealth::new(PipePhase::Starting, STARTING);
+        }
+        self.health()
     }
 
     /// Notes that a run begins. The last error of another stream can quote a record that readers of this one may not see.
@@ -902,5 +927,26 @@ mod tests {
             let shown = health.last_error.unwrap_or(health.state);
             assert!(shown.ends_with("bad (hidden)"), "{shown}");
         }
+    }
+
+    #[test]
+    fn a_changed_spec_inherits_neither_success_nor_failure() {
+        let [first, second] = ["a", "b"].map(|stream| {
+            let manifest = serde_json::json!({
+                "apiVersion": "anabranch.dev/v1alpha1", "kind": "Pipe", "metadata": { "name": "p" },
+                "spec": { "stream": stream, "to": { "function": {} } },
+            });
+            DesiredPipe::of(&serde_json::from_value(manifest).expect("a pipe")).expect("valid")
+        });
+        let report = PipeReport::default();
+        report.takes(&first);
+        report.started(Duration::ZERO);
+        assert_eq!(report.health_with(&first).phase, PipePhase::Running);
+        assert_eq!(report.health_with(&second).phase, PipePhase::Starting);
+        report.stopped(Some("no stream a".to_owned()));
+        report.takes(&second);
+        assert_eq!(report.health_with(&second).phase, PipePhase::Starting);
+        report.cannot_take("unreadable".to_owned());
+        assert_eq!(report.health_with(&first).phase, PipePhase::NotRunning);
     }
 }

@@ -501,7 +501,7 @@ impl Worker {
             if !before.contains(name) {
                 warn!(pipe = name, %error, "pipe blocked");
             }
-            self.report(name).stopped(Some(error.to_string()));
+            self.report(name).cannot_take(error.to_string());
             self.blocked.insert(name.clone());
         }
     }
@@ -522,7 +522,7 @@ impl Worker {
                 let problem = format!(
                     "the worker {owner}, which has other manifests, has a pipe with this name: stop it there"
                 );
-                self.report(name).stopped(Some(problem));
+                self.report(name).cannot_take(problem);
                 waiting.insert(name);
             }
         }
@@ -620,6 +620,7 @@ impl Worker {
         let report = self.report(name);
         report.set_others(&[]);
         report.stopping();
+        report.takes(pipe);
         if held.is_none() {
             report.stopped(None);
             report.resume(

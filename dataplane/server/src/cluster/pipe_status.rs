@@ -93,7 +93,7 @@ impl StatusWriter {
                     }
                     None => None,
                 };
-                (report.health(), replicas)
+                (report.health_with(pipe), replicas)
             }
         };
 

@@ -381,7 +381,11 @@ impl Reader {
                     let read = self.read_document(document, location);
                     read.or_else(|error| self.tolerate(error))?;
                 }
-                Err(reason) => return Err(ManifestError::Document { location, reason }),
+                Err(error) => {
+                    // The kind is not known yet, so the document may be a Secret.
+                    let reason = error.redacted();
+                    return Err(ManifestError::Document { location, reason });
+                }
             }
         }
         Ok(())

@@ -300,3 +300,20 @@ fn a_queue_names_the_object_of_its_stream_and_other_projects_keep_their_queues()
         "{error}"
     );
 }
+
+#[test]
+fn an_unreadable_secret_is_not_quoted() {
+    for data in [
+        "a123456",
+        "{p: !!int a123456}",
+        "{p: 123456789012345678901234567890}",
+    ] {
+        let text =
+            format!("apiVersion: v1\nkind: Secret\nmetadata: {{name: s}}\nstringData: {data}\n");
+        let error = read(&text).expect_err("unreadable");
+        assert!(
+            error.contains("line 4") && !error.contains("123456"),
+            "{error}"
+        );
+    }
+}

@@ -86,8 +86,8 @@ fn redact_value(text: &str, opening: &str, closing: &str) -> String {
     let is_a_name = opening.ends_with('`')
         && value.len() <= 32
         && value.bytes().all(|byte| byte.is_ascii_alphabetic());
-    // Secrets have at least eight characters.
-    if is_a_name || value.len() < 8 {
+    // The password of a database can be as short as six characters.
+    if is_a_name || value.len() < 6 {
         return text.to_owned();
     }
     let kind = opening.trim_end_matches(['`', '"']);

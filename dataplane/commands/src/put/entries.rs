@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use anabranch_wire::shapes::PutRecordsRequestEntry;
 use anabranch_wire::{Aggregate, Blob};
 
-use super::json::{PrintedRecord, is_printed_record, key_in_field};
+use super::json::{NoKey, PrintedRecord, is_printed_record, key_in_field};
 use super::lines::{BYTE_ORDER_MARK, DATA_BYTES_MAX, has_utf16_mark};
 use super::{Input, PutArgs};
 
@@ -19,8 +19,8 @@ pub(super) enum InvalidLine {
         "the partition key is not UTF-8: convert the input, for example with `iconv -f WINDOWS-1252 -t UTF-8`"
     )]
     KeyEncoding,
-    #[error("the record is not JSON with a string, a number or a boolean in the field {0}")]
-    NoKeyField(String),
+    #[error("the record has no key in the field {0}: {1}")]
+    NoKeyField(String, NoKey),
     #[error(
         r#"--input json needs a line such as {{"partitionKey": "key", "data": "text"}}, with binary data in dataBase64"#
     )]
@@ -105,7 +105,10 @@ impl<'a> Entries<'a> {
             return Err(InvalidLine::TooLarge);
         }
         if line.trim_ascii().is_empty() {
-            if self.args.skip_blank || self.args.input == Input::Json {
+            if self.args.skip_blank
+                || self.args.input == Input::Json
+                || self.args.key_field.is_some()
+            {
                 return Ok(None);
             }
             self.warn(Warning::Blank);
@@ -145,7 +148,8 @@ impl<'a> Entries<'a> {
         let blob = Blob::from(data);
         let key = match &self.args.key_field {
             Some(path) => Some(
-                key_in_field(&blob, path).ok_or_else(|| InvalidLine::NoKeyField(path.clone()))?,
+                key_in_field(&blob, path)
+                    .map_err(|why| InvalidLine::NoKeyField(path.clone(), why))?,
             ),
             None => self.args.key.clone().or(key_in_line),
         };
@@ -304,5 +308,21 @@ mod tests {
             error(keyed(DATA_BYTES_MAX + 1)),
             Some(InvalidLine::TooLarge)
         );
+    }
+
+    #[test]
+    fn a_key_field_skips_blank_lines_and_says_why_it_is_missing() {
+        let args = args(&["--key-field", "id"]);
+        let mut entries = Entries::new(&args);
+        assert!(matches!(entries.of_line(1, " ".into()), Ok(None)));
+        for (line, why) in [
+            ("{", NoKey::NotJson),
+            ("[{}]", NoKey::List),
+            ("{}", NoKey::Missing),
+            (r#"{"id": ""}"#, NoKey::Unusable),
+        ] {
+            let expected = InvalidLine::NoKeyField("id".to_owned(), why);
+            assert_eq!(entries.of_line(2, line.into()).err(), Some(expected));
+        }
     }
 }

@@ -50,11 +50,28 @@ pub(super) fn is_printed_record(line: &[u8]) -> bool {
     })
 }
 
+/// Why a record has no key in its field.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum NoKey {
+    #[error("it is not one valid JSON document; `jq -c .` puts each document on one line")]
+    NotJson,
+    #[error("it is a list; `jq -c '.[]'` puts each item on one line")]
+    List,
+    #[error("it lacks the field; write a path such as id or user.id")]
+    Missing,
+    #[error("the field is null, empty, a list or an object")]
+    Unusable,
+}
+
 /// The key at `path`, which is written as in the mapping of a pipe. The data may be compressed.
-pub(super) fn key_in_field(data: &Blob, path: &str) -> Option<String> {
+pub(super) fn key_in_field(data: &Blob, path: &str) -> Result<String, NoKey> {
     let content = Expander::new(EXPANDED_BYTES_MAX).content(&data.0);
-    let document = Document::parse(content.data).ok()?;
-    as_key(FieldPath::new(path).find(document.root())?)
+    let document = Document::parse(content.data).map_err(|_| NoKey::NotJson)?;
+    match FieldPath::new(path).find(document.root()) {
+        Some(value) => as_key(value).ok_or(NoKey::Unusable),
+        None if document.root().kind() == Kind::List => Err(NoKey::List),
+        None => Err(NoKey::Missing),
+    }
 }
 
 /// A number keeps its digits, however many they are.

@@ -82,6 +82,7 @@ tests:
       - {series: 'anabranch_pipe_records_given_up_total{namespace="a", pipe="first"}', values: '3x60'}
       - {series: 'anabranch_pipe_records_given_up_total{namespace="a", pipe="later"}', values: '0x19 1x40'}
       - {series: 'anabranch_pipe_records_given_up_total{namespace="a", pipe="well"}', values: '0x60'}
+      - {series: 'anabranch_pipe_dead_letters{namespace="a", pipe="later"}', values: '0x19 1x18 0x20'}
     alert_rule_test:
       - eval_time: 2m
         alertname: AnabranchPipeDeadLetters
@@ -93,12 +94,13 @@ tests:
               console: /console/pipes
       - eval_time: 22m
         alertname: AnabranchPipeDeadLetters
-        exp_alerts:
+        exp_alerts: &later
           - exp_labels: {severity: warning, namespace: a, pipe: later}
             exp_annotations:
               summary: 'Pipe later has dead-lettered or discarded records'
               runbook: docs/runbooks/pipe-dead-letters.md
               console: /console/pipes
+      - {eval_time: 38m, alertname: AnabranchPipeDeadLetters, exp_alerts: *later}
       - {eval_time: 40m, alertname: AnabranchPipeDeadLetters, exp_alerts: []}
 
   - name: what the autoscaler says of itself

@@ -112,6 +112,7 @@ groups:
         expr: |
           sum by (cluster, namespace, pipe) (increase(anabranch_pipe_records_given_up_total[15m])) > 0
           or sum by (cluster, namespace, pipe) (anabranch_pipe_records_given_up_total unless anabranch_pipe_records_given_up_total offset 15m) > 0
+          or max by (cluster, namespace, pipe) (anabranch_pipe_dead_letters) > 0
         labels: {severity: warning}
         annotations:
           summary: 'Pipe {{ $labels.pipe }} has dead-lettered or discarded records'

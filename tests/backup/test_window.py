@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
-from backup.sites import STREAM, Site, put, read
+import os
+
+import pytest
+
+from backup.sites import STREAM, Site, create, put, read
 from harness import kinesis as k
 from harness.clock import Clock, needs_faketime
 
@@ -42,3 +46,20 @@ def test_a_drill_fails_for_records_that_the_original_has_deleted(site: Site) -> 
     k.eventually(lambda: not chunk.exists(), what="the deletion of the chunk")
     with k.refused("InternalFailure"):
         read(drill)
+
+
+@pytest.mark.nightly
+def test_a_stream_that_no_point_has_seen_leaves_the_bucket(site: Site) -> None:
+    server = site.new_server("--restore-window", "1s")
+    interval = server.extra_args.index("--backup-interval") + 1
+    server.extra_args[interval] = "1h"
+    kinesis = k.client(server.start())
+    k.eventually(lambda: site.objects("points"), what="the only point")
+    create(kinesis, STREAM)
+    for _ in range(10):
+        put(kinesis, os.urandom(1_000_000))
+    k.eventually(lambda: site.objects("shards"), what="a chunk")
+    kinesis.delete_stream(StreamName=STREAM)
+    server.extra_args[interval] = "200ms"
+    server.restart()
+    k.eventually(lambda: not site.objects("shards"), what="the deletion of the chunks")

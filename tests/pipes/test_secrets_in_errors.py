@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import json
-from pipes.stand_ins import StandIn, manifests, put
+from pipes.stand_ins import StandIn, dead_letters_to, manifests, put, reasons
 from pipes.test_catalog import apply, create
+from pipes.test_control import anabranch
 from pipes.test_formats import listed
 
 import pytest
@@ -47,3 +48,16 @@ def test_the_status_has_only_the_reason(target, response, reason):
         apply(server, manifests({"orders": spec}, **({"keys": KEYS} if target is s3 else {})))
         eventually(lambda: reason in json.dumps(listed(server, "orders")), what=reason, details=server.log)
         assert MARK not in json.dumps(listed(server, "orders")) + server.log()
+
+
+def test_a_rejection_shows_no_part_of_a_secret_and_writes_no_line():
+    target = StandIn(lambda request: (400, {}, f"{MARK}\nforged") if b"bad" in request.body else (200, {}, ""))
+    with Server() as server, target:
+        kinesis = create(server, "orders", "failures")
+        put(kinesis, "orders", "good", "bad", "good")
+        to = {"webhook": {"urlFrom": {"name": "hook", "key": "url"}}}
+        spec = {"from": "TrimHorizon", "to": to, **dead_letters_to("failures")}
+        apply(server, manifests({"orders": spec}, hook={"url": f"{target.url}/?v=2&token={MARK}"}))
+        letters = eventually(lambda: reasons(kinesis, "failures"), what="the dead letter")
+        assert MARK not in str(letters) + server.log()
+        eventually(lambda: "(hidden) forged" in anabranch(server, "status", "orders"), what="the error on one line")

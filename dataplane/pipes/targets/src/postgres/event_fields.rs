@@ -97,6 +97,8 @@ fn use_of(base_type: &str) -> FieldUse {
         "timestamp" => FieldUse::Timestamp,
         "interval" => FieldUse::Interval,
         "bytea" => FieldUse::Binary,
+        // The extension can be in any schema.
+        word if word.rsplit('.').next() == Some("hstore") => FieldUse::Hstore,
         word if NUMBERS.contains(&word) => FieldUse::Number,
         _ => FieldUse::Other,
     }

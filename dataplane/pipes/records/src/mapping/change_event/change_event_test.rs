@@ -209,10 +209,43 @@ proptest! {
 }
 
 #[test]
+fn infinite_decimals_and_hstores_get_the_syntax_of_their_column() {
+    for (usage, value, expected) in [
+        (FieldUse::Number, r#""POSITIVE_INFINITY""#, r#""Infinity""#),
+        (FieldUse::Number, r#""NEGATIVE_INFINITY""#, r#""-Infinity""#),
+        (
+            FieldUse::Text,
+            r#""POSITIVE_INFINITY""#,
+            r#""POSITIVE_INFINITY""#,
+        ),
+        (FieldUse::Hstore, r#""{\"a\":null}""#, r#""\"a\"=>NULL""#),
+        (
+            FieldUse::Hstore,
+            r#"{"a":"\"","b":""}"#,
+            r#""\"a\"=>\"\\\"\",\"b\"=>\"\"""#,
+        ),
+        (FieldUse::Hstore, r#""a=>b""#, r#""a=>b""#),
+    ] {
+        for schema in ["", r#""type":"string""#] {
+            assert_eq!(read(schema, value, usage), Ok(expected.to_owned()));
+        }
+    }
+}
+
+#[test]
 fn times_have_the_unit_of_their_schema() {
     for (name, value, expected) in [
         ("Date", "-1", "1969-12-31"),
         ("Date", "2146033979", "infinity"),
+        ("Date", "-625821272", "-infinity"),
+        ("Date", "-622191234", "infinity"),
+        ("Timestamp", "9223372036825200", "infinity"),
+        ("Timestamp", "-9223372036832400", "-infinity"),
+        (
+            "MicroTimestamp",
+            "9223372036825200",
+            "2262-04-11T23:47:16.8252Z",
+        ),
         ("Time", "3723450", "01:02:03.45"),
         ("MicroTime", "86400000000", "24:00:00"),
         ("MicroTime", "-10000000", "-00:00:10"),

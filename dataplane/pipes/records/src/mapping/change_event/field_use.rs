@@ -14,6 +14,7 @@ pub enum FieldUse {
     Text,
     /// Any type that is not named here.
     Other,
+    Hstore,
     /// A part of a JSON document, which has no types.
     Document,
     Number,

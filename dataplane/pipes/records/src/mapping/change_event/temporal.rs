@@ -8,11 +8,16 @@ use crate::mapping::EPOCH;
 use crate::record_error::ValueProblem;
 
 /// The numbers that Debezium writes for PostgreSQL's `infinity` and `-infinity`. They differ between snapshots and changes, and
-/// between releases.
-const INFINITE_DAYS: [i64; 2] = [2_146_033_979, -2_147_472_692];
-const NEGATIVE_INFINITE_DAYS: i64 = -2_147_472_691;
+/// between releases. The day of a snapshot also depends on the time zone.
+const INFINITE_DAYS: [i64; 4] = [2_146_033_979, -2_147_472_692, -622_191_234, -622_191_233];
+const NEGATIVE_INFINITE_DAYS: [i64; 3] = [-2_147_472_691, -625_821_272, -625_821_271];
 const INFINITE_TIMES: [i64; 2] = [i64::MAX, 9_223_372_036_825_200_000];
 const NEGATIVE_INFINITE_TIMES: [i64; 2] = [i64::MIN, -9_223_372_036_832_400_000];
+/// In smaller units, these two numbers are ordinary times.
+const INFINITE_MILLIS: i64 = 9_223_372_036_825_200;
+const NEGATIVE_INFINITE_MILLIS: i64 = -9_223_372_036_832_400;
+/// Stands for `-infinity` in an array of timestamps with a time zone.
+pub(super) const NEGATIVE_INFINITE_TEXT: &str = "+292269055-12-02T23:00:00.000000Z";
 
 /// What a number counts.
 #[derive(Clone, Copy, Debug)]
@@ -45,13 +50,19 @@ impl Temporal {
     pub(super) fn text(self, count: i64) -> Result<String, ValueProblem> {
         Ok(match self {
             Self::Date if INFINITE_DAYS.contains(&count) => "infinity".to_owned(),
-            Self::Date if count == NEGATIVE_INFINITE_DAYS => "-infinity".to_owned(),
+            Self::Date if NEGATIVE_INFINITE_DAYS.contains(&count) => "-infinity".to_owned(),
             Self::Date => {
                 let since = SignedDuration::from_secs(count.saturating_mul(24 * 60 * 60));
                 after_epoch(since)?.date().to_string()
             }
             Self::Timestamp(_) if INFINITE_TIMES.contains(&count) => "infinity".to_owned(),
             Self::Timestamp(_) if NEGATIVE_INFINITE_TIMES.contains(&count) => {
+                "-infinity".to_owned()
+            }
+            Self::Timestamp(EpochUnit::Milliseconds) if count == INFINITE_MILLIS => {
+                "infinity".to_owned()
+            }
+            Self::Timestamp(EpochUnit::Milliseconds) if count == NEGATIVE_INFINITE_MILLIS => {
                 "-infinity".to_owned()
             }
             Self::Timestamp(unit) => format!("{}Z", after_epoch(duration(count, unit))?),

@@ -8,7 +8,7 @@ use base64_simd::STANDARD;
 
 use super::decimal;
 use super::field_use::{FieldUse, Reading};
-use super::temporal::{Temporal, has_far_year};
+use super::temporal::{NEGATIVE_INFINITE_TEXT, Temporal, has_far_year};
 use crate::json::{Document, Kind, Node, write_string};
 use crate::mapping::convert::bytes;
 use crate::mapping::{Notation, Value};
@@ -84,9 +84,23 @@ fn plain(
     match (reading.usage, node.text()) {
         // PostgreSQL would take the number for seconds.
         (FieldUse::Interval, None) if node.kind() == Kind::Number => Err(ValueProblem::Interval),
+        (FieldUse::Timestamp, Some(text)) if text == NEGATIVE_INFINITE_TEXT => {
+            Ok(Plain::Text("-infinity".to_owned()))
+        }
         (FieldUse::Date | FieldUse::Timestamp, Some(text)) if has_far_year(&text) => {
             Err(ValueProblem::Year)
         }
+        (FieldUse::Number, Some(text)) => Ok(match &*text {
+            "POSITIVE_INFINITY" => Plain::Text("Infinity".to_owned()),
+            "NEGATIVE_INFINITY" => Plain::Text("-Infinity".to_owned()),
+            _ => Plain::Same,
+        }),
+        // `hstore.handling.mode` decides whether the object is in a string.
+        (FieldUse::Hstore, Some(text)) => {
+            let parsed = Document::parse(text.into_owned().into());
+            Ok(parsed.map_or(Plain::Same, |document| hstore(document.root())))
+        }
+        (FieldUse::Hstore, None) => Ok(hstore(node)),
         // With `binary.handling.mode`, even the schema says only that this is a string.
         (FieldUse::Binary, Some(text)) => bytes(&text, None, reading.notation)
             .map(Plain::Binary)
@@ -137,6 +151,22 @@ fn by_column(node: Node<'_>, reading: Reading) -> Result<Plain, ValueProblem> {
         (FieldUse::Timestamp, Kind::Number) => time(node, Temporal::Timestamp(unit?)),
         _ => Ok(Plain::Same),
     }
+}
+
+/// Writes an object of strings in the syntax of `hstore`. The database judges any other value.
+fn hstore(node: Node<'_>) -> Plain {
+    if node.kind() != Kind::Object {
+        return Plain::Same;
+    }
+    let quote = |text: &str| format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\\\""));
+    let pairs: Option<Vec<String>> = node
+        .fields()
+        .map(|(name, value)| match value.kind() {
+            Kind::Null => Some(format!("{}=>NULL", quote(&name))),
+            _ => Some(format!("{}=>{}", quote(&name), quote(&value.text()?))),
+        })
+        .collect();
+    pairs.map_or(Plain::Same, |pairs| Plain::Text(pairs.join(",")))
 }
 
 fn time(node: Node<'_>, temporal: Temporal) -> Result<Plain, ValueProblem> {

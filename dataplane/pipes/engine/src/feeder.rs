@@ -11,7 +11,7 @@ use crate::intake::Decoded;
 use crate::queue::{Sender, Signal};
 use crate::report::Place;
 use crate::retry::{FailureCondition, Part, RETRY_BACKOFF};
-use crate::run::{Run, within};
+use crate::run::{Run, record_id, within};
 use crate::tasks::Stop;
 
 #[derive(Debug)]
@@ -164,9 +164,11 @@ pub(crate) async fn hold(
         let needs_refresh = std::mem::replace(&mut refresh, Refresh::Needed) == Refresh::Needed;
         if needs_refresh
             && error.is_none()
+            && !run.report.is_skipped(&record.sequence_number)
             && let Err(error) = within(run.capabilities.timeout, target.refresh()).await
         {
-            run.outage(place, &error, &mut backoff).await?;
+            run.outage_at(place, record_id(&record), &error, &mut backoff)
+                .await?;
             continue;
         }
 
@@ -185,8 +187,7 @@ pub(crate) async fn hold(
         if policy.is_expired(rejections, run.age(&record)) {
             break FailureCondition::RecordAgeExceeded;
         }
-        let number = &record.sequence_number;
-        run.blocked(place, &record.shard, number, &part.verdict.reason);
+        run.blocked(place, record_id(&record), &part.verdict.reason);
         run.pause(&mut backoff).await?;
     };
 

@@ -1,5 +1,8 @@
 //! A lane sends one batch after the other, until each record is delivered or dead-lettered.
 
+mod delivery;
+mod inquiry;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
@@ -12,17 +15,19 @@ use anabranch_pipes_records::{
     Transformed, Unit, UserRecord,
 };
 use anabranch_wire::Text;
+use anabranch_wire::pipe_state::RecordId;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
+use self::delivery::Delivery;
 use crate::batcher::{Batcher, Decision, Limits, Moment, Shape};
-use crate::dead_letters::Stage;
+use crate::blame::Evidence;
 use crate::feeder::Feeder;
-use crate::queue::{Receiver, Signal};
+use crate::queue::{Item, Receiver, Signal};
 use crate::report::{Cause, Place};
-use crate::retry::{FailureCondition, Part, Policy, RETRY_BACKOFF, Step};
-use crate::run::{Run, within};
+use crate::retry::{Part, Policy, Step};
+use crate::run::{Run, record_id, within};
 use crate::stored::Plan;
 use crate::tasks::Stop;
 
@@ -49,6 +54,8 @@ pub(crate) struct Lane {
     output: Output,
     /// The files that are being written.
     files: Option<PlannedFiles>,
+    /// A later record that has passed its trial. It is forgotten when the target takes an earlier one.
+    ahead: Option<UserRecord>,
 }
 
 /// What a lane knows of its shard.
@@ -84,10 +91,25 @@ pub(crate) struct ResumedFiles {
     pub(crate) done: CancellationToken,
 }
 
-/// Records that are dead-lettered without another attempt.
-struct Abandoned {
-    part: Part<UserRecord>,
-    condition: FailureCondition,
+/// The records behind the batch that is being sent.
+struct Inbox {
+    queue: Receiver,
+    batcher: Batcher,
+}
+
+impl Inbox {
+    /// Moves records from the queue to the batcher, where they can be looked at, until it has `count` wanted ones.
+    fn read_ahead(&mut self, count: usize, is_wanted: impl Fn(&UserRecord) -> bool) {
+        let mut found = self.batcher.waiting().filter(|it| is_wanted(it)).count();
+        while found < count
+            && let Some(item) = self.queue.try_recv()
+        {
+            if let Item::Records(records) = &item {
+                found += records.iter().filter(|it| is_wanted(it)).count();
+            }
+            self.batcher.push(item);
+        }
+    }
 }
 
 impl Shape for Lane {
@@ -112,41 +134,43 @@ impl Lane {
             index,
             output,
             files: None,
+            ahead: None,
         }
     }
 
     /// Sends the records of `queue`, until its shard ends or the pipe stops.
     pub(crate) async fn run(
         mut self,
-        mut queue: Receiver,
+        queue: Receiver,
         unfinished: Option<Unfinished>,
     ) -> Result<(), Stop> {
         let (planned, mut files) = match unfinished {
             Some(Unfinished { shards, files }) => (Some(shards), files),
             None => (None, None),
         };
-        let mut batcher = Batcher::new(self.limits(), planned);
+        let batcher = Batcher::new(self.limits(), planned);
+        let mut inbox = Inbox { queue, batcher };
 
         while !self.run.tasks.stop.is_cancelled() {
             let moment = Moment {
                 now: Instant::now(),
                 millis: self.run.services.now(),
-                has_more: !queue.is_empty(),
-                memory_max: queue.batch_memory_max(),
+                has_more: !inbox.queue.is_empty(),
+                memory_max: inbox.queue.batch_memory_max(),
                 open_window: self.run.outputs.target.open_window(&self.shard.key),
             };
-            match batcher.decide(&self, &moment) {
+            match inbox.batcher.decide(&self, &moment) {
                 Decision::Send(records) => {
                     self.count_fill(&records);
-                    self.process(records).await?;
-                    queue.keep(batcher.memory());
+                    self.process(records, &mut inbox).await?;
+                    inbox.queue.keep(inbox.batcher.memory());
                     self.yield_to_other_workers().await?;
                 }
                 Decision::Resume(records) => {
-                    self.resume(records, files.take()).await?;
-                    queue.keep(0);
+                    self.resume(records, files.take(), &mut inbox).await?;
+                    inbox.queue.keep(inbox.batcher.memory());
                 }
-                Decision::EndWindow => self.process(Vec::new()).await?,
+                Decision::EndWindow => self.process(Vec::new(), &mut inbox).await?,
                 Decision::Ask => self.shard.ask.notify_one(),
                 Decision::Reached(signal) => {
                     let is_last = matches!(signal, Signal::End(_)) && !self.shard.id.is_empty();
@@ -156,13 +180,13 @@ impl Lane {
                     }
                 }
                 Decision::Wait(until) => {
-                    let next = self.run.tasks.unless_stopped(queue.recv());
+                    let next = self.run.tasks.unless_stopped(inbox.queue.recv());
                     let next = match until {
                         Some(until) => timeout_at(until, next).await.ok(),
                         None => Some(next.await),
                     };
                     if let Some(item) = next {
-                        batcher.push(item?.ok_or(Stop::Stopped)?);
+                        inbox.batcher.push(item?.ok_or(Stop::Stopped)?);
                     }
                 }
             }
@@ -200,12 +224,13 @@ impl Lane {
         &mut self,
         records: Vec<UserRecord>,
         files: Option<ResumedFiles>,
+        inbox: &mut Inbox,
     ) -> Result<(), Stop> {
         self.files = files.as_ref().map(|files| files.plan.files(records.len()));
         if records.is_empty() {
             self.close_plan();
         } else {
-            self.process(records).await?;
+            self.process(records, inbox).await?;
         }
         if let Some(files) = files {
             files.done.cancel();
@@ -215,87 +240,29 @@ impl Lane {
 
     /// Sends a batch until each record is delivered or dead-lettered. A batch without records ends the open window.
     #[tracing::instrument(name = "batch", skip_all, fields(pipe = self.run.source.pipe, shard = &*self.shard.id, records = records.len()))]
-    async fn process(&mut self, records: Vec<UserRecord>) -> Result<(), Stop> {
+    async fn process(&mut self, records: Vec<UserRecord>, inbox: &mut Inbox) -> Result<(), Stop> {
         let run = Arc::clone(&self.run);
-        let (policy, stage, needs_function) = match self.output {
-            Output::Target => (run.policy(), run.stage_at_target(), run.calls_function()),
-            Output::Transform(..) => (run.transform_policy(), Stage::DECODED, true),
-        };
+        let needs_function = run.calls_function() || matches!(self.output, Output::Transform(..));
         let _counted = needs_function.then(|| run.report.batch());
-        // A stack: the next step is the last element.
-        let mut steps = self.first_steps(records);
-        let mut backoff = RETRY_BACKOFF;
-        // False once the target has taken records behind a rejected one.
-        let mut is_in_order = true;
-        while let Some(step) = steps.pop() {
-            let mut part = match step {
-                Step::DeadLetter(part, reason) => {
-                    run.dead_letter(self.place, &part, reason, stage).await?;
-                    if is_in_order {
-                        self.pass(&part.records, &steps);
-                    }
-                    backoff = RETRY_BACKOFF;
-                    continue;
-                }
-                _ if run.tasks.stop.is_cancelled() => return Err(Stop::Stopped),
-                Step::Send(part) => part,
-                Step::Retry(part) => {
-                    self.report_blocked(&part);
-                    run.pause(&mut backoff).await?;
-                    part
-                }
-            };
-            if let Some(abandoned) = self.abandoned(&mut part, &policy) {
-                steps.extend((!part.records.is_empty()).then_some(Step::Send(part)));
-                steps.push(Step::DeadLetter(abandoned.part, abandoned.condition));
-                continue;
-            }
-
-            self.end_at_record(&mut part.records).await?;
-            match self.call(&part).await? {
-                Ok(()) => {
-                    self.delivered(&part.records, is_in_order);
-                    self.close_plan();
-                    run.report.clear(self.place);
-                    backoff = RETRY_BACKOFF;
-                }
-                Err(DeliveryError::Record(rejection)) => {
-                    is_in_order &= !matches!(rejection, Rejection::Only(_));
-                    let remainder = policy.after_rejection(part, rejection);
-                    self.delivered(&remainder.delivered, is_in_order);
-                    let sends = remainder
-                        .steps
-                        .iter()
-                        .filter(|step| !matches!(step, Step::DeadLetter(..)));
-                    if sends.count() > 1 {
-                        // Each part gets files with a name of its own.
-                        self.files = None;
-                    }
-                    steps.extend(remainder.steps.into_iter().rev());
-                }
-                Err(DeliveryError::Held { confirmed, reason }) => {
-                    let confirmed = confirmed.min(part.records.len().saturating_sub(1));
-                    self.delivered(&part.take_first(confirmed).records, is_in_order);
-                    part.verdict.reason = reason;
-                    self.wait_or_skip(part, &mut steps);
-                }
-                Err(error) => {
-                    if let DeliveryError::TargetAfter {
-                        confirmed: confirmed @ 1..,
-                        ..
-                    } = error
-                    {
-                        let confirmed = confirmed.min(part.records.len().saturating_sub(1));
-                        self.delivered(&part.take_first(confirmed).records, is_in_order);
-                        backoff = RETRY_BACKOFF;
-                    }
-                    run.outage(self.place, &error, &mut backoff).await?;
-                    steps.push(Step::Send(part));
-                }
-            }
-        }
+        let steps = self.first_steps(records);
+        // Only a lane that sends needs the memory of this large future.
+        Box::pin(Delivery::new(self, inbox, steps).run()).await?;
         self.close_plan();
         Ok(())
+    }
+
+    fn policy(&self) -> Policy {
+        match self.output {
+            Output::Target => self.run.policy(),
+            Output::Transform(..) => self.run.transform_policy(),
+        }
+    }
+
+    fn evidence(&self) -> &Evidence {
+        match self.output {
+            Output::Target => &self.run.target_evidence,
+            Output::Transform(..) => &self.run.transform_evidence,
+        }
     }
 
     /// Divides a batch into its first parts. A replay can mix records for the function with records that the function has transformed
@@ -312,21 +279,6 @@ impl Lane {
         }
         steps.push(Step::Send(Part::new(records)));
         steps
-    }
-
-    /// Plans the next step for a part whose first record is held. That record blocks the shard, and uses no attempt.
-    fn wait_or_skip(&self, mut part: Part<UserRecord>, steps: &mut Vec<Step<UserRecord>>) {
-        let is_skipped = |record: &UserRecord| self.run.report.is_skipped(&record.sequence_number);
-        if part.records.first().is_some_and(is_skipped) {
-            let first = part.take_first(1);
-            steps.extend((!part.records.is_empty()).then_some(Step::Send(part)));
-            steps.push(Step::DeadLetter(
-                first,
-                FailureCondition::RetryAttemptsExhausted,
-            ));
-        } else {
-            steps.push(Step::Retry(part));
-        }
     }
 
     /// Lets a batch end at a whole record if it can. If not, waits until all workers can continue inside one.
@@ -401,38 +353,13 @@ impl Lane {
         }
     }
 
-    /// Takes the first records of `part` if they are too old, or if a user has skipped the first one.
-    fn abandoned(&self, part: &mut Part<UserRecord>, policy: &Policy) -> Option<Abandoned> {
-        let rejections = part.verdict.rejections;
-        let first = &part.records.first()?.sequence_number;
-        if rejections > 0 && self.run.report.is_skipped(first) {
-            return Some(Abandoned {
-                part: part.take_first(1),
-                condition: FailureCondition::RetryAttemptsExhausted,
-            });
-        }
-
-        let is_old = |record: &&UserRecord| policy.is_expired(rejections, self.run.age(record));
-        let old = part.records.iter().take_while(is_old).count();
-        (old > 0).then(|| {
-            let mut old = part.take_first(old);
-            if rejections == 0 {
-                "the record is older than retry.maxAge".clone_into(&mut old.verdict.reason);
-            }
-            Abandoned {
-                part: old,
-                condition: FailureCondition::RecordAgeExceeded,
-            }
-        })
-    }
-
-    fn report_blocked(&self, part: &Part<UserRecord>) {
-        let (shard, record) = match part.records.first() {
-            Some(first) => (&first.shard, first.sequence_number.to_string()),
-            None => (&self.shard.id, self.window_name()),
+    /// The record that the status shows while `part` waits, and that a user can skip.
+    fn first_of(&self, part: &Part<UserRecord>) -> RecordId {
+        let end_of_window = || RecordId {
+            shard_id: self.shard.id.to_string(),
+            sequence_number: self.window_name(),
         };
-        self.run
-            .blocked(self.place, shard, &record, &part.verdict.reason);
+        part.records.first().map_or_else(end_of_window, record_id)
     }
 
     /// Stands for the end of the open window in the status and in `anabranch pipe skip`.

@@ -14,7 +14,7 @@
 //! |---|---|
 //! | Which worker runs what | `worker`, `assignment` (leases), `spread` (layouts) |
 //! | One run of a pipe | `pipe_task`, `open`, `run`, `tasks`, `shards`, `shard_order`, `expiry` |
-//! | The path of a record | `shard_task`, `intake`, `route`, `feeder`, `queue`, `batcher`, `lane`, `retry` |
+//! | The path of a record | `shard_task`, `intake`, `route`, `feeder`, `queue`, `batcher`, `lane`, `retry`, `blame` |
 //! | Stored progress | `progress`, `ledger`, `journal`, `stored`, `state` |
 //! | Failed records | `dead_letters`, `replay` (the command), `replays` (the worker), `listing` |
 //! | Mirrors, which read a stream elsewhere | `mirror`, `source_reader`, `resent`, `witnesses`, `own_stream` |
@@ -30,6 +30,7 @@
 
 mod assignment;
 mod batcher;
+mod blame;
 mod budget;
 mod configured;
 mod dead_letters;

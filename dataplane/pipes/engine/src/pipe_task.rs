@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::assignment::parse_start;
+use crate::blame::Evidence;
 use crate::budget::Budget;
 use crate::configured::ConfiguredPipe;
 use crate::intake::Intake;
@@ -298,6 +299,8 @@ impl PipeTask {
             kind: RunKind::Live,
             delivered: AtomicU64::new(0),
             given_up: AtomicU64::new(0),
+            target_evidence: Evidence::default(),
+            transform_evidence: Evidence::default(),
         }))
     }
 

@@ -10,6 +10,8 @@ use anabranch_crds::desired_pipe::RetryPolicy;
 use anabranch_domain::Backoff;
 use anabranch_pipes_records::{RejectedRecord, Rejection};
 
+use crate::blame::Blame;
+
 /// The pauses between the attempts of a batch. See [`with_jitter`].
 pub(crate) const RETRY_BACKOFF: Backoff =
     Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
@@ -28,6 +30,7 @@ pub(crate) struct Verdict {
     pub reason: String,
     /// Whether the request itself succeeded, and its response named the record.
     pub is_partial: bool,
+    pub blame: Blame,
 }
 
 /// What a lane does next with a part.
@@ -54,6 +57,18 @@ pub(crate) struct Remainder<T> {
     pub delivered: Vec<T>,
     /// The steps, in the order in which to take them.
     pub steps: Vec<Step<T>>,
+}
+
+impl<T> Step<T> {
+    pub(crate) fn part(&self) -> &Part<T> {
+        let (Self::Send(part) | Self::Retry(part) | Self::DeadLetter(part, _)) = self;
+        part
+    }
+
+    pub(crate) fn part_mut(&mut self) -> &mut Part<T> {
+        let (Self::Send(part) | Self::Retry(part) | Self::DeadLetter(part, _)) = self;
+        part
+    }
 }
 
 impl<T> Part<T> {
@@ -171,6 +186,7 @@ impl Policy {
             rejections: self.count_rejection(before),
             reason,
             is_partial: scope == Scope::Record,
+            blame: Blame::Alleged,
         };
         // The end of a window has no records, and waits for the function as in AWS.
         let is_over = self.is_exhausted(verdict.rejections) && !records.is_empty();
@@ -187,6 +203,10 @@ impl Policy {
             Some(retries) if self.is_final_at_once => retries.saturating_add(1),
             _ => before.saturating_add(1),
         }
+    }
+
+    pub(crate) fn has_limit(&self) -> bool {
+        self.retry.attempts_max.is_some() || self.retry.age_max.is_some()
     }
 
     pub(crate) fn is_exhausted(&self, rejections: u32) -> bool {
@@ -215,7 +235,7 @@ fn reasons_by_offset(records: Vec<RejectedRecord>) -> BTreeMap<usize, String> {
         .collect()
 }
 
-fn halves<T>(mut records: Vec<T>) -> Vec<Step<T>> {
+pub(crate) fn halves<T>(mut records: Vec<T>) -> Vec<Step<T>> {
     let second = records.split_off(records.len() / 2);
     [records, second]
         .map(|half| Step::Send(Part::new(half)))

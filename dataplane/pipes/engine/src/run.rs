@@ -16,6 +16,7 @@ use anabranch_wire::pipe_state::RecordId;
 use tokio::time::{sleep, timeout};
 use tracing::warn;
 
+use crate::blame::{Evidence, undecided};
 use crate::budget::Budget;
 use crate::configured::ConfiguredPipe;
 use crate::dead_letters::{Failure, Stage};
@@ -49,6 +50,8 @@ pub(crate) struct Run {
     pub(crate) kind: RunKind,
     pub(crate) delivered: AtomicU64,
     pub(crate) given_up: AtomicU64,
+    pub(crate) target_evidence: Evidence,
+    pub(crate) transform_evidence: Evidence,
 }
 
 impl Run {
@@ -155,21 +158,31 @@ impl Run {
         error: &DeliveryError,
         backoff: &mut Backoff,
     ) -> Result<(), Stop> {
-        let cause = match error {
-            DeliveryError::Superseded => return Err(Stop::Superseded),
-            DeliveryError::Gone(problem) => return Err(Stop::Problem(problem.clone())),
-            DeliveryError::Configuration(_) => Cause::Configuration,
-            _ => Cause::Target,
-        };
-        self.report.trouble(place, cause, &error.to_string());
+        self.report
+            .trouble(place, cause_of(error)?, &error.to_string());
         self.pause(backoff).await
     }
 
-    pub(crate) fn blocked(&self, place: Place, shard: &str, record: &str, reason: &str) {
-        let record = RecordId {
-            shard_id: shard.to_owned(),
-            sequence_number: record.to_owned(),
+    /// Like [`Self::outage`], and shows the record that waits, so that a user can skip it.
+    pub(crate) async fn outage_at(
+        &self,
+        place: Place,
+        record: RecordId,
+        error: &DeliveryError,
+        backoff: &mut Backoff,
+    ) -> Result<(), Stop> {
+        let reason = match error {
+            DeliveryError::Unexplained { .. } => {
+                undecided(&error.to_string(), &record.sequence_number)
+            }
+            _ => error.to_string(),
         };
+        self.report
+            .trouble_at(place, cause_of(error)?, &reason, record);
+        self.pause(backoff).await
+    }
+
+    pub(crate) fn blocked(&self, place: Place, record: RecordId, reason: &str) {
         self.report.trouble(place, Cause::Record(record), reason);
     }
 
@@ -236,6 +249,24 @@ impl Run {
             .given_up(part.records.len() as u64, &part.verdict.reason);
         self.report.clear(place);
         Ok(())
+    }
+}
+
+/// What the status says about an error that is not about a record. Fails if the error ends the run.
+fn cause_of(error: &DeliveryError) -> Result<Cause, Stop> {
+    match error {
+        DeliveryError::Superseded => Err(Stop::Superseded),
+        DeliveryError::Gone(problem) => Err(Stop::Problem(problem.clone())),
+        DeliveryError::Unexplained { otherwise, .. } => cause_of(otherwise),
+        DeliveryError::Configuration(_) => Ok(Cause::Configuration),
+        _ => Ok(Cause::Target),
+    }
+}
+
+pub(crate) fn record_id(record: &UserRecord) -> RecordId {
+    RecordId {
+        shard_id: record.shard.to_string(),
+        sequence_number: record.sequence_number.to_string(),
     }
 }
 

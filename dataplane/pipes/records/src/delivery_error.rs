@@ -1,4 +1,4 @@
-//! Why a target did not take records. The type alone decides what the engine does.
+//! Why a target did not take records. The type says what the target claims, and the engine looks for evidence.
 
 use crate::mapping::MappingError;
 
@@ -18,6 +18,13 @@ pub enum DeliveryError {
     /// that record.
     #[error("{reason}")]
     Held { confirmed: usize, reason: String },
+    /// The target has seen the records, and its error can be about one of them or about itself. It has confirmed the first
+    /// `confirmed` records. Unless other records get through, the error counts as `otherwise`.
+    #[error("{otherwise}")]
+    Unexplained {
+        confirmed: usize,
+        otherwise: Box<Self>,
+    },
     /// A setting is wrong. The batch waits, and the text says what to change.
     #[error("{0}")]
     Configuration(String),
@@ -34,7 +41,7 @@ pub enum DeliveryError {
 pub enum Rejection {
     /// One or more records are at fault, but the target does not say which. No record is delivered.
     Unknown(String),
-    /// These records are at fault. No record is delivered.
+    /// The pipe itself has found that these records are at fault. No record is delivered.
     Found(Vec<RejectedRecord>),
     /// The record at `offset` is at fault. The records before it are delivered, and those after it are not.
     From { offset: usize, reason: String },
@@ -59,6 +66,25 @@ impl From<MappingError> for DeliveryError {
 }
 
 impl DeliveryError {
+    /// Marks an outage or a wrong setting as an error that one record can cause too.
+    #[must_use]
+    pub fn unexplained(self) -> Self {
+        Self::Unexplained {
+            confirmed: 0,
+            otherwise: Box::new(self),
+        }
+    }
+
+    /// How many of the first records of the batch are delivered, if the error is no rejection.
+    pub fn confirmed(&self) -> usize {
+        match self {
+            Self::TargetAfter { confirmed, .. }
+            | Self::Held { confirmed, .. }
+            | Self::Unexplained { confirmed, .. } => *confirmed,
+            _ => 0,
+        }
+    }
+
     /// Some record of the batch is at fault, and none is delivered.
     pub fn rejected(reason: impl Into<String>) -> Self {
         Self::Record(Rejection::Unknown(reason.into()))

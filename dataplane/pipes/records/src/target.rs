@@ -26,6 +26,8 @@ pub struct Capabilities {
     pub timeout: Duration,
     /// Whether the target uses [`UserRecord::kept_before`]. After a crash, a transformation then gets all parts of a record again.
     pub counts_kept_parts: bool,
+    /// Whether the target implements [`Target::dry_run`].
+    pub has_dry_run: bool,
 }
 
 impl Capabilities {
@@ -37,6 +39,7 @@ impl Capabilities {
         bytes_max: usize::MAX,
         timeout: Duration::from_mins(5),
         counts_kept_parts: false,
+        has_dry_run: false,
     };
 }
 
@@ -92,6 +95,18 @@ pub trait Target: Debug + Send + Sync {
 
     /// Delivers a batch. Returns `Ok` only if the target has confirmed all records. The future may be dropped at any time.
     async fn send(&self, batch: &Batch<'_>) -> Result<(), DeliveryError>;
+
+    /// Lets the target judge a batch as in [`Self::send`], and undoes the effect.
+    async fn dry_run(&self, _batch: &Batch<'_>) -> Result<(), DeliveryError> {
+        Err(DeliveryError::Target(
+            "the target has no dry run".to_owned(),
+        ))
+    }
+
+    /// The part of the target that a checked record goes to, if the parts can fail separately, as dated indexes do.
+    fn destination<'a>(&self, _record: &'a UserRecord) -> &'a str {
+        ""
+    }
 
     /// Fails if the target cannot be reached or is missing, where opening it has not shown that. Only a dry run calls this, so it
     /// has no effect. Returns a warning about what could not be checked.

@@ -127,7 +127,12 @@ fn confirm(response: HttpResponse, id: &str) -> Result<(), DeliveryError> {
             "the response does not confirm the request {id}: {}",
             response.summary()
         );
-        return Err(DeliveryError::Target(message));
+        let error = DeliveryError::Target(message);
+        return Err(if is_for_another {
+            error
+        } else {
+            error.unexplained()
+        });
     }
     Ok(())
 }

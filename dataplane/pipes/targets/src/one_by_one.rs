@@ -37,6 +37,10 @@ pub(super) fn after(confirmed: usize, error: DeliveryError) -> DeliveryError {
             offset: confirmed,
             reason: rejection.reason().to_owned(),
         }),
+        DeliveryError::Unexplained { otherwise, .. } => DeliveryError::Unexplained {
+            confirmed,
+            otherwise,
+        },
         error if confirmed == 0 => error,
         error => DeliveryError::TargetAfter {
             confirmed,

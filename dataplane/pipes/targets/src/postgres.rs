@@ -26,7 +26,7 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use tokio_postgres::error::SqlState;
+use tokio_postgres::error::{DbError, SqlState};
 use tokio_postgres::types::{ToSql, Type};
 use tokio_postgres::{Client, Error};
 
@@ -97,6 +97,8 @@ struct KnownTable {
 enum Ending<'a> {
     /// The transaction commits, with this position of the shard.
     Commit(&'a str),
+    /// The transaction is rolled back, and its fields without a column are counted.
+    Preview,
     Rollback,
 }
 
@@ -216,7 +218,7 @@ impl PostgresTarget {
                 self.move_position(client, batch.shard_key, end).await?;
                 "COMMIT"
             }
-            Ending::Rollback => "SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK",
+            Ending::Preview | Ending::Rollback => "SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK",
         };
 
         execute(client, &table.statements(&rows), batch).await?;
@@ -226,8 +228,10 @@ impl PostgresTarget {
             .await
             .map_err(|error| row_failure(&error, batch))?;
 
-        for row in &rows {
-            self.unmapped.count(&row.unmapped);
+        if !matches!(ending, Ending::Rollback) {
+            for row in &rows {
+                self.unmapped.count(&row.unmapped);
+            }
         }
         let Ending::Commit(end) = ending else {
             return Ok(table.describe(&rows));
@@ -340,6 +344,7 @@ impl Target for PostgresTarget {
         Capabilities {
             confirmation: Confirmation::Checkpoint,
             records_max: RECORDS_MAX,
+            has_dry_run: true,
             ..Capabilities::DEFAULT
         }
     }
@@ -368,8 +373,13 @@ impl Target for PostgresTarget {
         self.pool.with(WRITE_TIMEOUT, write).await.map(drop)
     }
 
-    async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
+    async fn dry_run(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
         let write = async |client: &mut Client| self.write(client, batch, Ending::Rollback).await;
+        self.pool.with(WRITE_TIMEOUT, write).await.map(drop)
+    }
+
+    async fn preview(&self, batch: &Batch<'_>) -> Result<String, DeliveryError> {
+        let write = async |client: &mut Client| self.write(client, batch, Ending::Preview).await;
         self.pool.with(WRITE_TIMEOUT, write).await
     }
 
@@ -460,9 +470,22 @@ fn row_failure(error: &Error, batch: &Batch<'_>) -> DeliveryError {
         }
     } else if is_row_error(error) {
         DeliveryError::rejected(message)
-    } else {
+    } else if is_outage(reason) {
         postgres_failure(error)
+    } else {
+        postgres_failure(error).unexplained()
     }
+}
+
+/// Whether the server reports its own state: a connection, a standby, a conflict, its resources, a lock, a shutdown or its disk. Such
+/// an error can hit one row for a while, although the row is valid. A trigger can raise any code.
+fn is_outage(reason: &DbError) -> bool {
+    let classes = [
+        "08", "25", "40", "53", "55P03", "57", "58", "XX001", "XX002",
+    ];
+    let code = reason.code().code();
+    reason.routine() != Some("exec_stmt_raise")
+        && classes.iter().any(|class| code.starts_with(class))
 }
 
 fn positions_failure(error: &Error) -> DeliveryError {

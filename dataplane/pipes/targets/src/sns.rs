@@ -178,7 +178,8 @@ fn confirm(response: &HttpResponse) -> Result<(), DeliveryError> {
         }
         _ => DeliveryError::Configuration(format!(
             "{reason}: check topicArn, subject and the credentials"
-        )),
+        ))
+        .unexplained(),
     })
 }
 
@@ -206,7 +207,7 @@ mod tests {
         ));
         assert!(matches!(
             error("InvalidParameter", "Invalid parameter: Subject"),
-            DeliveryError::Configuration(_)
+            DeliveryError::Unexplained { .. }
         ));
         assert!(matches!(
             error("Throttling", "Rate exceeded"),

@@ -22,6 +22,7 @@ use tokio::time::sleep;
 use super::Replays;
 use super::state::below;
 use super::window::{Bounds, Shards, Window, remove, waves};
+use crate::blame::Evidence;
 use crate::dead_letters::{DeadLetter, DeadLetters};
 use crate::intake::Decoded;
 use crate::journal::{Counter, Journal, Owner};
@@ -130,6 +131,8 @@ async fn attempt(
         kind: RunKind::Replay,
         delivered: AtomicU64::new(delivered),
         given_up: AtomicU64::new(rejected),
+        target_evidence: Evidence::default(),
+        transform_evidence: Evidence::default(),
     });
     tasks.spawn(store_periodically(Arc::clone(&run)));
 

@@ -6,6 +6,7 @@
 //!
 //! `PIPE_SEEDS=1..5000 cargo test -p anabranch-pipes --lib simulation` runs more seeds.
 
+mod blame;
 mod mirrors;
 mod replays;
 mod stories;
@@ -201,7 +202,9 @@ impl Simulation {
         let state = PipeState {
             store: link.clone(),
         };
-        let budget = Budget::new(if fastrand::bool() { 1 << 30 } else { 2_000 });
+        // A pipe that discards needs the memory to read past its bad records.
+        let has_memory = fastrand::bool() || self.world.facts().received.discards;
+        let budget = Budget::new(if has_memory { 1 << 30 } else { 2_000 });
         let worker = Worker::with(group.to_owned(), id.clone(), pipes, state, link, budget);
         self.reports.push(worker.reports());
         let stop = CancellationToken::new();

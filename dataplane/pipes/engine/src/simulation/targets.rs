@@ -58,6 +58,12 @@ pub(super) struct Received {
     pub(super) letters: Vec<DeadLetter>,
     /// Whether the function and the target take all documents by now.
     pub(super) is_repaired: bool,
+    /// The answer to a request with a bad document, in place of a rejection.
+    pub(super) error: Option<DeliveryError>,
+    /// How many of the next requests get that answer, whatever their documents are.
+    pub(super) failing_requests: u32,
+    /// Whether the pipe has no destination for dead letters.
+    pub(super) discards: bool,
     /// The documents in each last call of a window, by shard and start.
     pub(super) windows: BTreeMap<(String, i64), BTreeSet<Vec<u32>>>,
 }
@@ -71,6 +77,12 @@ pub(super) struct Write {
 }
 
 impl Received {
+    fn error_for(&mut self, bad: &[RejectedRecord]) -> Option<DeliveryError> {
+        let fails = self.failing_requests > 0 || !bad.is_empty();
+        self.failing_requests = self.failing_requests.saturating_sub(1);
+        self.error.clone().filter(|_| fails)
+    }
+
     fn checkpoint(&self, shard_key: &str) -> Option<Checkpoint> {
         let last = self.writes.iter().rfind(|it| it.name == shard_key);
         last.and_then(|it| it.end.clone())
@@ -101,10 +113,12 @@ pub(super) async fn open(
     });
     target.call(|_| ()).await?;
     let transform: Arc<dyn Transform> = target.clone();
+    let dead_letters: Arc<dyn DeadLetters> = target.clone();
+    let discards = world.facts().received.discards;
     Ok(Outputs {
-        target: target.clone(),
+        target,
         transform: world.scenario.transforms.then_some(transform),
-        dead_letters: Some(target),
+        dead_letters: (!discards).then_some(dead_letters),
     })
 }
 
@@ -148,6 +162,9 @@ impl Simulated {
                 reason: reason.clone(),
             })
             .collect();
+        if let Some(error) = self.world.facts().received.error_for(&bad) {
+            return (0, Err(error));
+        }
         let Some(&RejectedRecord { offset: first, .. }) = bad.first() else {
             let is_throttled = self.world.facts().has_faults && chance(50);
             if scenario.kind == Kind::Function && is_throttled {
@@ -211,6 +228,7 @@ impl Target for Simulated {
             unit,
             confirmation,
             timeout: Duration::from_secs(20),
+            has_dry_run: matches!(self.world.scenario.kind, Kind::Database | Kind::Files),
             ..Capabilities::DEFAULT
         }
     }
@@ -266,6 +284,12 @@ impl Target for Simulated {
         let shard = shards.entry(batch.shard_key.to_owned()).or_default();
         shard.checkpoint = batch.end();
         Ok(())
+    }
+
+    async fn dry_run(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {
+        let documents: Vec<_> = batch.records.iter().map(document).collect();
+        self.call(|_| ()).await?;
+        self.judge(&documents).1
     }
 
     async fn preview(&self, _: &Batch<'_>) -> Result<String, DeliveryError> {

@@ -282,7 +282,11 @@ impl HttpResponse {
     /// Accepts a 2xx response, unless it is a web page such as the sign-in form of a proxy.
     pub(crate) fn success(self) -> Result<Self, DeliveryError> {
         if !self.status.is_success() {
-            return Err(self.failure());
+            return Err(match self.status.as_u16() {
+                // These say what has failed: the URL, the content, the credentials, the method, or the capacity of the endpoint.
+                ..=401 | 405 | 407 | 408 | 413 | 422 | 429 | 502..=504 => self.failure(),
+                _ => self.failure().unexplained(),
+            });
         }
         if self.is_web_page() {
             return Err(DeliveryError::Target(format!(
@@ -402,6 +406,7 @@ mod tests {
             Ok(_) => "confirmed",
             Err(DeliveryError::Record(_)) => "record",
             Err(DeliveryError::Configuration(_)) => "configuration",
+            Err(DeliveryError::Unexplained { .. }) => "unexplained",
             Err(_) => "target",
         };
         for status in 300..600 {
@@ -419,6 +424,10 @@ mod tests {
                 "configuration",
             ),
             (401, "", "configuration"),
+            (403, "", "unexplained"),
+            (409, "", "unexplained"),
+            (500, "", "unexplained"),
+            (503, "", "target"),
         ] {
             assert_eq!(class(status, body), expected, "{status} {body}");
         }

@@ -110,7 +110,11 @@ impl PostgresPool {
 
         let is_reusable = match &result {
             Ok(_) => true,
-            Err(DeliveryError::Record(_) | DeliveryError::Superseded) => {
+            Err(
+                DeliveryError::Record(_)
+                | DeliveryError::Unexplained { .. }
+                | DeliveryError::Superseded,
+            ) => {
                 let undone = connection.client.batch_execute("ROLLBACK");
                 matches!(timeout(HANDSHAKE_TIMEOUT, undone).await, Ok(Ok(())))
             }

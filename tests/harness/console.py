@@ -15,7 +15,7 @@ class Console:
         self.server = server
         self.cookie = ""
 
-    def request(self, method: str, path: str, body: dict | None = None, **headers: str) -> tuple[int, dict]:
+    def request(self, method: str, path: str, body: dict | str | None = None, **headers: str) -> tuple[int, dict]:
         connection = http.client.HTTPConnection("127.0.0.1", self.server.admin_port, timeout=30)
         headers = {"x-console": "1", "content-type": "application/json", "cookie": self.cookie, **headers}
         connection.request(method, f"/console/api/{path}", json.dumps(body or {}), headers)

@@ -110,7 +110,9 @@ def test_a_stream_with_a_channel_counts_it_and_stays_on_demand(kinesis, channel,
         kinesis.update_stream_mode(**provisioned)
     with k.refused("ResourceInUseException", contains="has channels"):
         kinesis.delete_stream(StreamName=channel.stream, EnforceConsumerDeletion=True)
-    with k.refused("LimitExceededException"):
+    with k.refused(
+        "LimitExceededException", contains="channels with destination type S3 that can be associated with stream arn:"
+    ):
         kinesis.create_channel(**channel.request | {"ChannelName": "second"})
     elsewhere = Channel(kinesis, store).request["StreamConfigurationList"]
     with k.refused("ResourceInUseException", contains="already exists"):
@@ -118,7 +120,7 @@ def test_a_stream_with_a_channel_counts_it_and_stays_on_demand(kinesis, channel,
     kinesis.delete_channel(ChannelARN=channel.arn)
     assert count() == 0
     kinesis.update_stream_mode(**provisioned)
-    with k.refused("ValidationException", contains="Provisioned mode"):
+    with k.refused("ValidationException", contains="Provisioned mode. Please enable On-demand mode to use this feature."):
         channel.create()
     k.wait_active(kinesis, channel.stream)
     kinesis.delete_stream(StreamName=channel.stream)
@@ -154,10 +156,19 @@ def test_an_invalid_channel_to_a_bucket_is_refused(channel):
         channel,
         [
             *[(template, it, "Validation", "OutputKeyTemplate") for it in templates],
+            (
+                template,
+                "a/../b",
+                "Validation",
+                "must not contain consecutive periods, period-only path segments, or start with /",
+            ),
+            (template, "a//b", "Validation", "must not contain consecutive slashes (//)"),
+            (template, "!{foo", "Validation", "contains an unclosed variable placeholder"),
+            (template, "!{yyyy}/!{partition-id}", "Validation", "contains invalid variable: !{partition-id}"),
             ("S3DestinationConfiguration", None, "InvalidArgument", "Exactly one"),
-            ("S3DestinationConfiguration.DataFreshnessInSeconds", 299, "Validation", "between 300 and 900"),
+            ("S3DestinationConfiguration.DataFreshnessInSeconds", 299, "Validation", "between 300 and 900."),
             ("S3DestinationConfiguration.DeadLetterQueueS3Configuration", letters, "Validation", "ErrorOutputPrefix"),
-            (streams, channel.request[streams] * 2, "Validation", "exactly one stream"),
+            (streams, channel.request[streams] * 2, "Validation", "should contain exactly 1 stream."),
             (f"{streams}.0.StreamARN", k.stream_arn("no-such"), "ResourceNotFound", "no-such"),
             (f"{streams}.0.RecordConfiguration.RecordFormatType", "GSR_JSON", "Validation", "GSR_JSON"),
             ("EncryptionConfiguration", alias, "Validation", "KeyId"),
@@ -181,7 +192,7 @@ def test_an_invalid_channel_to_a_table_is_refused(kinesis, store):
             (f"{records}.GSRSchemaARN", None, "Validation", "GSRSchemaARN"),
             (f"{records}.GSRSchemaARN", schema.replace("/click", "/none"), "ResourceNotFound", "channel-schemas-web"),
             (f"{records}.GSRSchemaARN", schema.replace("/click", "/list"), "Validation", "must describe an object"),
-            (table, [channel.table] * 2, "Validation", "exactly one table"),
+            (table, [channel.table] * 2, "Validation", "should contain exactly 1 table configuration."),
             (f"{table}.0.PartitionSpec", None, "Validation", "PartitionSpec"),
             (f"{table}.0.PartitionSpec.PartitionFields.0.SourceName", "page", "Validation", "date-time"),
             (f"{table}.0.TableBucketARN", "arn:aws:s3tables:us-east-1:111111111111:bucket/abc", "Validation", "account"),
@@ -204,7 +215,7 @@ def test_channels_are_listed_in_pages_and_by_stream(kinesis, store):
     assert pages[1][0]["ChannelDestinationType"] == "S3"
     assert len(kinesis.list_channels(StreamFilter=[stream])["ChannelSummaries"]) == 1
     assert kinesis.list_channels(StreamFilter=[stream | {"StreamCreationTimestamp": 1}])["ChannelSummaries"] == []
-    with k.refused("InvalidArgumentException"):
+    with k.refused("ValidationException", "Invalid NextToken."):
         kinesis.list_channels(NextToken="damaged")
 
 

@@ -210,6 +210,40 @@ def test_a_table_that_is_replaced_during_a_commit_gets_new_files(kinesis, make_s
     assert catalog.rows(name) == [{"id": 1, "kind": "a"}]
 
 
+@pytest.mark.nightly
+@pytest.mark.parametrize(("encryption", "header"), [("s3", "AES256"), ("kms", "aws:kms")])
+def test_files_are_written_with_the_vended_keys_of_the_longest_prefix(
+    kinesis, make_stream, start_pipe, catalog, encryption, header
+):
+    delivery, name = Delivery(kinesis, make_stream, start_pipe), f"web.vended_{encryption}"
+    catalog.create(name, SCHEMA)
+
+    def answer(request: Request):
+        if (request.headers["authorization"], request.headers["x-iceberg-access-delegation"]) != (
+            "Bearer t",
+            "vended-credentials",
+        ):
+            return 401, {}, ""
+        if request.path == "/v1/config":
+            return 200, {}, {"defaults": {}, "overrides": {"prefix": "lake"}}
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", catalog.port, timeout=30)) as connection:
+            connection.request("GET", "/v1/" + request.path.removeprefix("/v1/lake/"))
+            table = json.load(connection.getresponse())
+        location = table["metadata"]["location"]
+        keys = {"s3": "wide", location: "vended", f"{location}/elsewhere": "other"}
+        vended = [
+            {"prefix": at, "config": {"s3.access-key-id": key, "s3.secret-access-key": "secret"}} for at, key in keys.items()
+        ]
+        return 200, {}, table | {"config": {}, "storage-credentials": vended}
+
+    delivery.put([{"id": 1}])
+    with contextlib.closing(StandIn(answer)) as proxy, contextlib.closing(StandIn(lambda _: (503, {}, ""))) as bucket:
+        properties = {"token": "t", "s3.endpoint": bucket.url, "s3.sse.type": encryption}
+        delivery.start({"iceberg": {"catalog": proxy.url, "table": name, "awsCredentials": "store", "properties": properties}})
+        written = eventually(lambda: [it for it in bucket.requests if it.method == "PUT"], what="a file")[0]
+    assert (written.signer()[0], written.headers["x-amz-server-side-encryption"]) == ("vended", header)
+
+
 def partitioned(catalog: IcebergCatalog, name: str, kind, transform, **settings) -> dict:
     spec = PartitionSpec(PartitionField(source_id=2, field_id=1000, transform=transform, name="part"))
     catalog.create(name, Schema(NestedField(1, "id", LongType()), NestedField(2, "v", kind)), partition_spec=spec, **settings)

@@ -45,10 +45,12 @@ def scan(leases: dict[str, str], member: int = 0) -> dict:
     return {"Items": [{"leaseKey": {"S": key}, "checkpoint": {"S": at}, **common} for key, at in leases.items()]}
 
 
-def imported(mirror: Mirror, folder: Path, leases: object, *options: str) -> subprocess.CompletedProcess[str]:
+def imported(
+    mirror: Mirror, folder: Path, leases: object, *options: str, encoding: str = "utf-8"
+) -> subprocess.CompletedProcess[str]:
     name = k.unique_name("app")
     files = folder / f"{name}.json", folder / f"{name}.yaml"
-    files[0].write_text(json.dumps(leases))
+    files[0].write_text(json.dumps(leases), encoding)
     files[1].write_text(mirror.manifest())
     done = run(mirror.server, "consumers", "import", name, "--leases", files[0], "-f", files[1], "-o", "json", *options)
     assert (name in run(mirror.server, "consumers").stdout) == (done.returncode == 0), done.stderr
@@ -74,6 +76,13 @@ def test_wrong_input_is_refused_with_the_reason(site, server, tmp_path):
     ]:
         done = imported(mirror, tmp_path, leases, "--wait", "1s")
         assert done.returncode == 1 and reason in done.stderr, done.stderr
+    for encoding in ("utf-16", "utf-8-sig"):
+        assert "has no lease for" in imported(mirror, tmp_path, scan({}), encoding=encoding).stderr
+    (tmp_path / "mirror.yaml").write_text(mirror.manifest())
+    with (tmp_path / "huge.json").open("wb") as file:
+        file.truncate(65 << 20)
+    huge = run(server, "consumers", "import", "app", "--leases", file.name, "-f", tmp_path / "mirror.yaml")
+    assert "larger than 64 MiB" in huge.stderr
     assert "at least 3 characters" in run(server, "consumers", "import", "ab", "--leases", "none", "-f", "none").stderr
 
 

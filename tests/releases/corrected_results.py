@@ -10,7 +10,10 @@ import pytest
 
 #: The ID of each test, such as "api/python/test_tags.py::test_name", and why its expectation was wrong. An ID without
 #: parameters stands for all of them.
-CORRECTED: dict[str, str] = {}
+CORRECTED: dict[str, str] = {
+    "api/python/test_put_resource_policy.py::test_a_text_that_is_no_json_is_refused_in_awss_words": "AWS's message has a prefix",
+    "api/python/test_wire.py::test_an_unknown_channel_is_not_found": "AWS's message has the ID and the account, not the ARN",
+}
 
 #: Tests whose result depends on the speed of the machine, also with the release's own binary, and why. They do not run.
 #: Each needs a corrected copy among today's tests.

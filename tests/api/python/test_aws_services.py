@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import datetime
 import gzip
+import zlib
 
 import pytest
 
 from harness import kinesis as k
 from harness.server import Server
-from harness.wire import Wire
+from harness.wire import AUTHORIZATION, Wire
 
 CREDENTIALS = """
 - accessKeyId: AKIDWORKER
@@ -49,6 +50,21 @@ def test_metrics_of_clients_become_series(server):
     assert f"anabranch_cloudwatch_metric_max{{{labels}}} 6\n" in text
     with k.refused("UnknownOperationException", contains="Read metrics from Prometheus."):
         cloudwatch.list_metrics()
+
+
+def test_every_response_of_dynamodb_has_the_checksum_of_its_body(wire):
+    for operation, body, status in [
+        ("ListTables", {}, 200),
+        ("Scan", {"TableName": "no-such"}, 400),
+        ("Scan", "{", 400),
+        ("No", {}, 400),
+    ]:
+        headers = {
+            "X-Amz-Target": f"DynamoDB_20120810.{operation}",
+            "Authorization": AUTHORIZATION.replace("kinesis", "dynamodb"),
+        }
+        response = wire.json("", body, **headers)
+        assert (response.status, response.headers["x-amz-crc32"]) == (status, str(zlib.crc32(response.body)))
 
 
 def post_form(server, body, **headers):

@@ -69,9 +69,10 @@ def test_an_on_demand_stream_must_not_have_one(kinesis, count):
 
 def test_settings_of_on_demand_streams_exclude_a_provisioned_mode(kinesis, make_stream):
     name = k.unique_name()
-    for settings in ({"RecordDistributionStrategy": "AUTO"}, {"WarmThroughputMiBps": 10}):
-        with k.refused("InvalidArgumentException"):
-            kinesis.create_stream(StreamName=name, ShardCount=1, **settings)
+    with k.refused("InvalidArgumentException", "RecordDistributionStrategy can only be set for On-Demand streams"):
+        kinesis.create_stream(StreamName=name, ShardCount=1, RecordDistributionStrategy="AUTO")
+    with k.refused("InvalidArgumentException"):
+        kinesis.create_stream(StreamName=name, ShardCount=1, WarmThroughputMiBps=10)
     arn = k.stream_arn(make_stream(1))
     with k.refused("InvalidArgumentException"):
         kinesis.update_stream_mode(StreamARN=arn, StreamModeDetails={"StreamMode": "PROVISIONED"}, WarmThroughputMiBps=10)

@@ -42,7 +42,7 @@ def test_an_iterator_can_be_used_again(kinesis, stream):
 
 
 def test_millis_behind_latest_is_the_age_of_the_last_record_that_was_read(kinesis, stream):
-    """Also of the newest record: only an empty answer says 0. From a recording of 2026."""
+    """Also of the newest record, if that is seconds old. From a recording of 2026."""
     put(kinesis, stream, 2)
     time.sleep(1.5)
     position = k.iterator(kinesis, stream)
@@ -53,6 +53,21 @@ def test_millis_behind_latest_is_the_age_of_the_last_record_that_was_read(kinesi
         position = page["NextShardIterator"]
     page = kinesis.get_records(ShardIterator=position)
     assert (page["Records"], page["MillisBehindLatest"]) == ([], 0)
+
+
+def test_a_fresh_record_has_no_lag_unless_another_follows(kinesis, stream):
+    """From LocalStack's recording. On a busy machine, a record can be old before it is read."""
+
+    def is_caught_up() -> bool:
+        position = k.iterator(kinesis, stream, kind="LATEST")
+        put(kinesis, stream, 2)
+        first = kinesis.get_records(ShardIterator=position, Limit=1)
+        last = kinesis.get_records(ShardIterator=first["NextShardIterator"])
+        assert first["MillisBehindLatest"] > 0 and len(last["Records"]) == 1
+        assert last["MillisBehindLatest"] not in range(1, 1000)
+        return last["MillisBehindLatest"] == 0
+
+    k.eventually(is_caught_up, what="a record without lag")
 
 
 def test_ten_mebibytes_are_the_most_of_one_answer(kinesis, stream):

@@ -136,3 +136,9 @@ def test_wrong_members_are_named_by_their_place(wire, stream):
         "1 validation error detected: Value '' at 'records.2.member.partitionKey' failed to satisfy constraint: "
         "Member must have length greater than or equal to 1",
     )
+
+
+def test_each_record_without_a_key_is_named(wire, stream):
+    records = [{"Data": ""}, {"Data": "", "PartitionKey": "a"}, {"Data": ""}]
+    _, _, message = wire.json("PutRecords", {"StreamName": stream, "Records": records}).error
+    assert message.startswith("2 validation errors detected") and "records.3.member.partitionKey" in message

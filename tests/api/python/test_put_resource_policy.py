@@ -35,7 +35,7 @@ def test_what_is_no_policy_is_refused(kinesis, stream, text):
 def test_a_text_that_is_no_json_is_refused_in_awss_words(kinesis, stream, make_consumer):
     for arn in (k.stream_arn(stream), make_consumer(stream)):
         for text in ("x", "{", ""):
-            with k.refused("InvalidArgumentException", "This policy contains invalid Json"):
+            with k.refused("InvalidArgumentException", "Policy validation error: This policy contains invalid Json"):
                 kinesis.put_resource_policy(ResourceARN=arn, Policy=text)
 
 

@@ -87,6 +87,18 @@ def test_a_record_is_pushed_at_once(kinesis, stream, make_consumer, subscribed):
         assert [record["Data"] for record in records] == [data]
 
 
+def test_the_event_with_a_fresh_record_has_no_lag(kinesis, stream, make_consumer, subscribed):
+    """From LocalStack's recording. On a busy machine, a record can be old before it is pushed."""
+    with_records = (it for it in events(subscribed(make_consumer(stream))) if it["Records"])
+
+    def lag() -> int:
+        kinesis.put_record(StreamName=stream, PartitionKey="a", Data=b"d")
+        return next(with_records)["MillisBehindLatest"]
+
+    lags = [lag() for _ in range(5)]
+    assert 0 in lags and not any(0 < it < 1000 for it in lags)
+
+
 @pytest.mark.parametrize("kind", ["AT_SEQUENCE_NUMBER", "AFTER_SEQUENCE_NUMBER", "AT_TIMESTAMP"])
 def test_each_starting_position(kinesis, stream, make_consumer, subscribed, kind):
     numbers = []

@@ -69,6 +69,12 @@ def test_more_than_a_mebibyte_a_second_is_throttled(limited, limited_stream):
     assert refused > 0
 
 
+def test_an_idle_shard_accepts_a_mebibyte_among_small_records(limited, limited_stream):
+    """From a recording of 2026."""
+    records = [{"PartitionKey": "a", "Data": bytes(size)} for size in (64, 64, 1 << 20, 64, 64)]
+    assert limited.put_records(StreamName=limited_stream, Records=records)["FailedRecordCount"] == 0
+
+
 def test_a_shards_tank_refills(limited, limited_stream):
     with pytest.raises(limited.exceptions.ProvisionedThroughputExceededException):
         for _ in range(20):

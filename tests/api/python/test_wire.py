@@ -279,8 +279,20 @@ def test_deeply_nested_documents_do_no_harm(wire, server):
 @pytest.mark.parametrize("action", ["DeleteChannel", "DescribeChannel", "UpdateChannel"])
 def test_an_unknown_channel_is_not_found(wire, action):
     arn = "arn:aws:kinesis:us-east-1:000000000000:channel/no-such"
+    message = "Channel no-such under account 000000000000 not found."
     for codec in (wire.json, wire.cbor):
-        assert codec(action, {"ChannelARN": arn}).error == (400, "ResourceNotFoundException", f"Channel {arn} not found.")
+        assert codec(action, {"ChannelARN": arn}).error == (400, "ResourceNotFoundException", message)
+
+
+def test_newer_operations_do_not_repeat_an_invalid_value(wire):
+    """From recordings of 2026."""
+    strategy = {"StreamARN": "arn:aws:kinesis:us-east-1:000000000000:stream/a", "RecordDistributionStrategy": "ROUND_ROBIN"}
+    for action, request, member in [
+        ("DeleteChannel", {"ChannelARN": "wrong"}, "channelARN"),
+        ("ListChannels", {"StreamFilter": []}, "streamFilter"),
+        ("UpdateStreamRecordDistributionStrategy", strategy, "recordDistributionStrategy"),
+    ]:
+        assert wire.json(action, request).error[2].startswith(f"1 validation error detected: Value at '{member}' failed")
 
 
 ON_A_QUEUE = [

@@ -7,6 +7,7 @@ Owns where each program comes from. Knows nothing of how they are run.
 from __future__ import annotations
 
 import fcntl
+import functools
 import hashlib
 import os
 import re
@@ -98,6 +99,12 @@ def ensure() -> Path:
             _build(folder / "unfinished")
             (folder / "unfinished").rename(finished)
     return finished
+
+
+@functools.cache
+def helm(major: int = 4) -> Path:
+    """The Helm that installs the chart. The folder of `ensure` has only Helm 3."""
+    return Path(subprocess.run([SETUP / "helm.sh", str(major)], check=True, stdout=subprocess.PIPE, text=True).stdout.strip())
 
 
 def cache() -> Path:

@@ -15,6 +15,7 @@ import boto3
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
+from cluster import binaries
 from harness.cluster import Cluster
 from harness.server import binary
 from image import anabranch as image
@@ -129,8 +130,8 @@ class Installation:
                 self._pools.remove(name)
 
     def run_helm(self, command: str, *arguments: str) -> subprocess.CompletedProcess[str]:
-        """On the release, until it is done."""
-        whole = [*self.helm, command, "anabranch", *arguments, "--wait", "--timeout", "3m"]
+        """On the release, until it is done. With `--wait=legacy`, Helm 4 does not wait for the pool."""
+        whole = [*self.helm, command, "anabranch", "--wait", "--timeout=5m", *arguments]
         return subprocess.run(whole, capture_output=True, text=True)
 
     def upgrade(self, *values: str) -> None:
@@ -286,9 +287,9 @@ def make_namespace(cluster: Cluster, name: str) -> None:
     cluster.kubectl("label", "namespace", name, "pod-security.kubernetes.io/enforce=restricted")
 
 
-def release(cluster: Cluster, namespace: str, *more: str, chart: Path = CHART) -> Installation:
+def release(cluster: Cluster, namespace: str, *more: str, chart: Path = CHART, helm_major: int = 4) -> Installation:
     """The chart in one namespace, with more arguments of Helm's."""
-    helm = [str(cluster.programs / "helm"), "--kubeconfig", str(cluster.kubectl.kubeconfig), "--namespace", namespace]
+    helm = [str(binaries.helm(helm_major)), "--kubeconfig", str(cluster.kubectl.kubeconfig), "--namespace", namespace]
     # A cluster that was given has the image from a registry of its own: a file of values says which.
     file = os.environ.get("ANABRANCH_E2E_VALUES")
     values = ["--values", file] if file else ["--set", "image.pullPolicy=Never"]

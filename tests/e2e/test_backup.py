@@ -243,7 +243,8 @@ def test_a_release_that_stays_returns_to_an_earlier_time_although_its_operator_i
     stop_operator(back)
     site.proxy.fault = lambda _: None
     values = site.values(**RESTORE, restoreTo=wanted, backupInterval="2s")
-    upgraded = back.run_helm("upgrade", str(CHART), "--reuse-values", values)
+    # kubectl owns the number of operators since it has stopped them.
+    upgraded = back.run_helm("upgrade", str(CHART), "--reuse-values", "--force-conflicts", "--wait=legacy", values)
     assert upgraded.returncode == 0, upgraded.stderr
     # Without volumes, the restore cannot end before the operator is killed.
     back.kubectl("create", "quota", "no-volumes", "--hard=persistentvolumeclaims=0")

@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from cluster import binaries
 from e2e import function_image
 from e2e.installation import CHART, Installation
 from e2e.test_internal_tls import answers_plain
@@ -39,7 +40,7 @@ VALUES = {
 
 def shell(installation: Installation, directory: Path, script: str) -> str:
     environment = {**os.environ, "KUBECONFIG": str(installation.cluster.kubectl.kubeconfig)}
-    environment["PATH"] = f"{directory}:{installation.cluster.programs}:{os.environ['PATH']}"
+    environment["PATH"] = f"{directory}:{binaries.helm().parent}:{installation.cluster.programs}:{os.environ['PATH']}"
     done = subprocess.run(["bash", "-ec", script], cwd=directory, env=environment, capture_output=True, text=True, timeout=300)
     assert done.returncode == 0, done.stdout + done.stderr
     return done.stdout

@@ -11,7 +11,7 @@ import time
 import pytest
 
 from cluster.kubectl import KubectlError
-from e2e.installation import Installation, LightLoad, process_of
+from e2e.installation import CHART, Installation, LightLoad, process_of
 
 THREE = {"replication": {"factor": 3}}
 #: Long enough for several reconciles, and for a pod to be considered lost.
@@ -27,6 +27,12 @@ def pods(installation: Installation, pool: str) -> dict[str, str]:
 def replaced(installation: Installation, pool: str, before: dict[str, str]) -> set[str]:
     now = pods(installation, pool)
     return {name for name, uid in before.items() if now.get(name) != uid}
+
+
+def break_shard_pods(installation: Installation, flag: str) -> None:
+    """Gives the operator a flag, and does not wait for the rollout that it blocks."""
+    done = installation.run_helm("upgrade", str(CHART), "--reuse-values", "--wait=legacy", f"--set=operator.extraArgs={{{flag}}}")
+    assert done.returncode == 0, done.stderr
 
 
 def change(installation: Installation, stream: str, template: dict) -> None:
@@ -146,7 +152,7 @@ def test_a_pod_that_crashes_stops_a_rollout_and_may_be_drained(installation: Ins
     installation.stream("crashing", 2, **THREE)
     before = pods(installation, "crashing")
     with LightLoad(installation, "crashing") as load:
-        installation.upgrade("operator.extraArgs={--shard-arg=--no-such-flag}")
+        break_shard_pods(installation, "--shard-arg=--no-such-flag")
         try:
             assert "crashing-shards-2 cannot start" in until_reconciled(installation, "crashing", "RolloutBlocked")
             assert may_evict(installation, "crashing-shards-2") and not may_evict(installation, "crashing-shards-1")
@@ -166,7 +172,7 @@ def test_an_image_that_no_node_can_get_stops_after_one_pod_until_it_is_reverted(
     before = pods(installation, "unpulled")
     image = installation.get("shardpool", "unpulled")["status"]["image"]
     with LightLoad(installation, "unpulled") as load:
-        installation.upgrade("operator.extraArgs={--shard-image=localhost/anabranch:missing}")
+        break_shard_pods(installation, "--shard-image=localhost/anabranch:missing")
         try:
             message = until_reconciled(installation, "unpulled", "RolloutBlocked")
             assert re.search(r"unpulled-shards-2 cannot start \((ErrImage|ImagePull)", message), message

@@ -99,7 +99,7 @@ def test_a_lease_has_one_owner_while_the_leader_of_the_tables_dies(installation:
         return status().get("leader") or ""
 
     # As the values for production have it from the start.
-    installation.kubectl("patch", "shardpool", "shared", "--type=merge", "--patch", '{"spec":{"minReplicas":3}}')
+    installation.upgrade("pool.minReplicas=3")
     installation.kubectl("patch", "datastream", name, "--type=merge", "--patch", '{"spec":{"replication":{"factor":3}}}')
     installation.until("three replicas", lambda: len(status().get("voters", [])) == 3, 120)
 

@@ -154,7 +154,7 @@ class Testbed:
             "pool.maxReplicas": self.size.pods,
             "pool.shardsPerPod": max(100, math.ceil(FACTOR * self.size.shards / self.size.pods) + SPARE_SLOTS),
         }
-        command = [binaries.ensure() / "helm", "install", "anabranch", CHART, "--skip-crds", "--no-hooks"]
+        command = [binaries.helm(), "install", "anabranch", CHART, "--skip-crds", "--no-hooks"]
         command += [f"--kubeconfig={state.kubeconfig}", f"--namespace={NAMESPACE}", f"--values={CHART}/values-production.yaml"]
         command += [f"--set={name}={value}" for name, value in values.items()]
         subprocess.run(command, check=True, stdout=subprocess.DEVNULL, timeout=self._timeout)

@@ -20,7 +20,7 @@ VALUES = "--set=pool.create=false,crds.upgrade=false"
 
 def helm(installation, *arguments):
     where = (f"--kubeconfig={installation.kubectl.kubeconfig}", f"--namespace={installation.namespace}")
-    done = subprocess.run([binaries.ensure() / "helm", *where, *arguments], capture_output=True, text=True)
+    done = subprocess.run([binaries.helm(), *where, *arguments], capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
 
 

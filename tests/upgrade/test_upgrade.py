@@ -36,14 +36,18 @@ def released_image():
     return f"localhost/anabranch:{chart['appVersion']}"
 
 
+def load_released_image(cluster):
+    assert released_image() != image.name(), "raise the version: see RELEASING.md"
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(image, "name", released_image)
+        cluster.load_image(RELEASE, lambda file: image.build(file, built(RELEASE) / "bin"))
+
+
 @pytest.fixture
-def installation(cluster, monkeypatch):
+def installation(cluster):
     """The release's own chart and binaries. No value names a tag, so only the version of the chart restarts the pods."""
     folder = built(RELEASE)
-    assert released_image() != image.name(), "raise the version: see RELEASING.md"
-    with monkeypatch.context() as patch:
-        patch.setattr(image, "name", released_image)
-        cluster.load_image(RELEASE, lambda file: image.build(file, folder / "bin"))
+    load_released_image(cluster)
     cluster.load_image("anabranch", lambda file: image.build(file, Path(binary()).parent))
     make_namespace(cluster, "anabranch")
     # On two busy cores, a pod without a request gets no CPU time for a minute. The value came with the queues.
@@ -58,7 +62,7 @@ def crd_versions(installation):
 
 def upgrade(installation):
     """Returns when every pod runs this commit."""
-    done = installation.run_helm("upgrade", str(CHART), "--reset-then-reuse-values")
+    done = installation.run_helm("upgrade", str(CHART), "--reset-then-reuse-values", "--timeout=15m")
     assert done.returncode == 0, done.stderr
     assert crd_versions(installation) == {image.version()}
 
@@ -67,7 +71,7 @@ def upgrade(installation):
 
 
 def roll_back(installation):
-    done = installation.run_helm("rollback")
+    done = installation.run_helm("rollback", "--timeout=15m")
     assert done.returncode == 0, done.stderr
     name = released_image()
     installation.until("every pod runs the release", lambda: all_run(installation, name), 900)

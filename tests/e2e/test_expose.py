@@ -1,7 +1,6 @@
-"""The Ingress and the load balancer of docs/deploy/expose.md.
+"""The load balancer of docs/deploy/expose.md.
 
-The cluster has no controller for either. So the Ingress is only resolved to its pods, and the put goes to the node port that a
-load balancer would forward to.
+The cluster has no controller for it, so the put goes to the node port that a load balancer would forward to.
 """
 
 from __future__ import annotations
@@ -44,9 +43,9 @@ def until_gateways_are_behind(installation: Installation, service: str, port: in
     installation.until(f"port {port} leads to port {target} of the gateways", are_behind, 120)
 
 
-def create_certificate(installation: Installation, secret: str, address: str, folder: Path) -> Path:
+def create_certificate(installation: Installation, secret: str, alternative_name: str, folder: Path) -> Path:
     key, certificate = folder / "server.key", folder / "server.crt"
-    names = f"subjectAltName=DNS:anabranch.{installation.namespace}.svc,IP:{address}"
+    names = f"subjectAltName=DNS:anabranch.{installation.namespace}.svc,{alternative_name}"
     request = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=anabranch"]
     subprocess.run([*request, "-addext", names, "-keyout", key, "-out", certificate], check=True, capture_output=True)
     files = {"tls.crt": certificate, "tls.key": key, "ca.crt": certificate}
@@ -58,13 +57,9 @@ def test_exposed_api(cluster: Cluster, namespace: str, tmp_path: Path, monkeypat
     exposed = release(cluster, namespace, "--set", "gateway.replicas=1,crds.upgrade=false")
     exposed.stream("orders", 1, pool="shared", deletionPolicy="Delete")
 
-    exposed.kubectl("apply", "--filename=-", stdin=INGRESS)
-    backend = exposed.get("ingress", "anabranch")["spec"]["rules"][0]["http"]["paths"][0]["backend"]["service"]
-    until_gateways_are_behind(exposed, backend["name"], backend["port"]["number"], 4567)
-
     node = exposed.gateways()[0]["status"]["hostIP"]
     values = yaml.safe_load(LOAD_BALANCER)
-    monkeypatch.setenv("AWS_CA_BUNDLE", str(create_certificate(exposed, values["tls"]["secretName"], node, tmp_path)))
+    monkeypatch.setenv("AWS_CA_BUNDLE", str(create_certificate(exposed, values["tls"]["secretName"], f"IP:{node}", tmp_path)))
     # With --wait, Helm would wait for the address of the load balancer.
     upgrade = [*exposed.helm, "upgrade", "anabranch", str(CHART), "--reuse-values", "--values", "-"]
     done = subprocess.run(upgrade, input=json.dumps(values), capture_output=True, text=True, timeout=120)

@@ -292,6 +292,14 @@ PARTS = (
         stages=IN_NIGHTLY,
     ),
     Part(
+        "gitops",
+        "tools/setup/pytest.sh 0 gitops",
+        Lane.CLUSTER,
+        (*KUBERNETES, "examples/gitops", "tests/e2e", "tests/gitops", "tests/releases", "tests/upgrade"),
+        (*BUILT, "kubernetes"),
+        stages=IN_NIGHTLY,
+    ),
+    Part(
         "demo-cluster",
         "tests/demo/cluster.sh",
         Lane.CLUSTER,

@@ -2,6 +2,7 @@
 
 import { signal } from '@preact/signals';
 import { adminKey, sign } from './admin-key';
+import { parseExact, stringifyExact } from './exact-json';
 import type { Operations, Session } from './types';
 
 export class ApiError extends Error {
@@ -42,7 +43,7 @@ async function send(
   cancel?: AbortSignal,
   key?: CryptoKey | null,
 ): Promise<Response> {
-  const body = input === undefined ? null : JSON.stringify(input);
+  const body = input === undefined ? null : stringifyExact(input);
   const signature = key && { 'x-console-admin': await sign(key, Math.round(now()), path, body ?? '') };
   try {
     const response = await fetch(`/console/api/${path}`, {
@@ -70,6 +71,9 @@ async function errorOf(response: Response): Promise<ApiError> {
   return new ApiError(response.status, type, body.message ?? body.Message ?? standard);
 }
 
+/** The console sends the output of these operations back to the server, so their numbers must stay as they are. */
+const EXACT_OUTPUTS: (keyof Operations)[] = ['GetManifests', 'yaml'];
+
 /** With `key`, the call has the permissions of the admin key. */
 export async function call<Name extends keyof Operations>(
   operation: Name,
@@ -80,7 +84,9 @@ export async function call<Name extends keyof Operations>(
   const response = await send(operation, 'POST', input, cancel, key);
   if (response.ok) {
     // Some operations of Kinesis return nothing.
-    const output = JSON.parse((await response.text()) || '{}');
+    const text = (await response.text()) || '{}';
+    if (EXACT_OUTPUTS.includes(operation)) return parseExact(text) as Operations[Name][1];
+    const output = JSON.parse(text);
     if (typeof output.Now === 'number') clockDifference = output.Now - Date.now();
     return output;
   }

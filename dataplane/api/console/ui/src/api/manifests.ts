@@ -1,6 +1,8 @@
 /** The shapes of the operations on manifests. */
 
-export type Json = string | number | boolean | null | Json[] | JsonObject;
+import type { ExactNumber } from './exact-json';
+
+export type Json = string | number | ExactNumber | boolean | null | Json[] | JsonObject;
 export type JsonObject = { [name: string]: Json };
 
 export type Kind = 'DataStream' | 'Queue' | 'Pipe';
@@ -18,6 +20,8 @@ export type AppliedObject = {
   RuntimeApiPort?: number | null;
 };
 
+export type Trial = { Records: { Data: string; Effect: string; IsRejected: boolean }[]; Warnings: string[]; Error: string | null };
+
 export type ManifestOperations = {
   GetManifests: [{ Kind: Kind; Name?: string }, { Objects: StoredObject[] }];
   ApplyManifests: [{ Manifests: Json[]; DryRun: boolean; CreateOnly: boolean }, { Objects: AppliedObject[] }];
@@ -25,6 +29,7 @@ export type ManifestOperations = {
     { Objects: ObjectName[]; DryRun: boolean },
     { Objects: { Outcome: 'Deleted' | 'NotFound'; Losses: string[] }[] },
   ];
+  TryPipe: [{ Manifests: Json[] }, Trial];
   /** Returns the documents of a YAML text. */
   yaml: [string, Json[]];
 };

@@ -131,8 +131,13 @@ export type Pipe = {
   IsPaused: boolean;
   Lag: Lag | null;
   Rate: string | null;
+  RecordsPerSecond: number | null;
+  /** What holds up the pipe now. `State` has it too. */
+  Error: string | null;
   LastError: string | null;
   Blocked: Blocked | null;
+  /** The record at which the pipe waits for its target. */
+  WaitingAt?: Blocked | null;
   Unmapped: string | null;
   TargetDetail: string | null;
   Counts: PipeCounts | null;
@@ -251,6 +256,8 @@ export type Search = {
   From: SearchStart;
   PartitionKey?: string;
   Contains?: string;
+  IgnoreCase?: boolean;
+  Filter?: string[];
   Raw?: boolean;
   Limit?: number;
   Cursor?: string;

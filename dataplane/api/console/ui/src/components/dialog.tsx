@@ -35,7 +35,7 @@ export function Dialog({ title, action, onConfirm, isDisabled, isDestructive, is
       if ((await onConfirm()) === STAY_OPEN) setBusy(false);
       else dialog.current?.close();
     } catch (error) {
-      setFailure(error instanceof Error ? error.message : String(error));
+      setFailure(messageOf(error));
       setBusy(false);
     }
   };
@@ -65,6 +65,8 @@ export function Dialog({ title, action, onConfirm, isDisabled, isDestructive, is
     </dialog>
   );
 }
+
+export const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 export const Failure = ({ message }: { message: string }) => (
   <p class="text-Error" role="alert">

@@ -13,9 +13,6 @@ import { PipeControls, SkipRecord } from './pipe-controls';
 import { PipeCounts } from './pipe-counts';
 import { ReaderCard } from './reader-card';
 
-/** The last error starts with its time. */
-const TIME = /^\S+Z: /;
-
 type Props = {
   pipe: Pipe;
   shards?: Consumer['Shards'];
@@ -26,12 +23,13 @@ type Props = {
 };
 
 export function PipeCard({ pipe, shards = [], mayRead, mayUpdate, isWithStream = false, onChange }: Props) {
-  const { Blocked: blocked, Level: level, State: state, LastError: error, DeadLetters: letters, Mirror: mirror } = pipe;
+  const { Level: level, State: state, LastError: error, DeadLetters: letters, Mirror: mirror } = pipe;
+  const blocked = pipe.Blocked ?? pipe.WaitingAt;
   const isWell = level === 'Ok';
   // The rate is that of the last minute. A pipe that is behind and well sends records, so a rate of 0 is outdated.
-  const hasRate = pipe.Rate !== null && !pipe.IsPaused && !(pipe.Rate === '0/s' && (pipe.Lag?.Seconds ?? 0) >= 1);
+  const hasRate = pipe.Rate !== null && !pipe.IsPaused && !(pipe.RecordsPerSecond === 0 && (pipe.Lag?.Seconds ?? 0) >= 1);
   const stream = isWithStream && <a href={to('streams', pipe.StreamName)}>{pipe.StreamName}</a>;
-  const lastError = error && !state.includes(error.replace(TIME, '')) && (
+  const lastError = error && !pipe.Error && (
     <p class="mono">
       <Message text={shorten(error)} />
     </p>

@@ -17,7 +17,7 @@ type Change = Omit<Operations['UpdatePipe'][0], 'PipeName'>;
 /** Requests a change, and knows whether the pipe has not followed yet. */
 function useUpdate(pipe: Pipe, onChange: () => void) {
   const [isRequested, setRequested] = useState(false);
-  useEffect(() => setRequested(false), [pipe.State, pipe.IsPaused, pipe.Blocked?.SequenceNumber]);
+  useEffect(() => setRequested(false), [pipe.State, pipe.IsPaused, (pipe.Blocked ?? pipe.WaitingAt)?.SequenceNumber]);
   const update = async (change: Change) => {
     await call('UpdatePipe', { PipeName: pipe.PipeName, ...change });
     setRequested(true);

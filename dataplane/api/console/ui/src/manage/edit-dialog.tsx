@@ -12,7 +12,9 @@ import { DraftContext, Input } from './fields';
 import { isObject, nameOf, newManifest, textAt, withName, withValue, withoutSecrets } from './manifest';
 import { callFor, getObject, isDenial } from './operations';
 import { PipeFields } from './pipe-fields';
+import { useFilter } from './pipe-filter';
 import { type SecretEntries, withSecret } from './pipe-secret';
+import { PipeTrial } from './pipe-trial';
 import { QueueFields } from './queue-fields';
 import { StreamFields } from './stream-fields';
 import { NOUNS, end, succeed } from './task';
@@ -37,9 +39,13 @@ export function EditDialog({ kind, stored, stream }: Props) {
   const sourceObject = textAt(source?.Objects[0]?.Manifest ?? null, 'metadata.name');
   const { manifest, secrets } = withSecret(sourceObject ? withValue(draft, 'spec.stream', sourceObject) : draft, entries);
   const needsKubectl = kind === 'Pipe' && isCluster();
+  const filter = useFilter(draft, setDraft);
+  const readDocuments = async () => (yaml === null ? [await filter.applyTo(manifest)] : call('yaml', yaml));
+  // If the filter is not YAML, its field says so, and the form stays.
+  const editAsYaml = () => filter.applyTo(manifest).then(toYaml).then(setYaml, () => filter.change(filter.text));
 
   const save = async () => {
-    const documents = yaml === null ? [manifest] : await call('yaml', yaml);
+    const documents = await readDocuments();
     const edited = await checkedObject(kind, documents, stored);
     const apply = async (mode: { DryRun: boolean }) => {
       const output = await callFor(kind, 'ApplyManifests', {
@@ -79,18 +85,24 @@ export function EditDialog({ kind, stored, stream }: Props) {
             <DraftContext.Provider value={{ manifest: draft, stored, change: setDraft }}>
               {kind === 'DataStream' && <StreamFields />}
               {kind === 'Queue' && <QueueFields />}
-              {kind === 'Pipe' && <PipeFields entries={entries} onEntries={setEntries} />}
+              {kind === 'Pipe' && <PipeFields filter={filter} entries={entries} onEntries={setEntries} />}
             </DraftContext.Provider>
           </div>
-          <Preview manifest={manifest} secrets={secrets} onEdit={needsKubectl ? undefined : () => setYaml(toYaml(manifest))} />
+          <Preview manifest={manifest} secrets={secrets} onEdit={needsKubectl ? undefined : editAsYaml} />
         </div>
       ) : (
         <YamlEditor text={yaml} onText={setYaml} />
       )}
+      {kind === 'Pipe' && !needsKubectl && (
+        <PipeTrial
+          manifests={async () => [...(await readDocuments()), ...secrets]}
+          version={yaml ?? JSON.stringify([withValue(manifest, 'spec.filter', filter.text), secrets])}
+        />
+      )}
       {needsKubectl && (
         <p class="muted">
-          In a cluster, Kubernetes decides who may create a pipe. Copy the manifest, and apply it with{' '}
-          <code>kubectl apply -f FILE</code>.
+          In a cluster, Kubernetes decides who may create a pipe. Copy the manifest, try it with{' '}
+          <code>anabranch pipe try -f FILE</code>, and apply it with <code>kubectl apply -f FILE</code>.
         </p>
       )}
       {warnings.map((warning) => (

@@ -17,7 +17,7 @@ export const DraftContext = createContext<Draft>({ manifest: {}, stored: undefin
 type Labelled = { label: string; hint?: ComponentChildren };
 
 /** The hint is outside of the label, so that a screen reader reads it as a description. */
-function Field({ label, hint, id, children }: Labelled & { id: string; children: ComponentChildren }) {
+export function Field({ label, hint, id, children }: Labelled & { id: string; children: ComponentChildren }) {
   return (
     <div class="field">
       <label for={id}>{label}</label>

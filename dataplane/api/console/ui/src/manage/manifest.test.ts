@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { parseExact, stringifyExact } from '../api/exact-json';
+import type { JsonObject } from '../api/manifests';
 import { nameOf, newManifest, withName, withValue, withoutSecrets } from './manifest';
-import { toYaml } from './yaml';
+import { toInlineYaml, toYaml } from './yaml';
 
 test('a change keeps the other fields, and a removal leaves no empty object but the target', () => {
   const pipe = { spec: { filter: [{ data: { a: [1] } }], to: { s3: { bucket: 'lake' } } } };
@@ -35,4 +37,13 @@ test('text that YAML would read as something else has quotes', () => {
   }
   const manifest = { a: { b: '7d', c: {} }, d: [{ e: [1, null], f: 'http://host:80/' }, []] };
   assert.equal(toYaml(manifest), 'a:\n  b: 7d\n  c: {}\nd:\n  - e:\n      - 1\n      - null\n    f: http://host:80/\n  - []\n');
+});
+
+test('a number keeps its digits in an edit and in YAML', () => {
+  for (const number of ['1234567890123456789', '-9223372036854775807', '1e20', '1.0', '-0.0', '7']) {
+    const stored = parseExact(`{"a":[${number},"\\"${number}"]}`) as JsonObject;
+    assert.equal(stringifyExact(withValue(stored, 'b', 1)), `{"a":[${number},"\\"${number}"],"b":1}`);
+    assert.equal(toYaml(withoutSecrets(stored)), `a:\n  - ${number}\n  - "\\"${number}"\n`);
+    assert.equal(toInlineYaml(stored), `{a: [${number}, "\\"${number}"]}`);
+  }
 });

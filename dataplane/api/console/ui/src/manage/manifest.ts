@@ -1,9 +1,10 @@
 /** Reads and changes single fields of a manifest. All other fields stay as they are. */
 
+import { ExactNumber } from '../api/exact-json';
 import type { Json, JsonObject, Kind } from '../api/manifests';
 
 export const isObject = (value: Json | undefined): value is JsonObject =>
-  typeof value === 'object' && value !== null && !Array.isArray(value);
+  typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof ExactNumber);
 
 /** `path` has dots between its names: `spec.retention`. */
 export const valueAt = (manifest: Json, path: string): Json | undefined =>
@@ -66,6 +67,8 @@ const SECRET_NAME = /authorization|password|secret|token|credential|api[-_]?key/
 
 /** Hides the secrets that a manifest can have in place of a reference: in a URL, a header, a variable or a catalog's property. */
 export function withoutSecrets(value: Json, parentName = ''): Json {
+  // The fields of a filter are those of records, and can have any name.
+  if (parentName === 'filter') return value;
   if (typeof value === 'string') {
     return value
       .replace(/^(\w+:\/\/[^:/]*:)[^/]*@/, `$1${HIDDEN}@`)

@@ -7,6 +7,7 @@ import type { Json } from '../api/manifests';
 import { usePolled } from '../api/poll';
 import { ChoiceField, DraftContext, Input, Select, TextField } from './fields';
 import { textAt, valueAt, withValue } from './manifest';
+import { type FilterDraft, FilterField } from './pipe-filter';
 import { CREDENTIALS, type SecretEntries, targetOf } from './pipe-secret';
 
 /** The list of the streams that inputs suggest. */
@@ -29,7 +30,7 @@ const TARGETS: Record<string, string> = {
 
 type Secret = { entries: SecretEntries; onEntries: (entries: SecretEntries) => void };
 
-export function PipeFields({ entries, onEntries }: Secret) {
+export function PipeFields({ filter, entries, onEntries }: Secret & { filter: FilterDraft }) {
   const { manifest, stored, change } = useContext(DraftContext);
   const { data } = usePolled('ListStreamStatus', {}, 0);
   const target = targetOf(manifest);
@@ -55,6 +56,7 @@ export function PipeFields({ entries, onEntries }: Secret) {
           hint={stored && 'A change resets the position.'}
         />
       </div>
+      <FilterField filter={filter} />
       <Select label="Target" value={target} options={TARGETS} onChoice={chooseTarget} />
       <div class="target" key={target}>
         {targetFields(target)}

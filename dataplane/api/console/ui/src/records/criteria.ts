@@ -6,7 +6,16 @@ import { query, setQuery } from '../router';
 /** `newest` shows the latest records; `since` and `at` need a value: milliseconds since 1970, or a sequence number. */
 export type Start = 'newest' | 'oldest' | 'since' | 'at' | 'live';
 
-export type Criteria = { start: Start; value: string; shard: string; key: string; contains: string; bound: number };
+export type Criteria = {
+  start: Start;
+  value: string;
+  shard: string;
+  key: string;
+  contains: string;
+  ignoresCase: boolean;
+  pattern: string;
+  bound: number;
+};
 
 export const BOUNDS = [100_000, 1_000_000, 10_000_000, 100_000_000];
 const DEFAULT_BOUND = 10_000_000;
@@ -19,11 +28,13 @@ export function readCriteria(): Criteria {
     shard: text('shard'),
     key: text('key'),
     contains: text('contains'),
+    ignoresCase: text('case') === 'ignore',
+    pattern: text('pattern'),
     bound: Number(text('bound')) || DEFAULT_BOUND,
   };
 }
 
-export function writeCriteria({ start, value, shard, key, contains, bound }: Criteria): void {
+export function writeCriteria({ start, value, shard, key, contains, ignoresCase, pattern, bound }: Criteria): void {
   const needsValue = start === 'since' || start === 'at';
   setQuery({
     start: start === 'newest' ? null : start,
@@ -31,15 +42,17 @@ export function writeCriteria({ start, value, shard, key, contains, bound }: Cri
     shard,
     key,
     contains,
+    case: ignoresCase ? 'ignore' : null,
+    pattern: pattern.trim(),
     bound: bound === DEFAULT_BOUND ? null : String(bound),
   });
 }
 
-export const hasFilter = ({ key, contains }: Criteria): boolean => key !== '' || contains !== '';
+export const hasFilter = ({ key, contains, pattern }: Criteria): boolean => key !== '' || contains !== '' || pattern !== '';
 
 /** A search for something looks at all records, unless it says where to start. */
 export function searchOf(stream: string, criteria: Criteria): Search {
-  const { start, value, shard, key, contains } = criteria;
+  const { start, value, shard, key, contains, ignoresCase, pattern } = criteria;
   const from = start === 'since' ? Number(value) : start === 'at' ? value : start === 'live' ? 'Latest' : 'TrimHorizon';
   return {
     StreamName: stream,
@@ -47,5 +60,7 @@ export function searchOf(stream: string, criteria: Criteria): Search {
     ...(shard && { ShardId: shard }),
     ...(key && { PartitionKey: key }),
     ...(contains && { Contains: contains }),
+    ...(contains && ignoresCase && { IgnoreCase: true }),
+    ...(pattern && { Filter: [pattern] }),
   };
 }

@@ -2,6 +2,7 @@ import { useLayoutEffect, useState } from 'preact/hooks';
 import { now } from '../api/client';
 import { TimeInput } from '../components/time-input';
 import { count, shortShardId } from '../format';
+import { Checkbox } from '../manage/fields';
 import { BOUNDS, type Criteria, type Start } from './criteria';
 
 const STARTS: Record<Start, string> = {
@@ -40,6 +41,17 @@ export function SearchForm({ criteria, shards, onSearch }: Props) {
           value={draft.contains}
           spellcheck={false}
           onInput={(event) => change({ contains: event.currentTarget.value })}
+        />
+      </label>
+      <Checkbox label="Ignore case" isOn={draft.ignoresCase} onToggle={(ignoresCase) => change({ ignoresCase })} />
+      <label class="field wide">
+        Filter pattern
+        <input
+          type="search"
+          value={draft.pattern}
+          placeholder="{data: {type: [card]}}"
+          spellcheck={false}
+          onInput={(event) => change({ pattern: event.currentTarget.value })}
         />
       </label>
       <label class="field wide">

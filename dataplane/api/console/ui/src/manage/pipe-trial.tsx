@@ -1,0 +1,57 @@
+/** Shows what a pipe would do with the first records of its stream, as `anabranch pipe try` does. */
+
+import { useState } from 'preact/hooks';
+import type { Json, Trial } from '../api/manifests';
+import { Failure, messageOf } from '../components/dialog';
+import { Message } from '../components/message';
+import { callFor } from './operations';
+
+/** `version` changes with each edit, which hides the result for the earlier manifest. */
+type Props = { manifests: () => Promise<Json[]>; version: string };
+
+export function PipeTrial({ manifests, version }: Props) {
+  const [result, setResult] = useState<{ trial: Trial; version: string } | null>(null);
+  const [isBusy, setBusy] = useState(false);
+  const run = async () => {
+    if (isBusy) return;
+    setBusy(true);
+    setResult(null);
+    try {
+      setResult({ trial: await callFor('Pipe', 'TryPipe', { Manifests: await manifests() }), version });
+    } catch (error) {
+      setResult({ trial: { Records: [], Warnings: [], Error: messageOf(error) }, version });
+    }
+    setBusy(false);
+  };
+  return (
+    <section class="trial" aria-label="Trial">
+      <p>
+        <button type="button" class="button" aria-disabled={isBusy} onClick={run}>
+          {isBusy ? 'Trying…' : 'Try'}
+        </button>{' '}
+        <span class="muted">Shows what the pipe would do with the first records, and changes nothing.</span>
+      </p>
+      <div aria-live="polite">{result?.version === version && <Outcome trial={result.trial} />}</div>
+    </section>
+  );
+}
+
+function Outcome({ trial: { Records: records, Warnings: warnings, Error: error } }: { trial: Trial }) {
+  return (
+    <>
+      {records.map((record, index) => (
+        <p key={index} class="tried">
+          <span class="mono">{record.Data}</span>
+          <span class={record.IsRejected ? 'text-Error' : 'muted'}>{record.Effect}</span>
+        </p>
+      ))}
+      {records.length === 0 && !error && <p>The stream has no records to try.</p>}
+      {warnings.map((warning) => (
+        <p key={warning} class="text-Warning">
+          <Message text={warning} />
+        </p>
+      ))}
+      {error && <Failure message={error} />}
+    </>
+  );
+}

@@ -23,7 +23,6 @@ HERE = Path(__file__).parent
 def installation(cluster: Cluster) -> Installation:
     worker = os.environ.get("PYTEST_XDIST_WORKER")
     shared = install(cluster, f"anabranch-{worker}" if worker else "anabranch")
-    shared.awaits_gateways = True
     return shared
 
 

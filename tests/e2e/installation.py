@@ -35,8 +35,6 @@ class Installation:
     cluster: Cluster
     namespace: str
     helm: list[str]
-    #: Whether `stream` also waits for the gateways. That needs the chart's access key, and their port without TLS.
-    awaits_gateways: bool = False
     #: The certificate that clients trust, if the gateways accept only TLS.
     ca: Path | None = None
     read_timeout_seconds: float = 20
@@ -58,11 +56,9 @@ class Installation:
         self._objects.append(f"datastream/{name}")
         self.apply("DataStream", name, {"shards": shards, "replication": {"factor": 1}, **more})
         self.kubectl("wait", "--for=condition=Ready", "--timeout=90s", f"datastream/{name}")
-        if self.awaits_gateways:
-            self.until_gateways_know(str(more.get("streamName", name)))
 
-    def until_gateways_know(self, stream: str, shards: int | None = None) -> None:
-        """Until each reachable gateway serves the stream, and with `shards`, sees it at rest with so many open shards.
+    def until_gateways_know(self, stream: str, shards: int) -> None:
+        """Until each reachable gateway sees the stream at rest with so many open shards.
 
         A gateway collects the events of its watch for up to half a second, so kubectl can see a status earlier.
         """
@@ -76,8 +72,6 @@ class Installation:
             except BotoCoreError:
                 # A story may have stopped this gateway, or cut it off.
                 return True
-            if shards is None:
-                return summary["StreamStatus"] in ("ACTIVE", "UPDATING")
             return (summary["StreamStatus"], summary["OpenShardCount"]) == ("ACTIVE", shards)
 
         def all_know() -> bool:
@@ -92,7 +86,7 @@ class Installation:
     def pool(self, name: str, spec: dict) -> None:
         """A pool whose first pods are ready, until a story ends after which no stream uses it."""
         self.apply("ShardPool", name, spec)
-        self.until("the pool is known", lambda: self.get("shardpool", name).get("status"))
+        self.until("the pool is known", lambda: self.pool_condition(name, "Ready"))
         self._pools.append(name)
         self.until_pods(name, spec.get("replicas") or spec.get("minReplicas", 1))
 

@@ -159,7 +159,7 @@ def test_a_full_pool_grows_for_a_window_and_an_invalid_window_is_reported(instal
     installation.apply(
         "ShardPool", "growing", {"minReplicas": 1, "maxReplicas": 3, "shardsPerPod": 4, "storage": {"size": "1Gi"}}
     )
-    installation.until("the pool is known", lambda: installation.get("shardpool", "growing").get("status"))
+    installation.until("the pool is known", lambda: installation.pool_condition("growing", "Ready"))
     settings = {"minShards": 4, "maxShards": 16}
     installation.stream("planned", 4, pool="growing", shardLimits=LIMITS, autoscaling=settings)
     start = datetime.now(UTC) + timedelta(minutes=9)

@@ -10,6 +10,7 @@ import pytest
 
 from e2e import function_image
 from e2e.installation import Installation
+from harness import argocd
 
 pytestmark = pytest.mark.nightly
 
@@ -56,3 +57,26 @@ def test_a_pod_works_again_after_its_handler_has_hung(installation: Installation
     for data in ("hang", "after"):
         installation.kinesis().put_record(StreamName="hanging", PartitionKey="k", Data=data)
     installation.until("the next record is processed", lambda: "processed after" in log_of(installation, "hangs"), 90)
+
+
+def test_old_pods_do_not_hide_a_function_that_cannot_start(installation: Installation) -> None:
+    installation.cluster.load_image("function", function_image.build)
+    installation.stream("edits", 1)
+
+    def apply(**more: object) -> None:
+        function = {"image": function_image.NAME, "args": ["app.handler"], "scale": {"min": 1, "max": 1}, **more}
+        installation.pipe("edited", {"stream": "edits", "to": {"function": function}})
+
+    def is_healthy() -> bool:
+        return argocd.health(installation.get("pipe", "edited")) == "Healthy"
+
+    def reasons() -> set[str]:
+        return {it["reason"] for it in installation.get("pipe", "edited")["status"]["conditions"]}
+
+    apply()
+    installation.until("the pipe is healthy", is_healthy, 120)
+    apply(envFrom=[{"configMapRef": {"name": "missing"}}])
+    installation.until("the old pod works during the rollout", lambda: reasons() >= {"RollingOut", "AsExpected"})
+    assert installation.get("pipe", "edited")["status"]["observedGeneration"] == 1
+    apply()
+    installation.until("the pipe is healthy again", is_healthy, 120)

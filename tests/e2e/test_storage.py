@@ -8,6 +8,7 @@ import time
 import pytest
 
 from e2e.installation import Installation, Load
+from harness import argocd
 
 pytestmark = pytest.mark.timeout(300)
 
@@ -140,10 +141,26 @@ def test_a_volume_that_cannot_grow_is_said_and_nothing_that_runs_is_touched(inst
 
         installation.until("it is said", is_said)
         assert installation.condition("rigid", "Ready")["status"] == "True"
+        assert argocd.health(installation.get("datastream", "rigid")) != "Healthy"
         assert installation.records("rigid") == sent
     finally:
         installation.cluster.kubectl("delete", "storageclass", "anabranch-rigid")
         installation.kubectl("delete", "datastream", "rigid", "--wait=false")
+
+
+@pytest.mark.nightly
+def test_a_stream_with_a_misspelt_storage_class_starts_when_it_is_created_again(installation: Installation) -> None:
+    misspelt = {"storage": {"storageClassName": "misspelt"}}
+    installation.apply("DataStream", "retyped", {"replication": {"factor": 1}, "podTemplate": misspelt})
+    installation.until("it has a claim", lambda: installation.get("pvc", "data-retyped-shards-0"))
+    assert argocd.health(installation.get("shardpool", "retyped")) == "Progressing"
+    delete(installation, "retyped")
+    installation.until("its pod is gone", lambda: "retyped" not in installation.kubectl("get", "pods", "--output=name"))
+
+    installation.stream("retyped", 1)
+    assert put(installation, "retyped", 1) == installation.records("retyped")
+    both = ("datastream/retyped", "shardpool/retyped")
+    installation.until("both are healthy", lambda: {argocd.health(installation.get(it)) for it in both} == {"Healthy"})
 
 
 def test_a_stream_in_a_pool_that_is_not_there_says_so(installation: Installation) -> None:

@@ -56,7 +56,6 @@ def three_pods(cluster: Cluster, pool: str, *more: str) -> Iterator[ThreePods]:
         disk.create()
         cluster.kubectl.apply(json.dumps(disk.volume(namespace, f"data-{pool}-shards-0")))
         installation = install(cluster, namespace, "--set", values, *more)
-        installation.awaits_gateways = True
         installation.until_pods(pool, 3)
         assert installation.get("pvc", f"data-{pool}-shards-0")["spec"]["volumeName"] == disk.name
         yield ThreePods(installation, pool, disk)

@@ -279,7 +279,7 @@ PARTS = (
         "health",
         "tools/setup/packages.sh cluster && tools/setup/pytest.sh 0 health",
         Lane.WAITING,
-        (*KUBERNETES, "tests/dashboards", "tests/e2e", "tests/health", "tests/releases/archive.py"),
+        (*KUBERNETES, "tests/dashboards", "tests/e2e", "tests/health", "tests/releases/archive.py", "examples/argocd"),
         (*BUILT, "kubernetes"),
         stages=IN_NIGHTLY,
     ),

@@ -29,7 +29,8 @@ case "${1:?usage: packages.sh build|run|test|lints|pipes|java|cluster|console|di
     ;;
   # runc starts the containers; nft is what kube-proxy and the port mapping speak to; openssl makes the certificates;
   # binutils strips what goes into the image; busybox is what the tests' own pods run; e2fsprogs formats disks that can hang.
-  cluster) packages=(runc conntrack nftables iptables iproute2 openssl util-linux e2fsprogs binutils busybox-static ca-certificates tzdata) ;;
+  # lua5.1 runs the health checks for Argo CD.
+  cluster) packages=(runc lua5.1 conntrack nftables iptables iproute2 openssl util-linux e2fsprogs binutils busybox-static ca-certificates tzdata) ;;
   # fonts-inter and pngquant are for the pictures only.
   console) packages=(chromium fonts-inter pngquant) ;;
   dist) packages=(gcc-aarch64-linux-gnu g++-aarch64-linux-gnu qemu-user-static) ;;

@@ -8,6 +8,7 @@ import pytest
 from botocore.exceptions import EventStreamError
 
 from harness import kinesis as k
+from harness.server import Server
 
 SHARD = "shardId-000000000000"
 
@@ -67,6 +68,26 @@ def test_every_event_has_its_required_members(kinesis, stream, make_consumer, su
     event = next(events(subscribed(make_consumer(stream))))
     assert {"Records", "ContinuationSequenceNumber", "MillisBehindLatest"} <= set(event)
     assert "ChildShards" not in event
+
+
+def test_a_server_that_stops_ends_its_subscriptions_in_order():
+    with Server() as server:
+        kinesis = k.client(server)
+        kinesis.create_stream(StreamName="orders", ShardCount=1)
+        k.wait_active(kinesis, "orders")
+        kinesis.put_record(StreamName="orders", PartitionKey="a", Data=b"d")
+        consumer = kinesis.register_stream_consumer(StreamARN=k.stream_arn("orders"), ConsumerName="app")["Consumer"]
+        named = {"ConsumerARN": consumer["ConsumerARN"]}
+        k.eventually(
+            lambda: kinesis.describe_stream_consumer(**named)["ConsumerDescription"]["ConsumerStatus"] == "ACTIVE",
+            what="the consumer",
+        )
+        answer = kinesis.subscribe_to_shard(**named, ShardId=SHARD, StartingPosition={"Type": "TRIM_HORIZON"})
+        received = events(answer["EventStream"])
+        assert len(next(received)["Records"]) == 1
+        server.stop()
+        # The SDK raises an error if the response is cut off.
+        assert [record for event in received for record in event["Records"]] == []
 
 
 def test_an_idle_shard_sends_events(stream, make_consumer, subscribed):

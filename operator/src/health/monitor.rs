@@ -30,8 +30,8 @@ const INTERVAL_PER_SHARD: Duration = Duration::from_millis(1);
 const ROUND_TIMEOUT: Duration = Duration::from_millis(500);
 /// The first round has no earlier answers, so it waits until every request has ended.
 const FIRST_ROUND_TIMEOUT: Duration = Duration::from_secs(10);
-/// An older report counts as missing.
-const REPORT_AGE_MAX: Duration = Duration::from_secs(25);
+/// A report counts as missing once the next one is overdue by this much.
+const OVERDUE_MAX: Duration = Duration::from_secs(13);
 const ADDRESS_POLL_INTERVAL: Duration = Duration::from_millis(100);
 const ADDRESS_POLLS_MAX: u32 = 20;
 
@@ -61,7 +61,10 @@ impl HealthMonitor {
     /// `None` before the first round, and if the last report is too old to act on.
     pub fn latest(&self) -> Option<Arc<HealthReport>> {
         let latest = self.latest.borrow().clone();
-        latest.filter(|report| report.observed_since.elapsed() < REPORT_AGE_MAX)
+        latest.filter(|report| {
+            let excess = report.observed_since.elapsed().checked_sub(OVERDUE_MAX);
+            excess.is_none_or(|excess| excess < stretched(INTERVAL, &self.catalog.snapshot()))
+        })
     }
 
     /// Says that a controller waits for the next report, so that the interval until then is not stretched.
@@ -104,7 +107,8 @@ impl HealthMonitor {
             let now = Instant::now();
             let wall_clock = SystemClock.now();
             let report = tracker.report(&self.catalog.snapshot(), known_voters, now, wall_clock);
-            let mut longest = if report.is_calm() && waiting.is_empty() {
+            let is_calm = report.is_calm() && !tracker.has_broken_links();
+            let mut longest = if is_calm && waiting.is_empty() {
                 stretched(INTERVAL, &catalog)
             } else {
                 INTERVAL

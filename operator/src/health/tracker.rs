@@ -194,6 +194,11 @@ impl Tracker {
         report
     }
 
+    /// Includes the links whose fault has not lasted yet.
+    pub(super) fn has_broken_links(&self) -> bool {
+        !self.broken_since.is_empty()
+    }
+
     /// Notes the links that are `broken` now, and returns those whose fault has lasted.
     fn lasting_links(
         &mut self,

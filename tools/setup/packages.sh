@@ -31,8 +31,11 @@ case "${1:?usage: packages.sh build|run|test|lints|pipes|java|cluster|console|di
   # binutils strips what goes into the image; busybox is what the tests' own pods run; e2fsprogs formats disks that can hang.
   # lua5.1 runs the health checks for Argo CD.
   cluster) packages=(runc lua5.1 conntrack nftables iptables iproute2 openssl util-linux e2fsprogs binutils busybox-static ca-certificates tzdata) ;;
-  # fonts-inter and pngquant are for the pictures only.
-  console) packages=(chromium fonts-inter pngquant) ;;
+  # fonts-inter and pngquant are for the pictures only. kubectl reads the manifests that the tools print.
+  console)
+    packages=(chromium fonts-inter pngquant)
+    command -v kubectl >/dev/null || packages+=(kubernetes-client)
+    ;;
   dist) packages=(gcc-aarch64-linux-gnu g++-aarch64-linux-gnu qemu-user-static) ;;
   *) echo "packages.sh: no purpose is called $1" >&2; exit 2 ;;
 esac

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 from decimal import Decimal
 from pipes.programs import TESTS, Postgres, java_command
 from pipes.stand_ins import StandIn, dead_letters_to, manifests, put, reasons
@@ -194,6 +195,10 @@ def test_documents_follow_their_events(kinesis, make_stream, start_pipe):
 COLUMNS = {
     "price": ("numeric(12, 2)", ["-12.5", "0", "9999999999.99"]),
     "amount": ("numeric", ["123456789012345678901234567890123456789012345.678", "-0.00100", "1e-80"]),
+    "extreme": ("numeric", ["Infinity", "-Infinity", "NaN"]),
+    "unknown": ("numeric(5, 2)", ["NaN"]),
+    "tags": ("hstore", [r'a=>NULL, "b \"c\\"=>"é,=>", d=>"NULL"', ""]),
+    "path": ("ltree", ["shoes.boots"]),
     "cash": ("money", ["12.34", "-0.01"]),
     "big": ("bigint", ["9223372036854775807", "-1"]),
     "ratio": ("double precision", ["0.1", "NaN", "-Infinity", "1e300"]),
@@ -213,7 +218,8 @@ COLUMNS = {
     "uid": ("uuid", ["f5818fd5-8127-4010-b18d-e12839f2d816"]),
     "word": ("text DEFAULT 'none'", ['é "\\ \t😀', ""]),
     "words": ("text[]", ["{a,NULL}", "{}"]),
-    "days": ("date[]", ["{2026-01-01}"]),
+    "days": ("date[]", ["{2026-01-01}", "{infinity,-infinity}"]),
+    "moments": ("timestamptz[]", ["{infinity,-infinity}"]),
     "prices": ("numeric(8, 2)[]", ["{1.5,-2}"]),
     "docs": ("jsonb[]", ['{"[1]","null"}']),
     "blobs": ("bytea[]", ['{"\\\\x01"}']),
@@ -257,23 +263,23 @@ def table_rows(database, table):
     return [json.loads(text, parse_float=Decimal) for (text,) in found]
 
 
+def settings_of_the_manual() -> dict[str, str]:
+    """The settings for Debezium Server, with the names under which it passes them to its engine."""
+    page = (TESTS.parent / "docs/pipes/debezium.md").read_text()
+    prefixes = {"source": "", "format.key": "key.converter.", "format.value": "value.converter."}
+    lines = re.findall(rf"^debezium\.({'|'.join(prefixes)})\.(.+?)=(.*)$", page, re.MULTILINE)
+    return {prefixes[prefix] + name: value for prefix, name, value in lines}
+
+
 def capture(database, table, folder, settings):
     properties = {
+        **settings_of_the_manual(),
         "name": table,
-        "connector.class": "io.debezium.connector.postgresql.PostgresConnector",
-        "offset.storage": "org.apache.kafka.connect.storage.MemoryOffsetBackingStore",
+        "offset.storage.file.filename": folder / "offsets",
         "database.hostname": "127.0.0.1",
         "database.port": database.port,
-        "database.user": "postgres",
-        "database.password": "unused",
-        "database.dbname": "postgres",
-        "plugin.name": "pgoutput",
         "slot.name": table,
-        "topic.prefix": "shop",
         "table.include.list": f"public.{table}",
-        "interval.handling.mode": "string",
-        "skipped.operations": "none",
-        "converter.replace.null.with.default": "false",
         **settings,
     }
     (folder / "properties").write_text("".join(f"{name}={value}\n" for name, value in properties.items()))
@@ -287,16 +293,18 @@ def capture(database, table, folder, settings):
 @pytest.mark.parametrize(
     ("table", "settings", "mapping"),
     [
-        ("with_schema", {}, {}),
-        ("without_schema", {"converter.schemas.enable": "false", "decimal.handling.mode": "string"}, WITHOUT_SCHEMA),
+        ("as_in_the_manual", {}, {}),
+        ("binary_decimals", {"decimal.handling.mode": "precise"}, {}),
+        ("without_schema", {"value.converter.schemas.enable": "false"}, WITHOUT_SCHEMA),
     ],
-    ids=["with_schema", "without_schema"],
+    ids=["as_in_the_manual", "binary_decimals", "without_schema"],
 )
 def test_the_copy_equals_the_table_that_debezium_captures(
     kinesis, make_stream, start_pipe, postgres, source, tmp_path, table, settings, mapping
 ):
     columns = ", ".join(f"{name} {kind}" for name, (kind, _) in (COLUMNS | LARGE).items())
     for database in (source, postgres):
+        database.query("CREATE EXTENSION IF NOT EXISTS hstore; CREATE EXTENSION IF NOT EXISTS ltree")
         database.query(f"CREATE TABLE {table} (id int PRIMARY KEY, version int NOT NULL, {columns})")
     source.query(f"ALTER TABLE {table} " + ", ".join(f"ALTER {name} SET STORAGE EXTERNAL" for name in LARGE))
     insert_rows(source, table, 0)
@@ -325,16 +333,20 @@ def test_the_copy_equals_the_table_that_debezium_captures(
         eventually(lambda: b'"op":"t"' in events()[-1], seconds=120, what="the last event", details=debezium.log_tail)
     finally:
         debezium.kill()
-    assert b"" in events()
+    assert b'{"id":21}\t' in events()
     assert sum(UNCHANGED.encode() in it for it in events()) >= 7
 
     stream, failed = make_stream(), make_stream()
-    put(kinesis, stream, *events())
+    for line in events():
+        key, value = line.split(b"\t")
+        put(kinesis, stream, value, key=key.decode())
     start_pipe(manifests({stream: copy_to(postgres, table, mapping=mapping, **dead_letters_to(failed))}))
     eventually(lambda: any("was truncated" in it for it in reasons(kinesis, failed)), what="the last event")
     changed_key, *others = reasons(kinesis, failed)
     assert "the row is new or has a new key" in changed_key
     assert len(others) == 1, others
     eventually(lambda: postgres.query(f"SELECT id FROM {table} WHERE id > 20") == [(31,)], what="the last change")
+    if table == "binary_decimals":
+        expected = [row | {"extreme": None, "unknown": None} for row in expected]
     for copied, original in zip(table_rows(postgres, table), expected, strict=True):
         assert {name: value for name, value in copied.items() if value != original[name]} == {}, original["id"]

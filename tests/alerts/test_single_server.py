@@ -151,8 +151,8 @@ def test_a_consumer_reads_old_records(start, clock):
 
 
 def test_a_target_and_a_worker_fail_on_a_record(start, stack):
-    target = stack.enter_context(closing(StandIn(lambda _: (400, {}, "invalid"))))
-    pipe = manifest("Pipe", "hook", stream=STREAM, retry={"attempts": 1}, to={"http": {"url": target.url}})
+    target = stack.enter_context(closing(StandIn(lambda request: (400 if b"bad" in request.body else 200, {}, ""))))
+    pipe = manifest("Pipe", "hook", stream=STREAM, retry={"attempts": 1}, to={"webhook": {"url": target.url}})
     server = start([ORDERS, pipe, manifest("Queue", "work", stream=STREAM, deadLetters={"maxReceiveCount": 1})])
     kinesis = k.client(server)
     arn = queue_arn(server)
@@ -161,7 +161,7 @@ def test_a_target_and_a_worker_fail_on_a_record(start, stack):
         kinesis.receive_queue_records(QueueARN=arn, VisibilityTimeoutSeconds=0, WaitTimeSeconds=1)
 
     with monitor(server, before_scrape=receive).raises("AnabranchPipeDeadLetters", "AnabranchQueueDeadLetters"):
-        put(kinesis, STREAM, "bad")
+        put(kinesis, STREAM, "bad", "good")
 
 
 def test_workers_acknowledge_nothing(start):

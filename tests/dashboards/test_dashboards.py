@@ -77,7 +77,8 @@ def server(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Server]:
 def prometheus(installation: Installation, server: Server, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Prometheus]:
     """Scrapes all processes while they are under load."""
     pods = [(NAMESPACE, pod, port) for pod, port in installation.admin_ports.items()]
-    rejecting = StandIn(lambda _: (400, {}, "invalid"))
+    # A pipe discards records only if others get through. The ID of a request follows from its records.
+    rejecting = StandIn(lambda request: (400 if request.json()["requestId"] < "c" else 200, {}, ""))
     with closing(rejecting), Prometheus(tmp_path_factory.mktemp("prometheus")) as prometheus:
         prometheus.start(with_rules([*pods, (SINGLE_SERVER, "anabranch", server.admin_port)]))
         installation.start(prometheus.url)

@@ -72,6 +72,21 @@ def test_records_replace_and_delete_their_keys(kinesis, make_stream, start_pipe,
 
 
 @pytest.mark.nightly
+def test_a_missing_pipeline_costs_no_document_and_an_immense_term_only_its_own(kinesis, make_stream, start_pipe, opensearch):
+    """Both errors have the type `illegal_argument_exception`."""
+    stream, failed = make_stream(), make_stream()
+    mappings = {"properties": {"word": {"type": "keyword"}}}
+    opensearch.request(stream, "PUT", {"settings": {"index.default_pipeline": "missing"}, "mappings": mappings})
+    put(kinesis, stream, {"n": 0}, {"n": 1}, {"n": 2, "word": "x" * 40_000}, {"n": 3})
+    to = {"opensearch": {"url": opensearch.url, "index": stream}}
+    start_pipe(manifests({stream: {"to": to, **dead_letters_to(failed)}})).wait_for("cannot tell yet")
+    opensearch.request(f"{stream}/_settings", "PUT", {"index.default_pipeline": "_none"})
+    eventually(lambda: numbers(opensearch, stream) == [0, 1, 3], seconds=60, what="the valid documents")
+    (reason,) = eventually(lambda: reasons(kinesis, failed), what="the dead letter")
+    assert "immense term" in reason
+
+
+@pytest.mark.nightly
 def test_dated_indexes_wait_while_they_are_closed_or_blocked(kinesis, make_stream, start_pipe, opensearch):
     stream, failed = make_stream(), make_stream()
     closed, blocked = f"{stream}-2026.01.31", f"{stream}-2026.02.01"

@@ -11,7 +11,7 @@ use anabranch_raft::Journal;
 use anabranch_server::Process;
 use anabranch_server::shards::{Maintenance, Pod, PodIdentity, ScrubOptions, ShardParts, Shards};
 use anabranch_shard::{ShardLimits, ShardRegistry, StoreMetrics, Throttles};
-use anabranch_shard_api::{KeyFile, Relay};
+use anabranch_shard_api::KeyFile;
 use anabranch_store::Store;
 use tokio::sync::Notify;
 
@@ -127,10 +127,9 @@ impl PodHost {
         self.start_maintenance(&pod, scenario);
         let connections = network::incoming().await?;
         let stopping = pod.process.requests.stop_token().cancelled_owned();
-        let relay = Relay::new(
+        let relay = pod.relay(
             Arc::new(SimulatedNetwork),
             network::addresses(&self.catalog.pods),
-            pod.process.requests.stop_token(),
         );
         let services = relay.add_to(pod.start_services(anabranch_net::grpc::server()));
         pod.serve(services.serve_with_incoming_shutdown(connections, stopping));

@@ -70,13 +70,9 @@ impl Network {
         }
     }
 
-    fn relay(&self, process: &Process) -> Relay {
+    fn relay(&self, pod: &Pod) -> Relay {
         let addresses = PodAddresses::Known(Arc::clone(&self.addresses));
-        Relay::new(
-            Arc::clone(&self.connector),
-            addresses,
-            process.requests.stop_token(),
-        )
+        pod.relay(Arc::clone(&self.connector), addresses)
     }
 }
 
@@ -142,7 +138,7 @@ async fn run_until_stop(options: &ShardOptions) -> anyhow::Result<()> {
     let backup = BackupServer::start(options, &pod).await?;
     pod_clock::resume(&keeper, registry, &stored, &bucket_state).await;
     pod.shards.recall_faults(&stored).await?;
-    let relay = network.relay(&pod.process);
+    let relay = network.relay(&pod);
     start_background_tasks(options, &pod, network, keeper, readiness).await?;
 
     let connections = incoming(listener, tls, connection_metrics);

@@ -8,6 +8,7 @@ use anabranch_net::Connector;
 use anabranch_process::Entropy;
 use anabranch_raft::{Peers, RaftServer};
 use anabranch_shard::{Elections, ShardManifest, ShardServer};
+use anabranch_shard_api::{PodAddresses, Relay};
 use anabranch_store::Store;
 use anyhow::Context as _;
 use tonic::transport::Server;
@@ -68,6 +69,13 @@ impl Pod {
         self.shard_server()
             .register_shards()
             .map_err(anyhow::Error::msg)
+    }
+
+    /// The relay of this pod. A pod that a gateway does not reach may not work for this pod either, so its link is tested.
+    pub fn relay(&self, connector: Arc<dyn Connector>, addresses: PodAddresses) -> Relay {
+        let peers = Arc::clone(&self.identity.peers);
+        let stop = self.process.requests.stop_token();
+        Relay::new(connector, addresses, stop, move |pod| peers.test_link(pod))
     }
 
     /// Starts the elections, and adds the gRPC services for gateways, the operator and other pods to `server`.

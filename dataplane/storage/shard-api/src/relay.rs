@@ -46,6 +46,7 @@ pub struct Relay {
     /// Uses only direct connections.
     pods: Arc<ShardPods>,
     stop: CancellationToken,
+    on_call: Arc<dyn Fn(&PodName) + Send + Sync>,
 }
 
 /// What the URI of a relayed call names.
@@ -68,17 +69,19 @@ impl Destination {
 }
 
 impl Relay {
-    /// Relays to the pods of `addresses`, until `stop` is cancelled.
+    /// Relays to the pods of `addresses`, until `stop` is cancelled. `on_call` gets the pod that a caller has not reached.
     pub fn new(
         connector: Arc<dyn Connector>,
         addresses: PodAddresses,
         stop: CancellationToken,
+        on_call: impl Fn(&PodName) + Send + Sync + 'static,
     ) -> Self {
         Self {
             pods: ShardPods::with_connector(Arc::clone(&connector), addresses.clone()),
             connector,
             addresses,
             stop,
+            on_call: Arc::new(on_call),
         }
     }
 
@@ -91,15 +94,16 @@ impl Relay {
 
     /// `FailedPrecondition` means that the target has seen nothing of the call.
     async fn forward(&self, mut request: Request<Body>) -> Result<Response<Body>, Status> {
+        let destination = Destination::parse(request.uri())
+            .filter(|destination| self.addresses.has(&destination.pod))
+            .ok_or_else(|| Status::failed_precondition("unknown pod or service"))?;
+        (self.on_call)(&destination.pod);
         // A caller without a certificate would reach a pod that requires one, with the certificate of this pod.
         if self.connector.is_permissive() {
             return Err(Status::failed_precondition(
                 "TLS between pods is permissive",
             ));
         }
-        let destination = Destination::parse(request.uri())
-            .filter(|destination| self.addresses.has(&destination.pod))
-            .ok_or_else(|| Status::failed_precondition("unknown pod or service"))?;
         *request.uri_mut() = destination.call;
 
         let mut channel = self.pods.connection(&destination.pod)?.channel.clone();

@@ -64,6 +64,7 @@ impl Wires {
                 wires.host(&name),
                 addresses(count),
                 CancellationToken::new(),
+                |_| {},
             );
             wires.serve(&name, Some(relay));
         }
@@ -327,7 +328,12 @@ async fn a_pod_that_accepts_callers_without_a_certificate_relays_nothing() {
 #[tokio::test(start_paused = true)]
 async fn a_relay_makes_one_hop_to_a_known_pod_and_service() {
     let wires = Wires::with_pods(3);
-    let relay = Relay::new(wires.host("p-1"), addresses(2), CancellationToken::new());
+    let relay = Relay::new(
+        wires.host("p-1"),
+        addresses(2),
+        CancellationToken::new(),
+        |_| {},
+    );
     let probe = "anabranch.shard.v1.PathService/Probe";
     for (path, is_relayed) in [
         (format!("p-2/{probe}"), false),

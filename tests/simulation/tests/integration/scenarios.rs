@@ -45,13 +45,13 @@ fn puts_and_reads_continue_wherever_the_executor_stops() {
     holds("handover", if is_nightly() { 0..=9 } else { 7..=7 });
 }
 
-/// With seed 2, the gateways reach a leader whose large packets do not reach its followers. The 26 seeds have each fault
+/// With seed 1, a leader receives no large packets. With seed 2, its own do not reach its followers. The 26 seeds have each fault
 /// with and without a split, and every other one has a queue.
 #[test]
 fn calls_succeed_while_a_leader_half_works() {
     holds(
         "partial",
-        if is_nightly() { 10_010..=10_035 } else { 2..=2 },
+        if is_nightly() { 10_010..=10_035 } else { 1..=2 },
     );
 }
 

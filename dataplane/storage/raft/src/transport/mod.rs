@@ -82,6 +82,7 @@ enum PingSize {
 struct Peer {
     link: Arc<Link>,
     health: Mutex<Health>,
+    wants_full_ping: AtomicBool,
 }
 
 impl Peers {
@@ -176,6 +177,7 @@ impl Peers {
         let peer = Arc::new(Peer {
             link,
             health: Mutex::new(Health::unknown(Instant::now())),
+            wants_full_ping: AtomicBool::new(false),
         });
         peers.insert(pod.clone(), peer.clone());
         if pod != &self.pod {
@@ -230,6 +232,13 @@ impl Peers {
 
     fn url(&self, pod: &PodName) -> Option<String> {
         (self.locate)(pod)
+    }
+
+    /// Gives the next ping to `pod` full size. A pod that only leads gets no other large message from its followers.
+    pub fn test_link(&self, pod: &PodName) {
+        if let Some(peer) = self.others.lock().get(pod) {
+            peer.wants_full_ping.store(true, Ordering::Relaxed);
+        }
     }
 
     /// The first call starts to monitor `pod`.

@@ -3,6 +3,7 @@
 //! Pings share the connection of the entries. A late answer therefore means that the link is broken, or only that large entries
 //! are ahead. A second connection tells these apart.
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -35,9 +36,11 @@ impl Pinger {
             if self.peers.strong_count() == 0 {
                 return;
             }
-            let size = match number {
-                FULL_SIZE_EVERY => PingSize::Full,
-                _ => PingSize::Small,
+            let is_wanted = self.peer.wants_full_ping.swap(false, Ordering::Relaxed);
+            let size = if is_wanted || number == FULL_SIZE_EVERY {
+                PingSize::Full
+            } else {
+                PingSize::Small
             };
             tokio::select! {
                 biased;

@@ -23,8 +23,10 @@ imagePullSecrets: []
 nameOverride: ""
 # Replaces the prefix of the names of objects.
 fullnameOverride: ""
-# Labels for all objects of the chart, and for shard and function pods.
+# Labels for all objects of the chart, and for all that the operator and the gateways create, including pods and volume claims.
 commonLabels: {}
+# Annotations for the same objects.
+commonAnnotations: {}
 # For a parent chart with `condition: anabranch.enabled`. This chart ignores it.
 enabled: true
 
@@ -39,6 +41,28 @@ defaultResources:
   shard: {}
   # For the functions of pipes.
   function: {}
+  # For the sidecar of each function. Empty: requests of 10m and 16Mi, and a limit of 128Mi.
+  sidecar: {}
+
+# Scheduling of all pods, including shard and function pods. A field in the values or the manifest of a pod replaces the one here.
+defaultScheduling:
+  # Node selector of the pods.
+  nodeSelector: {}
+  # Tolerations of the pods.
+  tolerations: []
+  # Affinity rules of the pods.
+  affinity: {}
+  # Priority class of the pods.
+  priorityClassName: ""
+
+# The pods of the Job that upgrades the CRDs, and of `helm test`. They are scheduled like the operator.
+hooks:
+  # CPU and memory of each container. Empty: as operator.resources.
+  resources: {}
+  # Labels of the pods.
+  podLabels: {}
+  # Annotations of the pods. Turn off injected sidecars that would keep them running: {linkerd.io/inject: disabled}.
+  podAnnotations: {}
 
 rbac:
   # Let the roles admin and edit manage streams and pipes, and read and write records. Let the role view see the objects. It
@@ -47,9 +71,11 @@ rbac:
 
 crds:
   # Helm installs the files in crds/ once and never updates them. With upgrade: true, a Job updates the CRDs before each
-  # `helm upgrade`. It never deletes a CRD or replaces a newer one. Set it to false if another tool manages the CRDs (Argo CD
-  # and Flux can), or if you have no permission to change them.
+  # `helm upgrade`. It never deletes a CRD or replaces a newer one. Set it to false if you have no cluster-wide permissions. That
+  # also omits the roles for users and the admission policies, unless their own values are true.
   upgrade: true
+  # false: omit only that Job, because a tool such as Argo CD or Flux updates the CRDs. The admission policies stay.
+  hook: true
 
 # Accept every request, with any credentials. Only for a laptop: anyone who can reach the Service can read, write and delete
 # all streams.
@@ -209,9 +235,9 @@ worker:
   credentialsSecretName: ""
   # An existing ServiceAccount for the pods, for example one with a cloud role. The chart grants it the Role of workers.
   serviceAccountName: ""
-  # Admit a Pipe only if its author may use the streams and Secrets that it names. Without this ValidatingAdmissionPolicy, the
-  # permission to create a Pipe gives all of them. It is cluster-scoped, so auto follows crds.upgrade, but is off in
-  # `helm install` if the namespace has an owner. PRODUCTION: true.
+  # Admit a Pipe, a ShardPool or the podTemplate of a DataStream only if its author may use the streams, Secrets and pod settings
+  # in it. Without these ValidatingAdmissionPolicies, the permission to create a Pipe gives all of them. They are cluster-scoped,
+  # so auto follows crds.upgrade, but is off in `helm install` if the namespace has an owner. PRODUCTION: true.
   admissionPolicy: auto
   # CPU and memory of each pod. A pipe to S3 collects up to 64 MiB for each folder.
   resources:
@@ -291,8 +317,9 @@ internalTls:
 pool:
   # Create the pool.
   create: true
-  # Deny the deletion of any ShardPool of the namespace that streams use, with a ValidatingAdmissionPolicy. It needs cluster-wide
-  # permissions. null: as crds.upgrade, but off in `helm install` if the namespace has an owner.
+  # Deny the deletion of any ShardPool of the namespace that streams use, and guard the retention and the encryption of streams,
+  # with ValidatingAdmissionPolicies. They need cluster-wide permissions.
+  # null: as crds.upgrade, but off in `helm install` if the namespace has an owner.
   admissionPolicy: null
   # Name of the ShardPool.
   name: shared
@@ -414,6 +441,18 @@ prometheus:
   resources:
     requests: {cpu: 50m, memory: 128Mi}
     limits: {memory: 1536Mi}
+  # Node selector of that Prometheus.
+  nodeSelector: {}
+  # Tolerations of that Prometheus.
+  tolerations: []
+  # Affinity rules of that Prometheus.
+  affinity: {}
+  # Priority class of that Prometheus.
+  priorityClassName: ""
+  # Labels of that Prometheus.
+  podLabels: {}
+  # Annotations of that Prometheus.
+  podAnnotations: {}
 
 prometheusRules:
   # Recording rules and alerts. auto: create a PrometheusRule if the cluster has that kind. Or true or false.

@@ -107,16 +107,16 @@ def test_an_administrator_gets_the_cluster_wide_objects_beside_users_who_cannot_
     # The second installation finds the Roles that the first has left.
     for _ in range(2):
         assert "owner of its own" not in helm(kubectl, "install", "anabranch", CHART, "--namespace=team", "--skip-crds")
-        assert len(cluster_wide_objects(kubectl, "team")) == 6
+        assert len(cluster_wide_objects(kubectl, "team")) == 12
         helm(kubectl, "uninstall", "anabranch", "--namespace=team")
 
 
 def test_in_the_namespace_of_an_owner_an_administrator_gets_them_by_a_value_or_an_upgrade(kubectl):
     delegate(kubectl, "owned", "cluster-admin", None)
     helm(kubectl, "install", "anabranch", CHART, "--namespace=owned", "--set=worker.admissionPolicy=true")
-    assert [name.rpartition("-")[2] for name in cluster_wide_objects(kubectl, "owned")] == ["pipes", "pipes"]
+    assert [name.rpartition("-")[2] for name in cluster_wide_objects(kubectl, "owned")] == ["pipes", "pods"] * 2
     helm(kubectl, "upgrade", "anabranch", CHART, "--namespace=owned", "--reuse-values", "--no-hooks")
-    assert len(cluster_wide_objects(kubectl, "owned")) == 6
+    assert len(cluster_wide_objects(kubectl, "owned")) == 12
     helm(kubectl, "uninstall", "anabranch", "--namespace=owned")
 
 

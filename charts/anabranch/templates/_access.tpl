@@ -41,7 +41,7 @@
 {{- if $allows -}}true{{- end -}}
 {{- end -}}
 
-{{/* Whether the chart installs the admission policy for Pipes. It is cluster-scoped, like the Job that upgrades the CRDs. */}}
+{{/* Whether the chart installs the admission policies for Pipes and for the settings of shard pods. They are cluster-scoped, like the Job that upgrades the CRDs. */}}
 {{- define "anabranch.checksPipes" -}}
 {{- $wanted := dig "admissionPolicy" "auto" (.Values.worker | default dict) | toString -}}
 {{- if or (eq $wanted "true") (and (eq $wanted "auto") (include "anabranch.isClusterWide" .)) -}}true{{- end -}}

@@ -6,8 +6,7 @@ command: [anabranch]
 env:
   {{- include "anabranch.clientEnv" (list . "") | nindent 2 }}
 resources:
-  requests: {cpu: 10m, memory: 32Mi}
-  limits: {memory: 128Mi}
+  {{- include "anabranch.hookResources" . | nindent 2 }}
 securityContext:
   {{- include "anabranch.containerSecurity" . | nindent 2 }}
 {{- with include "anabranch.clientCaMount" . }}

@@ -26,6 +26,12 @@ pod-listen-address: {{ .Values.listenAddress | default "::" | quote }}
 {{- with .Values.commonLabels }}
 pod-labels: {{ toJson . | quote }}
 {{- end }}
+{{- with .Values.commonAnnotations }}
+pod-annotations: {{ toJson . | quote }}
+{{- end }}
+{{- with include "anabranch.scheduling" (list . dict) }}
+pod-scheduling: {{ fromYaml . | toJson | quote }}
+{{- end }}
 {{- range $pods, $resources := .Values.defaultResources }}
 {{- with $resources }}
 {{ $pods }}-resources: {{ toJson . | quote }}

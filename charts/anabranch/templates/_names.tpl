@@ -22,6 +22,24 @@
 {{- include "anabranch.fullname" . }}-credentials
 {{- end -}}
 
+{{/* Annotations and labels of an object: (list . "gateway"), or (list . "gateway" ANNOTATIONS). More labels can follow. */}}
+{{- define "anabranch.metadata" -}}
+{{- $own := slice . 2 | first | default dict -}}
+{{- with mergeOverwrite (dict) ((index . 0).Values.commonAnnotations | default dict) $own -}}
+annotations:
+  {{- toYaml . | nindent 2 }}
+{{ end -}}
+labels:
+  {{- include "anabranch.labels" . | nindent 2 }}
+{{- end -}}
+
+{{/* What the gateways add to the objects that they create, as JSON. Empty if there is nothing. */}}
+{{- define "anabranch.commonMetadata" -}}
+{{- if or .Values.commonLabels .Values.commonAnnotations -}}
+{{- dict "labels" (.Values.commonLabels | default dict) "annotations" (.Values.commonAnnotations | default dict) | toJson -}}
+{{- end -}}
+{{- end -}}
+
 {{/* Labels of an object: (list . "gateway"). "anabranch.selector" has the labels that never change. */}}
 {{- define "anabranch.labels" -}}
 {{- $top := index . 0 -}}

@@ -48,25 +48,39 @@ readinessProbe:
 
 {{/* Scheduling of a component: (list . .Values.gateway). */}}
 {{- define "anabranch.scheduling" -}}
+{{- $defaults := (index . 0).Values.defaultScheduling | default dict -}}
 {{- $found := dict -}}
 {{- range $field := list "nodeSelector" "tolerations" "affinity" "priorityClassName" -}}
-{{- with index (index $ 1) $field -}}
+{{- with index (index $ 1) $field | default (index $defaults $field) -}}
 {{- $_ := set $found $field . -}}
 {{- end -}}
 {{- end -}}
 {{- with $found }}{{ toYaml . }}{{ end -}}
 {{- end -}}
 
-{{/* Labels and annotations of a component's pods: (list . "gateway"). */}}
+{{/* Labels and annotations of a component's pods: (list . "gateway" .Values.gateway). */}}
 {{- define "anabranch.podMetadata" -}}
-{{- $own := index (index . 0).Values (index . 1) -}}
-{{- $isAzure := and (eq (index . 1) "operator") (eq (include "anabranch.objectStoreIdentity" (index . 0)) "az") -}}
+{{- $top := index . 0 -}}
+{{- $own := index . 2 | default dict -}}
+{{- $isAzure := and (eq (index . 1) "operator") (eq (include "anabranch.objectStoreIdentity" $top) "az") -}}
+{{- /* The Cluster Autoscaler removes no node on which a pod has an emptyDir on disk that the annotation does not list. */ -}}
+{{- $disposable := ternary (list "data") (list) (eq (index . 1) "prometheus") -}}
+{{- range $own.extraVolumes -}}
+{{- if hasKey . "emptyDir" }}{{ $disposable = append $disposable .name }}{{ end -}}
+{{- end -}}
+{{- $annotations := dict -}}
+{{- with $disposable }}{{ $_ := set $annotations "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes" (join "," .) }}{{ end -}}
 labels:
   {{- merge (ternary (dict "azure.workload.identity/use" "true") (dict) $isAzure) ($own.podLabels | default dict) (include "anabranch.podLabels" . | fromYaml) | toYaml | nindent 2 }}
-{{- with $own.podAnnotations }}
+{{- with mergeOverwrite $annotations ($top.Values.commonAnnotations | default dict) ($own.podAnnotations | default dict) }}
 annotations:
   {{- toYaml . | nindent 2 }}
 {{- end }}
+{{- end -}}
+
+{{/* Resources of the containers of hooks. Those of the operator already meet the quota of the namespace. */}}
+{{- define "anabranch.hookResources" -}}
+{{- (.Values.hooks).resources | default .Values.operator.resources | toYaml -}}
 {{- end -}}
 
 {{/* The items of a list as YAML, or nothing. */}}

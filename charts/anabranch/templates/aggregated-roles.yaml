@@ -7,8 +7,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ $name }}-view
-  labels:
-    {{- include "anabranch.labels" (list . "users") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "users") | nindent 2 }}
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
   - apiGroups: [anabranch.dev]
@@ -19,8 +18,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ $name }}-edit
-  labels:
-    {{- include "anabranch.labels" (list . "users") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "users") | nindent 2 }}
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
 rules:
   # Only the operator writes shards and statuses.

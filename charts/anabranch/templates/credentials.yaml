@@ -16,12 +16,9 @@ kind: Secret
 metadata:
   name: {{ include "anabranch.credentials" . }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "gateway") | nindent 4 }}
+  # Applications use the key, so it is kept when the release is uninstalled.
+  {{- include "anabranch.metadata" (list . "gateway" (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
     anabranch.dev/credentials: "true"
-  annotations:
-    # Applications use the key, so it is kept when the release is uninstalled.
-    helm.sh/resource-policy: keep
 type: Opaque
 stringData:
   {{- with $id }}

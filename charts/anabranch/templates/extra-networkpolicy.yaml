@@ -4,8 +4,7 @@ kind: NetworkPolicy
 metadata:
   name: {{ include "anabranch.fullname" . }}-extra
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "network") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "network") | nindent 2 }}
 spec:
   # Policies add up, so this one also extends those that the operator creates.
   podSelector:

@@ -5,8 +5,7 @@ kind: ConfigMap
 metadata:
   name: anabranch-installation
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "installation") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "installation") | nindent 2 }}
 data:
   operator-namespace: {{ include "anabranch.operatorNamespace" . }}
   {{- if not .Values.operator.enabled }}

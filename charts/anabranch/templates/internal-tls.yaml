@@ -5,11 +5,8 @@ kind: Secret
 metadata:
   name: {{ include "anabranch.internalTlsSecret" . }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "internal-tls") | nindent 4 }}
-  annotations:
-    # Shard pods mount it, and they outlive the release.
-    helm.sh/resource-policy: keep
+  # Shard pods mount it, and they outlive the release.
+  {{- include "anabranch.metadata" (list . "internal-tls" (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
 type: Opaque
 ---
 # Says whether pods accept plain text. It is not kept, so that an upgrade after a rollback does not start with an old answer.
@@ -18,6 +15,5 @@ kind: ConfigMap
 metadata:
   name: {{ include "anabranch.internalTlsSecret" . }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "internal-tls") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "internal-tls") | nindent 2 }}
 {{- end }}

@@ -19,13 +19,9 @@ kind: {{ $kind }}
 metadata:
   name: {{ $name }}-{{ $role }}
   namespace: {{ $.Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list $ "operator") | nindent 4 }}
-  {{- if eq $role "bucket-state" }}
-  annotations:
-    # An operator without objectStore must still see that a bucket has records.
-    helm.sh/resource-policy: keep
-  {{- end }}
+  {{- /* An operator without objectStore must still see that a bucket has records. */}}
+  {{- $kept := ternary (dict "helm.sh/resource-policy" "keep") (dict) (eq $role "bucket-state") }}
+  {{- include "anabranch.metadata" (list $ "operator" $kept) | nindent 2 }}
 {{- if eq $kind "Role" }}
 rules:
   {{- toYaml $rules | nindent 2 }}

@@ -10,13 +10,9 @@ kind: RoleBinding
 metadata:
   name: {{ $role }}-own-account
   namespace: {{ $.Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list $ $component) | nindent 4 }}
-  {{- if eq $component "shard" }}
-  annotations:
-    # Shard pods outlive the release.
-    helm.sh/resource-policy: keep
-  {{- end }}
+  {{- /* Shard pods outlive the release. */}}
+  {{- $kept := ternary (dict "helm.sh/resource-policy" "keep") (dict) (eq $component "shard") }}
+  {{- include "anabranch.metadata" (list $ $component $kept) | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role

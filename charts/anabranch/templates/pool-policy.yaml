@@ -6,8 +6,7 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
   name: {{ $name }}
-  labels:
-    {{- include "anabranch.labels" (list . "pool") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "pool") | nindent 2 }}
 spec:
   failurePolicy: Fail
   matchConstraints:
@@ -36,8 +35,7 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: {{ $name }}
-  labels:
-    {{- include "anabranch.labels" (list . "pool") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "pool") | nindent 2 }}
 spec:
   policyName: {{ $name }}
   validationActions: [Deny]

@@ -5,11 +5,8 @@ kind: ShardPool
 metadata:
   name: {{ .name }}
   namespace: {{ $.Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list $ "pool") | nindent 4 }}
-  annotations:
-    # Its pods store records, so it is kept when the release is uninstalled.
-    helm.sh/resource-policy: keep
+  # Its pods store records, so it is kept when the release is uninstalled.
+  {{- include "anabranch.metadata" (list $ "pool" (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
 spec:
   {{- if kindIs "invalid" .replicas }}
   minReplicas: {{ .minReplicas }}

@@ -1,31 +1,23 @@
 {{- /* Helm installs the files in crds/, but never upgrades them. This Job upgrades them with the definitions that are compiled into
        the new operator. They are not templates with the policy `keep`, because Helm could not install the ShardPool in the same
        release as its kind, and because a rollback would remove fields from stored objects. */ -}}
-{{- if .Values.crds.upgrade }}
+{{- if and .Values.crds.upgrade (ne (toString .Values.crds.hook) "false") }}
 {{- $name := printf "%s-upgrade-crds" (include "anabranch.fullname" .) -}}
 {{- $clusterName := printf "%s-%s" .Release.Namespace $name -}}
+{{- $beforeJob := dict "helm.sh/hook" "pre-upgrade" "helm.sh/hook-weight" "-10" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" -}}
+{{- $job := dict "helm.sh/hook" "pre-upgrade" "helm.sh/hook-weight" "-5" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" -}}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "upgrade-crds") | nindent 4 }}
-  annotations:
-    helm.sh/hook: pre-upgrade
-    helm.sh/hook-weight: "-10"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
+  {{- include "anabranch.metadata" (list . "upgrade-crds" $beforeJob) | nindent 2 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ $clusterName }}
-  labels:
-    {{- include "anabranch.labels" (list . "upgrade-crds") | nindent 4 }}
-  annotations:
-    helm.sh/hook: pre-upgrade
-    helm.sh/hook-weight: "-10"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
+  {{- include "anabranch.metadata" (list . "upgrade-crds" $beforeJob) | nindent 2 }}
 rules:
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
@@ -46,12 +38,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: {{ $clusterName }}
-  labels:
-    {{- include "anabranch.labels" (list . "upgrade-crds") | nindent 4 }}
-  annotations:
-    helm.sh/hook: pre-upgrade
-    helm.sh/hook-weight: "-10"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
+  {{- include "anabranch.metadata" (list . "upgrade-crds" $beforeJob) | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -66,20 +53,14 @@ kind: Job
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "upgrade-crds") | nindent 4 }}
-  annotations:
-    helm.sh/hook: pre-upgrade
-    helm.sh/hook-weight: "-5"
-    # A failed Job is kept for its log. The next upgrade removes it.
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  # A failed Job is kept for its log. The next upgrade removes it.
+  {{- include "anabranch.metadata" (list . "upgrade-crds" $job) | nindent 2 }}
 spec:
   backoffLimit: 3
   activeDeadlineSeconds: 120
   template:
     metadata:
-      labels:
-        {{- include "anabranch.podLabels" (list . "upgrade-crds") | nindent 8 }}
+      {{- include "anabranch.podMetadata" (list . "upgrade-crds" .Values.hooks) | nindent 6 }}
     spec:
       restartPolicy: Never
       serviceAccountName: {{ $name }}
@@ -99,8 +80,7 @@ spec:
           command: [anabranch-operator]
           args: [apply-crds]
           resources:
-            requests: {cpu: 10m, memory: 32Mi}
-            limits: {memory: 128Mi}
+            {{- include "anabranch.hookResources" . | nindent 12 }}
           securityContext:
             {{- include "anabranch.containerSecurity" . | nindent 12 }}
 {{- end }}

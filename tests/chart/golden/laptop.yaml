@@ -20,6 +20,9 @@ kind: ServiceAccount
 metadata:
   name: anabranch-operator
   namespace: kinesis
+  # Kept for the operator's last requests: see removal-rbac.yaml.
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -28,9 +31,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: operator
-  # Kept for the operator's last requests: see removal-rbac.yaml.
-  annotations:
-    helm.sh/resource-policy: keep
 ---
 # Source: anabranch/templates/shard/rbac.yaml
 apiVersion: v1
@@ -38,6 +38,8 @@ kind: ServiceAccount
 metadata:
   name: anabranch-shard
   namespace: kinesis
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -46,8 +48,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: shard
-  annotations:
-    helm.sh/resource-policy: keep
 ---
 # Source: anabranch/templates/worker/rbac.yaml
 apiVersion: v1
@@ -88,6 +88,9 @@ kind: Secret
 metadata:
   name: anabranch-internal-tls
   namespace: kinesis
+  # Shard pods mount it, and they outlive the release.
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -96,9 +99,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: internal-tls
-  annotations:
-    # Shard pods mount it, and they outlive the release.
-    helm.sh/resource-policy: keep
 type: Opaque
 ---
 # Source: anabranch/templates/installation.yaml
@@ -383,6 +383,7 @@ data:
             expr: |
               sum by (cluster, namespace, pipe) (increase(anabranch_pipe_records_given_up_total[15m])) > 0
               or sum by (cluster, namespace, pipe) (anabranch_pipe_records_given_up_total unless anabranch_pipe_records_given_up_total offset 15m) > 0
+              or max by (cluster, namespace, pipe) (anabranch_pipe_dead_letters) > 0
             labels: {severity: warning}
             annotations:
               summary: 'Pipe {{ $labels.pipe }} has dead-lettered or discarded records'
@@ -759,10 +760,10 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [get, list, watch, create, patch, update, delete]
-  # Expansion of volumes. The operator deletes a claim only after a move has emptied its volume.
+  # Expansion and labels of volumes. The operator deletes a claim only after a move has emptied its volume.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [get, list, watch, patch, delete]
+    verbs: [get, list, watch, create, patch, delete]
   # Nodes and zones of shard pods, lost pods, rollouts, and pods of functions that crash.
   - apiGroups: [""]
     resources: [pods]
@@ -829,6 +830,8 @@ kind: Role
 metadata:
   name: anabranch-operator-removal
   namespace: kinesis
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -837,8 +840,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: operator
-  annotations:
-    helm.sh/resource-policy: keep
 rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams]
@@ -862,6 +863,8 @@ kind: Role
 metadata:
   name: anabranch-shard
   namespace: kinesis
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -870,8 +873,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: shard
-  annotations:
-    helm.sh/resource-policy: keep
 rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams, shards, reshards, streamconsumers]
@@ -1005,6 +1006,8 @@ kind: RoleBinding
 metadata:
   name: anabranch-operator-removal
   namespace: kinesis
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -1013,8 +1016,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: operator
-  annotations:
-    helm.sh/resource-policy: keep
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1030,6 +1031,8 @@ kind: RoleBinding
 metadata:
   name: anabranch-shard
   namespace: kinesis
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -1038,8 +1041,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: shard
-  annotations:
-    helm.sh/resource-policy: keep
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1268,6 +1269,7 @@ spec:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: anabranch
@@ -1276,6 +1278,7 @@ spec:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: anabranch
@@ -1489,12 +1492,13 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/part-of: anabranch
-        app.kubernetes.io/name: anabranch
-        app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: prometheus
+        app.kubernetes.io/instance: anabranch
+        app.kubernetes.io/name: anabranch
+        app.kubernetes.io/part-of: anabranch
       annotations:
-        checksum/config: ae33eaf351b14ac060d59c00de72d48574c080f72465a185c0c7ed8b1e4c6f8f
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data
+        checksum/config: 96e2e55c0a11ad6155f4f44173f027c947d9ae2005ac7de7e087e6a11593bfd3
     spec:
       automountServiceAccountToken: false
       securityContext:
@@ -1673,6 +1677,9 @@ kind: ShardPool
 metadata:
   name: shared
   namespace: kinesis
+  # Its pods store records, so it is kept when the release is uninstalled.
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -1681,9 +1688,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: pool
-  annotations:
-    # Its pods store records, so it is kept when the release is uninstalled.
-    helm.sh/resource-policy: keep
 spec:
   minReplicas: 1
   maxReplicas: 10

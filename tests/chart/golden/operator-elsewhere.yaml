@@ -109,6 +109,8 @@ metadata:
     app.kubernetes.io/component: gateway
 spec:
   maxUnavailable: 1
+  # Otherwise pods that are not ready would block the drain of their nodes.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       app.kubernetes.io/name: anabranch
@@ -136,6 +138,8 @@ kind: ServiceAccount
 metadata:
   name: anabranch-shard
   namespace: kinesis
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -144,8 +148,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: shard
-  annotations:
-    helm.sh/resource-policy: keep
 ---
 # Source: anabranch/templates/gateway/token-key.yaml
 apiVersion: v1
@@ -354,6 +356,7 @@ data:
             expr: |
               sum by (cluster, namespace, pipe) (increase(anabranch_pipe_records_given_up_total[15m])) > 0
               or sum by (cluster, namespace, pipe) (anabranch_pipe_records_given_up_total unless anabranch_pipe_records_given_up_total offset 15m) > 0
+              or max by (cluster, namespace, pipe) (anabranch_pipe_dead_letters) > 0
             labels: {severity: warning}
             annotations:
               summary: 'Pipe {{ $labels.pipe }} has dead-lettered or discarded records'
@@ -713,10 +716,10 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [get, list, watch, create, patch, update, delete]
-  # Expansion of volumes. The operator deletes a claim only after a move has emptied its volume.
+  # Expansion and labels of volumes. The operator deletes a claim only after a move has emptied its volume.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [get, list, watch, patch, delete]
+    verbs: [get, list, watch, create, patch, delete]
   # Nodes and zones of shard pods, lost pods, rollouts, and pods of functions that crash.
   - apiGroups: [""]
     resources: [pods]
@@ -778,6 +781,8 @@ kind: Role
 metadata:
   name: anabranch-operator-removal
   namespace: kinesis
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -786,8 +791,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: operator
-  annotations:
-    helm.sh/resource-policy: keep
 rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams]
@@ -808,6 +811,8 @@ kind: Role
 metadata:
   name: anabranch-shard
   namespace: kinesis
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -816,8 +821,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: shard
-  annotations:
-    helm.sh/resource-policy: keep
 rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams, shards, reshards, streamconsumers]
@@ -925,6 +928,8 @@ kind: RoleBinding
 metadata:
   name: anabranch-operator-removal
   namespace: kinesis
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -933,8 +938,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: operator
-  annotations:
-    helm.sh/resource-policy: keep
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -950,6 +953,8 @@ kind: RoleBinding
 metadata:
   name: anabranch-shard
   namespace: kinesis
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -958,8 +963,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: shard
-  annotations:
-    helm.sh/resource-policy: keep
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -1115,6 +1118,7 @@ spec:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: anabranch
@@ -1123,6 +1127,7 @@ spec:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: anabranch
@@ -1229,12 +1234,13 @@ spec:
   template:
     metadata:
       labels:
-        app.kubernetes.io/part-of: anabranch
-        app.kubernetes.io/name: anabranch
-        app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: prometheus
+        app.kubernetes.io/instance: anabranch
+        app.kubernetes.io/name: anabranch
+        app.kubernetes.io/part-of: anabranch
       annotations:
-        checksum/config: ae33eaf351b14ac060d59c00de72d48574c080f72465a185c0c7ed8b1e4c6f8f
+        cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes: data
+        checksum/config: 96e2e55c0a11ad6155f4f44173f027c947d9ae2005ac7de7e087e6a11593bfd3
     spec:
       automountServiceAccountToken: false
       imagePullSecrets:
@@ -1339,6 +1345,9 @@ kind: ShardPool
 metadata:
   name: shared
   namespace: kinesis
+  # Its pods store records, so it is kept when the release is uninstalled.
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -1347,9 +1356,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: pool
-  annotations:
-    # Its pods store records, so it is kept when the release is uninstalled.
-    helm.sh/resource-policy: keep
 spec:
   minReplicas: 1
   maxReplicas: 10

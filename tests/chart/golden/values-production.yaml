@@ -162,6 +162,8 @@ metadata:
     app.kubernetes.io/component: gateway
 spec:
   maxUnavailable: 1
+  # Otherwise pods that are not ready would block the drain of their nodes.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       app.kubernetes.io/name: anabranch
@@ -184,6 +186,8 @@ metadata:
     app.kubernetes.io/component: operator
 spec:
   maxUnavailable: 1
+  # Otherwise pods that are not ready would block the drain of their nodes.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       app.kubernetes.io/name: anabranch
@@ -211,6 +215,9 @@ kind: ServiceAccount
 metadata:
   name: anabranch-operator
   namespace: kinesis
+  # Kept for the operator's last requests: see removal-rbac.yaml.
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -219,9 +226,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: operator
-  # Kept for the operator's last requests: see removal-rbac.yaml.
-  annotations:
-    helm.sh/resource-policy: keep
 ---
 # Source: anabranch/templates/shard/rbac.yaml
 apiVersion: v1
@@ -229,6 +233,8 @@ kind: ServiceAccount
 metadata:
   name: anabranch-shard
   namespace: kinesis
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -237,8 +243,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: shard
-  annotations:
-    helm.sh/resource-policy: keep
 ---
 # Source: anabranch/templates/worker/rbac.yaml
 apiVersion: v1
@@ -261,6 +265,9 @@ kind: Secret
 metadata:
   name: anabranch-credentials
   namespace: kinesis
+  # Applications use the key, so it is kept when the release is uninstalled.
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -270,9 +277,6 @@ metadata:
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: gateway
     anabranch.dev/credentials: "true"
-  annotations:
-    # Applications use the key, so it is kept when the release is uninstalled.
-    helm.sh/resource-policy: keep
 type: Opaque
 stringData:
   userName: administrator
@@ -299,6 +303,9 @@ kind: Secret
 metadata:
   name: anabranch-internal-tls
   namespace: kinesis
+  # Shard pods mount it, and they outlive the release.
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -307,9 +314,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: internal-tls
-  annotations:
-    # Shard pods mount it, and they outlive the release.
-    helm.sh/resource-policy: keep
 type: Opaque
 ---
 # Source: anabranch/templates/installation.yaml
@@ -522,10 +526,10 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [get, list, watch, create, patch, update, delete]
-  # Expansion of volumes. The operator deletes a claim only after a move has emptied its volume.
+  # Expansion and labels of volumes. The operator deletes a claim only after a move has emptied its volume.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [get, list, watch, patch, delete]
+    verbs: [get, list, watch, create, patch, delete]
   # Nodes and zones of shard pods, lost pods, rollouts, and pods of functions that crash.
   - apiGroups: [""]
     resources: [pods]
@@ -592,6 +596,8 @@ kind: Role
 metadata:
   name: anabranch-operator-removal
   namespace: kinesis
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -600,8 +606,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: operator
-  annotations:
-    helm.sh/resource-policy: keep
 rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams]
@@ -625,6 +629,8 @@ kind: Role
 metadata:
   name: anabranch-shard
   namespace: kinesis
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -633,8 +639,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: shard
-  annotations:
-    helm.sh/resource-policy: keep
 rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams, shards, reshards, streamconsumers]
@@ -773,6 +777,8 @@ kind: RoleBinding
 metadata:
   name: anabranch-operator-removal
   namespace: kinesis
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -781,8 +787,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: operator
-  annotations:
-    helm.sh/resource-policy: keep
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -798,6 +802,8 @@ kind: RoleBinding
 metadata:
   name: anabranch-shard
   namespace: kinesis
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -806,8 +812,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: shard
-  annotations:
-    helm.sh/resource-policy: keep
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -915,6 +919,7 @@ spec:
         - maxSkew: 1
           topologyKey: topology.kubernetes.io/zone
           whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: anabranch
@@ -923,6 +928,7 @@ spec:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash]
           labelSelector:
             matchLabels:
               app.kubernetes.io/name: anabranch
@@ -1259,6 +1265,9 @@ kind: ShardPool
 metadata:
   name: shared
   namespace: kinesis
+  # Its pods store records, so it is kept when the release is uninstalled.
+  annotations:
+    helm.sh/resource-policy: keep
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -1267,9 +1276,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: pool
-  annotations:
-    # Its pods store records, so it is kept when the release is uninstalled.
-    helm.sh/resource-policy: keep
 spec:
   minReplicas: 3
   maxReplicas: 10
@@ -1322,6 +1328,312 @@ spec:
       message: >-
         streams use this ShardPool, and its pods would stop: delete the DataStreams first, or annotate the pool with
         anabranch.dev/allow-deletion=true
+---
+# Source: anabranch/templates/records-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: kinesis-anabranch-records-deny
+  labels:
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: pool
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [anabranch.dev]
+        apiVersions: ["*"]
+        resources: [datastreams]
+        operations: [UPDATE]
+  matchConditions:
+    - name: has-started
+      expression: oldObject.?status.?streamUid.hasValue()
+  variables:
+    - name: retentions
+      expression: >-
+        [dyn(oldObject), dyn(object)].map(stream, string(stream.spec.?retention.orValue('24h')).replace(' ', '').replace('min', 'm'))
+        .map(text, (text.contains('d') ? text : '0d' + text).split('d'))
+        .map(parts, int(parts[0]) * 24 + duration(parts[1] + '0s').getHours())
+    - name: oldHours
+      expression: variables.retentions[0]
+    - name: hours
+      expression: variables.retentions[1]
+    - name: manager
+      expression: request.options.?fieldManager.orValue('')
+    # What the same tool has applied before, on the server or on the client.
+    - name: applied
+      expression: >-
+        dyn(oldObject.metadata).?managedFields.orValue([]).filter(entry, entry.?manager.orValue('') == variables.manager
+        && (entry.operation == 'Apply' || entry.?fieldsV1[?'f:metadata'][?'f:annotations'][?'f:kubectl.kubernetes.io/last-applied-configuration'].hasValue()))
+  validations:
+    # A tool may shorten only a retention that its last manifest has stated.
+    - expression: >-
+        variables.hours >= variables.oldHours || size(variables.applied) == 0
+        || variables.applied.exists(entry, entry.?fieldsV1[?'f:spec'][?'f:retention'].hasValue())
+        || dyn(oldObject.metadata).?annotations[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('')
+        .contains('"retention":"' + oldObject.spec.retention + '"')
+      messageExpression: >-
+        'the retention was extended outside of this manifest, which would delete the records that are older than '
+        + string(variables.hours) + ' hours: write retention: ' + oldObject.spec.retention + ', and lower it in a later change'
+    # Helm 3 applies with a plain patch. Only a client-side apply can state `encryption: null`.
+    - expression: >-
+        has(object.spec.encryption) || !has(oldObject.spec.encryption)
+        || (size(variables.applied) == 0 && variables.manager != 'helm')
+        || dyn(object.metadata).?annotations[?'kubectl.kubernetes.io/last-applied-configuration'].orValue('').contains('"encryption":null')
+      message: "spec.encryption is missing, but the stream is encrypted: write its key, or call StopStreamEncryption first"
+---
+# Source: anabranch/templates/records-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: kinesis-anabranch-records-warn
+  labels:
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: pool
+spec:
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [anabranch.dev]
+        apiVersions: ["*"]
+        resources: [datastreams]
+        operations: [UPDATE]
+      - apiGroups: [anabranch.dev]
+        apiVersions: ["*"]
+        resources: [datastreams, queues, pipes]
+        operations: [DELETE]
+  variables:
+    - name: retentions
+      expression: >-
+        [dyn(oldObject), dyn(object)].map(stream, string(stream.spec.?retention.orValue('24h')).replace(' ', '').replace('min', 'm'))
+        .map(text, (text.contains('d') ? text : '0d' + text).split('d'))
+        .map(parts, int(parts[0]) * 24 + duration(parts[1] + '0s').getHours())
+    - name: oldHours
+      expression: variables.retentions[0]
+    - name: hours
+      expression: variables.retentions[1]
+    - name: deleted
+      expression: "request.operation == 'DELETE' ? request.kind.kind : ''"
+    - name: old
+      expression: dyn(oldObject)
+    - name: new
+      expression: dyn(object)
+  validations:
+    - expression: variables.deleted != '' || variables.hours >= variables.oldHours
+      messageExpression: >-
+        'the retention falls from ' + string(variables.oldHours) + 'h to ' + string(variables.hours)
+        + 'h, which deletes the records that are older than ' + string(variables.hours) + ' hours'
+    - expression: variables.deleted != '' || variables.new.spec.replication.factor >= variables.old.spec.replication.factor
+      messageExpression: >-
+        'the replication factor falls from ' + string(variables.old.spec.replication.factor) + ' to '
+        + string(variables.new.spec.replication.factor)
+    - expression: variables.deleted != '' || variables.new.spec.durability in [dyn('Fsync'), variables.old.spec.durability]
+      message: with durability Memory, a power loss can delete the records of the last 200 ms
+    - expression: variables.deleted != '' || has(variables.new.spec.encryption) || !has(variables.old.spec.encryption)
+      message: new records are stored unencrypted
+    - expression: variables.deleted != '' || has(variables.new.spec.resourcePolicy) || !has(variables.old.spec.resourcePolicy)
+      message: the resource policy is removed, with all that it allows and denies
+    - expression: variables.deleted != '' || variables.new.spec.deletionPolicy in [dyn('Retain'), variables.old.spec.deletionPolicy]
+      message: with deletionPolicy Delete, deleting or pruning this object deletes all its records
+    - expression: variables.deleted != 'DataStream' || variables.old.?status.?protection.?deletionPolicy.orValue('') != 'Delete'
+      message: the deletionPolicy is Delete, so all records of the stream are deleted
+    - expression: variables.deleted != 'Queue'
+      messageExpression: >-
+        'the queue loses its position and its dead letters (visible: ' + string(variables.old.?status.?visible.orValue('unknown'))
+        + ', dead: ' + string(variables.old.?status.?dead.orValue('unknown')) + '). The records stay in the stream'
+    - expression: variables.deleted != 'Pipe'
+      messageExpression: >-
+        'the pipe loses its position (lag: ' + string(variables.old.?status.?lag.orValue('unknown')) + '). The records stay in the stream'
+---
+# Source: anabranch/templates/shard/admission-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: kinesis-anabranch-shard-pods
+  labels:
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: shard
+spec:
+  failurePolicy: Fail
+  # With all defaults, so that the stored object does not differ.
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector:
+      matchLabels: {kubernetes.io/metadata.name: "kinesis"}
+    objectSelector: {}
+    resourceRules:
+      - {apiGroups: [anabranch.dev], apiVersions: ["*"], resources: [datastreams, shardpools], operations: [CREATE, UPDATE], scope: Namespaced}
+  matchConditions:
+    # The operator and whoever installs the chart may create StatefulSets, and thus any pod.
+    - name: configures-pods-but-may-not-create-them
+      expression: >-
+        (request.resource.resource == 'shardpools' || dyn(object).?spec.?podTemplate.hasValue())
+        && !authorizer.group('apps').resource('statefulsets').namespace(request.namespace).check('create').allowed()
+        && !authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()
+  variables:
+    - name: pod
+      expression: >-
+        object == null ? dyn({})
+        : request.resource.resource == 'shardpools' ? dyn(object).?spec.orValue({}) : dyn(object).?spec.?podTemplate.orValue({})
+    - name: stored
+      expression: >-
+        oldObject == null ? dyn({})
+        : request.resource.resource == 'shardpools' ? dyn(oldObject).?spec.orValue({}) : dyn(oldObject).?spec.?podTemplate.orValue({})
+    - name: changed
+      expression: >-
+        variables.pod.filter(field, !(field in variables.stored && variables.pod[field] == variables.stored[field])).map(field, string(field))
+    # Fields that are added later need the permission too.
+    - name: podFields
+      expression: >-
+        variables.changed.filter(field, !(field in ['replicas', 'minReplicas', 'maxReplicas', 'disruptionBudget', 'storage', 'resources',
+        'shardsPerPod', 'topologySpread', 'onePodPerNode', 'requiredZones', 'serviceAccountName', 'imagePullSecrets', 'volumes',
+        'volumeMounts', 'nodeSelector', 'affinity']))
+    - name: volumes
+      expression: variables.pod.?volumes.orValue([]).filter(it, !(it in variables.stored.?volumes.orValue([])))
+    - name: imagePullSecrets
+      expression: variables.pod.?imagePullSecrets.orValue([]).filter(it, !(it in variables.stored.?imagePullSecrets.orValue([])))
+    - name: secrets
+      expression: >-
+        variables.volumes.map(it, string(it.?secret.secretName.orValue(''))) + variables.imagePullSecrets.map(it, string(it.name))
+    - name: configMaps
+      expression: variables.volumes.map(it, string(it.?configMap.name.orValue('')))
+    # The Secrets include the access keys, so this permission gives all streams too.
+    - name: readsAllSecrets
+      expression: authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
+    - name: readsAllConfigMaps
+      expression: authorizer.group('').resource('configmaps').namespace(request.namespace).check('get').allowed()
+    # Pairs of a resource and a name. Each further list lacks the first pair of the one before. Messages use them,
+    # and have no authorizer.
+    - name: unchecked0
+      expression: >-
+        variables.secrets.filter(name, name != '').map(name, ['secrets', string(name)])
+        + variables.configMaps.filter(name, name != '').map(name, ['configmaps', string(name)])
+    - {name: unchecked1, expression: "variables.unchecked0.filter(it, it != variables.unchecked0[0])"}
+    - {name: unchecked2, expression: "variables.unchecked1.filter(it, it != variables.unchecked1[0])"}
+    - {name: unchecked3, expression: "variables.unchecked2.filter(it, it != variables.unchecked2[0])"}
+    - {name: unchecked4, expression: "variables.unchecked3.filter(it, it != variables.unchecked3[0])"}
+    - {name: unchecked5, expression: "variables.unchecked4.filter(it, it != variables.unchecked4[0])"}
+    - {name: unchecked6, expression: "variables.unchecked5.filter(it, it != variables.unchecked5[0])"}
+    - {name: unchecked7, expression: "variables.unchecked6.filter(it, it != variables.unchecked6[0])"}
+    - {name: unchecked8, expression: "variables.unchecked7.filter(it, it != variables.unchecked7[0])"}
+    - {name: unchecked9, expression: "variables.unchecked8.filter(it, it != variables.unchecked8[0])"}
+    - {name: unchecked10, expression: "variables.unchecked9.filter(it, it != variables.unchecked9[0])"}
+    - {name: unchecked11, expression: "variables.unchecked10.filter(it, it != variables.unchecked10[0])"}
+    - {name: unchecked12, expression: "variables.unchecked11.filter(it, it != variables.unchecked11[0])"}
+    - {name: unchecked13, expression: "variables.unchecked12.filter(it, it != variables.unchecked12[0])"}
+    - {name: unchecked14, expression: "variables.unchecked13.filter(it, it != variables.unchecked13[0])"}
+    - {name: unchecked15, expression: "variables.unchecked14.filter(it, it != variables.unchecked14[0])"}
+    - {name: unchecked16, expression: "variables.unchecked15.filter(it, it != variables.unchecked15[0])"}
+  validations:
+    - reason: Forbidden
+      expression: size(variables.podFields) == 0
+      messageExpression: >-
+        'the manifest sets ' + string(variables.podFields[0]) + ' of shard pods: you need `create` on pods'
+    - reason: Forbidden
+      expression: >-
+        !('serviceAccountName' in variables.changed)
+        || authorizer.group('').resource('serviceaccounts').subresource('token').namespace(request.namespace).name(variables.pod.serviceAccountName).check('create').allowed()
+      messageExpression: >-
+        'the shard pods run as ' + string(variables.pod.serviceAccountName) + ': you need `create` on serviceaccounts/token with this name, or on pods'
+    - reason: Forbidden
+      expression: >-
+        variables.unchecked16.all(it, it[0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+      message: "the manifest uses more than 16 Secrets and ConfigMaps: you need `get` on all of them in the namespace"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked0) == 0 || (variables.unchecked0[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked0[0][0]).namespace(request.namespace).name(variables.unchecked0[0][1]).check('get').allowed()
+      messageExpression: "'the manifest uses ' + variables.unchecked0[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked1) == 0 || (variables.unchecked1[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked1[0][0]).namespace(request.namespace).name(variables.unchecked1[0][1]).check('get').allowed()
+      messageExpression: "'the manifest uses ' + variables.unchecked1[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked2) == 0 || (variables.unchecked2[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked2[0][0]).namespace(request.namespace).name(variables.unchecked2[0][1]).check('get').allowed()
+      messageExpression: "'the manifest uses ' + variables.unchecked2[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked3) == 0 || (variables.unchecked3[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked3[0][0]).namespace(request.namespace).name(variables.unchecked3[0][1]).check('get').allowed()
+      messageExpression: "'the manifest uses ' + variables.unchecked3[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked4) == 0 || (variables.unchecked4[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked4[0][0]).namespace(request.namespace).name(variables.unchecked4[0][1]).check('get').allowed()
+      messageExpression: "'the manifest uses ' + variables.unchecked4[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked5) == 0 || (variables.unchecked5[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked5[0][0]).namespace(request.namespace).name(variables.unchecked5[0][1]).check('get').allowed()
+      messageExpression: "'the manifest uses ' + variables.unchecked5[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked6) == 0 || (variables.unchecked6[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked6[0][0]).namespace(request.namespace).name(variables.unchecked6[0][1]).check('get').allowed()
+      messageExpression: "'the manifest uses ' + variables.unchecked6[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked7) == 0 || (variables.unchecked7[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked7[0][0]).namespace(request.namespace).name(variables.unchecked7[0][1]).check('get').allowed()
+      messageExpression: "'the manifest uses ' + variables.unchecked7[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked8) == 0 || (variables.unchecked8[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked8[0][0]).namespace(request.namespace).name(variables.unchecked8[0][1]).check('get').allowed()
+      messageExpression: "'the manifest uses ' + variables.unchecked8[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked9) == 0 || (variables.unchecked9[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked9[0][0]).namespace(request.namespace).name(variables.unchecked9[0][1]).check('get').allowed()
+      messageExpression: "'the manifest uses ' + variables.unchecked9[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked10) == 0 || (variables.unchecked10[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked10[0][0]).namespace(request.namespace).name(variables.unchecked10[0][1]).check('get').allowed()
+      messageExpression: "'the manifest uses ' + variables.unchecked10[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked11) == 0 || (variables.unchecked11[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked11[0][0]).namespace(request.namespace).name(variables.unchecked11[0][1]).check('get').allowed()
+      messageExpression: "'the manifest uses ' + variables.unchecked11[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked12) == 0 || (variables.unchecked12[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked12[0][0]).namespace(request.namespace).name(variables.unchecked12[0][1]).check('get').allowed()
+      messageExpression: "'the manifest uses ' + variables.unchecked12[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked13) == 0 || (variables.unchecked13[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked13[0][0]).namespace(request.namespace).name(variables.unchecked13[0][1]).check('get').allowed()
+      messageExpression: "'the manifest uses ' + variables.unchecked13[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked14) == 0 || (variables.unchecked14[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked14[0][0]).namespace(request.namespace).name(variables.unchecked14[0][1]).check('get').allowed()
+      messageExpression: "'the manifest uses ' + variables.unchecked14[0].join('/') + ': you need `get` on it'"
+    - reason: Forbidden
+      expression: >-
+        size(variables.unchecked15) == 0 || (variables.unchecked15[0][0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
+        || authorizer.group('').resource(variables.unchecked15[0][0]).namespace(request.namespace).name(variables.unchecked15[0][1]).check('get').allowed()
+      messageExpression: "'the manifest uses ' + variables.unchecked15[0].join('/') + ': you need `get` on it'"
 ---
 # Source: anabranch/templates/worker/admission-policy.yaml
 apiVersion: admissionregistration.k8s.io/v1
@@ -1403,11 +1715,6 @@ spec:
         variables.env.map(it, string(it.?valueFrom.configMapKeyRef.name.orValue('')))
         + variables.envFrom.map(it, string(it.?configMapRef.name.orValue('')))
         + variables.volumes.map(it, string(it.?configMap.name.orValue('')))
-    # The Secrets include the access keys, so this permission gives all streams too.
-    - name: readsAllSecrets
-      expression: authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
-    - name: readsAllConfigMaps
-      expression: authorizer.group('').resource('configmaps').namespace(request.namespace).check('get').allowed()
     - name: createsPods
       expression: authorizer.group('').resource('pods').namespace(request.namespace).check('create').allowed()
     # Fields that are added later need the permission too.
@@ -1415,6 +1722,11 @@ spec:
       expression: >-
         variables.pod.filter(field,
         !(field in ['serviceAccountName', 'imagePullSecrets', 'volumes', 'volumeMounts', 'nodeSelector', 'affinity'])).map(field, string(field))
+    # The Secrets include the access keys, so this permission gives all streams too.
+    - name: readsAllSecrets
+      expression: authorizer.group('').resource('secrets').namespace(request.namespace).check('get').allowed()
+    - name: readsAllConfigMaps
+      expression: authorizer.group('').resource('configmaps').namespace(request.namespace).check('get').allowed()
     # Pairs of a resource and a name. Each further list lacks the first pair of the one before. Messages use them,
     # and have no authorizer.
     - name: unchecked0
@@ -1582,6 +1894,65 @@ spec:
       matchLabels:
         kubernetes.io/metadata.name: "kinesis"
 ---
+# Source: anabranch/templates/records-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: kinesis-anabranch-records-deny
+  labels:
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: pool
+spec:
+  policyName: kinesis-anabranch-records-deny
+  validationActions: [Deny]
+  matchResources:
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: "kinesis"
+---
+# Source: anabranch/templates/records-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: kinesis-anabranch-records-warn
+  labels:
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: pool
+spec:
+  policyName: kinesis-anabranch-records-warn
+  validationActions: [Warn]
+  matchResources:
+    namespaceSelector:
+      matchLabels:
+        kubernetes.io/metadata.name: "kinesis"
+---
+# Source: anabranch/templates/shard/admission-policy.yaml
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: kinesis-anabranch-shard-pods
+  labels:
+    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: "0.5.0"
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/component: shard
+spec:
+  policyName: kinesis-anabranch-shard-pods
+  validationActions: [Deny]
+---
 # Source: anabranch/templates/worker/admission-policy.yaml
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -1605,6 +1976,10 @@ kind: ServiceAccount
 metadata:
   name: anabranch-upgrade-crds
   namespace: kinesis
+  annotations:
+    helm.sh/hook: pre-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
+    helm.sh/hook-weight: "-10"
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -1613,16 +1988,16 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: upgrade-crds
-  annotations:
-    helm.sh/hook: pre-upgrade
-    helm.sh/hook-weight: "-10"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
 ---
 # Source: anabranch/templates/upgrade-crds.yaml
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: kinesis-anabranch-upgrade-crds
+  annotations:
+    helm.sh/hook: pre-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
+    helm.sh/hook-weight: "-10"
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -1631,10 +2006,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: upgrade-crds
-  annotations:
-    helm.sh/hook: pre-upgrade
-    helm.sh/hook-weight: "-10"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
 rules:
   - apiGroups: [apiextensions.k8s.io]
     resources: [customresourcedefinitions]
@@ -1656,6 +2027,10 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: kinesis-anabranch-upgrade-crds
+  annotations:
+    helm.sh/hook: pre-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
+    helm.sh/hook-weight: "-10"
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -1664,10 +2039,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: upgrade-crds
-  annotations:
-    helm.sh/hook: pre-upgrade
-    helm.sh/hook-weight: "-10"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -1683,17 +2054,17 @@ kind: Pod
 metadata:
   name: anabranch-test
   namespace: kinesis
-  labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
-    app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/part-of: anabranch
-    app.kubernetes.io/name: anabranch
-    app.kubernetes.io/instance: anabranch
-    app.kubernetes.io/component: test
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  labels:
+    app.kubernetes.io/component: test
+    app.kubernetes.io/instance: anabranch
+    app.kubernetes.io/managed-by: Helm
+    app.kubernetes.io/name: anabranch
+    app.kubernetes.io/part-of: anabranch
+    app.kubernetes.io/version: 0.5.0
+    helm.sh/chart: anabranch-0.5.0
 spec:
   # Puts fail until the stream is active, and are retried until the deadline.
   restartPolicy: OnFailure
@@ -1725,8 +2096,11 @@ spec:
         - name: AWS_SECRET_ACCESS_KEY
           valueFrom: {secretKeyRef: {name: anabranch-credentials, key: secretAccessKey, optional: true}}
       resources:
-        requests: {cpu: 10m, memory: 32Mi}
-        limits: {memory: 128Mi}
+        limits:
+          memory: 768Mi
+        requests:
+          cpu: 10m
+          memory: 64Mi
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
@@ -1750,8 +2124,11 @@ spec:
         - name: AWS_SECRET_ACCESS_KEY
           valueFrom: {secretKeyRef: {name: anabranch-credentials, key: secretAccessKey, optional: true}}
       resources:
-        requests: {cpu: 10m, memory: 32Mi}
-        limits: {memory: 128Mi}
+        limits:
+          memory: 768Mi
+        requests:
+          cpu: 10m
+          memory: 64Mi
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
@@ -1767,6 +2144,11 @@ kind: Job
 metadata:
   name: anabranch-upgrade-crds
   namespace: kinesis
+  # A failed Job is kept for its log. The next upgrade removes it.
+  annotations:
+    helm.sh/hook: pre-upgrade
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-weight: "-5"
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -1775,21 +2157,16 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: upgrade-crds
-  annotations:
-    helm.sh/hook: pre-upgrade
-    helm.sh/hook-weight: "-5"
-    # A failed Job is kept for its log. The next upgrade removes it.
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 3
   activeDeadlineSeconds: 120
   template:
     metadata:
       labels:
-        app.kubernetes.io/part-of: anabranch
-        app.kubernetes.io/name: anabranch
-        app.kubernetes.io/instance: anabranch
         app.kubernetes.io/component: upgrade-crds
+        app.kubernetes.io/instance: anabranch
+        app.kubernetes.io/name: anabranch
+        app.kubernetes.io/part-of: anabranch
     spec:
       restartPolicy: Never
       serviceAccountName: anabranch-upgrade-crds
@@ -1807,8 +2184,11 @@ spec:
           command: [anabranch-operator]
           args: [apply-crds]
           resources:
-            requests: {cpu: 10m, memory: 32Mi}
-            limits: {memory: 128Mi}
+            limits:
+              memory: 768Mi
+            requests:
+              cpu: 10m
+              memory: 64Mi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -1821,6 +2201,10 @@ kind: DataStream
 metadata:
   name: anabranch-test
   namespace: kinesis
+  annotations:
+    helm.sh/hook: test
+    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+    helm.sh/hook-weight: "-5"
   labels:
     helm.sh/chart: anabranch-0.5.0
     app.kubernetes.io/version: "0.5.0"
@@ -1829,10 +2213,6 @@ metadata:
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/instance: anabranch
     app.kubernetes.io/component: test
-  annotations:
-    helm.sh/hook: test
-    helm.sh/hook-weight: "-5"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   shards: 1
   replication: {factor: 1}

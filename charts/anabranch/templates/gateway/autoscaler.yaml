@@ -5,8 +5,7 @@ kind: HorizontalPodAutoscaler
 metadata:
   name: {{ include "anabranch.fullname" $ }}-gateway
   namespace: {{ $.Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list $ "gateway") | nindent 4 }}
+  {{- include "anabranch.metadata" (list $ "gateway") | nindent 2 }}
 spec:
   scaleTargetRef:
     apiVersion: apps/v1

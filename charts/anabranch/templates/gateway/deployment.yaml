@@ -6,8 +6,7 @@ kind: Deployment
 metadata:
   name: {{ include "anabranch.fullname" . }}-gateway
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "gateway") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "gateway") | nindent 2 }}
 spec:
   {{- if not .Values.gateway.autoscaling.enabled }}
   replicas: {{ .Values.gateway.replicas }}
@@ -21,7 +20,7 @@ spec:
       {{- include "anabranch.selector" (list . "gateway") | nindent 6 }}
   template:
     metadata:
-      {{- include "anabranch.podMetadata" (list . "gateway") | nindent 6 }}
+      {{- include "anabranch.podMetadata" (list . "gateway" .Values.gateway) | nindent 6 }}
     spec:
       serviceAccountName: {{ include "anabranch.fullname" . }}-gateway
       terminationGracePeriodSeconds: {{ .Values.gateway.terminationGracePeriodSeconds }}
@@ -37,6 +36,8 @@ spec:
         - maxSkew: 1
           topologyKey: {{ . }}
           whenUnsatisfiable: ScheduleAnyway
+          {{- /* Otherwise the pods that a rollout is about to remove would count. */}}
+          matchLabelKeys: [pod-template-hash]
           labelSelector:
             matchLabels:
               {{- include "anabranch.selector" (list $ "gateway") | nindent 14 }}
@@ -91,6 +92,9 @@ spec:
             {{- end }}
             {{- if .Values.credentials.create }}
             - {name: ANABRANCH_GENERATE_CREDENTIALS, value: {{ include "anabranch.credentials" . }}}
+            {{- end }}
+            {{- with include "anabranch.commonMetadata" . }}
+            - {name: ANABRANCH_COMMON_METADATA, value: {{ . | quote }}}
             {{- end }}
             {{- with .Values.gateway.defaultPool }}
             - {name: ANABRANCH_DEFAULT_POOL, value: {{ . | quote }}}

@@ -5,10 +5,11 @@ kind: PodDisruptionBudget
 metadata:
   name: {{ include "anabranch.fullname" . }}-gateway
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "gateway") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "gateway") | nindent 2 }}
 spec:
   {{- toYaml .Values.gateway.podDisruptionBudget | nindent 2 }}
+  # Otherwise pods that are not ready would block the drain of their nodes.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       {{- include "anabranch.selector" (list . "gateway") | nindent 6 }}

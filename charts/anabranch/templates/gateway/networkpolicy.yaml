@@ -4,8 +4,7 @@ kind: NetworkPolicy
 metadata:
   name: {{ include "anabranch.fullname" . }}-gateway
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "gateway") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "gateway") | nindent 2 }}
 spec:
   podSelector:
     matchLabels:

@@ -3,16 +3,11 @@ kind: Service
 metadata:
   name: {{ include "anabranch.service" . }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "gateway") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "gateway" .Values.service.annotations) | nindent 2 }}
     {{- if include "anabranch.managesTls" . }}
     # Pods accept plain text as soon as a rollback or an upgrade removes this label.
     anabranch.dev/internal-tls: managed
     {{- end }}
-  {{- with .Values.service.annotations }}
-  annotations:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
 spec:
   type: {{ .Values.service.type }}
   {{- if eq .Values.service.type "LoadBalancer" }}

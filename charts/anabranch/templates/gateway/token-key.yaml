@@ -7,8 +7,7 @@ kind: Secret
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "gateway") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "gateway") | nindent 2 }}
 type: Opaque
 {{- if .Values.gateway.tokenKey }}
 stringData:

@@ -4,8 +4,7 @@ kind: Deployment
 metadata:
   name: {{ include "anabranch.fullname" . }}-operator
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "operator") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "operator") | nindent 2 }}
 spec:
   replicas: {{ .Values.operator.replicas }}
   selector:
@@ -13,7 +12,7 @@ spec:
       {{- include "anabranch.selector" (list . "operator") | nindent 6 }}
   template:
     metadata:
-      {{- include "anabranch.podMetadata" (list . "operator") | nindent 6 }}
+      {{- include "anabranch.podMetadata" (list . "operator" .Values.operator) | nindent 6 }}
     spec:
       serviceAccountName: {{ include "anabranch.fullname" . }}-operator
       {{- with .Values.imagePullSecrets }}

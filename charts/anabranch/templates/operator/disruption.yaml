@@ -4,10 +4,11 @@ kind: PodDisruptionBudget
 metadata:
   name: {{ include "anabranch.fullname" . }}-operator
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "operator") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "operator") | nindent 2 }}
 spec:
   {{- toYaml .Values.operator.podDisruptionBudget | nindent 2 }}
+  # Otherwise pods that are not ready would block the drain of their nodes.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       {{- include "anabranch.selector" (list . "operator") | nindent 6 }}

@@ -5,8 +5,7 @@ kind: NetworkPolicy
 metadata:
   name: {{ include "anabranch.fullname" . }}-operator
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "operator") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "operator") | nindent 2 }}
 spec:
   podSelector:
     matchLabels:

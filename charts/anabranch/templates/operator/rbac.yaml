@@ -9,11 +9,8 @@ kind: ServiceAccount
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "operator") | nindent 4 }}
   # Kept for the operator's last requests: see removal-rbac.yaml.
-  annotations:
-    {{- include "anabranch.keptAccountAnnotations" . | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "operator" (include "anabranch.keptAccountAnnotations" . | fromYaml)) | nindent 2 }}
 ---
 {{- end }}
 apiVersion: rbac.authorization.k8s.io/v1
@@ -21,8 +18,7 @@ kind: Role
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "operator") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "operator") | nindent 2 }}
 rules:
   # The spec of users: read it, and write finalizers.
   - apiGroups: [anabranch.dev]
@@ -65,10 +61,10 @@ rules:
   - apiGroups: [""]
     resources: [services]
     verbs: [get, list, watch, create, patch, update, delete]
-  # Expansion of volumes. The operator deletes a claim only after a move has emptied its volume.
+  # Expansion and labels of volumes. The operator deletes a claim only after a move has emptied its volume.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [get, list, watch, patch, delete]
+    verbs: [get, list, watch, create, patch, delete]
   # Nodes and zones of shard pods, lost pods, rollouts, and pods of functions that crash.
   - apiGroups: [""]
     resources: [pods]
@@ -89,8 +85,7 @@ kind: RoleBinding
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "operator") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "operator") | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -105,8 +100,7 @@ kind: Role
 metadata:
   name: {{ $name }}-leader
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "operator") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "operator") | nindent 2 }}
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -117,8 +111,7 @@ kind: RoleBinding
 metadata:
   name: {{ $name }}-leader
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "operator") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "operator") | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -135,8 +128,7 @@ kind: Role
 metadata:
   name: {{ $name }}-certificate
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "operator") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "operator") | nindent 2 }}
 rules:
   - apiGroups: [""]
     resources: [secrets]
@@ -157,8 +149,7 @@ kind: RoleBinding
 metadata:
   name: {{ $name }}-certificate
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "operator") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "operator") | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -176,8 +167,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: {{ $clusterName }}
-  labels:
-    {{- include "anabranch.labels" (list . "operator") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "operator") | nindent 2 }}
 rules:
   - apiGroups: [""]
     resources: [configmaps]
@@ -188,8 +178,7 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
 metadata:
   name: {{ $clusterName }}
-  labels:
-    {{- include "anabranch.labels" (list . "operator") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "operator") | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole

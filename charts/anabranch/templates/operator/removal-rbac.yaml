@@ -6,10 +6,7 @@ kind: Role
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "operator") | nindent 4 }}
-  annotations:
-    helm.sh/resource-policy: keep
+  {{- include "anabranch.metadata" (list . "operator" (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
 rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams]
@@ -34,10 +31,7 @@ kind: RoleBinding
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "operator") | nindent 4 }}
-  annotations:
-    helm.sh/resource-policy: keep
+  {{- include "anabranch.metadata" (list . "operator" (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role

@@ -6,8 +6,7 @@ kind: ConfigMap
 metadata:
   name: {{ include "anabranch.fullname" $ }}-{{ base $path | trimSuffix ".json" }}
   namespace: {{ $.Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list $ "monitoring") | nindent 4 }}
+  {{- include "anabranch.metadata" (list $ "monitoring") | nindent 2 }}
     {{- with $.Values.dashboards.labels }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

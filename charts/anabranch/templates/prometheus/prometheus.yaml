@@ -10,8 +10,7 @@ kind: Service
 metadata:
   name: {{ include "anabranch.fullname" $ }}-{{ $component }}-metrics
   namespace: {{ $.Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list $ "prometheus") | nindent 4 }}
+  {{- include "anabranch.metadata" (list $ "prometheus") | nindent 2 }}
 spec:
   # Headless Services, so that Prometheus finds the pods without permissions for the Kubernetes API.
   clusterIP: None
@@ -32,8 +31,7 @@ kind: ConfigMap
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "prometheus") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "prometheus") | nindent 2 }}
 data:
   prometheus.yml: |
     global:
@@ -65,8 +63,7 @@ kind: Deployment
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "prometheus") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "prometheus") | nindent 2 }}
 spec:
   replicas: 1
   strategy: {type: Recreate}
@@ -75,9 +72,8 @@ spec:
       {{- include "anabranch.selector" (list . "prometheus") | nindent 6 }}
   template:
     metadata:
-      labels:
-        {{- include "anabranch.podLabels" (list . "prometheus") | nindent 8 }}
-      annotations:
+      {{- /* This ends with annotations, because the pod has an emptyDir. */}}
+      {{- include "anabranch.podMetadata" (list . "prometheus" .Values.prometheus) | nindent 6 }}
         checksum/config: {{ printf "%s %s" .Values.prometheus.scrapeInterval (.Files.Get "rules/anabranch.yaml") | sha256sum }}
     spec:
       automountServiceAccountToken: false
@@ -87,6 +83,9 @@ spec:
       {{- end }}
       securityContext:
         {{- include "anabranch.podSecurity" . | nindent 8 }}
+      {{- with include "anabranch.scheduling" (list . .Values.prometheus) }}
+      {{- . | nindent 6 }}
+      {{- end }}
       containers:
         - name: prometheus
           image: {{ .Values.prometheus.image }}
@@ -121,8 +120,7 @@ kind: Service
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "prometheus") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "prometheus") | nindent 2 }}
 spec:
   selector:
     {{- include "anabranch.selector" (list . "prometheus") | nindent 4 }}
@@ -135,8 +133,7 @@ kind: NetworkPolicy
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "prometheus") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "prometheus") | nindent 2 }}
 spec:
   podSelector:
     matchLabels:

@@ -5,8 +5,7 @@ kind: PrometheusRule
 metadata:
   name: {{ include "anabranch.fullname" . }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "monitoring") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "monitoring") | nindent 2 }}
     {{- with .Values.prometheusRules.labels }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

@@ -6,20 +6,14 @@ kind: ServiceAccount
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "shard") | nindent 4 }}
-  annotations:
-    {{- include "anabranch.keptAccountAnnotations" . | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "shard" (include "anabranch.keptAccountAnnotations" . | fromYaml)) | nindent 2 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "shard") | nindent 4 }}
-  annotations:
-    helm.sh/resource-policy: keep
+  {{- include "anabranch.metadata" (list . "shard" (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
 rules:
   - apiGroups: [anabranch.dev]
     resources: [datastreams, shards, reshards, streamconsumers]
@@ -37,10 +31,7 @@ kind: RoleBinding
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "shard") | nindent 4 }}
-  annotations:
-    helm.sh/resource-policy: keep
+  {{- include "anabranch.metadata" (list . "shard" (dict "helm.sh/resource-policy" "keep")) | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role

@@ -1,17 +1,13 @@
 {{- /* The test needs the access key of the chart, or anonymous access. */ -}}
 {{- if and .Values.tests.enabled (or .Values.credentials.create .Values.allowAnonymous) }}
 {{- $name := printf "%s-test" (include "anabranch.fullname" .) -}}
+{{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" -}}
 apiVersion: anabranch.dev/v1alpha1
 kind: DataStream
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "test") | nindent 4 }}
-  annotations:
-    helm.sh/hook: test
-    helm.sh/hook-weight: "-5"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  {{- include "anabranch.metadata" (list . "test" (merge (dict "helm.sh/hook-weight" "-5") $hook)) | nindent 2 }}
 spec:
   shards: 1
   replication: {factor: 1}
@@ -25,11 +21,8 @@ kind: Pod
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "test") | nindent 4 }}
-  annotations:
-    helm.sh/hook: test
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  {{- $ofObject := include "anabranch.metadata" (list . "test" $hook) | fromYaml }}
+  {{- include "anabranch.podMetadata" (list . "test" .Values.hooks) | fromYaml | mergeOverwrite $ofObject | toYaml | nindent 2 }}
 spec:
   # Puts fail until the stream is active, and are retried until the deadline.
   restartPolicy: OnFailure
@@ -41,6 +34,9 @@ spec:
   {{- end }}
   securityContext:
     {{- include "anabranch.podSecurity" . | nindent 4 }}
+  {{- with include "anabranch.scheduling" (list . .Values.operator) }}
+  {{- . | nindent 2 }}
+  {{- end }}
   {{- with include "anabranch.clientCaVolume" . }}
   volumes:
     {{- . | nindent 4 }}

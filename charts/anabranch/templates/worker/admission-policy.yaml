@@ -2,8 +2,6 @@
        author may use everything that it names. Stored Pipes are not checked again. */ -}}
 {{- if include "anabranch.checksPipes" . }}
 {{- $name := printf "%s-%s-pipes" .Release.Namespace (include "anabranch.fullname" .) }}
-{{- /* A check of a permission costs 350,000. An expression may cost 1,000,000 and a policy 10,000,000, so no loop can make them. */}}
-{{- $objectsMax := 16 }}
 {{- $core := "authorizer.group('')" }}
 {{- $worker := (.Values.worker).serviceAccountName | default (printf "%s-worker" (include "anabranch.fullname" .)) }}
 {{- $here := "namespace(request.namespace)" }}
@@ -12,8 +10,7 @@ apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
   name: {{ $name }}
-  labels:
-    {{- include "anabranch.labels" (list . "worker") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "worker") | nindent 2 }}
 spec:
   failurePolicy: Fail
   # With all defaults, so that the stored object does not differ.
@@ -86,11 +83,6 @@ spec:
         variables.env.map(it, string(it.?valueFrom.configMapKeyRef.name.orValue('')))
         + variables.envFrom.map(it, string(it.?configMapRef.name.orValue('')))
         + variables.volumes.map(it, string(it.?configMap.name.orValue('')))
-    # The Secrets include the access keys, so this permission gives all streams too.
-    - name: readsAllSecrets
-      expression: {{ $core }}.resource('secrets').{{ $here }}.check('get').allowed()
-    - name: readsAllConfigMaps
-      expression: {{ $core }}.resource('configmaps').{{ $here }}.check('get').allowed()
     - name: createsPods
       expression: {{ $core }}.resource('pods').{{ $here }}.check('create').allowed()
     # Fields that are added later need the permission too.
@@ -98,15 +90,7 @@ spec:
       expression: >-
         variables.pod.filter(field,
         !(field in ['serviceAccountName', 'imagePullSecrets', 'volumes', 'volumeMounts', 'nodeSelector', 'affinity'])).map(field, string(field))
-    # Pairs of a resource and a name. Each further list lacks the first pair of the one before. Messages use them,
-    # and have no authorizer.
-    - name: unchecked0
-      expression: >-
-        variables.secrets.filter(name, name != '').map(name, ['secrets', string(name)])
-        + variables.configMaps.filter(name, name != '').map(name, ['configmaps', string(name)])
-    {{- range until $objectsMax }}
-    - {name: unchecked{{ add1 . }}, expression: "variables.unchecked{{ . }}.filter(it, it != variables.unchecked{{ . }}[0])"}
-    {{- end }}
+    {{- include "anabranch.usedObjectVariables" . | nindent 4 }}
   validations:
     - reason: Forbidden
       expression: >-
@@ -146,25 +130,13 @@ spec:
       expression: size(variables.podFields) == 0 || variables.createsPods
       messageExpression: >-
         'the function sets podTemplate.' + string(variables.podFields[0]) + ': you need `create` on pods'
-    - reason: Forbidden
-      expression: >-
-        variables.unchecked{{ $objectsMax }}.all(it, it[0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
-      message: "the pipe uses more than {{ $objectsMax }} Secrets and ConfigMaps: you need `get` on all of them in the namespace"
-    {{- range until $objectsMax }}
-    {{- $first := printf "variables.unchecked%d[0]" . }}
-    - reason: Forbidden
-      expression: >-
-        size(variables.unchecked{{ . }}) == 0 || ({{ $first }}[0] == 'secrets' ? variables.readsAllSecrets : variables.readsAllConfigMaps)
-        || {{ $core }}.resource({{ $first }}[0]).{{ $here }}.name({{ $first }}[1]).check('get').allowed()
-      messageExpression: "'the pipe uses ' + {{ $first }}.join('/') + ': you need `get` on it'"
-    {{- end }}
+    {{- include "anabranch.usedObjectValidations" "the pipe" | nindent 4 }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: {{ $name }}
-  labels:
-    {{- include "anabranch.labels" (list . "worker") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "worker") | nindent 2 }}
 spec:
   policyName: {{ $name }}
   validationActions: [Deny]

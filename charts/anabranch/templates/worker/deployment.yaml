@@ -4,8 +4,7 @@ kind: Deployment
 metadata:
   name: {{ include "anabranch.fullname" . }}-worker
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "worker") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "worker") | nindent 2 }}
 spec:
   replicas: {{ .Values.worker.replicas }}
   selector:
@@ -13,7 +12,7 @@ spec:
       {{- include "anabranch.selector" (list . "worker") | nindent 6 }}
   template:
     metadata:
-      {{- include "anabranch.podMetadata" (list . "worker") | nindent 6 }}
+      {{- include "anabranch.podMetadata" (list . "worker" .Values.worker) | nindent 6 }}
     spec:
       serviceAccountName: {{ .Values.worker.serviceAccountName | default (printf "%s-worker" (include "anabranch.fullname" .)) | quote }}
       terminationGracePeriodSeconds: 30

@@ -5,8 +5,7 @@ kind: ConfigMap
 metadata:
   name: anabranch-function-defaults
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "worker") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "worker") | nindent 2 }}
 data:
   AWS_DEFAULT_REGION: {{ .Values.region | quote }}
 {{- end }}

@@ -4,8 +4,7 @@ kind: NetworkPolicy
 metadata:
   name: {{ include "anabranch.fullname" . }}-worker
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "worker") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "worker") | nindent 2 }}
 spec:
   podSelector:
     matchLabels:

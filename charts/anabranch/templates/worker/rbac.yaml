@@ -6,20 +6,14 @@ kind: ServiceAccount
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "worker") | nindent 4 }}
-  {{- with .Values.serviceAccount.annotations }}
-  annotations:
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
+  {{- include "anabranch.metadata" (list . "worker" .Values.serviceAccount.annotations) | nindent 2 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "worker") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "worker") | nindent 2 }}
 rules:
   - apiGroups: [anabranch.dev]
     resources: [pipes]
@@ -44,8 +38,7 @@ kind: RoleBinding
 metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace }}
-  labels:
-    {{- include "anabranch.labels" (list . "worker") | nindent 4 }}
+  {{- include "anabranch.metadata" (list . "worker") | nindent 2 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role

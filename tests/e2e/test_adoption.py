@@ -36,10 +36,7 @@ def test_only_written_values_change_an_adopted_stream(installation: Installation
     create(installation, name)
     sync(installation, name, retention="7d")
     sent = put(installation, name, 20)
-    installation.until(
-        "the status shows the policy",
-        lambda: installation.get("datastream", name)["status"].get("protection", {}).get("deletionPolicy") == "Retain",
-    )
+    installation.until("it is retained", lambda: installation.get("datastream", name)["spec"]["deletionPolicy"] == "Retain")
     installation.kinesis().update_shard_count(StreamName=name, TargetShardCount=2, ScalingType="UNIFORM_SCALING")
     installation.until_gateways_know(name, 2)
     listed = shards(installation, name)

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
-use anabranch_catalog_kube::{ShardObjects, ShardOrigin, has_manifest};
+use anabranch_catalog_kube::{ShardObjects, ShardOrigin};
 use anabranch_crds::condition::record;
 use anabranch_crds::shard_pool::set_name;
 use anabranch_crds::{DataStream, DesiredStream, ShardPool, Time, labels};
@@ -224,7 +224,7 @@ impl RecoveryController {
         };
 
         let retention = found.entries().map(|entry| entry.retention_hours).max();
-        if let Err(problem) = self.check_protection(object, &spec, objects, retention) {
+        if let Err(problem) = self.check_protection(object, &spec, retention) {
             return Ok(refused(&problem));
         }
 
@@ -247,13 +247,12 @@ impl RecoveryController {
         ))
     }
 
-    /// Fails if the adoption would delete records or end their encryption, although nobody has asked for that.
+    /// Fails if the adoption would delete records or end their encryption. Even a stated retention may be older than an extension.
     /// `retention_hours` is the retention that the volumes know.
     fn check_protection(
         &self,
         object: &DataStream,
         spec: &DesiredStream,
-        objects: &ShardObjects,
         retention_hours: Option<u32>,
     ) -> Result<(), String> {
         let retained = self
@@ -266,22 +265,11 @@ impl RecoveryController {
         {
             return Err(format!("they are encrypted. Set encryption.keyId to {key}"));
         }
-        let Some(hours) = retention_hours.filter(|hours| *hours > spec.retention_hours) else {
-            return Ok(());
-        };
-        // `CreateStream` writes the default. After a loss of the objects, the manifest may be older than the volumes.
-        let is_requested =
-            spec.states_retention && has_manifest(object) && !objects.shards.is_empty();
-        if !is_requested {
+        if let Some(hours) = retention_hours.filter(|hours| *hours > spec.retention_hours) {
             return Err(format!(
                 "their retention is {hours}h. Set retention to that, and lower it later"
             ));
         }
-        let text = format!(
-            "the retention falls from {hours}h to {to}h, which deletes the adopted records that are older than {to} hours",
-            to = spec.retention_hours
-        );
-        self.report(object, "RetentionShortened", text);
         Ok(())
     }
 

@@ -280,6 +280,7 @@ async fn reconcile_stream(
     let api = streams.context.api();
     restore_finalizer(&api, object).await?;
     note_encryption(&api, object).await?;
+    catalog.streams().correct_deletion_policy(object).await?;
     withdraw_unwanted_reshard(streams, &name).await?;
     if let (Decision::None, Some(pool), Some(all)) = (&decision, &object.spec.pool, pools)
         && !all.contains_key(pool)

@@ -78,7 +78,7 @@ pub use operator::{
     Restored, RetainedSettings, RetainedShard, ShardHealthUpdate, ShardObjects, ShardOrigin,
     Streams, VoterReport,
 };
-pub use owner::{deletion_policy, has_manifest};
+pub use owner::deletion_policy;
 pub use pipes::Pipes;
 pub use placed_shards::PoolShard;
 pub use pod_addresses::follow_pod_addresses;

@@ -22,7 +22,7 @@ pub(crate) fn owner_of(object: &impl Resource) -> Option<String> {
 }
 
 /// Whether the stream was created from a Kubernetes manifest, or one was applied to it later.
-pub fn has_manifest(object: &DataStream) -> bool {
+pub(crate) fn has_manifest(object: &DataStream) -> bool {
     let mut entries = object.managed_fields().iter();
     !is_created_by_catalog(object)
         || owner_of(object).is_some()
@@ -34,8 +34,8 @@ pub fn has_manifest(object: &DataStream) -> bool {
 /// The deletion policy in effect.
 ///
 /// `CreateStream` writes `Delete`, and Kubernetes keeps that value when a manifest without the field takes the stream over. The
-/// author of that manifest expects its default, so a prune must keep the records. The policy is derived and not patched, because
-/// the prune may come before the operator has seen the manifest.
+/// author of that manifest expects its default, so a prune must keep the records. The operator corrects the spec, but the
+/// prune may come first.
 pub fn deletion_policy(object: &DataStream) -> DeletionPolicy {
     let is_left_over = is_created_by_catalog(object)
         && has_manifest(object)

@@ -27,6 +27,7 @@ use crate::objects::{Change as ObjectChange, Event, Objects};
 use crate::operator::common_writes::{add_finalizer, deletion};
 use crate::operator::recovery::adopt_orphans::retained_shards_of;
 use crate::operator::reshards::restored_reshards;
+use crate::owner::deletion_policy;
 use crate::projection;
 use crate::shared::Shared;
 use crate::view::View;
@@ -127,6 +128,16 @@ impl Streams {
         ignore_conflict(self.shared.execute(planned()).await)
     }
 
+    /// Writes the deletion policy in effect to the spec, where users, backups and operators of release 0.4 look for it.
+    pub async fn correct_deletion_policy(&self, object: &DataStream) -> Result<(), CatalogError> {
+        let policy = deletion_policy(object);
+        if policy == object.spec.deletion_policy {
+            return Ok(());
+        }
+        let patch = json!({ "spec": { "deletionPolicy": policy } });
+        ignore_conflict(self.write(object, Verb::Patch(patch)).await)
+    }
+
     /// Removes the finalizer of a `DataStream` object, so that Kubernetes can delete it.
     pub async fn remove_finalizer(&self, object: &str) -> Result<(), CatalogError> {
         let _guard = self.shared.write_lock.lock().await;
@@ -179,12 +190,18 @@ impl Streams {
     }
 
     async fn patch_status(&self, object: &DataStream, status: Value) -> Result<(), WriteError> {
+        self.write(object, Verb::PatchStatus(json!({ "status": status })))
+            .await
+    }
+
+    /// Fails with a conflict if `object` is not the current version.
+    async fn write(&self, object: &DataStream, verb: Verb) -> Result<(), WriteError> {
         let name = object.name_any();
         let write = Write {
             kind: Kind::Stream,
             name: name.clone(),
             stream: name,
-            verb: Verb::PatchStatus(json!({ "status": status })),
+            verb,
         };
         let mut known = Objects::default();
         known.apply(Event::Stream(ObjectChange::Applied(Box::new(

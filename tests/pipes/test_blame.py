@@ -107,6 +107,16 @@ def test_a_constraint_against_every_row_discards_none(kinesis, make_stream, star
         until_rows(postgres, table, [0, 2, 3])
 
 
+def test_a_deletion_is_no_evidence_about_an_upsert(kinesis, make_stream, start_pipe, postgres) -> None:
+    stream = make_stream()
+    postgres.query("CREATE TABLE only_deletes (id int PRIMARY KEY CONSTRAINT wrong CHECK (id < 0))")
+    put(kinesis, stream, {"id": 1}, {"id": 2, "op": "delete"}, {"id": 3})
+    upsert = {"key": ["id"], "deleteWhen": [{"data": {"op": ["delete"]}}]}
+    start_pipe(manifests({stream: to(postgres, "only_deletes", upsert=upsert) | DISCARDS})).wait_for(UNDECIDED)
+    postgres.query("ALTER TABLE only_deletes DROP CONSTRAINT wrong")
+    until_rows(postgres, "only_deletes", [1, 3])
+
+
 @pytest.mark.nightly
 @pytest.mark.parametrize("kind", ["webhook", "http", "alertmanager", "opensearch"])
 def test_an_endpoint_that_rejects_everything_loses_nothing(kinesis, make_stream, start_pipe, kind: str) -> None:

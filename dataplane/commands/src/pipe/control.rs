@@ -49,6 +49,9 @@ pub(super) async fn skip_record(args: &ControlArgs) -> Result<Outcome, Failure> 
             format!("no pipe {name}, or the key lacks kinesis:ListStreamConsumers for its stream");
         return Err(Failure::Other(anyhow::anyhow!(text)));
     };
+    if pipe.blocked.is_none() && pipe.waiting_at.is_some() {
+        print_message("the target has not rejected the record, so it may be valid");
+    }
     let Some(record) = pipe.blocked.or(pipe.waiting_at) else {
         let text = format!(
             "{} is not blocked by a record: `anabranch pipe list` shows its state",

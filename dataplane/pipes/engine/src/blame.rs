@@ -8,6 +8,7 @@
 
 use std::time::Duration;
 
+use anabranch_pipes_records::DELETIONS;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -24,6 +25,13 @@ pub(crate) enum Blame {
     Unexplained,
     /// Other records get through, or the pipe itself has found the fault.
     Proven,
+}
+
+impl Blame {
+    /// Whether a success at the destination `passed` says something about such an error at the destination `failed`.
+    pub(crate) fn is_comparable(self, failed: &str, passed: &str) -> bool {
+        failed == passed || (self == Self::Alleged && passed != DELETIONS)
+    }
 }
 
 /// How often a record has to fail before and after the success of another one.
@@ -71,11 +79,11 @@ impl Evidence {
         self.0.lock().recovered = Some(now);
     }
 
-    /// Whether a request that was sent after `time` has succeeded. With `None`, any destination counts.
-    pub(crate) fn has_success_after(&self, time: Instant, destination: Option<&str>) -> bool {
+    /// Whether a request that was sent after `time` has succeeded, and is comparable with one for `destination`.
+    pub(crate) fn has_success_after(&self, time: Instant, blame: Blame, destination: &str) -> bool {
         let seen = self.0.lock();
         seen.success_sent.is_some_and(|sent| sent > time)
-            && destination.is_none_or(|name| name == seen.success_destination)
+            && blame.is_comparable(destination, &seen.success_destination)
     }
 
     /// Whether errors come and go, so that the success of one record says nothing about another.
@@ -95,15 +103,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_later_request_to_the_same_destination_is_evidence() {
+    fn only_a_later_request_to_a_comparable_destination_is_evidence() {
         let evidence = Evidence::default();
         let failed = Instant::now();
         evidence.note_success(failed, "today");
-        assert!(!evidence.has_success_after(failed, None));
+        assert!(!evidence.has_success_after(failed, Blame::Alleged, "today"));
 
         evidence.note_success(failed + Duration::from_secs(1), "yesterday");
-        assert!(evidence.has_success_after(failed, None));
-        assert!(evidence.has_success_after(failed, Some("yesterday")));
-        assert!(!evidence.has_success_after(failed, Some("today")));
+        assert!(evidence.has_success_after(failed, Blame::Alleged, "today"));
+        assert!(evidence.has_success_after(failed, Blame::Unexplained, "yesterday"));
+        assert!(!evidence.has_success_after(failed, Blame::Unexplained, "today"));
+
+        evidence.note_success(failed + Duration::from_secs(1), DELETIONS);
+        assert!(!evidence.has_success_after(failed, Blame::Alleged, "today"));
     }
 }

@@ -14,6 +14,9 @@ use crate::mapping::UnmappedSummary;
 use crate::record::{Checkpoint, UserRecord};
 use crate::record_error::RecordError;
 
+/// The [`Target::destination`] of deletions, which can succeed where nothing can be written.
+pub const DELETIONS: &str = "_delete";
+
 /// The limits and the guarantees of a target. The `batch` of the manifest can only lower the limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capabilities {

@@ -20,8 +20,8 @@ use anabranch_pipes_records::mapping::{
     self, AddedFields, ChangeEvent, ChangeKind, EPOCH, FieldPath, FieldUse, FieldUses, event_time,
 };
 use anabranch_pipes_records::{
-    Batch, Capabilities, ChangeError, DeliveryError, Prepared, RecordError, RejectedRecord,
-    Rejection, Source, Target, UserRecord,
+    Batch, Capabilities, ChangeError, DELETIONS, DeliveryError, Prepared, RecordError,
+    RejectedRecord, Rejection, Source, Target, UserRecord,
 };
 use async_trait::async_trait;
 use base64_simd::STANDARD;
@@ -92,11 +92,10 @@ struct Operation {
 }
 
 impl Operation {
-    /// Deletions count as a destination of their own, because they also succeed where no document can be written.
     fn destination(&self) -> &str {
         match self.document {
             Some(_) => self.index.as_deref().unwrap_or_default(),
-            None => "_delete",
+            None => DELETIONS,
         }
     }
 }

@@ -18,7 +18,7 @@ use anabranch_crds::pipe::{self, Mapping};
 use anabranch_domain::with_causes;
 use anabranch_pipes_records::mapping::{UnmappedFields, UnmappedSummary};
 use anabranch_pipes_records::{
-    Batch, Capabilities, Checkpoint, Confirmation, DeliveryError, Prepared, RecordError,
+    Batch, Capabilities, Checkpoint, Confirmation, DELETIONS, DeliveryError, Prepared, RecordError,
     RejectedRecord, Rejection, Target, UserRecord,
 };
 use anabranch_wire::versioned_json::Unreadable;
@@ -371,6 +371,13 @@ impl Target for PostgresTarget {
         let write =
             async |client: &mut Client| self.write(client, batch, Ending::Commit(&end)).await;
         self.pool.with(WRITE_TIMEOUT, write).await.map(drop)
+    }
+
+    fn destination<'a>(&self, record: &'a UserRecord) -> &'a str {
+        match record.prepared::<Row>() {
+            Some(row) if row.is_deletion() => DELETIONS,
+            _ => "",
+        }
     }
 
     async fn dry_run(&self, batch: &Batch<'_>) -> Result<(), DeliveryError> {

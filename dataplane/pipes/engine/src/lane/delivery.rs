@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anabranch_domain::Backoff;
-use anabranch_pipes_records::{Confirmation, DeliveryError, Rejection, UserRecord};
+use anabranch_pipes_records::{Confirmation, DELETIONS, DeliveryError, Rejection, UserRecord};
 use tokio::time::Instant;
 
 use super::inquiry::{self, Finding, Inquiry, Trial};
@@ -216,7 +216,13 @@ impl<'a> Delivery<'a> {
         self.delivered(&remainder.delivered, sent);
 
         // A later record that has passed in the same request is evidence too.
-        let passed = remainder.delivered.last().map(UserRecord::checkpoint);
+        let is_write =
+            |record: &&UserRecord| self.run.outputs.target.destination(record) != DELETIONS;
+        let passed = remainder
+            .delivered
+            .iter()
+            .rfind(is_write)
+            .map(UserRecord::checkpoint);
         for Part { records, verdict } in remainder.steps.iter_mut().map(Step::part_mut) {
             if let [record] = &records[..]
                 && verdict.rejections > 0

@@ -177,12 +177,15 @@ impl<'a> Inquiry<'a> {
         }
 
         let target = &run.outputs.target;
-        let is_unexplained = part.verdict.blame == Blame::Unexplained;
-        let destination = is_unexplained.then(|| target.destination(&part.records[0]));
+        let blame = part.verdict.blame;
+        let destination = target.destination(&part.records[0]);
         let is_comparable =
-            |other: &UserRecord| destination.is_none_or(|name| name == target.destination(other));
+            |other: &UserRecord| blame.is_comparable(destination, target.destination(other));
         if self.lane.ahead.as_ref().is_some_and(is_comparable)
-            || self.lane.evidence().has_success_after(since, destination)
+            || self
+                .lane
+                .evidence()
+                .has_success_after(since, blame, destination)
         {
             return true;
         }
@@ -250,8 +253,9 @@ async fn try_record(lane: &Lane, record: &UserRecord) -> Result<(), DeliveryErro
         Output::Transform(transform, _) => {
             let limit = transform.capabilities().timeout;
             match within(limit, transform.transform(&batch)).await?.pop() {
-                Some(Transformed::Data(_) | Transformed::Dropped) => Ok(()),
-                _ => Err(DeliveryError::rejected("the function has failed")),
+                // A broken function may still drop records.
+                Some(Transformed::Data(_)) => Ok(()),
+                _ => Err(DeliveryError::rejected("the function has returned no data")),
             }
         }
     }

@@ -197,6 +197,30 @@ def test_a_queue_is_created_edited_and_deleted(page, shop):
     expect(page.get_by_text("This stream has no queue")).to_be_visible()
 
 
+def test_the_form_of_a_pipe_tries_its_filter_and_changes_nothing(page: Page, shop: Server) -> None:
+    kinesis = owner(shop)
+    for name in ("tried", "untouched"):
+        kinesis.create_stream(StreamName=name, ShardCount=1)
+        k.wait_active(kinesis, name)
+    for tenant in (2**53, 2**53 + 1):
+        kinesis.put_record(StreamName="tried", PartitionKey="a", Data=f'{{"tenant": {tenant}}}')
+    visit(page, shop, "streams/tried/consumers")
+    dialog = page.get_by_role("dialog")
+    press(page, "Create a pipe")
+    unlock(page, shop)
+    enter(dialog, {"Name": "tenant", "Filter": "data: {tenant: 1}", "Target stream": "untouched"})
+    press(dialog, "Try")
+    expect(dialog.get_by_role("alert")).to_contain_text("must be in a list")
+    dialog.get_by_label("Filter").fill(f"data: {{tenant: [{2**53 + 1}]}}")
+    press(dialog, "Try")
+    expect(dialog.get_by_role("region", name="Trial")).to_contain_text(re.compile(r"992}skipped: no pattern.*993}would "))
+    assert not any(k.read_stream(kinesis, "untouched").values())
+
+    unsigned = page.request.post(f"{shop.admin}/console/api/TryPipe", headers={"x-console": "1"}, data={"Manifests": []})
+    assert "needs the admin key" in unsigned.text()
+    audited(shop, "user/owner", "TryPipe", "denied")
+
+
 def test_a_pipe_needs_the_admin_key_and_is_edited_in_the_form_and_as_yaml(page, shop):
     sent = []
     page.on("request", lambda request: sent.append(f"{request.headers} {request.post_data}"))

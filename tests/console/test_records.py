@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import zlib
 
 from playwright.sync_api import expect
@@ -22,3 +23,19 @@ def test_a_compressed_record_is_shown_decoded_and_raw(page, console, kinesis):
     page.get_by_role("button", name="Raw").press("Enter")
     expect(data).to_contain_text("000000  78 9c")
     expect(copy).to_be_enabled()
+
+
+def test_a_search_finds_displayed_text_in_any_case_and_takes_a_pattern(page, console, kinesis):
+    kinesis.create_stream(StreamName="people", ShardCount=1)
+    k.wait_active(kinesis, "people")
+    for number, name in enumerate(["Zoë", "ZOË", "Ada"], start=2**53):
+        kinesis.put_record(StreamName="people", PartitionKey="a", Data=json.dumps({"id": number, "name": name}))
+    page.goto(f"{console}/streams/people/records")
+    page.get_by_label("Data contains").fill("zoë")
+    page.get_by_label("Ignore case").check()
+    page.get_by_role("button", name="Search").click()
+    expect(page.get_by_text("Found 2 records")).to_be_visible()
+    page.get_by_label("Filter pattern").fill(f"data: {{id: [{2**53 + 1}]}}")
+    page.get_by_role("button", name="Search").click()
+    page.reload()
+    expect(page.get_by_role("region", name="Data")).to_contain_text('"name": "ZOË"')

@@ -571,7 +571,9 @@ spec:
                           labels:
                             additionalProperties:
                               type: string
-                            description: Labels of the pods. The labels that Anabranch selects pods by are reserved.
+                            description: |-
+                              Labels of the pods, and of the objects that are created for them, such as Services and volume claims.
+                              The labels that Anabranch selects pods by are reserved.
                             maxProperties: 64
                             type: object
                             x-kubernetes-validations:
@@ -1902,7 +1904,9 @@ spec:
                       labels:
                         additionalProperties:
                           type: string
-                        description: Labels of the pods. The labels that Anabranch selects pods by are reserved.
+                        description: |-
+                          Labels of the pods, and of the objects that are created for them, such as Services and volume claims.
+                          The labels that Anabranch selects pods by are reserved.
                         maxProperties: 64
                         type: object
                         x-kubernetes-validations:
@@ -2187,6 +2191,8 @@ spec:
             - message: 'a pipe with source requires to.stream without an endpoint: for another target, add a second pipe that reads the copy'
               rule: '!has(self.source) || has(self.to.stream) && !has(self.to.stream.endpoint)'
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of the pipe.
             properties:
               conditions:
@@ -2223,7 +2229,8 @@ spec:
                     type:
                       description: |-
                         Type of the condition: `Ready`, `Progressing`, `Degraded`, `Valid`, `ScalingLimited`, `MetricsAvailable`, `HotKey`,
-                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled`, `RecoveryNeeded`, `SharedZone` or `BackupCurrent`.
+                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled`, `RecoveryNeeded`, `SharedZone`, `BackupCurrent`,
+                        `Reconciling` or `Stalled`.
                       maxLength: 316
                       minLength: 1
                       type: string

@@ -341,7 +341,8 @@ spec:
                 default: Retain
                 description: |-
                   What happens to the records when this object is deleted. `Retain`: their volumes are kept, and a new `DataStream` with
-                  the same name and `streamName` takes them over. `Delete`: the records are deleted.
+                  the same name and `streamName` takes them over. `Delete`: the records are deleted. A stream from `CreateStream` has
+                  `Delete`, which stops counting once a manifest without this field is applied to it.
                 enum:
                 - Retain
                 - Delete
@@ -427,7 +428,9 @@ spec:
                   labels:
                     additionalProperties:
                       type: string
-                    description: Labels of the pods. The labels that Anabranch selects pods by are reserved.
+                    description: |-
+                      Labels of the pods, and of the objects that are created for them, such as Services and volume claims.
+                      The labels that Anabranch selects pods by are reserved.
                     maxProperties: 64
                     type: object
                     x-kubernetes-validations:
@@ -749,8 +752,9 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               retention:
-                default: 24h
-                description: 'How long records are kept: whole hours from `24h` to `365d`, such as `168h`, `7d` or `1d12h`.'
+                description: |-
+                  How long records are kept: whole hours from `24h` to `365d`, such as `168h`, `7d` or `1d12h`. Defaults to `24h`.
+                  A longer retention cannot be removed, because that would delete records: write `24h` instead.
                 maxLength: 16
                 type: string
                 x-kubernetes-validations:
@@ -850,11 +854,15 @@ spec:
               rule: '!(has(self.pool) && has(self.podTemplate))'
             - message: 'streamName is immutable: create another DataStream and move the producers to it'
               rule: has(self.streamName) == has(oldSelf.streamName) && (!has(self.streamName) || self.streamName == oldSelf.streamName)
+            - message: 'spec.retention is missing, and the default of 24h would delete older records: write the retention that you want'
+              rule: has(self.retention) || !has(oldSelf.retention) || int('0' + oldSelf.retention.find('[0-9]+ ?d').find('[0-9]+')) * 86400000 + int('0' + oldSelf.retention.find('[0-9]+ ?h').find('[0-9]+')) * 3600000 + int('0' + oldSelf.retention.find('[0-9]+ ?m($|[^s])').find('[0-9]+')) * 60000 + int('0' + oldSelf.retention.find('[0-9]+ ?s').find('[0-9]+')) * 1000 + int('0' + oldSelf.retention.find('[0-9]+ ?ms').find('[0-9]+')) * 1 <= 24 * 3600000
             - message: 'shards must be between autoscaling.minShards and autoscaling.maxShards: change it, or remove it'
               rule: '!has(self.autoscaling) || !has(self.shards) || (self.shards >= self.autoscaling.minShards && self.shards <= self.autoscaling.maxShards)'
             - message: 'warmThroughputMiBps and recordDistribution Auto require mode OnDemand: set the mode, or remove them'
               rule: self.mode == 'OnDemand' || (!has(self.warmThroughputMiBps) && self.recordDistribution != 'Auto')
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of the stream.
             properties:
               appliedShards:
@@ -994,7 +1002,8 @@ spec:
                     type:
                       description: |-
                         Type of the condition: `Ready`, `Progressing`, `Degraded`, `Valid`, `ScalingLimited`, `MetricsAvailable`, `HotKey`,
-                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled`, `RecoveryNeeded`, `SharedZone` or `BackupCurrent`.
+                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled`, `RecoveryNeeded`, `SharedZone`, `BackupCurrent`,
+                        `Reconciling` or `Stalled`.
                       maxLength: 316
                       minLength: 1
                       type: string
@@ -1091,6 +1100,38 @@ spec:
               pool:
                 description: The `ShardPool` whose pods hold the shards. After a change of `spec.pool`, it changes when all replicas have moved.
                 type: string
+              protection:
+                description: The settings in effect that protect the records. The operator emits a warning event when one of them gets weaker.
+                properties:
+                  deletionPolicy:
+                    description: 'What the deletion of this object would do. `Retain`: it keeps the records. `Delete`: it deletes them.'
+                    enum:
+                    - Retain
+                    - Delete
+                    type: string
+                  encrypted:
+                    description: Whether new records are encrypted.
+                    type: boolean
+                  hasResourcePolicy:
+                    description: Whether the stream has a resource policy.
+                    type: boolean
+                  replicationFactor:
+                    description: Number of replicas that each shard is to have.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                  retentionHours:
+                    description: How long records are kept, in hours.
+                    format: int64
+                    minimum: 0.0
+                    type: integer
+                required:
+                - deletionPolicy
+                - encrypted
+                - hasResourcePolicy
+                - replicationFactor
+                - retentionHours
+                type: object
               recentUses:
                 default: {}
                 description: Recent uses of API actions that have a daily limit.
@@ -1177,6 +1218,8 @@ spec:
         x-kubernetes-validations:
         - message: 'the object''s name is too long for a stream name (more than 128 characters): set spec.streamName'
           rule: has(self.spec.streamName) || self.metadata.name.size() <= 128
+    selectableFields:
+    - jsonPath: .spec.streamName
     served: true
     storage: true
     subresources:

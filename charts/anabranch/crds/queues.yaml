@@ -165,6 +165,8 @@ spec:
             - message: 'queueId is immutable: create another Queue'
               rule: has(self.queueId) == has(oldSelf.queueId) && (!has(self.queueId) || self.queueId == oldSelf.queueId)
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of the queue. The figures are measured every 15 seconds, and absent while they are unknown.
             properties:
               conditions:
@@ -201,7 +203,8 @@ spec:
                     type:
                       description: |-
                         Type of the condition: `Ready`, `Progressing`, `Degraded`, `Valid`, `ScalingLimited`, `MetricsAvailable`, `HotKey`,
-                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled`, `RecoveryNeeded`, `SharedZone` or `BackupCurrent`.
+                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled`, `RecoveryNeeded`, `SharedZone`, `BackupCurrent`,
+                        `Reconciling` or `Stalled`.
                       maxLength: 316
                       minLength: 1
                       type: string

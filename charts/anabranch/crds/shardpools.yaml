@@ -88,7 +88,9 @@ spec:
               labels:
                 additionalProperties:
                   type: string
-                description: Labels of the pods. The labels that Anabranch selects pods by are reserved.
+                description: |-
+                  Labels of the pods, and of the objects that are created for them, such as Services and volume claims.
+                  The labels that Anabranch selects pods by are reserved.
                 maxProperties: 64
                 type: object
                 x-kubernetes-validations:
@@ -385,6 +387,8 @@ spec:
             - message: minReplicas must not be greater than maxReplicas
               rule: '!has(self.minReplicas) || !has(self.maxReplicas) || self.minReplicas <= self.maxReplicas'
           status:
+            default:
+              observedGeneration: -1
             description: Observed state of the pool.
             properties:
               conditions:
@@ -421,7 +425,8 @@ spec:
                     type:
                       description: |-
                         Type of the condition: `Ready`, `Progressing`, `Degraded`, `Valid`, `ScalingLimited`, `MetricsAvailable`, `HotKey`,
-                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled`, `RecoveryNeeded`, `SharedZone` or `BackupCurrent`.
+                        `StorageLow`, `Blocked`, `DataLost`, `ScheduleValid`, `Reconciled`, `RecoveryNeeded`, `SharedZone`, `BackupCurrent`,
+                        `Reconciling` or `Stalled`.
                       maxLength: 316
                       minLength: 1
                       type: string

@@ -132,7 +132,8 @@ def test_an_endpoint_that_rejects_everything_loses_nothing(kinesis, make_stream,
 @pytest.mark.parametrize(("kind", "status"), [("webhook", 409), ("http", 500), ("alertmanager", 403), ("opensearch", 400)])
 def test_any_status_for_only_one_record_is_its_own(kinesis, make_stream, start_pipe, kind: str, status: int) -> None:
     stream, failed = make_stream(), make_stream()
-    put(kinesis, stream, *RECORDS)
+    put(kinesis, stream, *RECORDS[:2])
+    put(kinesis, stream, *RECORDS[2:], key="other")
     with closing(Endpoint(kind, status, {1})) as endpoint:
         start_pipe(manifests({stream: endpoint.spec | dead_letters_to(failed)}))
         eventually(lambda: 3 in endpoint.taken and reasons(kinesis, failed), seconds=90, what="the last record")

@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use self::delivery::Delivery;
+use self::inquiry::Ahead;
 use crate::batcher::{Batcher, Decision, Limits, Moment, Shape};
 use crate::blame::Evidence;
 use crate::feeder::Feeder;
@@ -54,8 +55,7 @@ pub(crate) struct Lane {
     output: Output,
     /// The files that are being written.
     files: Option<PlannedFiles>,
-    /// A later record that has passed its trial. It is forgotten when the target takes an earlier one.
-    ahead: Option<UserRecord>,
+    ahead: Option<Ahead>,
 }
 
 /// What a lane knows of its shard.

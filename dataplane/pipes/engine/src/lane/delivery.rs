@@ -84,10 +84,10 @@ impl<'a> Delivery<'a> {
             let mut step = self.steps.pop()?;
             let records = &mut step.part_mut().records;
             let offset = self.lane.ahead.as_ref().and_then(|ahead| {
-                let place = ahead.checkpoint();
-                records
-                    .iter()
-                    .position(|record| record.shard == ahead.shard && record.checkpoint() == place)
+                let place = ahead.record.checkpoint();
+                records.iter().position(|record| {
+                    record.shard == ahead.record.shard && record.checkpoint() == place
+                })
             });
             let Some(offset) = offset else {
                 return Some(step);
@@ -193,7 +193,7 @@ impl<'a> Delivery<'a> {
         let Some(last) = records.last() else { return };
         let destination = self.run.outputs.target.destination(last);
         self.lane.evidence().note_success(sent, destination);
-        self.lane.ahead = None;
+        self.lane.ahead.take_if(|ahead| !ahead.keeps_order);
         self.lane.delivered(records, self.is_in_order);
     }
 

@@ -2,12 +2,15 @@
 //!
 //! The deliveries of other lanes are evidence that costs nothing. Without them, the lane makes *trials* of the records behind the
 //! failing one. A trial is a dry run if the target has one. Otherwise it is a delivery, which happens only when the failing record
-//! has used up its retries. If the target recovers just before such a trial, that record has overtaken the failing one. It is then
-//! sent again in its turn, so the target still ends with the newest record of each key.
+//! has used up its retries. After an unexplained error, such a trial overtakes no record of its partition key.
+//!
+//! After a rejection it may, because the alternative is to discard without evidence. If the target then takes the overtaken record
+//! after all, the later one is sent again in its turn, so the target still ends with the newest record of each key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
+use anabranch_crds::desired_pipe::Target as Spec;
 use anabranch_domain::Backoff;
 use anabranch_pipes_records::{
     Batch, Confirmation, DeliveryError, RunKind, Transformed, UserRecord,
@@ -43,6 +46,15 @@ impl Trial {
         );
         (takes_any_order && run.policy().retry.bisect).then_some(Self::Delivery)
     }
+}
+
+/// A later record that has passed its trial.
+#[derive(Debug)]
+pub(super) struct Ahead {
+    pub(super) record: UserRecord,
+    /// Whether the trial has passed over the records whose keys wait. It is then no evidence about them, and need not be repeated
+    /// after them.
+    pub(super) keeps_order: bool,
 }
 
 /// Whether the error of `part` needs evidence before its record may be dead-lettered or discarded.
@@ -181,7 +193,8 @@ impl<'a> Inquiry<'a> {
         let destination = target.destination(&part.records[0]);
         let is_comparable =
             |other: &UserRecord| blame.is_comparable(destination, target.destination(other));
-        if self.lane.ahead.as_ref().is_some_and(is_comparable)
+        let ahead = self.lane.ahead.as_ref();
+        if ahead.is_some_and(|ahead| !ahead.keeps_order && is_comparable(&ahead.record))
             || self
                 .lane
                 .evidence()
@@ -190,18 +203,28 @@ impl<'a> Inquiry<'a> {
             return true;
         }
 
-        // Few trials make it unlikely that an outage ends during one.
+        // In a bulk request, documents overtake a failed one anyway.
+        let has_order = Trial::of(self.lane) == Some(Trial::Delivery)
+            && !matches!(run.pipe().target, Spec::OpenSearch(_));
+        let keeps_order = has_order && blame == Blame::Unexplained;
+        // A target that may be overloaded gets few trials.
         let count = if is_sporadic {
             2
         } else {
             TRIALS_MIN + self.tried
         };
-        for (offset, record) in self.next_trials(count, is_comparable) {
+        let waiting = keeps_order.then_some(&part.records[0]);
+        for (offset, record) in self.next_trials(count, waiting, is_comparable) {
             match try_record(self.lane, &record).await {
                 Ok(()) => {
-                    self.lane.ahead = Some(record);
+                    self.lane.ahead = Some(Ahead {
+                        record,
+                        keeps_order,
+                    });
                     return true;
                 }
+                // The next trial could overtake this record, which is not rejected.
+                Err(DeliveryError::Unexplained { .. }) if has_order && !keeps_order => break,
                 Err(
                     DeliveryError::Record(_)
                     | DeliveryError::Unexplained { .. }
@@ -214,13 +237,21 @@ impl<'a> Inquiry<'a> {
     }
 
     /// The later records that had no trial yet, by their offsets. The very next record is always among them, because it shows
-    /// when the target is repaired.
+    /// when the target is repaired. With `waiting`, only the first record of each other partition key counts.
     fn next_trials(
         &mut self,
         count: usize,
+        waiting: Option<&UserRecord>,
         is_comparable: impl Fn(&UserRecord) -> bool,
     ) -> BTreeMap<usize, UserRecord> {
-        self.inbox.read_ahead(self.tried + count, &is_comparable);
+        let is_wanted = |record: &UserRecord| {
+            is_comparable(record)
+                && waiting.is_none_or(|first| first.partition_key != record.partition_key)
+        };
+        // Many records can share a key, so only the memory limits the search for other keys.
+        let wanted = waiting.map_or(self.tried + count, |_| usize::MAX);
+        self.inbox.read_ahead(wanted, is_wanted);
+        let mut keys = HashSet::new();
         let in_batch = self
             .steps
             .iter()
@@ -228,7 +259,8 @@ impl<'a> Inquiry<'a> {
             .flat_map(|step| &step.part().records);
         in_batch
             .chain(self.inbox.batcher.waiting())
-            .filter(|record| is_comparable(record))
+            .filter(|record| is_wanted(record))
+            .filter(|&record| waiting.is_none() || keys.insert(record.partition_key.as_deref()))
             .enumerate()
             .filter(|(offset, _)| *offset == 0 || *offset >= self.tried)
             .take(count)

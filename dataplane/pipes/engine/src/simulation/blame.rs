@@ -64,6 +64,29 @@ fn is_undecided(simulation: &Simulation) -> bool {
     state.contains("cannot tell yet")
 }
 
+/// Whether a trial must not overtake a record of its key.
+fn keeps_order(simulation: &Simulation) -> bool {
+    let error = simulation.world.facts().received.error.clone();
+    matches!(error, Some(DeliveryError::Unexplained { .. }))
+        && simulation.world.scenario.kind != Kind::Database
+}
+
+#[test]
+fn after_an_unexplained_error_only_another_key_is_tried() {
+    with_each_error(async |mut simulation| {
+        put(&mut simulation, 0, &[Fate::FailsSend, Fate::Good]).await;
+        assert_eq!(is_undecided(&simulation), keeps_order(&simulation));
+        put(&mut simulation, 1, &[Fate::Good]).await;
+        let expected = if keeps_order(&simulation) {
+            [2, 1]
+        } else {
+            [1, 2]
+        };
+        assert_eq!(simulation.delivered(), expected);
+        assert_eq!(simulation.check_positions(), Ok(()));
+    });
+}
+
 #[test]
 fn an_error_for_every_record_discards_nothing() {
     with_each_error(async |mut simulation| {
@@ -87,6 +110,7 @@ fn no_record_is_lost_wherever_an_outage_ends() {
             let delivered = BTreeSet::from_iter(simulation.delivered());
             let scenario = simulation.world.scenario;
             assert_eq!(delivered.len(), 4, "{requests} requests, {scenario:?}");
+            assert!(simulation.delivered().is_sorted() || !keeps_order(&simulation));
         });
     }
 }
@@ -94,6 +118,9 @@ fn no_record_is_lost_wherever_an_outage_ends() {
 #[test]
 fn a_later_record_shows_that_those_before_it_are_at_fault() {
     with_each_error(async |mut simulation| {
+        if keeps_order(&simulation) {
+            return;
+        }
         put(&mut simulation, 0, &[Fate::FailsSend; 3]).await;
         assert!(is_undecided(&simulation), "{:?}", simulation.world.scenario);
         put(

@@ -162,7 +162,8 @@ def test_the_status_names_the_hot_key_and_the_full_shard():
             kinesis.put_records(StreamName="hot", Records=records)
             return console.call("DescribeStreamStatus", StreamName="hot")["Health"]["Level"] == "Error"
 
-        k.eventually(is_throttled, what="the report of the throttled shard")
+        # The polls are the load, so growing pauses would take it below the limit.
+        k.eventually(is_throttled, what="the report of the throttled shard", pause=0.01)
         status = console.call("DescribeStreamStatus", StreamName="hot")
         problem = status["Problems"][0]
         assert "records per second are throttled" in problem["Text"] and problem["Screen"] == "shard", problem
@@ -179,7 +180,7 @@ def test_the_status_names_the_hot_key_and_the_full_shard():
             return max(load or 0 for it in history["Shards"] for load in it["Load"])
 
         # The history leaves out a step in which the shard was open for less than a second.
-        k.eventually(lambda: is_throttled() and highest_load() > 0.5, what="the load in the history")
+        k.eventually(lambda: is_throttled() and highest_load() > 0.5, what="the load in the history", pause=0.01)
         server.stop()
         server.start()
         assert highest_load() > 0.5

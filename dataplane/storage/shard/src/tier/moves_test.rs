@@ -192,7 +192,18 @@ impl Pool {
 
     fn local_start(&self, slot: usize) -> u64 {
         self.cluster.run(slot, |shard| async move {
-            shard.journal().visible().expect("loaded").start
+            // A leader that has left the group unloads its log, at any moment.
+            let starts = async {
+                loop {
+                    if let Some(visible) = shard.journal().visible() {
+                        return visible.start;
+                    }
+                    tokio::time::sleep(Duration::from_millis(10)).await;
+                    let _ = shard.load().await;
+                }
+            };
+            let start = tokio::time::timeout(TIME_LIMIT, starts).await;
+            start.expect("loaded")
         })
     }
 

@@ -151,7 +151,7 @@ def test_columns_fit_a_terminal(kubectl):
 def test_scales_and_shows_what_it_is(kubectl):
     document = {"apiVersion": "anabranch.dev/v1alpha1", "kind": "DataStream", "metadata": {"name": "scaled"}}
     create = ("create", "--filename=-", f"--namespace={NAMESPACE}")
-    kubectl(*create, stdin=json.dumps({**document, "spec": {"shards": 4}}))
+    kubectl(*create, stdin=json.dumps({**document, "spec": {"shards": 4, "retention": "24h"}}))
     kubectl("scale", "datastream/scaled", "--replicas=8", f"--namespace={NAMESPACE}")
     assert kubectl.get("datastream", "scaled", f"--namespace={NAMESPACE}")["spec"]["shards"] == 8
     with pytest.raises(KubectlError, match="shards must be between 1 and 10000"):
@@ -161,6 +161,7 @@ def test_scales_and_shows_what_it_is(kubectl):
         "status": "True",
         "reason": "AsExpected",
         "message": "8 shards",
+        "observedGeneration": 2,
         "lastTransitionTime": "2026-01-31T12:00:00.123Z",
     }
     load = {"currentShards": 8, "recommendedShards": 9, "load": "5.2", "throttled": "3%"}

@@ -44,7 +44,10 @@ def sync(cluster: Cluster, tmp_path: Path) -> Sync:
 
 
 def is_ready(installation: Installation) -> bool:
-    objects = installation.get("shardpools,datastreams,streamconsumers,queues,pipes")["items"]
+    # The operator of the release gives a consumer no conditions.
+    if installation.get("streamconsumer", "billing")["status"]["phase"] != "Active":
+        return False
+    objects = installation.get("shardpools,datastreams,queues,pipes")["items"]
     return all(any((it["type"], it["status"]) == ("Ready", "True") for it in found["status"]["conditions"]) for found in objects)
 
 

@@ -59,11 +59,29 @@ pub(super) enum Outcome {
     Failed(String),
 }
 
+/// The condition of the type `kind`, if it has one of the `reasons`.
+///
+/// A reason alone does not identify a condition. `Reconciling` and `Stalled` repeat the reason of their obstacle, so a search
+/// by reason would take them for the obstacle after it has ended.
+fn with_reason<'a>(
+    conditions: &'a [Condition],
+    kind: ConditionType,
+    reasons: &[Reason],
+) -> Option<&'a Condition> {
+    find(conditions, kind).filter(|condition| reasons.contains(&condition.reason))
+}
+
+fn stored_conditions(observed: &ObservedPool) -> &[Condition] {
+    let status = observed.pool.status.as_ref();
+    status.map_or(&[], |status| &status.conditions)
+}
+
 /// The condition `Reconciled`. `None` leaves it as it is.
 fn reconciled(observed: &ObservedPool, outcome: &Outcome) -> Option<ConditionUpdate> {
     let kind = ConditionType::Reconciled;
     let pool = observed.pool.name_any();
     let excess = set_name(&pool).len().saturating_sub(SET_NAME_LEN_MAX);
+    let ended = [Reason::Paused, Reason::ReconcileFailed];
     let (reason, text) = match outcome {
         Outcome::Failed(error) => (Reason::ReconcileFailed, error.clone()),
         Outcome::Paused => (
@@ -80,12 +98,16 @@ fn reconciled(observed: &ObservedPool, outcome: &Outcome) -> Option<ConditionUpd
                 pool.len() - excess
             ),
         ),
-        Outcome::Applied { rollout, .. } => match rollout.as_ref()? {
-            Rollout::Blocked(text) => (
+        Outcome::Applied { rollout, .. } => match rollout {
+            Some(Rollout::Blocked(text)) => (
                 Reason::RolloutBlocked,
                 format!("the rollout is blocked: {text}"),
             ),
-            Rollout::Complete | Rollout::Running(_) => {
+            // An unknown rollout may still be blocked. A pause or a failure has ended, because the pool is applied.
+            None if with_reason(stored_conditions(observed), kind, &ended).is_none() => {
+                return None;
+            }
+            Some(Rollout::Complete | Rollout::Running(_)) | None => {
                 let text = "no step of the operator fails";
                 return Some(ConditionUpdate::holds(kind, Reason::AsExpected, text));
             }
@@ -104,8 +126,7 @@ fn progressing(observed: &ObservedPool, outcome: &Outcome, plan: &Plan) -> Optio
         return None;
     };
 
-    let status = observed.pool.status.as_ref();
-    let previous = status.and_then(|status| find(&status.conditions, ConditionType::Progressing));
+    let previous = find(stored_conditions(observed), ConditionType::Progressing);
     let was_rolling_out = previous.is_some_and(|condition| condition.reason == Reason::RollingOut);
     match rollout {
         Some(Rollout::Running(text) | Rollout::Blocked(text)) => Some(ConditionUpdate::holds(
@@ -269,22 +290,23 @@ struct ShardFaults {
 
 /// Without a report, the faults in the status remain.
 fn shard_faults(observed: &ObservedPool, health: Option<&HealthReport>) -> ShardFaults {
+    let before = stored_conditions(observed);
     let Some(report) = health else {
-        let kept = |reason| {
-            let conditions = &observed.pool.status.as_ref()?.conditions;
-            let stored = conditions.iter().find(|condition| {
-                condition.reason == reason && condition.kind != ConditionType::Progressing
-            })?;
+        let kept = |kind, reasons: [Reason; 2]| {
+            let stored = with_reason(before, kind, &reasons)?;
             Some(ConditionUpdate {
-                kind: stored.kind,
+                kind,
                 status: stored.status,
-                reason,
+                reason: stored.reason,
                 message: stored.message.clone(),
             })
         };
         return ShardFaults {
-            not_ready: kept(Reason::NoLeader).or_else(|| kept(Reason::DiskLost)),
-            degraded: kept(Reason::UnderReplicated).or_else(|| kept(Reason::BrokenLink)),
+            not_ready: kept(ConditionType::Ready, [Reason::NoLeader, Reason::DiskLost]),
+            degraded: kept(
+                ConditionType::Degraded,
+                [Reason::UnderReplicated, Reason::BrokenLink],
+            ),
         };
     };
 
@@ -292,12 +314,7 @@ fn shard_faults(observed: &ObservedPool, health: Option<&HealthReport>) -> Shard
         .shards
         .iter()
         .filter_map(|placed| Some(report.shards.get(&placed.shard)?.with_factor(placed.factor)));
-    let status = observed.pool.status.as_ref();
-    faults_of(
-        shards,
-        report,
-        status.map_or(&[], |status| &status.conditions),
-    )
+    faults_of(shards, report, before)
 }
 
 fn faults_of<'a>(
@@ -471,8 +488,10 @@ fn record_zones(conditions: &mut Vec<Condition>, observed: &ObservedPool, now: T
 
 /// The condition that says why a part of the pool's spec is not in effect yet.
 pub(super) fn unapplied(status: &ShardPoolStatus, plan: &Plan) -> Option<Condition> {
-    let with_reason = |reason| status.conditions.iter().find(|it| it.reason == reason);
-    if let Some(obstacle) = with_reason(Reason::Refused).or(with_reason(Reason::RolloutBlocked)) {
+    let shown = |kind, reason| with_reason(&status.conditions, kind, &[reason]);
+    let refused = shown(ConditionType::Degraded, Reason::Refused);
+    let blocked = shown(ConditionType::Reconciled, Reason::RolloutBlocked);
+    if let Some(obstacle) = refused.or(blocked) {
         return Some(obstacle.clone());
     }
     let progress = find(&status.conditions, ConditionType::Progressing)?;
@@ -482,7 +501,8 @@ pub(super) fn unapplied(status: &ShardPoolStatus, plan: &Plan) -> Option<Conditi
             message: "the pods are not compared with the new spec yet".to_owned(),
             ..progress.clone()
         };
-        return Some(with_reason(Reason::Paused).cloned().unwrap_or(unknown));
+        let paused = shown(ConditionType::Reconciled, Reason::Paused);
+        return Some(paused.cloned().unwrap_or(unknown));
     }
     let follows_spec = matches!(progress.reason, Reason::RollingOut | Reason::GrowingVolumes)
         || (progress.reason == Reason::MovingReplicas && plan.replacement.progress.is_some());

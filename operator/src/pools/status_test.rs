@@ -1,3 +1,4 @@
+use anabranch_crds::condition::kstatus::{summarize, summary};
 use anabranch_crds::{ShardPool, ShardPoolSpec};
 use serde_json::json;
 
@@ -292,4 +293,61 @@ fn a_new_spec_is_unapplied_until_its_rollout_is_seen_complete() {
         assert_eq!(unapplied(&next, &plan).map(|it| it.reason), expected);
         observed.pool.status = Some(next);
     }
+}
+
+/// Stores the status of a reconcile with its summary, as the controller does. Returns the reason of the summary.
+fn summary_after(observed: &mut ObservedPool, outcome: &Outcome) -> Option<Reason> {
+    let mut plan = plan(
+        &empty_pool("p"),
+        &Candidates::default(),
+        Vec::new(),
+        PoolHistory::default(),
+    );
+    plan.pods = 3;
+    let mut next = status(observed, &plan, outcome, None, now());
+    let change = unapplied(&next, &plan);
+    let generation = observed.pool.metadata.generation;
+    summarize(&mut next.conditions, change.as_ref(), generation, now());
+    let reason = summary(&next.conditions).map(|it| it.reason);
+    observed.pool.status = Some(next);
+    reason
+}
+
+#[test]
+fn the_summary_ends_with_its_obstacle() {
+    let complete = applied(Some(Rollout::Complete), "image");
+    let unknown = applied(None, "image");
+    let blocked = applied(Some(Rollout::Blocked(String::new())), "image");
+    let failed = Outcome::Failed("denied".to_owned());
+    let refused = Outcome::Applied {
+        volumes: VolumeState::Refused {
+            refusal: String::new(),
+        },
+        rollout: Some(Rollout::Complete),
+        image: "image".to_owned(),
+    };
+    for (obstacle, reason, while_unknown) in [
+        (blocked, Reason::RolloutBlocked, Some(Reason::RolloutBlocked)),
+        (refused, Reason::Refused, None),
+        (failed, Reason::ReconcileFailed, Some(Reason::RollingOut)),
+        (Outcome::Paused, Reason::Paused, Some(Reason::RollingOut)),
+    ] {
+        let mut observed = pool_in(&["a", "b", "c"]);
+        assert_eq!(summary_after(&mut observed, &complete), None);
+        observed.pool.metadata.generation = Some(2);
+        assert_eq!(summary_after(&mut observed, &obstacle), Some(reason));
+        assert_eq!(summary_after(&mut observed, &unknown), while_unknown);
+        assert_eq!(summary_after(&mut observed, &complete), None, "{reason:?}");
+    }
+}
+
+#[test]
+fn a_fault_that_only_the_summary_still_names_is_not_kept() {
+    let complete = applied(Some(Rollout::Complete), "image");
+    let mut observed = pool_in(&["a", "b", "c"]);
+    summary_after(&mut observed, &complete);
+    let stale = ConditionUpdate::holds(ConditionType::Reconciling, Reason::NoLeader, "");
+    let stored = observed.pool.status.as_mut().expect("a status");
+    record(&mut stored.conditions, stale, None, now());
+    assert_eq!(shard_faults(&observed, None).not_ready, None);
 }

@@ -7,7 +7,7 @@ use std::time::Instant;
 use anabranch_crds::Time;
 use anabranch_crds::condition::kstatus::summarize;
 use anabranch_crds::condition::{
-    ConditionStatus, ConditionType, ConditionUpdate, Reason, find, record,
+    Condition, ConditionStatus, ConditionType, ConditionUpdate, Reason, find, record,
 };
 use anabranch_process::{Clock as _, SystemClock};
 use serde_json::json;
@@ -40,10 +40,9 @@ pub(super) async fn write_reconciled(
         .map_or(&[][..], |status| &status.conditions);
     let mut conditions = previous.to_vec();
     let now = Time::from_millis(SystemClock.now().as_millis())?;
-    let has_failed = is_status_outdated && update.reason == Reason::ReconcileFailed;
     record(&mut conditions, update, object.metadata.generation, now);
-    if has_failed {
-        summarize(&mut conditions, None, object.metadata.generation, now);
+    if is_status_outdated {
+        summarize_failure(&mut conditions, object.metadata.generation, now);
     }
     if conditions != previous {
         let status = json!({ "conditions": conditions });
@@ -56,6 +55,13 @@ pub(super) async fn write_reconciled(
         streams.context.emit_changes(&object, previous, &conditions);
     }
     Ok(())
+}
+
+/// Renews `Reconciling` or `Stalled` after a failed reconcile, which has left the former obstacle there. The condition `Reconciled`
+/// names the present one, also if that is a problem of the pool.
+fn summarize_failure(conditions: &mut Vec<Condition>, generation: Option<i64>, now: Time) {
+    let obstacle = find(conditions, ConditionType::Reconciled).cloned();
+    summarize(conditions, obstacle.as_ref(), generation, now);
 }
 
 /// A problem of the pool comes first: it makes the work on its streams fail too.
@@ -84,7 +90,30 @@ fn reconciled(failure: Option<String>, pool: &str, pools: Option<&Conditions>) -
 
 #[cfg(test)]
 mod tests {
+    use anabranch_crds::condition::kstatus::summary;
+
     use super::*;
+
+    #[test]
+    fn an_obstacle_that_has_ended_is_replaced_while_the_reconcile_fails() {
+        let now = Time::from_millis(0).expect("a time");
+        for reason in [
+            Reason::ReconcileFailed,
+            Reason::RolloutBlocked,
+            Reason::Paused,
+        ] {
+            let mut conditions = Vec::new();
+            for update in [
+                ConditionUpdate::holds(ConditionType::Ready, Reason::AsExpected, ""),
+                ConditionUpdate::holds(ConditionType::Stalled, Reason::NoLeader, ""),
+                ConditionUpdate::does_not_hold(ConditionType::Reconciled, reason, ""),
+            ] {
+                record(&mut conditions, update, None, now);
+            }
+            summarize_failure(&mut conditions, None, now);
+            assert_eq!(summary(&conditions).map(|it| it.reason), Some(reason));
+        }
+    }
 
     #[test]
     fn only_a_failing_stream_names_the_limit_of_its_pool() {

@@ -161,7 +161,7 @@ def test_a_target_and_a_worker_fail_on_a_record(start, stack):
         kinesis.receive_queue_records(QueueARN=arn, VisibilityTimeoutSeconds=0, WaitTimeSeconds=1)
 
     with monitor(server, before_scrape=receive).raises("AnabranchPipeDeadLetters", "AnabranchQueueDeadLetters"):
-        put(kinesis, STREAM, "bad", "good")
+        put(kinesis, STREAM, "good", "bad")
 
 
 def test_workers_acknowledge_nothing(start):

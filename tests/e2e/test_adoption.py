@@ -12,11 +12,14 @@ from e2e.test_recovery import shards, until_serves, without_operator
 from e2e.test_storage import events, put
 
 
-def sync(installation: Installation, name: str, **spec: object) -> None:
+def manifest(name: str, **spec: object) -> str:
     whole = {"shards": 1, "pool": "shared", "replication": {"factor": 1}, **spec}
-    manifest = {"apiVersion": "anabranch.dev/v1alpha1", "kind": "DataStream", "metadata": {"name": name}, "spec": whole}
+    return json.dumps({"apiVersion": "anabranch.dev/v1alpha1", "kind": "DataStream", "metadata": {"name": name}, "spec": whole})
+
+
+def sync(installation: Installation, name: str, **spec: object) -> None:
     as_flux = ("--server-side", "--force-conflicts", "--field-manager=kustomize-controller")
-    installation.kubectl("apply", "--filename=-", *as_flux, stdin=json.dumps(manifest))
+    installation.kubectl("apply", "--filename=-", *as_flux, stdin=manifest(name, **spec))
 
 
 def create(installation: Installation, name: str) -> None:
@@ -46,6 +49,13 @@ def test_only_written_values_change_an_adopted_stream(installation: Installation
 
     installation.kubectl("delete", "datastream", name, "--cascade=foreground", "--timeout=60s")
     sync(installation, name)
+    installation.until("it waits", lambda: "their retention is 168h" in installation.condition(name, "Valid").get("message", ""))
+    sync(installation, name, retention="7d")
+    until_serves(installation, name, listed, sent)
+
+    # A forced apply answers the rejection by deleting the object. It waits for the finalizer only with a timeout.
+    installation.kubectl("apply", "--filename=-", stdin=manifest(name, retention="7d"))
+    installation.kubectl("apply", "--filename=-", "--force", "--timeout=120s", stdin=manifest(name))
     installation.until("it waits", lambda: "their retention is 168h" in installation.condition(name, "Valid").get("message", ""))
     sync(installation, name, retention="7d")
     until_serves(installation, name, listed, sent)

@@ -47,6 +47,16 @@ def until_reconciled(installation: Installation, stream: str, reason: str) -> st
     return installation.condition(stream, "Reconciled")["message"]
 
 
+def until_tools_stop_waiting(installation: Installation, stream: str) -> None:
+    """Helm and Flux wait for a stream or a pool that has one of these conditions."""
+
+    def summaries() -> list[dict]:
+        lookups = (installation.condition, installation.pool_condition)
+        return [found for lookup in lookups for kind in ("Reconciling", "Stalled") if (found := lookup(stream, kind))]
+
+    installation.until("neither Reconciling nor Stalled is left", lambda: not summaries(), 120)
+
+
 def may_evict(installation: Installation, pod: str) -> bool:
     return evict(installation, pod, dryRun=["All"])
 
@@ -77,8 +87,16 @@ def test_a_template_that_cannot_be_scheduled_gets_one_pod_until_it_is_reverted(i
         change(installation, "misplaced", {"nodeSelector": None})
         until_reconciled(installation, "misplaced", "AsExpected")
         installation.until_rolled_out("misplaced")
+        until_tools_stop_waiting(installation, "misplaced")
     assert replaced(installation, "misplaced", before) == {"misplaced-shards-2"}
     load.check()
+
+    installation.stream("single", 1)
+    change(installation, "single", {"nodeSelector": {"disks": "none"}})
+    installation.until("tools wait", lambda: installation.condition("single", "Reconciling").get("reason") == "RolloutBlocked")
+    change(installation, "single", {"nodeSelector": None})
+    until_tools_stop_waiting(installation, "single")
+    assert installation.condition("single", "Ready")["status"] == "True"
 
 
 @pytest.mark.nightly

@@ -16,6 +16,7 @@ from pipes.test_postgresql_rows import to
 import pytest
 
 from harness.kinesis import eventually, read_all
+from harness.ports import free_port
 
 DISCARDS = {"retry": {"attempts": 0}}
 UNDECIDED = "cannot tell yet"
@@ -163,6 +164,20 @@ def test_an_endpoint_that_rejects_everything_loses_nothing(kinesis, make_stream,
         start_pipe(manifests({stream: endpoint.spec | DISCARDS})).wait_for(UNDECIDED)
         endpoint.failing = set()
         eventually(lambda: set(endpoint.taken) == {0, 1, 2, 3}, seconds=60, what="all records")
+        assert endpoint.taken == [0, 1, 2, 3] or kind == "opensearch"
+
+
+@pytest.mark.parametrize("kind", ["webhook", pytest.param("http", marks=pytest.mark.nightly)])
+def test_a_repeated_request_is_the_evidence_if_all_records_have_one_key(kinesis, make_stream, start_pipe, kind: str) -> None:
+    stream = make_stream()
+    put(kinesis, stream, *RECORDS)
+    with closing(Endpoint(kind, 400, {2})) as endpoint:
+        start_pipe(manifests({stream: endpoint.spec | DISCARDS}))
+        eventually(lambda: 3 in endpoint.taken, seconds=60, what="the last record")
+    header = "idempotency-key" if kind == "webhook" else "x-amz-firehose-request-id"
+    *earlier, repeat, _rejected, _last = [it.headers[header] for it in endpoint.requests]
+    assert endpoint.taken == ([0, 1, 1, 3] if kind == "webhook" else [0, 1, 0, 1, 3])
+    assert repeat in earlier
 
 
 @pytest.mark.nightly
@@ -199,3 +214,18 @@ def test_a_record_is_skipped_while_the_pipe_waits_for_its_target(server, kinesis
         anabranch(server, "pipe", "skip", stream)
         eventually(lambda: endpoint.taken == [0, 2, 3], seconds=60, what="the other records")
     assert [it[:3] for it in reasons(kinesis, failed)] == ["503"]
+
+
+@pytest.mark.nightly
+@pytest.mark.parametrize("destination", ["stream", "s3"])
+def test_a_dead_letter_is_skipped_while_its_destination_is_down(server, kinesis, make_stream, start_pipe, destination) -> None:
+    stream = make_stream()
+    put(kinesis, stream, *RECORDS)
+    bucket = {"bucket": "failed", "endpoint": f"http://127.0.0.1:{free_port()}", "credentials": "store"}
+    on_failure = {"stream": "missing"} if destination == "stream" else {"s3": bucket}
+    with closing(Endpoint("webhook", 400, {1})) as endpoint:
+        start_pipe(manifests({stream: endpoint.spec | DISCARDS | {"onFailure": on_failure}}, store=KEYS))
+        eventually(lambda: listed(server, stream).get("WaitingAt"), seconds=90, what="the dead letter in the status")
+        assert "a skip discards this dead letter" in listed(server, stream)["State"]
+        anabranch(server, "pipe", "skip", stream)
+        eventually(lambda: endpoint.taken == [0, 2, 3], seconds=90, what="the other records")

@@ -15,8 +15,12 @@ from harness.kinesis import eventually, read_all
 from harness.server import Server
 
 FILTER = [{"data": {"id": [{"exists": True}]}}]
-#: A pipe discards records only when a later one gets through.
-GOOD = {"id": "good"}
+
+
+def put_with_evidence(kinesis, *records: object) -> None:
+    """A pipe discards its first records only when one of another key gets through."""
+    put(kinesis, "orders", *records)
+    put(kinesis, "orders", {"id": "good"}, key="other")
 
 
 def take_only_good(request):
@@ -27,7 +31,7 @@ def take_only_good(request):
 def test_rejected_records_are_a_warning(more, fate):
     target = StandIn(take_only_good)
     with closing(target), Server() as server:
-        put(create(server, "orders", "failures"), "orders", "one", "two", GOOD)
+        put_with_evidence(create(server, "orders", "failures"), "one", "two")
         spec = {"from": "TrimHorizon", "retry": {"attempts": 0}, "to": {"webhook": {"url": target.url}}, **more}
         apply(server, manifests({"orders": spec}))
         state = f"running, but records were recently {fate}"
@@ -62,7 +66,7 @@ def test_losses_are_shown_after_a_restart(end):
     target = StandIn(take_only_good)
     with closing(target), Server() as server:
         kinesis = create(server, "orders")
-        put(kinesis, "orders", "text", {"id": 1}, {"id": 2}, GOOD)
+        put_with_evidence(kinesis, "text", {"id": 1}, {"id": 2})
         spec = {"from": "TrimHorizon", "filter": FILTER, "retry": {"attempts": 0}, "to": {"webhook": {"url": target.url}}}
         apply(server, manifests({"orders": spec}))
         state = "running, but records were recently discarded"
@@ -71,7 +75,7 @@ def test_losses_are_shown_after_a_restart(end):
         eventually(lambda: last in str(call(server, "ListPipeState", Prefixes=["position/"])), what="the stored position")
         getattr(server, end)()
         server.start()
-        put(kinesis, "orders", {"id": 3}, GOOD)
+        put_with_evidence(kinesis, {"id": 3})
         eventually(lambda: (listed(server, "orders")["Counts"] or {}).get("Discarded") == 3, seconds=60, what="both runs")
         eventually(lambda: listed(server, "orders")["State"] == state, what="the warning after the restart")
         assert "the filter skipped 1 record" in anabranch(server, "status", "orders")
@@ -84,7 +88,7 @@ def test_a_stored_position_covers_only_records_that_are_counted():
         spec = {"from": "TrimHorizon", "filter": FILTER, "retry": {"attempts": 0}, "to": {"webhook": {"url": target.url}}}
         apply(server, manifests({"orders": spec}))
         eventually(lambda: listed(server, "orders")["State"] == "running", what="the start")
-        put(kinesis, "orders", {"other": 1}, {"id": 1}, GOOD)
+        put_with_evidence(kinesis, {"other": 1}, {"id": 1})
         last = read_all(kinesis, "orders", "shardId-000000000000", at_least=3)[-1]["SequenceNumber"]
 
         def entries():

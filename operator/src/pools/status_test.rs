@@ -327,7 +327,11 @@ fn the_summary_ends_with_its_obstacle() {
         image: "image".to_owned(),
     };
     for (obstacle, reason, while_unknown) in [
-        (blocked, Reason::RolloutBlocked, Some(Reason::RolloutBlocked)),
+        (
+            blocked,
+            Reason::RolloutBlocked,
+            Some(Reason::RolloutBlocked),
+        ),
         (refused, Reason::Refused, None),
         (failed, Reason::ReconcileFailed, Some(Reason::RollingOut)),
         (Outcome::Paused, Reason::Paused, Some(Reason::RollingOut)),

@@ -121,6 +121,11 @@ pub trait Target: Debug + Send + Sync {
         ""
     }
 
+    /// The key within which checked records must arrive in their order. `None` if any order will do.
+    fn order_key<'a>(&self, record: &'a UserRecord) -> Option<&'a str> {
+        Some(record.partition_key.as_deref().unwrap_or_default())
+    }
+
     /// Fails if the target cannot be reached or is missing, where opening it has not shown that. Only a dry run calls this, so it
     /// has no effect. Returns a warning about what could not be checked.
     async fn probe(&self, _source: &Source) -> Result<Option<String>, DeliveryError> {

@@ -324,6 +324,11 @@ impl Target for OpenSearchTarget {
             .map_or("", Operation::destination)
     }
 
+    /// Only the versions of one document have an order.
+    fn order_key<'a>(&self, record: &'a UserRecord) -> Option<&'a str> {
+        record.prepared::<Operation>()?.key.as_deref()
+    }
+
     async fn probe(&self, _: &Source) -> Result<Option<String>, DeliveryError> {
         self.endpoint.probe().await.map(|()| None)
     }

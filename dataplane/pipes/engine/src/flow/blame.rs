@@ -5,15 +5,22 @@
 //!
 //! **Invariant:** a record is at fault only if it has failed both before and after a request that succeeded. An outage that begins
 //! explains only the second failure, and one that ends explains only the first.
+//!
+//! The success may be that of a record which is sent again. That is weak evidence: a receiver that remembers the IDs of requests
+//! confirms it even while it rejects every new record. So repeats count with a pause that doubles until a new record gets through.
+//! Five bad records in a row then take 15 seconds, and such a receiver loses 12 records in an hour, and not all.
 
 use std::time::Duration;
 
+use anabranch_domain::Backoff;
 use anabranch_pipes_records::DELETIONS;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// How long a target counts as flaky after an unexplained error has ended by itself.
 const FLAKY_TIME: Duration = Duration::from_secs(30);
+/// The pauses between two repeats that count as evidence.
+const REPEAT_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_hours(24));
 
 /// What is known about the cause of a record's error.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -65,6 +72,14 @@ struct Seen {
     /// See [`anabranch_pipes_records::Target::destination`].
     success_destination: String,
     recovered: Option<Instant>,
+    /// `None` if no repeat has counted since the last success of a new record.
+    repeat_pause: Option<RepeatPause>,
+}
+
+#[derive(Debug)]
+struct RepeatPause {
+    end: Instant,
+    backoff: Backoff,
 }
 
 impl Evidence {
@@ -72,6 +87,27 @@ impl Evidence {
         let mut seen = self.0.lock();
         seen.success_sent = Some(sent);
         destination.clone_into(&mut seen.success_destination);
+        seen.repeat_pause = None;
+    }
+
+    /// Whether a repeat would count now.
+    pub(crate) fn is_repeat_due(&self, now: Instant) -> bool {
+        let seen = self.0.lock();
+        seen.repeat_pause.as_ref().is_none_or(|it| it.end <= now)
+    }
+
+    /// Notes that a repeat has passed. Returns whether it counts, which it does not if another lane was faster.
+    pub(crate) fn count_repeat(&self, now: Instant) -> bool {
+        let mut seen = self.0.lock();
+        let pause = seen.repeat_pause.get_or_insert(RepeatPause {
+            end: now,
+            backoff: REPEAT_BACKOFF,
+        });
+        let is_due = pause.end <= now;
+        if is_due {
+            pause.end = now + pause.backoff.next_delay();
+        }
+        is_due
     }
 
     /// Notes that the target has taken a record after an unexplained error.
@@ -101,6 +137,21 @@ pub(crate) fn undecided(reason: &str, record: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn repeats_count_ever_more_seldom_until_a_new_record_passes() {
+        let evidence = Evidence::default();
+        let start = Instant::now();
+        let at = |second| start + Duration::from_secs(second);
+        let counted = (0..3600).filter(|second| evidence.count_repeat(at(*second)));
+        let counted: Vec<_> = counted.collect();
+        assert_eq!(counted[..5], [0, 1, 3, 7, 15]);
+        assert_eq!(counted.len(), 12);
+
+        assert!(!evidence.is_repeat_due(at(3600)));
+        evidence.note_success(at(3600), "");
+        assert!(evidence.is_repeat_due(at(3600)));
+    }
 
     #[test]
     fn only_a_later_request_to_a_comparable_destination_is_evidence() {

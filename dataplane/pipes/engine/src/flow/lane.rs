@@ -2,8 +2,10 @@
 
 mod delivery;
 mod inquiry;
+mod repeat;
+mod trial;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -22,7 +24,8 @@ use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
 
 use self::delivery::Delivery;
-use self::inquiry::Ahead;
+use self::repeat::LastDelivery;
+use self::trial::{Identity, Suspects};
 use crate::flow::batcher::{Batcher, Decision, Limits, Moment, Shape};
 use crate::flow::blame::Evidence;
 use crate::flow::feeder::Feeder;
@@ -57,7 +60,10 @@ pub(crate) struct Lane {
     output: Output,
     /// The files that are being written.
     files: Option<PlannedFiles>,
-    ahead: Option<Ahead>,
+    /// The records that a trial has delivered, and whose turn has not come yet.
+    ahead: HashSet<Identity>,
+    suspects: Option<Suspects>,
+    last_delivery: Option<LastDelivery>,
 }
 
 /// What a lane knows of its shard.
@@ -136,7 +142,9 @@ impl Lane {
             index,
             output,
             files: None,
-            ahead: None,
+            ahead: HashSet::new(),
+            suspects: None,
+            last_delivery: None,
         }
     }
 
@@ -266,6 +274,16 @@ impl Lane {
             Output::Target => &self.run.target_evidence,
             Output::Transform(..) => &self.run.transform_evidence,
         }
+    }
+
+    /// Keeps the evidence of a successful request that was not sent before `sent`.
+    fn note_success(&mut self, records: &[UserRecord], sent: Instant) {
+        let Some(last) = records.last() else { return };
+        let destination = self.run.outputs.target.destination(last);
+        self.evidence().note_success(sent, destination);
+        // The former copy gives its memory back first.
+        self.last_delivery = None;
+        self.last_delivery = LastDelivery::of(self, records);
     }
 
     /// Divides a batch into its first parts. A replay can mix records for the function with records that the function has transformed

@@ -1,8 +1,10 @@
 //! Who is blamed for an error: a record, or the target. The pipes have a limit in `retry`, and discard.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_crds::Secrets;
 use anabranch_pipes_records::{DeliveryError, RecordError};
 use anabranch_wire::Blob;
 use serde_json::json;
@@ -11,6 +13,7 @@ use tokio::time::sleep;
 use super::targets::{Document, Fate};
 use super::world::KEYS;
 use super::{Kind, Scenario, Simulation, in_paused_time};
+use crate::pipe::configured::ConfiguredPipe;
 
 const SETTLING_TIME: Duration = Duration::from_mins(2);
 
@@ -42,6 +45,12 @@ fn start(kind: Kind, error: DeliveryError) -> Simulation {
         is_mixed: false,
         is_mirror: false,
     });
+    // With several lanes, the keys of a story would not meet.
+    simulation.pipes.send_modify(|pipes| {
+        let mut pipe = pipes[0].pipe.clone();
+        pipe.parallelism = 1;
+        pipes[0] = Arc::new(ConfiguredPipe::new(pipe, &Secrets::new()));
+    });
     simulation.world.facts().received.error = Some(error);
     simulation.world.facts().received.discards = true;
     simulation.start_worker();
@@ -51,13 +60,24 @@ fn start(kind: Kind, error: DeliveryError) -> Simulation {
 /// Puts a record for each fate, with IDs that count from 0, and lets the pipe work.
 async fn put(simulation: &mut Simulation, key: u32, fates: &[Fate]) {
     for &fate in fates {
-        let id = u32::try_from(simulation.put.len()).expect("few");
-        let document = Document { id, key, fate };
-        simulation.put.push(document);
-        let data = Blob::from(json!(document).to_string().into_bytes());
-        simulation.world.put(key, data);
+        put_one(simulation, key, fate);
     }
     sleep(SETTLING_TIME).await;
+}
+
+fn put_one(simulation: &mut Simulation, key: u32, fate: Fate) {
+    let id = u32::try_from(simulation.put.len()).expect("few");
+    let document = Document { id, key, fate };
+    simulation.put.push(document);
+    let data = Blob::from(json!(document).to_string().into_bytes());
+    simulation.world.put(key, data);
+}
+
+/// The IDs in the order of their first deliveries.
+fn first_deliveries(simulation: &Simulation) -> Vec<u32> {
+    let mut seen = BTreeSet::new();
+    let delivered = simulation.delivered().into_iter();
+    delivered.filter(|id| seen.insert(*id)).collect()
 }
 
 fn first_number(simulation: &Simulation) -> String {
@@ -80,23 +100,45 @@ fn is_undecided(simulation: &Simulation) -> bool {
     state.contains("cannot tell yet")
 }
 
-/// Whether a trial must not overtake a record of its key.
+/// Whether the target notices a trial, which therefore must not overtake a record of its key.
 fn keeps_order(simulation: &Simulation) -> bool {
+    let kind = simulation.world.scenario.kind;
+    matches!(kind, Kind::Function | Kind::Windows | Kind::Http)
+}
+
+/// Whether the pipe repeats a delivery if it has no other trial.
+fn repeats(simulation: &Simulation) -> bool {
     let error = simulation.world.facts().received.error.clone();
-    matches!(error, Some(DeliveryError::Unexplained { .. }))
-        && simulation.world.scenario.kind != Kind::Database
+    keeps_order(simulation) && matches!(error, Some(DeliveryError::Record(_)))
+}
+
+/// Asserts that the target gets the records of each key for the first time in their order, and ends with the newest one.
+fn assert_order(simulation: &Simulation) {
+    let scenario = simulation.world.scenario;
+    let all = if keeps_order(simulation) {
+        simulation.world.facts().received.accepted.clone()
+    } else {
+        simulation.delivered()
+    };
+    for key in 0..KEYS {
+        let has_key = |id: &&u32| simulation.put[**id as usize].key == key;
+        let ids = all.iter().filter(has_key);
+        let mut seen = BTreeSet::new();
+        let firsts = ids.clone().filter(|id| seen.insert(**id));
+        assert!(firsts.is_sorted(), "key {key} in {all:?}, {scenario:?}");
+        assert_eq!(ids.clone().next_back(), ids.max(), "{all:?}, {scenario:?}");
+    }
 }
 
 #[test]
-fn after_an_unexplained_error_only_another_key_is_tried() {
+fn only_a_record_of_another_key_is_tried() {
     with_each_error(async |mut simulation| {
         put(&mut simulation, 0, &[Fate::FailsSend, Fate::Good]).await;
         assert_eq!(is_undecided(&simulation), keeps_order(&simulation));
         put(&mut simulation, 1, &[Fate::Good]).await;
-        let expected = if keeps_order(&simulation) {
-            [2, 1]
-        } else {
-            [1, 2]
+        let expected = match simulation.world.scenario.kind {
+            Kind::Function | Kind::Http => [2, 1],
+            _ => [1, 2],
         };
         assert_eq!(simulation.delivered(), expected);
         assert_eq!(simulation.check_positions(), Ok(()));
@@ -113,20 +155,111 @@ fn an_error_for_every_record_discards_nothing() {
 
         simulation.world.facts().received.failing_requests = 0;
         sleep(SETTLING_TIME).await;
-        assert_eq!(simulation.delivered(), (0..21).collect::<Vec<_>>());
+        assert_eq!(first_deliveries(&simulation), (0..21).collect::<Vec<_>>());
+    });
+}
+
+/// Lets the pipe work until it has delivered all records.
+async fn deliver_all(simulation: &Simulation) {
+    let settled = simulation.settle(|simulation| {
+        let delivered = first_deliveries(simulation);
+        let is_complete = delivered.len() == simulation.put.len();
+        let problem = || format!("only {delivered:?}, {:?}", simulation.world.scenario);
+        is_complete.then_some(()).ok_or_else(problem)
+    });
+    assert_eq!(settled.await, Ok(()));
+}
+
+/// Among these lengths of the outage are those that end at a trial of each kind, and at the attempt after it.
+#[test]
+fn no_record_is_lost_or_overtaken_wherever_an_outage_ends() {
+    for keys in [[0, 0, 0, 0], [0, 1, 0, 1]] {
+        for requests in 1..16 {
+            with_each_error(async |mut simulation| {
+                // Only in the second outage does the pipe have a delivery to repeat.
+                for _ in 0..2 {
+                    simulation.world.facts().received.failing_requests = requests;
+                    for key in keys {
+                        put_one(&mut simulation, key, Fate::Good);
+                    }
+                    deliver_all(&simulation).await;
+                }
+                assert_order(&simulation);
+            });
+        }
+    }
+}
+
+#[test]
+fn a_repeat_shows_that_the_records_of_the_only_key_are_at_fault() {
+    with_each_error(async |mut simulation| {
+        put(&mut simulation, 0, &[Fate::Good]).await;
+        let fates = [Fate::FailsSend, Fate::FailsSend, Fate::Good];
+        put(&mut simulation, 0, &fates).await;
+        if keeps_order(&simulation) && !repeats(&simulation) {
+            assert!(is_undecided(&simulation));
+            assert_eq!(simulation.delivered(), [0]);
+            return;
+        }
+        let expected: &[u32] = match simulation.world.scenario.kind {
+            Kind::Function => &[0, 0, 0, 3],
+            _ => &[0, 3],
+        };
+        assert_eq!(simulation.delivered(), expected);
+        assert_eq!(simulation.check_positions(), Ok(()));
+        assert_order(&simulation);
     });
 }
 
 #[test]
-fn no_record_is_lost_wherever_an_outage_ends() {
-    for requests in 1..16 {
+fn a_repeat_lets_a_closed_shard_end_with_a_bad_record() {
+    with_each_error(async |mut simulation| {
+        if !repeats(&simulation) {
+            return;
+        }
+        put(&mut simulation, 0, &[Fate::Good; 3]).await;
+        put_one(&mut simulation, 0, Fate::FailsSend);
+        simulation.world.reshard(1);
+        put(&mut simulation, 0, &[Fate::Good]).await;
+        assert_eq!(first_deliveries(&simulation), [0, 1, 2, 4]);
+        assert_eq!(simulation.check_positions(), Ok(()));
+        // An HTTP endpoint drops a repeated request, and a window must count each record once.
+        let is_function = simulation.world.scenario.kind == Kind::Function;
+        assert_eq!(simulation.delivered().len(), 4 + usize::from(is_function));
+    });
+}
+
+#[test]
+fn a_key_with_only_bad_records_does_not_hold_up_the_others() {
+    with_each_error(async |mut simulation| {
+        if !repeats(&simulation) {
+            return;
+        }
+        for _ in 0..30 {
+            put_one(&mut simulation, 0, Fate::FailsSend);
+        }
+        put(&mut simulation, 1, &[Fate::Good]).await;
+        assert_eq!(first_deliveries(&simulation), [30]);
+        assert_eq!(simulation.check_positions(), Ok(()));
+    });
+}
+
+#[test]
+fn a_target_that_confirms_only_repeats_loses_few_records_of_one_key_and_none_of_two() {
+    for (keys, lost_max) in [(1, 8), (2, 0)] {
         with_each_error(async |mut simulation| {
-            simulation.world.facts().received.failing_requests = requests;
-            put(&mut simulation, 0, &[Fate::Good; 4]).await;
-            let delivered = BTreeSet::from_iter(simulation.delivered());
-            let scenario = simulation.world.scenario;
-            assert_eq!(delivered.len(), 4, "{requests} requests, {scenario:?}");
-            assert!(simulation.delivered().is_sorted() || !keeps_order(&simulation));
+            put(&mut simulation, 0, &[Fate::Good]).await;
+            simulation.world.facts().received.confirms_repeats = true;
+            simulation.world.facts().received.failing_requests = u32::MAX;
+            for number in 0..100 {
+                put_one(&mut simulation, number % keys, Fate::Good);
+            }
+            sleep(SETTLING_TIME).await;
+            simulation.world.facts().received.failing_requests = 0;
+            sleep(SETTLING_TIME).await;
+            let lost = simulation.put.len() - first_deliveries(&simulation).len();
+            let lost_max = if repeats(&simulation) { lost_max } else { 0 };
+            assert!(lost <= lost_max, "{lost}, {:?}", simulation.world.scenario);
         });
     }
 }

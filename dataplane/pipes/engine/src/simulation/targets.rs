@@ -62,6 +62,10 @@ pub(super) struct Received {
     pub(super) error: Option<DeliveryError>,
     /// How many of the next requests get that answer, whatever their documents are.
     pub(super) failing_requests: u32,
+    /// The IDs in the requests that the target has accepted, with repeats and dry runs.
+    pub(super) accepted: Vec<u32>,
+    /// Whether the target confirms the documents that it knows, even while it fails for all others.
+    pub(super) confirms_repeats: bool,
     /// Whether the pipe has no destination for dead letters.
     pub(super) discards: bool,
     /// The error of the destination for dead letters.
@@ -81,9 +85,15 @@ pub(super) struct Write {
 }
 
 impl Received {
-    fn error_for(&mut self, bad: &[RejectedRecord]) -> Option<DeliveryError> {
+    fn error_for(&mut self, all: &[Document], bad: &[RejectedRecord]) -> Option<DeliveryError> {
+        if self.confirms_repeats && all.iter().all(|it| self.accepted.contains(&it.id)) {
+            return None;
+        }
         let fails = self.failing_requests > 0 || !bad.is_empty();
         self.failing_requests = self.failing_requests.saturating_sub(1);
+        if !fails {
+            self.accepted.extend(all.iter().map(|it| it.id));
+        }
         self.error.clone().filter(|_| fails)
     }
 
@@ -166,7 +176,7 @@ impl Simulated {
                 reason: reason.clone(),
             })
             .collect();
-        if let Some(error) = self.world.facts().received.error_for(&bad) {
+        if let Some(error) = self.world.facts().received.error_for(documents, &bad) {
             return (0, Err(error));
         }
         let Some(&RejectedRecord { offset: first, .. }) = bad.first() else {

@@ -6,7 +6,8 @@ use anabranch_domain::Backoff;
 use anabranch_pipes_records::{Confirmation, DELETIONS, DeliveryError, Rejection, UserRecord};
 use tokio::time::Instant;
 
-use super::inquiry::{self, Finding, Inquiry, Trial};
+use super::inquiry::{self, Finding, Inquiry};
+use super::trial::{Identity, Trial};
 use super::{Inbox, Lane, Output};
 use crate::failed::dead_letters::Stage;
 use crate::flow::blame::{Blame, Threshold, undecided};
@@ -87,26 +88,20 @@ impl<'a> Delivery<'a> {
         loop {
             let mut step = self.steps.pop()?;
             let records = &mut step.part_mut().records;
-            let offset = self.lane.ahead.as_ref().and_then(|ahead| {
-                let place = ahead.record.checkpoint();
-                records.iter().position(|record| {
-                    record.shard == ahead.record.shard && record.checkpoint() == place
-                })
-            });
-            let Some(offset) = offset else {
-                return Some(step);
-            };
-            if Trial::of(self.lane) == Some(Trial::DryRun) {
-                // The record stays evidence about those before it, but is none about itself.
-                self.lane.ahead.take_if(|_| offset == 0);
+            let ahead = &self.lane.ahead;
+            if ahead.is_empty() {
                 return Some(step);
             }
+            let is_ahead = |record: &UserRecord| ahead.contains(&Identity::of(record));
+            let Some(offset) = records.iter().position(is_ahead) else {
+                return Some(step);
+            };
 
             self.send_next(Part::new(records.split_off(offset.max(1))));
             if offset > 0 {
                 return Some(step);
             }
-            self.lane.ahead = None;
+            self.lane.ahead.remove(&Identity::of(&records[0]));
             self.lane.delivered(records, self.is_in_order);
         }
     }
@@ -242,10 +237,12 @@ impl<'a> Delivery<'a> {
 
     /// Notes that the target has taken records in a request that was not sent before `sent`.
     fn delivered(&mut self, records: &[UserRecord], sent: Instant) {
-        let Some(last) = records.last() else { return };
-        let destination = self.run.outputs.target.destination(last);
-        self.lane.evidence().note_success(sent, destination);
-        self.lane.ahead.take_if(|ahead| !ahead.keeps_order);
+        if records.is_empty() {
+            return;
+        }
+        self.lane.note_success(records, sent);
+        // The target has recovered, so an outage may explain the failed trials.
+        self.lane.suspects = None;
         self.lane.delivered(records, self.is_in_order);
     }
 

@@ -1,62 +1,27 @@
 //! Finds out whether a failing record is at fault, by the rule of [`crate::flow::blame`].
 //!
-//! The deliveries of other lanes are evidence that costs nothing. Without them, the lane makes *trials* of the records behind the
-//! failing one. A trial is a dry run if the target has one. Otherwise it is a delivery, which happens only when the failing record
-//! has used up its retries. After an unexplained error, such a trial overtakes no record of its partition key.
+//! The deliveries of other lanes are evidence that costs nothing. Without them, the lane makes [trials](super::trial) of the records
+//! behind the failing one. A trial is a dry run if the target has one. Otherwise it is a delivery, which happens only when the failing
+//! record has used up its retries.
 //!
-//! After a rejection it may, because the alternative is to discard without evidence. If the target then takes the overtaken record
-//! after all, the later one is sent again in its turn, so the target still ends with the newest record of each key.
+//! If no later record may be tried after a rejection, the lane [repeats](super::repeat) its last delivery. If it has none either,
+//! the record waits for other evidence or for a skip.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 use std::sync::Arc;
 
-use anabranch_crds::desired_pipe::Target as Spec;
 use anabranch_domain::Backoff;
-use anabranch_pipes_records::{
-    Batch, Confirmation, DeliveryError, Rejection, RunKind, Transformed, UserRecord,
-};
+use anabranch_pipes_records::{DeliveryError, Rejection, RunKind, UserRecord};
 use tokio::time::Instant;
 
-use super::{Inbox, Lane, Output};
+use super::trial::{self, Identity, Suspects, Trial, WaitingKeys};
+use super::{Inbox, Lane};
 use crate::flow::blame::{Blame, Threshold, undecided};
-use crate::flow::misfits;
 use crate::flow::retry::{Part, RETRY_BACKOFF, Step};
-use crate::pipe::run::within;
 use crate::pipe::tasks::Stop;
 
 /// The trials of the first round. Each later round also tries as many records as all rounds before it.
 const TRIALS_MIN: usize = 16;
-
-/// How a lane tries a record before its turn.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Trial {
-    DryRun,
-    Delivery,
-}
-
-impl Trial {
-    /// `None` if the target has no dry run, and takes records only in their order.
-    pub(super) fn of(lane: &Lane) -> Option<Self> {
-        let run = &lane.run;
-        if run.capabilities.has_dry_run || matches!(lane.output, Output::Transform(..)) {
-            return Some(Self::DryRun);
-        }
-        let takes_any_order = matches!(
-            run.capabilities.confirmation,
-            Confirmation::Response | Confirmation::SameBatch
-        );
-        takes_any_order.then_some(Self::Delivery)
-    }
-}
-
-/// A later record that has passed its trial.
-#[derive(Debug)]
-pub(super) struct Ahead {
-    pub(super) record: UserRecord,
-    /// Whether the trial has passed over the records whose keys wait. It is then no evidence about them, and need not be repeated
-    /// after them.
-    pub(super) keeps_order: bool,
-}
 
 /// Whether the error of `part` needs evidence before its records may be dead-lettered or discarded.
 pub(super) fn is_needed(lane: &Lane, part: &Part<UserRecord>) -> bool {
@@ -92,8 +57,8 @@ pub(super) struct Inquiry<'a> {
     inbox: &'a mut Inbox,
     /// The rest of the batch. The next step is the last element.
     steps: &'a [Step<UserRecord>],
-    /// How many of the later records have failed their trial.
-    tried: usize,
+    /// The later records that have failed their trial.
+    failed: HashSet<Identity>,
     backoff: Backoff,
 }
 
@@ -107,7 +72,7 @@ impl<'a> Inquiry<'a> {
             lane,
             inbox,
             steps,
-            tried: 0,
+            failed: HashSet::new(),
             backoff: RETRY_BACKOFF,
         }
     }
@@ -197,108 +162,120 @@ impl<'a> Inquiry<'a> {
         let target = &run.outputs.target;
         let blame = part.verdict.blame;
         let destination = target.destination(&part.records[0]);
-        let is_comparable =
-            |other: &UserRecord| blame.is_comparable(destination, target.destination(other));
-        let ahead = self.lane.ahead.as_ref();
-        if ahead.is_some_and(|ahead| !ahead.keeps_order && is_comparable(&ahead.record))
-            || self
-                .lane
-                .evidence()
-                .has_success_after(since, blame, destination)
-        {
+        let is_suspect = self.lane.suspects.as_ref().is_some_and(|suspects| {
+            suspects.records.contains(&Identity::of(&part.records[0]))
+                && blame.is_comparable(destination, &suspects.passed)
+        });
+        let evidence = self.lane.evidence();
+        if (is_suspect && !is_sporadic) || evidence.has_success_after(since, blame, destination) {
             return true;
         }
 
-        // In a bulk request, documents overtake a failed one anyway.
-        let has_order = Trial::of(self.lane) == Some(Trial::Delivery)
-            && !matches!(run.pipe().target, Spec::OpenSearch(_));
-        let keeps_order = has_order && blame == Blame::Unexplained;
         // A target that may be overloaded gets few trials.
         let count = if is_sporadic {
             2
         } else {
-            TRIALS_MIN + self.tried
+            TRIALS_MIN + self.failed.len()
         };
-        let waiting = keeps_order.then_some(&part.records[0]);
-        for (offset, record) in self.next_trials(count, waiting, is_comparable) {
-            match try_record(self.lane, &record).await {
+        let is_comparable =
+            |other: &UserRecord| blame.is_comparable(destination, target.destination(other));
+        let mut trials = self.next_trials(part, count, is_comparable);
+        for record in &mut trials {
+            let sent = Instant::now();
+            match trial::send(self.lane, std::slice::from_mut(record)).await {
                 Ok(()) => {
-                    self.lane.ahead = Some(Ahead {
-                        record,
-                        keeps_order,
-                    });
+                    self.note_passed(record, sent);
                     return true;
                 }
-                // The next trial could overtake this record, which is not rejected.
-                Err(DeliveryError::Unexplained { .. }) if has_order && !keeps_order => break,
                 Err(
                     DeliveryError::Record(_)
                     | DeliveryError::Unexplained { .. }
                     | DeliveryError::Held { .. },
-                ) => self.tried = self.tried.max(offset + 1),
-                Err(_) => break,
+                ) => {
+                    self.failed.insert(Identity::of(record));
+                }
+                Err(_) => return false,
             }
         }
-        false
+
+        // An error that does not name the record needs better evidence than a repeat.
+        blame == Blame::Alleged && self.repeat_passes(&trials).await
     }
 
-    /// The later records that had no trial yet, by their offsets. The very next record is always among them, because it shows
-    /// when the target is repaired. With `waiting`, only the first record of each other partition key counts.
+    /// Whether a repeat of the last delivery passes, and counts as evidence. `failed` are the trials of this round.
+    async fn repeat_passes(&self, failed: &[UserRecord]) -> bool {
+        let Some(last) = &self.lane.last_delivery else {
+            return false;
+        };
+        if !self.lane.ahead.is_empty() {
+            // The target has taken a newer record than the failing one, so the repeat only has to show that it still works.
+            return last.passes_again(self.lane).await;
+        }
+        // A target may confirm a repeat only because it knows it. The failure of another new record weighs more.
+        let evidence = self.lane.evidence();
+        failed.is_empty()
+            && evidence.is_repeat_due(Instant::now())
+            && last.passes_again(self.lane).await
+            && evidence.count_repeat(Instant::now())
+    }
+
+    /// The undelivered records behind the failing ones, in their order.
+    fn later(&self) -> impl Iterator<Item = &UserRecord> {
+        let steps = self.steps.iter().rev();
+        steps
+            .flat_map(|step| &step.part().records)
+            .chain(self.inbox.batcher.waiting())
+            .filter(|record| !self.lane.ahead.contains(&Identity::of(record)))
+    }
+
+    /// Up to `count` later records that may be tried, and have not failed a trial. The first that may be tried is always among them,
+    /// because it shows when the target is repaired.
     fn next_trials(
         &mut self,
+        part: &Part<UserRecord>,
         count: usize,
-        waiting: Option<&UserRecord>,
         is_comparable: impl Fn(&UserRecord) -> bool,
-    ) -> BTreeMap<usize, UserRecord> {
-        let is_wanted = |record: &UserRecord| {
-            is_comparable(record)
-                && waiting.is_none_or(|first| first.partition_key != record.partition_key)
-        };
+    ) -> Vec<UserRecord> {
+        let keeps_order = trial::has_effect(self.lane);
         // Many records can share a key, so only the memory limits the search for other keys.
-        let wanted = waiting.map_or(self.tried + count, |_| usize::MAX);
-        self.inbox.read_ahead(wanted, is_wanted);
-        let mut keys = HashSet::new();
-        let in_batch = self
-            .steps
-            .iter()
-            .rev()
-            .flat_map(|step| &step.part().records);
-        in_batch
-            .chain(self.inbox.batcher.waiting())
-            .filter(|record| is_wanted(record))
-            .filter(|&record| waiting.is_none() || keys.insert(record.partition_key.as_deref()))
+        let wanted = if keeps_order {
+            usize::MAX
+        } else {
+            self.failed.len() + count
+        };
+        self.inbox.read_ahead(wanted, &is_comparable);
+
+        let target = &self.lane.run.outputs.target;
+        let mut waiting = WaitingKeys::default();
+        for record in &part.records {
+            waiting.add(record, target.order_key(record));
+        }
+        self.later()
+            .filter(|&record| !keeps_order || waiting.add(record, target.order_key(record)))
+            .filter(|record| is_comparable(record))
             .enumerate()
-            .filter(|(offset, _)| *offset == 0 || *offset >= self.tried)
+            .filter(|(offset, record)| *offset == 0 || !self.failed.contains(&Identity::of(record)))
             .take(count)
-            .map(|(offset, record)| (offset, record.clone()))
+            .map(|(_, record)| record.clone())
             .collect()
     }
-}
 
-async fn try_record(lane: &Lane, record: &UserRecord) -> Result<(), DeliveryError> {
-    let run = &lane.run;
-    let mut records = [record.clone()];
-    if let Some(misfit) = misfits::recheck(run, &mut records).pop() {
-        return Err(DeliveryError::rejected(misfit.reason));
-    }
-    let batch = Batch {
-        shard_key: &lane.shard.key,
-        ..Batch::of(&run.source, &records)
-    };
-    let target = &run.outputs.target;
-    let limit = run.capabilities.timeout;
-    match &lane.output {
-        Output::Target if run.capabilities.has_dry_run => {
-            within(limit, target.dry_run(&batch)).await
-        }
-        Output::Target => within(limit, target.send(&batch)).await,
-        Output::Transform(transform, _) => {
-            let limit = transform.capabilities().timeout;
-            match within(limit, transform.transform(&batch)).await?.pop() {
-                // A broken function may still drop records.
-                Some(Transformed::Data(_)) => Ok(()),
-                _ => Err(DeliveryError::rejected("the function has returned no data")),
-            }
+    /// Notes that `record` has passed a trial that began at `sent`.
+    fn note_passed(&mut self, record: &UserRecord, sent: Instant) {
+        let passed = Identity::of(record);
+        let before = self.later().map(Identity::of);
+        let records = before
+            .take_while(|earlier| *earlier != passed)
+            .filter(|earlier| self.failed.contains(earlier))
+            .collect();
+        let destination = self.lane.run.outputs.target.destination(record);
+        self.lane.suspects = Some(Suspects {
+            records,
+            passed: destination.to_owned(),
+        });
+        if Trial::of(self.lane) == Some(Trial::Delivery) {
+            self.lane.ahead.insert(passed);
+            self.lane.note_success(std::slice::from_ref(record), sent);
         }
     }
 }

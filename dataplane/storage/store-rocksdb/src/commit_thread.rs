@@ -250,8 +250,9 @@ impl Committer {
         Ok(())
     }
 
-    /// Does the work between two commits. The last one had `operations`.
-    fn maintain(&mut self, operations: usize) -> Result<(), StoreError> {
+    /// Does the work between two commits. The last one had `operations` with `bytes`.
+    fn maintain(&mut self, operations: usize, bytes: usize) -> Result<(), StoreError> {
+        self.regrouper.note_commit(bytes as u64, &self.index);
         self.continue_regrouping(RELOCATED_MIN + RELOCATED_PER_OPERATION * operations)?;
         self.flush_index()?;
         self.start_regrouping(Occasion::BetweenCommits)
@@ -391,12 +392,13 @@ impl Committer {
             if self.log.needs_note() {
                 self.log.note_sync()?;
             }
-            return self.maintain(0);
+            return self.maintain(0, 0);
         }
         let operations = group
             .iter()
             .map(|pending| pending.set.operations().len())
             .sum();
+        let bytes = group.iter().map(|pending| pending.set.bytes()).sum();
         // A group that was refused as a whole has synced nothing.
         if self.commit(group, is_async)? > 0 {
             if is_async {
@@ -406,7 +408,7 @@ impl Committer {
                 self.sync_at = None;
             }
         }
-        self.maintain(operations)
+        self.maintain(operations, bytes)
     }
 
     /// Writes log entries again, without a sync: their old places are released only after the next flush of the index.
@@ -507,7 +509,7 @@ impl Committer {
         Ok(None)
     }
 
-    fn observe(&mut self, group: &[Pending], started_at: Instant, durable: bool, is_async: bool) {
+    fn observe(&self, group: &[Pending], started_at: Instant, durable: bool, is_async: bool) {
         let Some(first) = group.first() else {
             return;
         };
@@ -519,7 +521,6 @@ impl Committer {
             durable,
             async_durability: is_async,
         };
-        self.regrouper.note_commit(&stats);
         if let Some(observer) = &self.options.observer {
             observer.group_committed(&stats);
         }

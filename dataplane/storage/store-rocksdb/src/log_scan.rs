@@ -3,6 +3,8 @@
 //! Entries that lie close together form a span, which the disk reads at once. The scan announces the next spans to the kernel, so
 //! that their reads overlap. That also turns off the kernel's own read-ahead, which would go on into the entries of other shards.
 
+mod read_around;
+
 use std::collections::VecDeque;
 use std::ops::{ControlFlow, Range};
 
@@ -10,8 +12,11 @@ use anabranch_store::{Family, Order, StoreError};
 use bytes::Bytes;
 use rocksdb::DBRawIterator;
 
+pub(crate) use self::read_around::ScatteredScans;
+use self::read_around::blocks_around;
 use crate::fault::damaged_value;
 use crate::index::decode_pointer;
+use crate::segments::contents::place;
 use crate::segments::files::{OpenSegments, PREFETCH_BYTES, SegmentFiles};
 use crate::segments::frame::{LogPosition, ValuePointer};
 use crate::segments::reader::read_value;
@@ -22,6 +27,8 @@ const FIRST_SPAN_BYTES: u32 = 64 << 10;
 const GAP_BYTES_MAX: u32 = 16 << 10;
 /// A shorter read takes a disk as long as one of this size.
 const READ_COST_MIN: u64 = 32 << 10;
+/// Two spans below this size in a row show that a segment has the entries of the shard in small pieces.
+const SCATTERED_BYTES_MAX: u32 = 16 << 10;
 /// The scan is ahead by an eighth of what it has visited, up to this, because it does not know when its visitor stops.
 const AHEAD_BYTES_MAX: u64 = 512 << 10;
 
@@ -30,11 +37,13 @@ type Visit<'a> = dyn FnMut(&[u8], Bytes) -> ControlFlow<()> + 'a;
 /// Visits the entries from `cursor` on. The caller checks whether the cursor has stopped at an error.
 pub(crate) fn visit_entries(
     segments: &OpenSegments,
+    scattered: &ScatteredScans,
     cursor: &mut DBRawIterator<'_>,
     order: Order,
     visit: &mut Visit<'_>,
 ) -> Result<ControlFlow<()>, StoreError> {
     let mut spans = VecDeque::new();
+    let mut prefetcher = Prefetcher::new(segments, scattered);
     let mut announced = 0;
     let mut visited = 0;
     loop {
@@ -48,7 +57,7 @@ pub(crate) fn visit_entries(
         if (spans.is_empty() || announced < wanted)
             && let Some(span) = Span::take(cursor, order, bytes_max)
         {
-            SegmentFiles::prefetch(segments, span.start, span.len);
+            prefetcher.announce(&span);
             announced += span.cost();
             spans.push_back(span);
             continue;
@@ -70,6 +79,47 @@ pub(crate) fn advance(cursor: &mut DBRawIterator<'_>, order: Order) {
     match order {
         Order::Forward => cursor.next(),
         Order::Backward => cursor.prev(),
+    }
+}
+
+/// Tells the kernel what one scan reads next.
+struct Prefetcher<'a> {
+    segments: &'a OpenSegments,
+    scans: &'a ScatteredScans,
+    /// The segment of the last span, if that was short.
+    short_in: Option<u64>,
+    /// `None` until the scan has found scattered entries.
+    loads_blocks: Option<bool>,
+}
+
+impl<'a> Prefetcher<'a> {
+    fn new(segments: &'a OpenSegments, scans: &'a ScatteredScans) -> Self {
+        Self {
+            segments,
+            scans,
+            short_in: None,
+            loads_blocks: None,
+        }
+    }
+
+    fn announce(&mut self, span: &Span) {
+        let short_in = (span.len < SCATTERED_BYTES_MAX).then_some(span.start.segment);
+        let is_scattered = short_in.is_some() && short_in == self.short_in;
+        self.short_in = short_in;
+        if is_scattered && self.loads_blocks.is_none() {
+            let (shard, _) = place(&span.keys[span.entries[0].key.clone()]);
+            self.loads_blocks = Some(self.scans.join(shard));
+        }
+        if is_scattered && self.loads_blocks == Some(true) {
+            let blocks = blocks_around(span.start.offset, span.len);
+            let start = LogPosition {
+                offset: blocks.start,
+                ..span.start
+            };
+            SegmentFiles::prefetch(self.segments, start, blocks.end - blocks.start);
+        } else {
+            SegmentFiles::prefetch(self.segments, span.start, span.len);
+        }
     }
 }
 

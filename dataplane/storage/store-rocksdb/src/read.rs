@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::fault::damaged_value;
 use crate::index::decode_pointer;
-use crate::log_scan::{advance, visit_entries};
+use crate::log_scan::{ScatteredScans, advance, visit_entries};
 use crate::open::Database;
 use crate::segments::files::{OpenSegments, SegmentFiles};
 use crate::segments::reader::read_value;
@@ -72,6 +72,7 @@ pub(crate) fn value(
 pub(crate) fn scan(
     database: &Database,
     files: &SegmentFiles,
+    scans: &ScatteredScans,
     family: Family,
     range: &KeyRange,
     order: Order,
@@ -87,7 +88,7 @@ pub(crate) fn scan(
     }
     let mut last = range.start().to_vec();
     if family == Family::Log {
-        let visited = visit_entries(&segments, &mut cursor, order, &mut |key, value| {
+        let visited = visit_entries(&segments, scans, &mut cursor, order, &mut |key, value| {
             key.clone_into(&mut last);
             visit(key, value)
         })?;

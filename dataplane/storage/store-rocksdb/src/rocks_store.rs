@@ -20,6 +20,7 @@ use crate::data_dir::{DataDir, DataDirUid, sync_directory};
 use crate::directory_scan::DirectoryScan;
 use crate::fault::io_error;
 use crate::health::Health;
+use crate::log_scan::ScatteredScans;
 use crate::open::Database;
 use crate::options::RocksOptions;
 use crate::queue::{Answer, Bounds, CommitQueue, Rejected, Request};
@@ -45,6 +46,7 @@ enum CommitsOn {
 pub struct RocksStore {
     database: Arc<SharedDatabase>,
     files: Arc<SegmentFiles>,
+    scans: ScatteredScans,
     queue: Arc<CommitQueue>,
     reserve: Arc<DiskReserve>,
     /// The part of the reserve that the state of consumers leaves free.
@@ -135,6 +137,7 @@ impl RocksStore {
         Ok(Self {
             database,
             files,
+            scans: ScatteredScans::default(),
             queue,
             reserve,
             trim_bytes: options.reserve_bytes_min(),
@@ -287,7 +290,15 @@ impl Store for RocksStore {
         visit: &mut dyn FnMut(&[u8], Bytes) -> ControlFlow<()>,
     ) -> Result<(), StoreError> {
         let database = self.database.get()?;
-        read::scan(&database, &self.files, family, range, order, visit)
+        read::scan(
+            &database,
+            &self.files,
+            &self.scans,
+            family,
+            range,
+            order,
+            visit,
+        )
     }
 
     fn release(&self) -> Result<(), StoreError> {

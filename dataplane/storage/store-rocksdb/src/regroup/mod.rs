@@ -12,25 +12,25 @@
 //! file, and a start needs to know nothing about regrouping. [`Index`] sees to it that a start replays the new segment until all
 //! its entries are relocated.
 
-mod congestion;
 mod job;
 mod pace;
 mod plan;
 mod recent;
+mod slowdown;
 
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use anabranch_store::{GroupCommitStats, StoreError, failpoints};
+use anabranch_store::{StoreError, failpoints};
 use tracing::{debug, warn};
 
-use self::congestion::Congestion;
 use self::job::{Job, Regrouped, Source};
 use self::pace::Pace;
 pub(crate) use self::plan::Occasion;
 use self::plan::Planner;
 use self::recent::RecentEntries;
+use self::slowdown::Slowdown;
 use crate::fault::io_error;
 use crate::index::Index;
 use crate::segments::files::SegmentFiles;
@@ -59,7 +59,7 @@ pub(crate) struct Regrouper {
     running: Option<Running>,
     /// Whether no plan was made since the start.
     is_new: bool,
-    congestion: Congestion,
+    slowdown: Slowdown,
     /// After a failure.
     paused_until: Instant,
     backlog_at: Instant,
@@ -87,7 +87,7 @@ impl Regrouper {
             recent: memory_bytes.map(|bytes| RecentEntries::new(open, bytes)),
             running: None,
             is_new: true,
-            congestion: Congestion::new(Instant::now()),
+            slowdown: Slowdown::new(Instant::now()),
             paused_until: Instant::now(),
             backlog_at: Instant::now(),
         }
@@ -98,9 +98,7 @@ impl Regrouper {
         if let Some(recent) = &mut self.recent {
             recent.add(frame, &index.contents.occupancy);
         }
-        if let Some(job) = &self.running
-            && !self.congestion.is_paused(Instant::now())
-        {
+        if let Some(job) = &self.running {
             // A job should end before the next segment is full. One with several sources is late already.
             let bytes = u64::from(frame.end().offset - frame.placement.position.offset);
             job.pace.grant(if job.sources.len() == 1 {
@@ -111,8 +109,13 @@ impl Regrouper {
         }
     }
 
-    pub(crate) fn note_commit(&mut self, commit: &GroupCommitStats) {
-        self.congestion.note(commit, Instant::now());
+    /// Call it after each commit of `bytes`, and with 0 after each wait for one.
+    pub(crate) fn note_commit(&mut self, bytes: u64, index: &Index) {
+        if self.running.is_some() || index.is_regrouping() {
+            self.slowdown.count_job(bytes, Instant::now());
+        } else {
+            self.slowdown.count_pause(bytes, Instant::now());
+        }
     }
 
     pub(crate) fn note_failure(&mut self, error: &StoreError) {
@@ -170,7 +173,7 @@ impl Regrouper {
         if self.running.is_some() || index.is_regrouping() || now < self.paused_until {
             return None;
         }
-        if occasion != Occasion::StartOrStop && self.congestion.is_paused(now) {
+        if occasion != Occasion::StartOrStop && !self.slowdown.allows_job() {
             return None;
         }
         let planner = self.planner(index);
@@ -212,6 +215,7 @@ impl Regrouper {
             .spawn(move || job.run(inputs))
             .map_err(|error| io_error("start a thread", &error))?;
         index.reserve();
+        self.slowdown = Slowdown::new(Instant::now());
         self.running = Some(Running {
             thread,
             pace,

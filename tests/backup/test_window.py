@@ -44,8 +44,6 @@ def test_a_drill_fails_for_records_that_the_original_has_deleted(site: Site) -> 
     original.extra_args += ["--restore-window", "1s"]
     original.restart()
     k.eventually(lambda: not chunk.exists(), what="the deletion of the chunk")
-    # The measurement of the stream's size may have cached the oldest block.
-    site.server.restart()
     with k.refused("InternalFailure"):
         read(drill)
 

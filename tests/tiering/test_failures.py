@@ -14,6 +14,7 @@ from harness.bucket_proxy import Fault
 from harness.console import Console
 from harness.load import Connection, Journal, Load, verify
 from harness.server import Server
+from tiering.test_size import described
 from tiering.tiered import FIRST, STREAM, Tiered, follow, on_both, on_minio
 
 OFFLOADED = "anabranch_tier_offloaded_bytes_total"
@@ -124,18 +125,16 @@ def test_a_poll_does_not_wait_for_a_slow_bucket_and_its_download_goes_on(tiered)
     # A round of the backup lists the chunks of the shard too.
     tiered.server.extra_args += ["--backup-interval", "1h"]
     tiered.start()
-    # Two chunks, because the measurement of the stream's size caches the first one.
     tiered.put(1)
     tiered.offload()
-    position = k.iterator(tiered.kinesis, STREAM, kind="LATEST")
-    tiered.put(1)
-    tiered.offload()
+    # The measurement of the stream's size sends its own requests, and is then complete.
+    described(tiered)
     tiered.proxy.requests.clear()
-    tiered.proxy.latency = 0.9
-    page = tiered.kinesis.get_records(ShardIterator=position)
+    tiered.proxy.latency = 0.6
+    page = tiered.kinesis.get_records(ShardIterator=k.iterator(tiered.kinesis, STREAM))
     assert page["Records"] == [] and page["MillisBehindLatest"] > 0
-    assert follow(tiered.kinesis, page["NextShardIterator"]) == tiered.written[1:]
-    assert tiered.proxy.counts(tiered.chunks()[1])["GET"] == 2
+    assert follow(tiered.kinesis, page["NextShardIterator"]) == tiered.written
+    assert tiered.proxy.counts(tiered.chunks()[0].split("/")[2]) == {"LIST": 1, "GET": 2}
 
 
 @on_both
@@ -197,8 +196,6 @@ def test_denied_reads_of_old_records_are_in_the_status_until_the_bucket_serves_t
     tiered.put(1)
     tiered.offload()
     tiered.proxy.fault = lambda request: Fault.DENY if request.kind == "GET" and "/shards/" in request.key else None
-    # The measurement of the stream's size may have cached the oldest block.
-    tiered.server.restart()
     with k.refused("InternalFailure"):
         tiered.read()
     wait_for_problem(tiered, "Old records cannot be read: the bucket denies access")

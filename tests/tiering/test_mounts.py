@@ -20,10 +20,8 @@ WARNING = "the bucket has no file system of its own"
 )
 def test_a_volume_that_hides_the_objects_is_named_and_stops_trims(tiered: Tiered, moment: str, content: str | None) -> None:
     tiered.start()
-    # Two chunks, because the measurement of the stream's size caches the first one.
-    for _ in range(2):
-        tiered.put(3)
-        tiered.offload()
+    tiered.put(3)
+    tiered.offload()
     assert WARNING in tiered.server.log()
     bucket, hidden = tiered.scratch / "bucket", tiered.scratch / "hidden"
     if moment == "stopped":

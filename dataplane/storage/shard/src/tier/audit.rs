@@ -140,6 +140,7 @@ impl Tier {
         if let Some(boundary) = Boundary::of(journal).await? {
             let cold = Cold {
                 tier: self,
+                downloads: &self.downloads,
                 journal,
                 boundary,
             };
@@ -160,6 +161,7 @@ impl Tier {
         let Boundary { range, local, .. } = boundary;
         let cold = Cold {
             tier: self,
+            downloads: &self.downloads,
             journal,
             boundary,
         };

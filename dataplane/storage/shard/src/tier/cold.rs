@@ -14,6 +14,7 @@ use anabranch_shard_api::{ReadBatch, ReadLimits, Resume};
 use anabranch_store::LogError;
 use anabranch_store::entry::{Envelope, KeyRing};
 
+use super::downloads::Downloads;
 use super::{Tier, TierError, local};
 
 /// Enough to hide the latency of the bucket from a reader of a few hundred MB/s.
@@ -90,6 +91,7 @@ impl Boundary {
 /// Reads the cold range of one log, as it was at `boundary`.
 pub(super) struct Cold<'a> {
     pub tier: &'a Tier,
+    pub downloads: &'a Arc<Downloads>,
     pub journal: &'a Journal,
     pub boundary: Boundary,
 }
@@ -100,7 +102,7 @@ impl Cold<'_> {
     }
 
     async fn chunks(&self, index: u64) -> Result<Vec<ChunkName>, BucketError> {
-        self.tier.downloads.chunks(self.shard(), index).await
+        self.downloads.chunks(self.shard(), index).await
     }
 
     /// Adds records to `batch` until it is full or reaches the local log. The batch is valid whenever this is cancelled.
@@ -183,7 +185,7 @@ impl Cold<'_> {
             if ordinal < chunk.first_ordinal {
                 next = next.min(chunk.first_ordinal);
             } else if ordinal < chunk.next_ordinal {
-                let block_end = match self.tier.downloads.footer(chunk).await {
+                let block_end = match self.downloads.footer(chunk).await {
                     Ok(footer) => {
                         let mut ends = footer.blocks.iter().map(|block| block.next_ordinal);
                         ends.find(|end| ordinal < *end)
@@ -248,7 +250,7 @@ impl Cold<'_> {
         is_wanted: impl Fn(&Block) -> bool,
         access: Access,
     ) -> Result<Arc<BlockEntries>, BucketError> {
-        let downloads = &self.tier.downloads;
+        let downloads = self.downloads;
         let shard = self.shard();
         let mut failure = missing(shard, index);
         for chunk in self
@@ -294,7 +296,7 @@ impl Cold<'_> {
     /// The restore point has the trim horizon of another replica. This replica never reaches that horizon itself if the
     /// retention period has grown since.
     pub(super) async fn pass_deleted(&self, index: u64) -> Result<bool, BucketError> {
-        let expired_end = self.tier.downloads.expired_end(self.shard()).await?;
+        let expired_end = self.downloads.expired_end(self.shard()).await?;
         if index < expired_end {
             let end = expired_end.min(self.boundary.local.log_index);
             self.journal.advance_cold_start(end);

@@ -44,6 +44,7 @@ fn cold<'a>(
     })?;
     Ok(Cold {
         tier,
+        downloads: &tier.downloads,
         journal,
         boundary,
     })

@@ -19,6 +19,7 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use super::cold::{Boundary, Cold};
+use super::downloads::Downloads;
 use super::{Tier, TierError};
 use crate::{ListedArchive, ShardRegistry};
 
@@ -26,6 +27,8 @@ use crate::{ListedArchive, ShardRegistry};
 const EXPIRED_MAX: Duration = Duration::from_mins(15);
 /// The shards for which one round sends requests, one after the other.
 const STEPS_MAX: usize = 256;
+/// The memory for the downloads of one round.
+const DOWNLOADS_BYTES: usize = 4 << 20;
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_mins(5));
 
 /// What is known about the chunks of one shard.
@@ -159,15 +162,17 @@ impl Tier {
         let uids: HashSet<_> = subjects.iter().map(|(uid, _)| *uid).collect();
         self.state.lock().sizes.retain(|uid, _| uids.contains(uid));
 
+        // The oldest blocks of all shards must not evict what readers have downloaded.
+        let store = Arc::clone(registry.store());
+        let downloads = Downloads::new(self.bucket.clone(), store, DOWNLOADS_BYTES);
         let mut steps = 0;
         for (shard, subject) in subjects {
             tokio::task::coop::consume_budget().await;
             let Some(mut measured) = self.if_due(shard, &subject) else {
                 continue;
             };
-            if let Err(error) =
-                Box::pin(self.measure(registry, shard, subject, &mut measured)).await
-            {
+            let measuring = self.measure(registry, &downloads, shard, subject, &mut measured);
+            if let Err(error) = Box::pin(measuring).await {
                 debug!(%shard, %error, "size in the bucket not measured");
                 let pause = measured.backoff.get_or_insert(BACKOFF).next_delay();
                 measured.retry_at = Some(Instant::now() + pause);
@@ -225,6 +230,7 @@ impl Tier {
     async fn measure(
         &self,
         registry: &ShardRegistry,
+        downloads: &Arc<Downloads>,
         shard: ShardUid,
         subject: Subject,
         measured: &mut Measured,
@@ -240,7 +246,7 @@ impl Tier {
             }
         };
         if let (Some(range), None) = (cold, measured.cold_start) {
-            let record = self.first_cold_record(&journal).await?;
+            let record = self.first_cold_record(downloads, &journal).await?;
             measured.cold_start = Some(ColdStart { record, range });
         }
         if !measured.is_listed {
@@ -266,6 +272,7 @@ impl Tier {
 
     async fn first_cold_record(
         &self,
+        downloads: &Arc<Downloads>,
         journal: &Arc<Journal>,
     ) -> Result<Option<LogStart>, TierError> {
         let Some(boundary) = Boundary::of(journal).await? else {
@@ -273,6 +280,7 @@ impl Tier {
         };
         let cold = Cold {
             tier: self,
+            downloads,
             journal,
             boundary,
         };

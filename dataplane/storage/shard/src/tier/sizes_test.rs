@@ -93,6 +93,15 @@ async fn only_a_restart_and_an_expiry_cost_requests() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_measurement_leaves_the_cache_of_the_readers_alone() {
+    let server = Server::tiered().await.restarted().await;
+    let cached = server.tier().downloads.bytes_gauge();
+    let before = cached.get();
+    assert_eq!(size(&server).await.start, Some(start(0, 11)));
+    assert_eq!(cached.get(), before);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_size_is_unknown_until_the_bucket_answers() {
     let server = Server::tiered().await.restarted().await;
     server.backend.set_faults(DOWN);

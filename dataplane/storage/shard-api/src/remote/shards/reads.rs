@@ -30,6 +30,9 @@ use crate::{
 
 /// A near replica that stalls delays its subscribers by this time, and by its own wait for the leader's end.
 const TRUST_FOR: Duration = Duration::from_secs(2);
+/// Records that arrive this long before the trust ends renew it, with one call to the leader. Once it has ended, that takes three: a
+/// read without records, a wait, and a read.
+const RENEW_BEFORE: Duration = Duration::from_millis(500);
 /// A subscriber leaves a shared wait this long after its own deadline, so a wait that it has started usually ends by itself.
 const WAIT_GRACE: Duration = Duration::from_millis(20);
 
@@ -115,7 +118,7 @@ impl RemoteShards {
     ) -> Result<ReadBatch, ReadError> {
         selector
             .trusted
-            .take_if(|trusted| trusted.until <= Instant::now());
+            .take_if(|trusted| trusted.until <= Instant::now() + RENEW_BEFORE);
         if let (Freshness::Leading, ReadFrom::Resume(start)) = (mode.freshness, from) {
             let mut request = read_request(&stream.name, shard, from, limits, mode.reader);
             if let Some(trusted) = &selector.trusted {

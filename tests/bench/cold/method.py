@@ -18,7 +18,9 @@ from bench.comparison import runs
 from bench.replicated.work import RECORD_BYTES
 from harness.limited_disk import LimitedDisk, evict, total_reads
 
-SETTLE_SECONDS_MAX = 180
+SETTLE_SECONDS_MAX = 600
+#: Longer than the time between two jobs that regroup older segments.
+QUIET_SECONDS = 10
 
 
 class System(Protocol):
@@ -82,7 +84,7 @@ def settle(system: System) -> float:
     begun = time.monotonic()
     while (seconds := time.monotonic() - begun) < SETTLE_SECONDS_MAX:
         before = written()
-        time.sleep(5)
+        time.sleep(QUIET_SECONDS)
         if written() - before < 4 * MIB:
             break
     print(f"bench: the servers wrote for {seconds:.0f} s after the fill", file=sys.stderr)

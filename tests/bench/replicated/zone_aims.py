@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from bench.comparison import runs
+from bench.comparison import runs, shard_aims
 from bench.comparison.aims import Row
 from bench.comparison.runs import Runs, Spread
 
@@ -27,6 +27,26 @@ AIMS = {
     SUBSCRIBE: Aim("Read, for each subscriber", 0.05),
     BOTH: Aim("Put, a polling consumer and a subscriber, JSON", 0.9),
 }
+
+
+@dataclass(frozen=True)
+class Price:
+    title: str
+    aim: shard_aims.Aim
+
+
+BASELINE = "without zones"
+PRICES = {
+    RANDOM: Price("Three zones, random bytes", shard_aims.Aim(shard_aims.RATE, 0.95, BASELINE)),
+    JSON: Price("Three zones, a JSON record", shard_aims.Aim(shard_aims.CPU, 1.3, BASELINE)),
+    PACED: Price(f"Three zones, put to subscriber at {PACE:,} records/s", shard_aims.Aim(shard_aims.P99, None, BASELINE)),
+}
+ADDED_P99_MS_MAX = 20
+
+
+def baseline(load: str) -> str:
+    """The name of the same load on nodes that claim one zone."""
+    return f"{load}, {BASELINE}"
 
 
 def per_byte_put(report: dict) -> float:
@@ -60,11 +80,14 @@ def judge(shards: int, ours: dict[str, Runs], _others: dict[str, dict]) -> list[
         measured = figure.text("bytes between zones for a byte") + problems
         is_met = figure.median <= aim.bytes_max and not problems
         rows.append(Row(f"{aim.title}, {shards:,} shards", f"at most {aim.bytes_max}", measured, is_met))
-    # These are for comparing two builds.
-    for work, load, metric, unit in (
-        ("Three zones, random bytes", RANDOM, runs.rate, "records/s"),
-        ("Three zones, CPU time for a JSON record", JSON, runs.cpu_micros, "µs"),
-        (f"Three zones, put to subscriber at {PACE:,} records/s, p99", PACED, runs.p99, "ms"),
-    ):
-        rows.append(Row(work, "–", Spread.of(ours[load], metric).text(unit) + troubles(ours[load]), None))
+    for load, price in PRICES.items():
+        rows.append(price.aim.judge(price.title, ours[load], ours.get(baseline(load))))
+    if before := ours.get(baseline(PACED)):
+        added = runs.median(ours[PACED], runs.p99) - runs.median(before, runs.p99)
+        is_met = added <= ADDED_P99_MS_MAX and not troubles(ours[PACED] + before)
+        rows.append(Row(PRICES[PACED].title, f"p99 at most {ADDED_P99_MS_MAX} ms more", f"{added:+.1f} ms", is_met))
+    for load in (RANDOM, JSON):
+        if before := ours.get(baseline(load)):
+            measured = Spread.of(before, per_byte_put).text("bytes between zones for a byte")
+            rows.append(Row(f"{AIMS[load].title}, {BASELINE}", "–", measured, None))
     return rows

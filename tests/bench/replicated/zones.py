@@ -2,6 +2,9 @@
 
 Each generator runs in the network of its node, and calls the Service. Packet counters on the nodes see what goes to another
 zone, with the headers of IP, TCP and TLS. They see a large TCP segment before it is divided, as in a network with jumbo frames.
+
+Some loads then run again while all nodes claim one zone. The same binaries then compress nothing and read from the leaders, and
+the Service uses any gateway. That is the baseline for the price of saving the traffic.
 """
 
 from __future__ import annotations
@@ -17,7 +20,7 @@ import subprocess
 import tarfile
 import tempfile
 import zipfile
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -35,6 +38,9 @@ NAME = "zones"
 ZONES = 3
 #: What the production values say about zones.
 VALUES = {"gateway.replicas": ZONES, "pool.requiredZones": ZONES, "service.preferSameZone": "true"}
+#: The same pods on nodes that claim one zone.
+BASELINE_VALUES = {"gateway.replicas": ZONES}
+ZONE_LABEL = "topology.kubernetes.io/zone"
 #: What a generator with one producer prepares, and then sends again and again.
 RECORDS_PER_ZONE = 4_000
 WARM_UP_SECONDS = 4
@@ -44,7 +50,7 @@ Arguments = Sequence[str]
 
 
 def measure(bed: Testbed, shards: int, plan: Plan) -> dict:
-    with installation(bed, shards) as own, tempfile.TemporaryDirectory() as folder:
+    with tempfile.TemporaryDirectory() as folder:
         random = [("put-records", "--producers=1", f"--seed={zone}") for zone in range(ZONES)]
         puts = [(*put, f"--data={file}") for put, file in zip(random, write_flights(Path(folder)), strict=True)]
         polling = [(*put, "--consumers=poll") for put in puts]
@@ -57,28 +63,48 @@ def measure(bed: Testbed, shards: int, plan: Plan) -> dict:
             zone_aims.BOTH: [subscribing, polling[1], puts[2]],
             zone_aims.PACED: [("subscribe", "--all-shards", "--consumers=1", f"--rate={zone_aims.PACE}")],
         }
-        run(own, shards, WARM_UP_SECONDS, polling)
-        runs = {name: functools.partial(run, own, shards, plan.seconds, load) for name, load in loads.items()}
-        return take_turns(runs, plan.repetitions)
+        baseline_loads = {zone_aims.baseline(name): loads[name] for name in zone_aims.PRICES}
+
+        def run_all(own: Testbed, chosen: Mapping[str, Sequence[Arguments]]) -> dict:
+            run(own, shards, WARM_UP_SECONDS, polling)
+            runs = {name: functools.partial(run, own, shards, plan.seconds, load) for name, load in chosen.items()}
+            return take_turns(runs, plan.repetitions)
+
+        with installation(bed, NAME, VALUES, shards) as own:
+            result = run_all(own, loads)
+        with one_zone(bed), installation(bed, f"{NAME}-baseline", BASELINE_VALUES, shards) as own:
+            return result | run_all(own, baseline_loads)
 
 
 @contextlib.contextmanager
-def installation(bed: Testbed, shards: int) -> Iterator[Testbed]:
+def one_zone(bed: Testbed) -> Iterator[None]:
+    """Changes only the labels of the nodes, so the packet counters still see three zones."""
+    cluster = bed.installation.cluster
+    nodes = cluster.state.nodes
+    with contextlib.ExitStack() as undo:
+        for node in nodes:
+            undo.callback(cluster.kubectl, "label", "--overwrite", "node", node.name, f"{ZONE_LABEL}={node.zone}")
+            cluster.kubectl("label", "--overwrite", "node", node.name, f"{ZONE_LABEL}={nodes[0].zone}")
+        yield
+
+
+@contextlib.contextmanager
+def installation(bed: Testbed, namespace: str, values: Mapping[str, object], shards: int) -> Iterator[Testbed]:
     bed.delete(*bed.streams())
     cluster = bed.installation.cluster
     with contextlib.ExitStack() as cleanup:
-        make_namespace(cluster, NAME)
-        cleanup.callback(cluster.kubectl, "delete", "namespace", NAME, "--wait=false")
+        make_namespace(cluster, namespace)
+        cleanup.callback(cluster.kubectl, "delete", "namespace", namespace, "--wait=false")
         # The chart of an earlier release rejects a value that it does not have.
         known = (bed.chart / "values.yaml").read_text()
-        own = bed.install_in(NAME, *(f"{name}={it}" for name, it in VALUES.items() if name.split(".")[-1] in known))
+        own = bed.install_in(namespace, *(f"{name}={it}" for name, it in values.items() if name.split(".")[-1] in known))
         cleanup.callback(own.installation.run_helm, "uninstall")
         cleanup.callback(own.delete, NAME)
         own.stream(NAME, shards)
         for pods in (own.installation.gateways(), own.pods(NAME)):
             nodes = {pod["metadata"]["name"]: pod["spec"]["nodeName"] for pod in pods}
             if len(set(nodes.values())) < ZONES:
-                raise RuntimeError(f"a zone has none of these pods: {nodes}")
+                raise RuntimeError(f"a node has none of these pods: {nodes}")
         yield own
 
 

@@ -34,15 +34,15 @@ pub(crate) async fn sizes_of(
     sizes
 }
 
-/// After `deadline`, the size lacks the oldest record, which another replica may know.
-async fn size_of_log(
+/// After `deadline`, the size lacks an oldest record that is not known yet. Another replica may know it.
+pub(crate) async fn size_of_log(
     registry: &ShardRegistry,
     log: &ShardHandle,
     deadline: Instant,
 ) -> Option<ReplicaSize> {
     let journal = log.journal();
-    let mut start = None;
-    if Instant::now() < deadline {
+    let mut start = log.oldest.known(journal);
+    if start.is_none() && Instant::now() < deadline {
         timeout_at(deadline, log.high_watermark())
             .await
             .ok()?

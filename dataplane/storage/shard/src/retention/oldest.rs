@@ -21,18 +21,18 @@ struct Found {
 }
 
 impl OldestRecord {
-    /// `None` if a header is unreadable, or a trim interferes. `journal` must be loaded.
+    /// The result of the last search, if it is still valid.
+    pub(crate) fn known(&self, journal: &Journal) -> Option<LogStart> {
+        let Found { first_index, start } = (*self.0.lock())?;
+        let is_valid = first_index == journal.visible()?.start
+            && (start.arrival.is_some() || start.ordinal == journal.high_watermark()?.next_ordinal);
+        is_valid.then_some(start)
+    }
+
+    /// Reads the disk. `None` if a header is unreadable, or a trim interferes. `journal` must be loaded.
     pub(crate) async fn find(&self, journal: &Arc<Journal>) -> Option<LogStart> {
         let next_ordinal = journal.high_watermark()?.next_ordinal;
         let visible = journal.visible()?;
-        let known = *self.0.lock();
-        if let Some(Found { first_index, start }) = known
-            && first_index == visible.start
-            && (start.arrival.is_some() || start.ordinal == next_ordinal)
-        {
-            return Some(start);
-        }
-
         let mut start = LogStart {
             ordinal: next_ordinal,
             arrival: None,

@@ -7,11 +7,12 @@ use anabranch_bucket::{Faults, Operation};
 use anabranch_domain::Timestamp;
 use anabranch_domain::size::{LogStart, ReplicaSize};
 use anabranch_domain::tiering::Archive;
+use tokio::time::Instant;
 
 use super::sizes::Subject;
 use super::tier_test::{DOWN, Server, chunks_in};
 use crate::ListedArchive;
-use crate::local::sizes::sizes_of;
+use crate::local::sizes::{size_of_log, sizes_of};
 use crate::tests::handle_test::SHARD;
 
 async fn measured(server: &Server, subject: Subject) -> ReplicaSize {
@@ -61,6 +62,17 @@ async fn the_size_on_the_volume_follows_appends_and_trims() {
     assert_eq!(trimmed.start, Some(start(10, 16)));
     assert!((1..full.volume_bytes).contains(&trimmed.volume_bytes));
     assert_eq!(trimmed.bucket_bytes, Some(0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_report_whose_time_is_over_still_has_what_is_known() {
+    let server = Server::new();
+    server.append(0..20).await;
+    let shard = server.shard();
+    let late = async || size_of_log(&server.registry, &shard, Instant::now()).await;
+    assert_eq!(late().await.expect("loaded").start, None);
+    size(&server).await;
+    assert_eq!(late().await.expect("loaded").start, Some(start(0, 11)));
 }
 
 #[tokio::test(start_paused = true)]

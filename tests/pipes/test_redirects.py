@@ -30,6 +30,15 @@ def test_307_and_308_within_the_origin_deliver_the_records(kinesis, make_stream,
         assert second.headers["x-key"] == "secret"
 
 
+def test_a_large_request_follows_a_redirect_too(kinesis, make_stream, start_pipe, stand_in):  # noqa: F811
+    stream, record = make_stream(), b"x" * 200_000
+    server = stand_in(lambda request: accept(request) if request.path == "/new" else (308, {"location": "/new"}, ""))
+    put(kinesis, stream, record)
+    start_pipe(manifests({stream: {"to": {"webhook": {"url": server.url}}}}))
+    eventually(lambda: server.requests and server.requests[-1].path == "/new", what="a request to the new path")
+    assert server.requests[-1].body == record
+
+
 def test_no_request_goes_to_another_origin(kinesis, make_stream, start_pipe, stand_in):  # noqa: F811
     stream, failed, other = make_stream(), make_stream(), stand_in(accept)
     server = stand_in(lambda _: (307, {"location": other.url}, ""))

@@ -30,6 +30,11 @@ pub enum CallError {
         action: &'static str,
         after: Duration,
     },
+    #[error("{action}: the response has stalled for {} s", after.as_secs())]
+    Stalled {
+        action: &'static str,
+        after: Duration,
+    },
     /// The service returned an error.
     #[error("{action}: {name}{}{message}", if message.is_empty() { "" } else { ": " })]
     Refused {
@@ -90,10 +95,18 @@ impl CallError {
         )
     }
 
+    /// Whether the call has made no progress for the timeout of the client.
+    pub fn is_timeout(&self) -> bool {
+        matches!(self, Self::TimedOut { .. } | Self::Stalled { .. })
+    }
+
     /// Whether a retry may succeed. The failed call may already have taken effect.
     pub fn is_transient(&self) -> bool {
         match self {
-            Self::Connect { .. } | Self::Broken { .. } | Self::TimedOut { .. } => true,
+            Self::Connect { .. }
+            | Self::Broken { .. }
+            | Self::TimedOut { .. }
+            | Self::Stalled { .. } => true,
             Self::Refused { status, .. } => *status >= 500 || self.is_throttling(),
             Self::Unreadable { .. } | Self::Unsignable(_) => false,
         }
@@ -103,7 +116,10 @@ impl CallError {
     pub fn is_outcome_unknown(&self) -> bool {
         match self {
             Self::Connect { .. } | Self::Unsignable(_) => false,
-            Self::Broken { .. } | Self::TimedOut { .. } | Self::Unreadable { .. } => true,
+            Self::Broken { .. }
+            | Self::TimedOut { .. }
+            | Self::Stalled { .. }
+            | Self::Unreadable { .. } => true,
             Self::Refused { status, .. } => *status >= 500 && !self.is_throttling(),
         }
     }
@@ -121,7 +137,7 @@ impl CallError {
             Self::Unreadable { .. } => {
                 Some("check that --endpoint-url is a Kinesis endpoint".to_owned())
             }
-            Self::TimedOut { .. } => {
+            Self::TimedOut { .. } | Self::Stalled { .. } => {
                 Some("increase --timeout, or check the server's log".to_owned())
             }
             Self::Broken { .. } | Self::Unsignable(_) => None,

@@ -1,22 +1,23 @@
 //! Connection pool for one endpoint. HTTP/1.1 uses one connection per concurrent call, HTTP/2 one for all calls.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anabranch_transfer::Upload;
 use bytes::Bytes;
-use http::{Request, Response};
+use http::uri::PathAndQuery;
+use http::{Request, Response, StatusCode, Uri, header};
 use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::client::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use parking_lot::Mutex;
-use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::{TcpSocket, TcpStream, lookup_host};
-use tokio::time::Instant;
-use tokio_rustls::TlsConnector;
+use tokio::time::{Instant, timeout};
 
-use super::{Endpoint, Scheme};
+use super::{Endpoint, Route};
+use crate::proxy::Proxy;
+use crate::socket::{self, HTTP1, HTTP2, Socket};
 
 /// Idle HTTP/1.1 connections that the pool keeps. Further ones are closed after their response.
 const IDLE_MAX: usize = 64;
@@ -30,18 +31,26 @@ const PING_TIMEOUT: Duration = Duration::from_secs(30);
 /// never waits for a window update.
 const HTTP2_WINDOW_BYTES: u32 = 16 << 20;
 
-/// With [`Buffers::Small`], the HTTP library reads at most this much before the caller asks for it.
-const SMALL_BUFFER_BYTES: usize = 32 << 10;
-/// With [`Buffers::Small`], the receive buffer of the socket has this size. Linux doubles it.
-const SMALL_SOCKET_BYTES: u32 = 128 << 10;
+/// The same for a dedicated connection. It carries the 2 MiB/s of a subscription, in base64, at a round trip of 400 ms.
+const DEDICATED_WINDOW_BYTES: u32 = 2 << 20;
+/// On a dedicated HTTP/1.1 connection, the HTTP library reads at most this much before the caller asks for it.
+const DEDICATED_BUFFER_BYTES: usize = 32 << 10;
+/// The receive buffer of a dedicated socket on a [`Route::Local`], small enough for hundreds of them. Linux doubles it. A connection
+/// carries at most this much in one round trip, so all other sockets leave the size to the kernel.
+const LOCAL_SOCKET_BYTES: u32 = 128 << 10;
 
-/// How much of a response a connection takes while the caller does not read it.
+/// How long [`Route::DirectFirst`] tries before it uses the proxy. Linux repeats a lost SYN after one and after three seconds.
+const DIRECT_TIMEOUT: Duration = Duration::from_secs(4);
+
+type RequestBody = Upload<Full<Bytes>>;
+
+/// Which connection a request gets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Buffers {
-    /// Several MiB.
-    Large,
-    /// Small enough for hundreds of subscriptions at a time. This has no effect with HTTP/2, where they share one connection.
-    Small,
+pub enum Sharing {
+    /// One of the pool, which takes several MiB of a response while the caller does not read it.
+    Pooled,
+    /// A new one that takes less, for a subscription. With [`Protocol::Http2`], all requests share one connection anyway.
+    Dedicated,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -57,6 +66,8 @@ pub struct Connections {
     endpoint: Endpoint,
     tls: Option<Arc<rustls::ClientConfig>>,
     protocol: Protocol,
+    route: Route,
+    proxy: Option<Proxy>,
     idle: Mutex<Vec<Idle>>,
 }
 
@@ -74,7 +85,9 @@ impl Idle {
 
     fn is_usable(&self) -> bool {
         match &self.sender {
-            Sender::Http1(sender) => !sender.is_closed() && self.since.elapsed() < SILENCE_MAX,
+            Sender::Http1(sender) | Sender::Forwarded(sender) => {
+                !sender.is_closed() && self.since.elapsed() < SILENCE_MAX
+            }
             Sender::Http2(sender) => !sender.is_closed(),
         }
     }
@@ -83,14 +96,16 @@ impl Idle {
 /// One open connection.
 #[derive(Debug)]
 pub enum Sender {
-    Http1(http1::SendRequest<Full<Bytes>>),
-    Http2(http2::SendRequest<Full<Bytes>>),
+    Http1(http1::SendRequest<RequestBody>),
+    /// HTTP/1.1 to a proxy, which passes each request on.
+    Forwarded(http1::SendRequest<RequestBody>),
+    Http2(http2::SendRequest<RequestBody>),
 }
 
 /// Why a request got no response.
 #[derive(Debug)]
 pub enum SendError {
-    Connect(std::io::Error),
+    Connect(io::Error),
     Broken(hyper::Error),
 }
 
@@ -98,40 +113,59 @@ pub enum SendError {
 struct FailedSend {
     error: hyper::Error,
     /// The request, if none of it was sent.
-    unsent: Option<Request<Full<Bytes>>>,
+    unsent: Option<Request<RequestBody>>,
 }
 
 impl Connections {
+    /// `tls` is for an endpoint with `https`.
     pub fn new(
         endpoint: Endpoint,
         tls: Option<Arc<rustls::ClientConfig>>,
         protocol: Protocol,
+        route: Route,
     ) -> Self {
+        let proxy = match route {
+            Route::Local | Route::Direct => None,
+            Route::DirectFirst | Route::Proxied => Proxy::of(&endpoint),
+        };
         Self {
             endpoint,
             tls,
             protocol,
+            route,
+            proxy,
             idle: Mutex::default(),
         }
+    }
+
+    /// An empty pool for the same endpoint.
+    #[must_use]
+    pub fn with_route(self, route: Route) -> Self {
+        Self::new(self.endpoint, self.tls, self.protocol, route)
     }
 
     pub fn endpoint(&self) -> &Endpoint {
         &self.endpoint
     }
 
-    pub fn protocol(&self) -> Protocol {
-        self.protocol
+    pub fn route(&self) -> Route {
+        self.route
     }
 
-    /// Sends one request and returns the response with its connection. After reading the body, the caller returns the
-    /// connection with [`Connections::release`], or drops it.
+    /// Sends one request, which has a path and the header `Host`, and returns the response with its connection. After reading the body,
+    /// the caller returns the connection with [`Connections::release`], or drops it.
     pub async fn send(
         &self,
-        mut request: Request<Full<Bytes>>,
-        buffers: Buffers,
+        mut request: Request<RequestBody>,
+        mut sharing: Sharing,
     ) -> Result<(Response<Incoming>, Sender), SendError> {
-        let is_pooled = buffers == Buffers::Large || self.protocol == Protocol::Http2;
-        while is_pooled && let Some(mut sender) = self.take_idle() {
+        if self.protocol == Protocol::Http2 {
+            sharing = Sharing::Pooled;
+        }
+        while sharing == Sharing::Pooled
+            && let Some(mut sender) = self.take_idle()
+        {
+            self.address(&mut request, &sender);
             match sender.send(request).await {
                 Ok(response) => return Ok((response, sender)),
                 // The server closed the idle connection. The request was not sent, so another connection can send it.
@@ -142,19 +176,25 @@ impl Connections {
                 Err(failed) => return Err(SendError::Broken(failed.error)),
             }
         }
-        let buffers = if is_pooled { Buffers::Large } else { buffers };
-        let mut sender = self.connect(buffers).await?;
+        let mut sender = Box::pin(self.connect(sharing)).await?;
+        self.address(&mut request, &sender);
         match sender.send(request).await {
             Ok(response) => Ok((response, sender)),
             Err(failed) => Err(SendError::Broken(failed.error)),
         }
     }
 
-    /// Returns a connection to the pool. Its response must have been read to the end.
-    pub fn release(&self, sender: Sender) {
+    /// Returns a connection to the pool. Its response, which had `status`, must have been read to the end.
+    pub fn release(&self, sender: Sender, status: StatusCode) {
+        let is_kept = match sender {
+            Sender::Http1(_) => true,
+            // The error may be that of a proxy that does not reach the server. A new connection may be a direct one.
+            Sender::Forwarded(_) => status.is_success(),
+            // It has stayed in the pool, because all calls share it.
+            Sender::Http2(_) => false,
+        };
         let mut idle = self.idle.lock();
-        // An HTTP/2 connection stays in the pool while it is in use, because all calls share it.
-        if matches!(sender, Sender::Http1(_)) && idle.len() < IDLE_MAX {
+        if is_kept && idle.len() < IDLE_MAX {
             idle.push(Idle::new(sender));
         }
     }
@@ -165,108 +205,140 @@ impl Connections {
             idle.pop();
         }
         match &idle.last()?.sender {
-            Sender::Http1(_) => idle.pop().map(|it| it.sender),
+            Sender::Http1(_) | Sender::Forwarded(_) => idle.pop().map(|it| it.sender),
             Sender::Http2(sender) => Some(Sender::Http2(sender.clone())),
         }
     }
 
-    async fn connect(&self, buffers: Buffers) -> Result<Sender, SendError> {
-        let host = self.endpoint.host();
-        let port = self.endpoint.port();
-        let connected = match buffers {
-            Buffers::Large => TcpStream::connect((host, port)).await,
-            Buffers::Small => connect_small(host, port).await,
+    /// Names the server in `request` in the way that `sender` needs. The request may have been meant for another connection.
+    fn address(&self, request: &mut Request<RequestBody>, sender: &Sender) {
+        let path = request.uri().path_and_query().cloned();
+        let path = path.unwrap_or_else(|| PathAndQuery::from_static("/"));
+        *request.uri_mut() = match sender {
+            Sender::Http1(_) => Uri::from(path),
+            Sender::Forwarded(_) | Sender::Http2(_) => format!("{}{path}", self.endpoint)
+                .parse()
+                .expect("an endpoint forms a valid URL"),
         };
-        let stream = connected.map_err(SendError::Connect)?;
-        stream.set_nodelay(true).map_err(SendError::Connect)?;
-        match (&self.tls, self.endpoint.scheme()) {
-            (Some(config), Scheme::Https) => {
-                let name = ServerName::try_from(self.endpoint.host().to_owned())
-                    .map_err(|error| SendError::Connect(std::io::Error::other(error)))?;
-                let stream = TlsConnector::from(self.alpn(config))
-                    .connect(name, stream)
-                    .await
-                    .map_err(SendError::Connect)?;
-                self.handshake(stream, buffers).await
-            }
-            _ => self.handshake(stream, buffers).await,
+        let headers = request.headers_mut();
+        match (sender, &self.proxy) {
+            (Sender::Forwarded(_), Some(proxy)) => proxy.authorize(headers),
+            (Sender::Http2(_), _) => drop(headers.remove(header::HOST)),
+            _ => drop(headers.remove(header::PROXY_AUTHORIZATION)),
         }
     }
 
-    fn alpn(&self, config: &Arc<rustls::ClientConfig>) -> Arc<rustls::ClientConfig> {
-        let mut config = rustls::ClientConfig::clone(config);
-        config.alpn_protocols = match self.protocol {
-            Protocol::Http1 => vec![b"http/1.1".to_vec()],
-            Protocol::Http2 => vec![b"h2".to_vec()],
+    async fn connect(&self, sharing: Sharing) -> Result<Sender, SendError> {
+        let Some(proxy) = &self.proxy else {
+            let connected = self.connect_directly(sharing).await;
+            return self
+                .start(connected.map_err(SendError::Connect)?, sharing)
+                .await;
         };
-        Arc::new(config)
+        if self.route == Route::DirectFirst
+            && let Some(connected) = self.try_directly().await
+        {
+            return self.start(connected, sharing).await;
+        }
+
+        let failed = |error: io::Error| SendError::Connect(proxy.failure(&error));
+        let to_proxy = proxy.connect(self.tls.as_ref()).await.map_err(failed)?;
+        // Many proxies open tunnels only to the port of HTTPS.
+        if self.tls.is_none() && self.protocol == Protocol::Http1 {
+            return start_http1(to_proxy, sharing).await.map(Sender::Forwarded);
+        }
+        let tunnel = proxy.tunnel(to_proxy, &self.endpoint).await;
+        self.start(tunnel.map_err(failed)?, sharing).await
     }
 
-    async fn handshake<S>(&self, stream: S, buffers: Buffers) -> Result<Sender, SendError>
-    where
-        S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    {
-        let stream = TokioIo::new(stream);
-        match self.protocol {
-            Protocol::Http1 => {
-                let mut builder = http1::Builder::new();
-                if buffers == Buffers::Small {
-                    builder.max_buf_size(SMALL_BUFFER_BYTES);
+    async fn connect_directly(&self, sharing: Sharing) -> io::Result<Socket> {
+        let is_small = self.route == Route::Local && sharing == Sharing::Dedicated;
+        let addresses = socket::addresses(&self.endpoint).await?;
+        socket::connect(&addresses, is_small.then_some(LOCAL_SOCKET_BYTES)).await
+    }
+
+    /// Connects without the proxy, unless a firewall prevents that. A slow name server does not count against the time.
+    async fn try_directly(&self) -> Option<Socket> {
+        let addresses = socket::addresses(&self.endpoint).await.ok()?;
+        let connecting = socket::connect(&addresses, None);
+        timeout(DIRECT_TIMEOUT, connecting).await.ok()?.ok()
+    }
+
+    /// Starts TLS and HTTP on a connection to the server.
+    async fn start(&self, mut connected: Socket, sharing: Sharing) -> Result<Sender, SendError> {
+        let mut protocol = self.protocol;
+        if let Some(config) = &self.tls {
+            let offered: &[&[u8]] = match (protocol, sharing) {
+                (Protocol::Http2, _) => &[HTTP2],
+                // AWS documents `SubscribeToShard` only for HTTP/2. Other servers may lack it.
+                (Protocol::Http1, Sharing::Dedicated) if self.route != Route::Local => {
+                    &[HTTP2, HTTP1]
                 }
-                let (sender, connection) =
-                    builder.handshake(stream).await.map_err(SendError::Broken)?;
-                // Errors of this task also reach the request that waits for the response.
-                tokio::spawn(connection);
-                Ok(Sender::Http1(sender))
+                (Protocol::Http1, _) => &[HTTP1],
+            };
+            let secured = socket::secure(connected, &self.endpoint, config, offered).await;
+            let secured = secured.map_err(SendError::Connect)?;
+            if secured.get_ref().1.alpn_protocol() == Some(HTTP2) {
+                protocol = Protocol::Http2;
             }
-            Protocol::Http2 => {
-                let mut builder = http2::Builder::new(TokioExecutor::new());
-                builder.initial_stream_window_size(HTTP2_WINDOW_BYTES);
-                builder.initial_connection_window_size(HTTP2_WINDOW_BYTES);
-                builder
-                    .timer(TokioTimer::new())
-                    .keep_alive_interval(SILENCE_MAX)
-                    .keep_alive_timeout(PING_TIMEOUT)
-                    .keep_alive_while_idle(true);
-                let (sender, connection) =
-                    builder.handshake(stream).await.map_err(SendError::Broken)?;
-                tokio::spawn(connection);
-                let mut idle = self.idle.lock();
-                idle.push(Idle::new(Sender::Http2(sender.clone())));
-                Ok(Sender::Http2(sender))
-            }
+            connected = Box::new(secured);
         }
+        if protocol == Protocol::Http1 {
+            return start_http1(connected, sharing).await.map(Sender::Http1);
+        }
+        let sender = start_http2(connected, sharing).await?;
+        if sharing == Sharing::Pooled {
+            let shared = Idle::new(Sender::Http2(sender.clone()));
+            self.idle.lock().push(shared);
+        }
+        Ok(Sender::Http2(sender))
     }
 }
 
-/// Connects with a small receive buffer. Tries each address of the host, as [`TcpStream::connect`] does.
-async fn connect_small(host: &str, port: u16) -> std::io::Result<TcpStream> {
-    let mut result = Err(std::io::Error::other("the host has no address"));
-    for address in lookup_host((host, port)).await? {
-        let connecting = async {
-            let socket = if address.is_ipv4() {
-                TcpSocket::new_v4()?
-            } else {
-                TcpSocket::new_v6()?
-            };
-            socket.set_recv_buffer_size(SMALL_SOCKET_BYTES)?;
-            socket.connect(address).await
-        };
-        result = connecting.await;
-        if result.is_ok() {
-            break;
-        }
+async fn start_http1(
+    connected: Socket,
+    sharing: Sharing,
+) -> Result<http1::SendRequest<RequestBody>, SendError> {
+    let mut builder = http1::Builder::new();
+    if sharing == Sharing::Dedicated {
+        builder.max_buf_size(DEDICATED_BUFFER_BYTES);
     }
-    result
+    let handshake = builder.handshake(TokioIo::new(connected)).await;
+    let (sender, connection) = handshake.map_err(SendError::Broken)?;
+    // Errors of this task also reach the request that waits for the response.
+    tokio::spawn(connection);
+    Ok(sender)
+}
+
+async fn start_http2(
+    connected: Socket,
+    sharing: Sharing,
+) -> Result<http2::SendRequest<RequestBody>, SendError> {
+    let window_bytes = match sharing {
+        Sharing::Pooled => HTTP2_WINDOW_BYTES,
+        Sharing::Dedicated => DEDICATED_WINDOW_BYTES,
+    };
+    let mut builder = http2::Builder::new(TokioExecutor::new());
+    builder
+        .initial_stream_window_size(window_bytes)
+        .initial_connection_window_size(window_bytes)
+        .timer(TokioTimer::new())
+        .keep_alive_interval(SILENCE_MAX)
+        .keep_alive_timeout(PING_TIMEOUT)
+        .keep_alive_while_idle(true);
+    let handshake = builder.handshake(TokioIo::new(connected)).await;
+    let (sender, connection) = handshake.map_err(SendError::Broken)?;
+    tokio::spawn(connection);
+    Ok(sender)
 }
 
 impl Sender {
     async fn send(
         &mut self,
-        request: Request<Full<Bytes>>,
+        request: Request<RequestBody>,
     ) -> Result<Response<Incoming>, FailedSend> {
         let response = match self {
-            Self::Http1(sender) => match sender.ready().await {
+            Self::Http1(sender) | Self::Forwarded(sender) => match sender.ready().await {
                 Ok(()) => sender.try_send_request(request).await,
                 Err(error) => {
                     return Err(FailedSend {
@@ -303,12 +375,16 @@ mod tests {
     async fn the_connections_to_a_silent_server_leave_the_pool_within_45_seconds() {
         for protocol in [Protocol::Http1, Protocol::Http2] {
             let endpoint = "http://127.0.0.1:1".parse().expect("an endpoint");
-            let pool = Connections::new(endpoint, None, protocol);
+            let pool = Connections::new(endpoint, None, protocol, Route::Direct);
             let (socket, _server) = tokio::io::duplex(4096);
-            pool.release(pool.handshake(socket, Buffers::Large).await.expect("open"));
+            let sender = pool.start(Box::new(socket), Sharing::Pooled).await;
+            pool.release(sender.expect("open"), StatusCode::OK);
 
             tokio::time::sleep(Duration::from_secs(5)).await;
-            pool.release(pool.take_idle().expect("a recent connection"));
+            pool.release(
+                pool.take_idle().expect("a recent connection"),
+                StatusCode::OK,
+            );
             tokio::time::sleep(Duration::from_secs(40)).await;
             assert!(pool.take_idle().is_none(), "{protocol:?}");
         }

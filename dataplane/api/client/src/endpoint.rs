@@ -59,15 +59,22 @@ impl Endpoint {
 
     /// The value of the `Host` header, which the signature covers. Leaves out the default port of the scheme.
     pub fn authority(&self) -> String {
-        let host = if self.host.contains(':') {
+        if self.port == self.scheme.default_port() {
+            self.host_in_url()
+        } else {
+            self.host_and_port()
+        }
+    }
+
+    pub(crate) fn host_and_port(&self) -> String {
+        format!("{}:{}", self.host_in_url(), self.port)
+    }
+
+    fn host_in_url(&self) -> String {
+        if self.host.contains(':') {
             format!("[{}]", self.host)
         } else {
             self.host.clone()
-        };
-        if self.port == self.scheme.default_port() {
-            host
-        } else {
-            format!("{host}:{}", self.port)
         }
     }
 

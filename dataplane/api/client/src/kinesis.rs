@@ -5,20 +5,21 @@ use std::time::{Duration, SystemTime};
 
 use anabranch_domain::Backoff;
 use anabranch_pipe_api::pipe_state;
+use anabranch_transfer::{ReceiveError, StallTimer, Upload, UploadProgress, drain_time};
 use anabranch_wire::service::OWN_TARGET_PREFIX;
 use anabranch_wire::shapes::{PutRecordsInput, PutRecordsOutput};
 use anabranch_wire::sigv4::{AmzDate, Scope, Signer};
 use anabranch_wire::{Action, Codec, ErrorResponse, TARGET_PREFIX, Timestamp};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri, header};
-use http_body_util::{BodyExt as _, Full, Limited};
-use hyper::body::Incoming;
+use http_body_util::Full;
+use hyper::body::{Body as _, Incoming};
 use parking_lot::RwLock;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{CallError, Credentials, Endpoint, Scheme, Subscription, timestamp, trust};
-use crate::connection::{Buffers, Connections, Protocol, SendError, Sender};
+use super::{CallError, Credentials, Endpoint, Route, Scheme, Subscription, timestamp, trust};
+use crate::connection::{Connections, Protocol, SendError, Sender, Sharing};
 use crate::server_clock::{ServerClock, ServerTime};
 
 /// The longest accepted response: 10 MiB of records as base64, with room for the JSON around them.
@@ -117,6 +118,22 @@ pub enum KeyOrder {
     Unknown,
 }
 
+/// A response whose headers have arrived. [`Kinesis::finish_call`] reads the rest.
+#[derive(Debug)]
+pub struct PendingResponse {
+    operation: Operation,
+    response: Response<Incoming>,
+    sender: Sender,
+}
+
+impl PendingResponse {
+    /// The length of the body, up to the longest accepted one. 0 if the server has not announced it.
+    pub fn bytes(&self) -> usize {
+        let announced = usize::try_from(self.response.body().size_hint().lower());
+        announced.unwrap_or(usize::MAX).min(RESPONSE_BYTES_MAX)
+    }
+}
+
 /// A client of one endpoint. Shared references can make concurrent calls.
 #[derive(Debug)]
 pub struct Kinesis {
@@ -141,7 +158,7 @@ impl Kinesis {
         }
     }
 
-    /// Creates a client without command-line arguments. Opens no connection yet.
+    /// Creates a client of a server on this machine, without command-line arguments. Opens no connection yet.
     pub fn connect(
         endpoint: Endpoint,
         region: &str,
@@ -151,10 +168,10 @@ impl Kinesis {
             Scheme::Http => None,
             Scheme::Https => Some(trust::tls_config(None)?),
         };
-        Ok(Self::with_tls(endpoint, tls, region, credentials))
+        Ok(Self::with_tls(endpoint, tls, region, credentials).with_route(Route::Local))
     }
 
-    /// As [`Kinesis::connect`], with the TLS settings for an endpoint with `https`.
+    /// Creates a client of a server elsewhere, with [`Route::Proxied`]. `tls` is for an endpoint with `https`.
     pub fn with_tls(
         endpoint: Endpoint,
         tls: Option<Arc<rustls::ClientConfig>>,
@@ -162,7 +179,7 @@ impl Kinesis {
         credentials: Credentials,
     ) -> Self {
         let tls = tls.filter(|_| endpoint.scheme() == Scheme::Https);
-        let connections = Connections::new(endpoint, tls, Protocol::Http1);
+        let connections = Connections::new(endpoint, tls, Protocol::Http1, Route::Proxied);
         let signer = Signer::new(credentials.into(), Scope::kinesis(region));
         Self::new(connections, signer, Codec::Cbor, TIMEOUT)
     }
@@ -181,7 +198,20 @@ impl Kinesis {
         self
     }
 
-    /// How long one request may take.
+    #[must_use]
+    pub fn with_route(mut self, route: Route) -> Self {
+        self.connections = self.connections.with_route(route);
+        self
+    }
+
+    /// Sets [`Kinesis::timeout`].
+    #[must_use]
+    pub fn with_timeout(mut self, timeout: Duration) -> Self {
+        self.timeout = timeout;
+        self
+    }
+
+    /// How long a request or its response may make no progress. A call as a whole can take any time.
     pub const fn timeout(&self) -> Duration {
         self.timeout
     }
@@ -223,6 +253,26 @@ impl Kinesis {
         let operation = operation.into();
         let body = self.encode(operation, input);
         self.decode(operation, self.send(operation, body).await?.body())
+    }
+
+    /// The first half of [`Kinesis::call_once`], for a caller that must know the size of a response before it takes memory.
+    pub async fn start_call<I: Serialize>(
+        &self,
+        operation: impl Into<Operation>,
+        input: &I,
+    ) -> Result<PendingResponse, CallError> {
+        let operation = operation.into();
+        let body = self.encode(operation, input);
+        Box::pin(self.open(operation, body, Sharing::Pooled)).await
+    }
+
+    /// Reads and decodes the response of [`Kinesis::start_call`].
+    pub async fn finish_call<O: DeserializeOwned>(
+        &self,
+        pending: PendingResponse,
+    ) -> Result<O, CallError> {
+        let operation = pending.operation;
+        self.decode(operation, self.read(pending).await?.body())
     }
 
     /// Calls `PutRecords` without any retry. The output has one result for each record.
@@ -268,26 +318,20 @@ impl Kinesis {
 
     /// Calls `SubscribeToShard` and returns the open event stream.
     pub async fn subscribe<I: Serialize>(&self, input: &I) -> Result<Subscription, CallError> {
-        self.subscribe_with(input, Buffers::Large).await
+        self.subscribe_with(input, Sharing::Pooled).await
     }
 
     pub(crate) async fn subscribe_with<I: Serialize>(
         &self,
         input: &I,
-        buffers: Buffers,
+        sharing: Sharing,
     ) -> Result<Subscription, CallError> {
         let operation = Action::SubscribeToShard.into();
         let body = anabranch_wire::encode_request(self.codec, input);
-        let opening = async {
-            let (response, sender) = self.open(operation, body, buffers).await?;
-            if response.status().is_success() {
-                // The subscription owns the connection, which does not return to the pool.
-                return Ok(Subscription::new(response.into_body(), sender, self.codec));
-            }
-            let response = self.read(operation, response, sender).await?;
-            Err(self.service_error(operation, &response))
-        };
-        self.with_deadline(operation, Box::pin(opening)).await
+        let pending = Box::pin(self.open(operation, body, sharing)).await?;
+        // The subscription owns the connection, which does not return to the pool.
+        let events = pending.response.into_body();
+        Ok(Subscription::new(events, pending.sender, self.codec))
     }
 
     async fn send_with_retries<I: Serialize>(
@@ -318,80 +362,85 @@ impl Kinesis {
         self.exchange(operation, body).await
     }
 
-    /// Sends one request, and reads its response within the timeout.
+    /// Sends one request, and reads its response.
     async fn exchange(
         &self,
         operation: Operation,
         body: Bytes,
     ) -> Result<Response<Bytes>, CallError> {
         let exchange = async {
-            let sent = self.clock.elapsed_millis();
-            let (response, sender) = self.open(operation, body, Buffers::Large).await?;
-            self.clock.observe(sent, response.headers());
-            let response = self.read(operation, response, sender).await?;
-            if response.status().is_success() {
-                Ok(response)
-            } else {
-                Err(self.service_error(operation, &response))
-            }
+            let pending = self.open(operation, body, Sharing::Pooled).await?;
+            self.read(pending).await
         };
-        self.with_deadline(operation, Box::pin(exchange)).await
+        Box::pin(exchange).await
     }
 
-    async fn with_deadline<T>(
-        &self,
-        operation: Operation,
-        exchange: impl Future<Output = Result<T, CallError>>,
-    ) -> Result<T, CallError> {
-        let timed_out = |_| CallError::TimedOut {
-            action: operation.name,
-            after: self.timeout,
-        };
-        tokio::time::timeout(self.timeout, exchange)
-            .await
-            .map_err(timed_out)?
-    }
-
-    /// Sends a request and waits for the response headers.
+    /// Sends a request, and waits for the headers of a successful response.
     async fn open(
         &self,
         operation: Operation,
         body: Bytes,
-        buffers: Buffers,
-    ) -> Result<(Response<Incoming>, Sender), CallError> {
-        let request = self.request(operation, body)?;
-        self.connections
-            .send(request, buffers)
+        sharing: Sharing,
+    ) -> Result<PendingResponse, CallError> {
+        let action = operation.name;
+        let limit = match self.connections.route() {
+            Route::Local => self.timeout,
+            _ => self.timeout + drain_time(body.len()),
+        };
+        let progress = UploadProgress::default();
+        let request = self.request(operation, body, &progress)?;
+        let sent = self.clock.elapsed_millis();
+        let sending = self.connections.send(request, sharing);
+        let (response, sender) = progress
+            .unless_stalled(limit, sending)
             .await
+            .ok_or(CallError::TimedOut {
+                action,
+                after: limit,
+            })?
             .map_err(|error| match error {
                 SendError::Connect(reason) => CallError::Connect {
                     endpoint: self.connections.endpoint().to_string(),
                     reason,
                 },
-                SendError::Broken(source) => CallError::Broken {
-                    action: operation.name,
-                    source,
-                },
-            })
+                SendError::Broken(source) => CallError::Broken { action, source },
+            })?;
+        self.clock.observe(sent, response.headers());
+
+        let pending = PendingResponse {
+            operation,
+            response,
+            sender,
+        };
+        if pending.response.status().is_success() {
+            return Ok(pending);
+        }
+        let response = self.read(pending).await?;
+        Err(self.service_error(operation, &response))
     }
 
     /// Reads the response body and returns the connection to the pool.
-    async fn read(
-        &self,
-        operation: Operation,
-        response: Response<Incoming>,
-        sender: Sender,
-    ) -> Result<Response<Bytes>, CallError> {
-        let (head, body) = response.into_parts();
-        let body = Limited::new(body, RESPONSE_BYTES_MAX)
-            .collect()
-            .await
-            .map_err(|error| CallError::Unreadable {
-                action: operation.name,
-                reason: error.to_string(),
-            })?;
-        self.connections.release(sender);
-        Ok(Response::from_parts(head, body.to_bytes()))
+    async fn read(&self, pending: PendingResponse) -> Result<Response<Bytes>, CallError> {
+        let action = pending.operation.name;
+        let mut bytes = Vec::with_capacity(pending.bytes());
+        let (head, mut body) = pending.response.into_parts();
+        let failure = |error: ReceiveError<hyper::Error>| match error {
+            ReceiveError::Broken(source) => CallError::Broken { action, source },
+            ReceiveError::Stalled { .. } => CallError::Stalled {
+                action,
+                after: self.timeout,
+            },
+        };
+        let mut timer = StallTimer::start(self.timeout);
+        while let Some(piece) = timer.next_piece(&mut body).await.map_err(failure)? {
+            if bytes.len() + piece.len() > RESPONSE_BYTES_MAX {
+                let reason = format!("it is larger than {} MiB", RESPONSE_BYTES_MAX >> 20);
+                return Err(CallError::Unreadable { action, reason });
+            }
+            bytes.extend_from_slice(&piece);
+        }
+        self.connections.release(pending.sender, head.status);
+        Ok(Response::from_parts(head, bytes.into()))
     }
 
     fn encode<I: Serialize>(&self, operation: Operation, input: &I) -> Bytes {
@@ -429,7 +478,8 @@ impl Kinesis {
         &self,
         operation: Operation,
         body: Bytes,
-    ) -> Result<Request<Full<Bytes>>, CallError> {
+        progress: &UploadProgress,
+    ) -> Result<Request<Upload<Full<Bytes>>>, CallError> {
         let endpoint = self.connections.endpoint();
         let prefix = if operation.is_own {
             OWN_TARGET_PREFIX
@@ -443,16 +493,8 @@ impl Kinesis {
             HeaderValue::from_static(self.codec(operation).content_type()),
         );
         headers.insert("x-amz-target", header_value(&target));
-        let uri = match self.connections.protocol() {
-            Protocol::Http1 => {
-                headers.insert(header::HOST, header_value(&endpoint.authority()));
-                Uri::from_static("/")
-            }
-            // HTTP/2 sends the host as part of the URI.
-            Protocol::Http2 => format!("{endpoint}/")
-                .parse()
-                .expect("an endpoint forms a valid URL"),
-        };
+        headers.insert(header::HOST, header_value(&endpoint.authority()));
+        let uri = Uri::from_static("/");
         self.signer
             .read()
             .sign(
@@ -463,7 +505,7 @@ impl Kinesis {
                 AmzDate::from_system_time(SystemTime::now()),
             )
             .map_err(|error| CallError::Unsignable(error.to_string()))?;
-        let mut request = Request::new(Full::new(body));
+        let mut request = Request::new(progress.follow(Full::new(body)));
         *request.method_mut() = Method::POST;
         *request.uri_mut() = uri;
         *request.headers_mut() = headers;

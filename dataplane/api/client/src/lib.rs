@@ -84,7 +84,10 @@ mod kinesis;
 mod lineage;
 mod page;
 mod position;
+mod proxy;
+mod route;
 mod server_clock;
+mod socket;
 mod stream_reader;
 mod streams;
 mod subscription;
@@ -95,10 +98,11 @@ pub use call_error::CallError;
 pub use consumer::RegisteredConsumer;
 pub use credentials::Credentials;
 pub use endpoint::{Endpoint, Scheme};
-pub use kinesis::{KeyOrder, Kinesis, Operation};
+pub use kinesis::{KeyOrder, Kinesis, Operation, PendingResponse};
 pub use lineage::{ReadOrder, is_open, lineage_tree};
 pub use page::read_page;
 pub use position::{POSITION_FORMATS, Position, rfc3339, timestamp};
+pub use route::Route;
 pub use server_clock::ServerTime;
 pub use stream_reader::{
     CATCH_UP_INTERVAL, ReadOptions, ReadProgress, ReadStep, ReadTiming, ShardEvent, ShardReader,

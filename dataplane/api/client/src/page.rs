@@ -1,12 +1,13 @@
 //! Reads a page that needs no signature, such as `/metrics` of an admin port.
 
+use anabranch_transfer::UploadProgress;
 use anyhow::{Context as _, anyhow, ensure};
 use bytes::Bytes;
 use http::{Request, header};
 use http_body_util::{BodyExt as _, Full, Limited};
 
-use crate::connection::{Buffers, Connections, Protocol, SendError};
-use crate::{Endpoint, Scheme, trust};
+use crate::connection::{Connections, Protocol, SendError, Sharing};
+use crate::{Endpoint, Route, Scheme, trust};
 
 /// The body of `path`. The caller sets the deadline.
 pub async fn read_page(endpoint: &Endpoint, path: &str, bytes_max: usize) -> anyhow::Result<Bytes> {
@@ -14,17 +15,18 @@ pub async fn read_page(endpoint: &Endpoint, path: &str, bytes_max: usize) -> any
         Scheme::Http => None,
         Scheme::Https => Some(trust::tls_config(None).map_err(anyhow::Error::msg)?),
     };
-    let connections = Connections::new(endpoint.clone(), tls, Protocol::Http1);
+    let connections = Connections::new(endpoint.clone(), tls, Protocol::Http1, Route::Direct);
     let request = Request::get(path)
         .header(header::HOST, endpoint.authority())
-        .body(Full::default())?;
-    let (response, _sender) = connections
-        .send(request, Buffers::Large)
-        .await
-        .map_err(|error| match error {
-            SendError::Connect(reason) => anyhow!("cannot connect to {endpoint}: {reason}"),
-            SendError::Broken(reason) => anyhow!("connection to {endpoint} lost: {reason}"),
-        })?;
+        .body(UploadProgress::default().follow(Full::default()))?;
+    let (response, _sender) =
+        connections
+            .send(request, Sharing::Pooled)
+            .await
+            .map_err(|error| match error {
+                SendError::Connect(reason) => anyhow!("cannot connect to {endpoint}: {reason}"),
+                SendError::Broken(reason) => anyhow!("connection to {endpoint} lost: {reason}"),
+            })?;
     let status = response.status();
     ensure!(status.is_success(), "{endpoint}{path} returns {status}");
     let body = Limited::new(response.into_body(), bytes_max)

@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 
-use anabranch_client::Position;
 use anabranch_client::command::{
     ClientArgs, Destination, Failure, Outcome, group_digits, print_line, print_message,
 };
+use anabranch_client::{Position, Route};
 use anabranch_crds::{DesiredPipe, Manifests, Pipe};
 use anabranch_pipes::local::{LocalFunctions, LocalWorker, follow_health, new_worker_id};
 use anabranch_pipes::{ConfiguredPipe, Environment, Preview, PreviewedRecord, preview};
@@ -36,7 +36,13 @@ async fn environment(
     client: &ClientArgs,
     runtime_api: SocketAddr,
 ) -> Result<Environment, Failure> {
-    let kinesis = Arc::new(client.connect()?);
+    // A worker never calls its own server through a proxy. But unlike a pod, this process can be far from that server.
+    let route = if client.endpoint()?.is_loopback() {
+        Route::Local
+    } else {
+        Route::Direct
+    };
+    let kinesis = Arc::new(client.connect()?.with_route(route));
     let mut functions = LocalFunctions::new(runtime_api);
     for pipe in pipes {
         functions.open(pipe, None).await?;

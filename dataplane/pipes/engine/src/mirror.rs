@@ -2,6 +2,7 @@
 //! the copies, and reports how far it has copied.
 
 pub(crate) mod own_stream;
+mod pace;
 pub(crate) mod resent;
 pub(crate) mod source_reader;
 mod target;

@@ -25,11 +25,12 @@ impl std::fmt::Debug for Environment {
     }
 }
 
-/// The HTTP client for functions.
+/// The HTTP client for functions. They run on this machine or in this cluster, which a proxy may not reach.
 pub fn http_client() -> anyhow::Result<reqwest::Client> {
     // Fails if another component has installed it already, which is fine.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let client = reqwest::Client::builder()
+        .no_proxy()
         .connect_timeout(std::time::Duration::from_secs(5))
         .redirect(crate::connection::redirect_policy())
         .user_agent("anabranch");

@@ -16,10 +16,10 @@ use flate2::write::GzEncoder;
 use reqwest::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap, HeaderValue};
 use serde_json::Value;
 
-use crate::connection::{Connector, HttpEndpoint, HttpResponse, sensitive_header};
+use crate::connection::{BATCH_TIME_MAX, Connector, HttpEndpoint, HttpResponse, sensitive_header};
 use crate::request_id::request_id;
 
-/// How long an endpoint may take, as in Firehose.
+/// How long an endpoint may take to respond, as in Firehose.
 const TIMEOUT: Duration = Duration::from_mins(3);
 /// The most records in one request, as in Firehose.
 const RECORDS_MAX: usize = 10_000;
@@ -44,6 +44,7 @@ impl Target for HttpTarget {
         Capabilities {
             confirmation: Confirmation::SameBatch,
             records_max: RECORDS_MAX,
+            timeout: BATCH_TIME_MAX,
             ..Capabilities::DEFAULT
         }
     }

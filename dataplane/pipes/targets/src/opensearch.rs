@@ -34,7 +34,7 @@ use self::earlier_releases::FormerIds;
 use self::tombstones::{LIFETIME_MIN, SHARD_TIMEOUT, Tombstones};
 pub use self::versions::VERSIONS;
 use self::versions::Versions;
-use crate::connection::{AwsSigner, Connector, HttpEndpoint, sensitive_header};
+use crate::connection::{AwsSigner, BATCH_TIME_MAX, Connector, HttpEndpoint, sensitive_header};
 use crate::one_by_one::after;
 use crate::state::{PipeStore, ShardStates};
 use crate::upsert::Upsert;
@@ -272,6 +272,7 @@ impl Target for OpenSearchTarget {
         Capabilities {
             records_max: RECORDS_MAX,
             bytes_max: BYTES_MAX,
+            timeout: BATCH_TIME_MAX,
             counts_kept_parts: self.former_ids.is_some(),
             ..Capabilities::DEFAULT
         }

@@ -2,6 +2,7 @@
 //!
 //! **Invariant:** the first copies of the records of a key are in their order, also if the stream throttles a part of a call.
 
+mod call_size;
 mod earlier_releases;
 mod entries;
 mod remainders;
@@ -11,7 +12,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use anabranch_client::{CallError, Credentials, Endpoint, KeyOrder, Kinesis, stream_summary};
+use anabranch_client::{
+    CallError, Credentials, Endpoint, KeyOrder, Kinesis, Route, stream_summary,
+};
 use anabranch_crds::pipe;
 use anabranch_domain::SequenceNumber;
 use anabranch_pipe_api::check_record::checksum;
@@ -24,11 +27,13 @@ use async_trait::async_trait;
 use rustls::ClientConfig;
 use tokio::time::{Instant, sleep};
 
+use self::call_size::{BYTES_MAX, CallSize};
 use self::earlier_releases::AssumedLeaderships;
 use self::entries::{Entry, entries};
 use self::remainders::Remainders;
 use crate::connection::{
-    AwsCredentials, Connector, connection_failure, is_aws_region, without_signed_request,
+    AwsCredentials, BATCH_TIME_MAX, Connector, connection_failure, is_aws_region,
+    without_signed_request,
 };
 use crate::one_by_one::after;
 use crate::state::{AcknowledgedCopy, ShardStates};
@@ -39,9 +44,8 @@ const BACKOFF: Duration = Duration::from_millis(200);
 const RETRY_TIME_MAX: Duration = Duration::from_mins(4);
 /// How long a batch is retried here while no call writes anything.
 const STALL_TIME_MAX: Duration = Duration::from_secs(15);
-/// The limits of `PutRecords` that every server has.
+/// The limit of `PutRecords` that every server has.
 const RECORDS_MAX: usize = 500;
-const BYTES_MAX: usize = 5 << 20;
 /// The default region of release 0.2.
 const FORMER_REGION: &str = "us-east-1";
 
@@ -51,6 +55,7 @@ pub struct StreamTarget {
     stream: String,
     /// Whether the last response promised [`KeyOrder::Kept`].
     keeps_key_order: AtomicBool,
+    call_size: CallSize,
     assumed_leaderships: AssumedLeaderships,
     remainders: Remainders,
     /// Only for a mirror.
@@ -94,6 +99,7 @@ impl StreamTarget {
             server: Server::Own(kinesis),
             stream: stream.to_owned(),
             keeps_key_order: AtomicBool::new(false),
+            call_size: CallSize::new(),
             assumed_leaderships: AssumedLeaderships::new(),
             remainders: Remainders::default(),
             states: None,
@@ -123,9 +129,10 @@ impl StreamTarget {
 
         let mut call = Vec::new();
         let mut bytes = 0;
+        let bytes_max = self.call_size.bytes_max();
         for index in indexes.take(records_max) {
             bytes += entries[index].bytes();
-            if bytes > BYTES_MAX && !call.is_empty() {
+            if bytes > bytes_max && !call.is_empty() {
                 break;
             }
             call.push(index);
@@ -152,7 +159,12 @@ impl StreamTarget {
         let sent_at = Instant::now();
         let result = match &self.server {
             Server::Own(kinesis) => kinesis.put_records(&input).await,
-            Server::Other(server) => server.put(&input, &batch.source.region).await?,
+            Server::Other(server) => {
+                let result = server.put(&input, &batch.source.region).await?;
+                let bytes = call.iter().map(|index| entries[*index].bytes()).sum();
+                self.call_size.observe(bytes, sent_at.elapsed());
+                result
+            }
         };
         let (output, order) = result.map_err(|error| self.failure(&error))?;
         self.keeps_key_order
@@ -228,6 +240,7 @@ impl Target for StreamTarget {
             unit: Unit::Record,
             records_max: RECORDS_MAX,
             bytes_max: BYTES_MAX,
+            timeout: BATCH_TIME_MAX,
             ..Capabilities::DEFAULT
         }
     }
@@ -248,16 +261,16 @@ impl Target for StreamTarget {
         pending.retain(|index| written.get(*index) != Some(&true));
 
         let mut records_max = RECORDS_MAX;
-        let mut pending_before = pending.len();
         let mut last_progress = Instant::now();
 
         while let Some(&first) = pending.first() {
+            let call = self.next_call(&entries, &pending, records_max);
+            let pending_before = pending.len();
+            let result = self.put(batch, &entries, &call, &mut pending).await;
             if pending.len() < pending_before {
-                pending_before = pending.len();
                 last_progress = Instant::now();
             }
-            let call = self.next_call(&entries, &pending, records_max);
-            let error = match self.put(batch, &entries, &call, &mut pending).await {
+            let error = match result {
                 Ok(()) if pending.is_empty() || Instant::now() < deadline => continue,
                 Ok(()) => DeliveryError::Target("the stream takes the records slowly".to_owned()),
                 Err(DeliveryError::Record(_)) if call.len() > 1 => {
@@ -383,6 +396,7 @@ impl OtherServer {
     fn client_in(&self, region: &str, credentials: &Credentials) -> Kinesis {
         let tls = Some(Arc::clone(&self.tls));
         Kinesis::with_tls(self.endpoint.clone(), tls, region, credentials.clone())
+            .with_route(Route::DirectFirst)
     }
 
     async fn put_in(

@@ -3,34 +3,23 @@
 //!
 //! **Invariant:** a response has a bounded size, and both directions have a minimum rate, so each request ends.
 
-use std::pin::Pin;
-use std::sync::Arc;
-use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use anabranch_transfer::{ReceiveError, StallTimer, UploadProgress, drain_time};
 use bytes::Bytes;
-use http_body::{Body, Frame, SizeHint};
-use object_store::client::{HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse};
+use http_body::Body;
+use object_store::client::{HttpError, HttpErrorKind, HttpRequest, HttpResponse};
 use reqwest::header::HeaderMap;
 use reqwest::{Client, StatusCode};
-use tokio::sync::Notify;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
-/// How long a request may make no progress.
+/// How long a request may make no progress. That lets 150 downloads share 1 Mbit/s.
 const STALL_MAX: Duration = Duration::from_secs(20);
 /// How long an HTTP client keeps an unused connection. It is shorter than a stall, so that the retry gets no connection that died at the
 /// same time. The TCP keepalive of `reqwest` does not find these behind a proxy.
 pub const POOL_IDLE_MAX: Duration = Duration::from_secs(15);
 /// An upload or a download may take this long in addition to the time that its [`MinRate`] gives it.
 const GRACE: Duration = Duration::from_mins(10);
-/// A download shows progress each time this much has arrived. That lets 150 downloads share 1 Mbit/s.
-const PROGRESS_BYTES: usize = 16 << 10;
-/// An upload shows progress each time the connection takes this much.
-const PIECE_BYTES: usize = 64 << 10;
-/// Linux buffers up to this much of an upload, whose progress is then invisible.
-const BUFFERED_BYTES_MAX: u64 = 4 << 20;
-/// That buffer may drain this slowly, in bytes a millisecond.
-const DRAIN_RATE_MIN: u64 = 100;
 /// The limit of a response that announces its length, as each object does. It has room for the largest batch of a pipe, in base64.
 const OBJECT_BYTES_MAX: usize = 1 << 30;
 /// The limit of errors, and of responses without a length. A listing of 1,000 keys of the greatest length is half as large.
@@ -102,24 +91,19 @@ pub async fn send(
     min_rate: MinRate,
 ) -> Result<Received, HttpError> {
     let (head, body) = request.into_parts();
-    let buffered = BUFFERED_BYTES_MAX.min(body.content_length() as u64);
-    let stall_limit = STALL_MAX + Duration::from_millis(buffered / DRAIN_RATE_MIN);
+    let stall_limit = STALL_MAX + drain_time(body.content_length());
     let deadline = Instant::now() + min_rate.time_for(body.content_length());
 
-    let progress = Arc::new(Notify::new());
-    let upload = Upload {
-        body,
-        rest: Bytes::new(),
-        progress: Arc::clone(&progress),
-    };
+    let progress = UploadProgress::default();
     let sending = client
         .request(head.method, head.uri.to_string())
         .headers(head.headers)
-        .body(reqwest::Body::wrap(upload))
+        .body(reqwest::Body::wrap(progress.follow(body)))
         .send();
-    let mut response = timeout_at(deadline, while_progressing(sending, &progress, stall_limit))
+    let mut response = timeout_at(deadline, progress.unless_stalled(stall_limit, sending))
         .await
-        .unwrap_or(Err(TransferError::BelowMinRate(min_rate)))?
+        .map_err(|_| TransferError::BelowMinRate(min_rate))?
+        .ok_or(TransferError::Stalled(stall_limit))?
         .map_err(retryable)?;
 
     let status = response.status();
@@ -131,23 +115,6 @@ pub async fn send(
         headers,
         body,
     })
-}
-
-/// Awaits `work`. Fails if `limit` passes without a notification of `progress`.
-async fn while_progressing<T>(
-    work: impl Future<Output = T>,
-    progress: &Notify,
-    limit: Duration,
-) -> Result<T, TransferError> {
-    let mut work = std::pin::pin!(work);
-    loop {
-        tokio::select! {
-            biased;
-            done = &mut work => return Ok(done),
-            () = progress.notified() => {}
-            () = sleep(limit) => return Err(TransferError::Stalled(limit)),
-        }
-    }
 }
 
 /// Reads a whole body. `length` is the length that a successful response has announced.
@@ -165,15 +132,13 @@ async fn read_body(
     let mut bytes = Vec::with_capacity(capacity);
 
     let began = Instant::now();
-    let mut deadline = began + STALL_MAX;
-    let mut since_progress = 0;
+    let mut timer = StallTimer::start(STALL_MAX);
     loop {
-        let next = std::future::poll_fn(|context| Pin::new(&mut body).poll_frame(context));
-        let piece = match timeout_at(deadline, next).await {
-            Ok(Some(frame)) => frame.map_err(retryable)?.into_data().unwrap_or_default(),
+        let piece = match timer.next_piece(&mut body).await {
+            Ok(Some(piece)) => piece,
             Ok(None) => return Ok(bytes.into()),
-            Err(_) => {
-                let bytes = since_progress;
+            Err(ReceiveError::Broken(error)) => return Err(retryable(error)),
+            Err(ReceiveError::Stalled { bytes }) => {
                 return Err(TransferError::TooSlow { bytes }.into());
             }
         };
@@ -183,11 +148,6 @@ async fn read_body(
         bytes.extend_from_slice(&piece);
         if began.elapsed() > min_rate.time_for(bytes.len()) {
             return Err(TransferError::BelowMinRate(min_rate).into());
-        }
-        since_progress += piece.len();
-        if since_progress >= PROGRESS_BYTES {
-            since_progress = 0;
-            deadline = Instant::now() + STALL_MAX;
         }
     }
 }
@@ -202,47 +162,15 @@ pub fn non_retryable(error: impl std::error::Error + Send + Sync + 'static) -> H
     HttpError::new(HttpErrorKind::Unknown, error)
 }
 
-/// Hands a body to the connection in pieces, and notifies `progress` of each piece.
-struct Upload {
-    body: HttpRequestBody,
-    /// The unsent part of the last frame of `body`.
-    rest: Bytes,
-    progress: Arc<Notify>,
-}
-
-impl Body for Upload {
-    type Data = Bytes;
-    type Error = HttpError;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, HttpError>>> {
-        while self.rest.is_empty() {
-            match ready!(Pin::new(&mut self.body).poll_frame(context)) {
-                Some(Ok(frame)) => self.rest = frame.into_data().unwrap_or_default(),
-                end => return Poll::Ready(end),
-            }
-        }
-        self.progress.notify_one();
-        let len = self.rest.len().min(PIECE_BYTES);
-        Poll::Ready(Some(Ok(Frame::data(self.rest.split_to(len)))))
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.rest.is_empty() && self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        SizeHint::with_exact(self.body.size_hint().lower() + self.rest.len() as u64)
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use std::future::{pending, poll_fn};
+    use std::pin::Pin;
+    use std::task::{Context, Poll, ready};
 
+    use anabranch_transfer::PROGRESS_BYTES;
+    use http_body::Frame;
     use tokio::sync::mpsc;
+    use tokio::time::sleep;
 
     use super::*;
     use crate::cause;
@@ -327,28 +255,5 @@ mod tests {
         let link = Link::new(12_500, Duration::from_secs(1), 2_000);
         let body = read_body(link, Some(LENGTH as u64), MinRate::PIPE).await;
         assert_eq!(body.expect("it arrives").len(), LENGTH);
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn an_upload_fails_only_when_it_stalls() {
-        const PIECES: u32 = 100;
-        let progress = Arc::new(Notify::new());
-        let mut upload = Upload {
-            body: vec![0_u8; PIECES as usize * PIECE_BYTES].into(),
-            rest: Bytes::new(),
-            progress: Arc::clone(&progress),
-        };
-        let pause = STALL_MAX / 2;
-        let slow_link = async {
-            while !upload.is_end_stream() {
-                sleep(pause).await;
-                poll_fn(|context| Pin::new(&mut upload).poll_frame(context)).await;
-            }
-            pending::<()>().await;
-        };
-        let began = Instant::now();
-        let result = while_progressing(slow_link, &progress, STALL_MAX).await;
-        assert_eq!(result, Err(TransferError::Stalled(STALL_MAX)));
-        assert_eq!(began.elapsed(), pause * PIECES + STALL_MAX);
     }
 }

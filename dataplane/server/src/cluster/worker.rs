@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anabranch_catalog::pipes::{PipeCatalog as _, PipeObject};
 use anabranch_catalog_kube::{Client, Pipes, follow_secret, register_watch_metrics};
 use anabranch_client::command::{Failure, Outcome};
-use anabranch_client::{Credentials, Kinesis};
+use anabranch_client::{Credentials, Kinesis, Route};
 use anabranch_crds::Secrets;
 use anabranch_crds::desired_pipe::function_object_name;
 use anabranch_pipes::memory_limit;
@@ -31,6 +31,7 @@ pub fn run_worker(options: &WorkerOptions) -> Result<Outcome, Failure> {
     } else {
         options.client.connect()?
     };
+    let kinesis = kinesis.with_route(Route::Local);
     // Unlike a server, a worker gives freed memory back: its budget counts only what is in use.
     runtime::build(options.process.worker_threads)?
         .block_on(run_until_stop(options, Arc::new(kinesis)))?;

@@ -40,7 +40,7 @@ pub struct ResourceOptions {
     #[arg(long, value_name = "TIME", env = "ANABRANCH_REQUEST_HEAD_TIMEOUT", default_value = "10s", value_parser = parse_duration)]
     pub request_head_timeout: Duration,
 
-    /// Timeout for receiving the body of a request
+    /// Timeout for receiving the next 16 KiB of the body of a request
     #[arg(long, value_name = "TIME", env = "ANABRANCH_REQUEST_BODY_TIMEOUT", default_value = "60s", value_parser = parse_duration)]
     pub request_body_timeout: Duration,
 

@@ -13,7 +13,7 @@ use clap::{Args, ValueEnum};
 use crate::command::outcome::Failure;
 use crate::command::units::parse_duration;
 use crate::connection::{Connections, Protocol};
-use crate::{Credentials, Endpoint, Kinesis, Scheme, trust};
+use crate::{Credentials, Endpoint, Kinesis, Route, Scheme, trust};
 
 /// Endpoint, region and protocol of a client.
 #[derive(Debug, Clone, Args)]
@@ -45,7 +45,7 @@ pub struct ClientArgs {
     #[arg(long, value_name = "FILE", env = "AWS_CA_BUNDLE")]
     ca_cert: Option<PathBuf>,
 
-    /// Timeout of one request
+    /// How long a request may make no progress
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
     timeout: Duration,
 }
@@ -98,8 +98,14 @@ impl ClientArgs {
         } else {
             Protocol::Http1
         };
+        // A proxy would take a loopback address for one of its own machine.
+        let route = if endpoint.is_loopback() {
+            Route::Direct
+        } else {
+            Route::DirectFirst
+        };
         Ok(Kinesis::new(
-            Connections::new(endpoint, tls, protocol),
+            Connections::new(endpoint, tls, protocol, route),
             signer,
             self.codec.into(),
             self.timeout,

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::retry::retrying;
 use super::{Event, ReadTiming, ReaderContext, ShardEvent};
-use crate::connection::Buffers;
+use crate::connection::Sharing;
 use crate::subscription::Arrival;
 use crate::{CallError, Kinesis, Position, Subscription, SubscriptionEnd};
 
@@ -177,7 +177,7 @@ impl ShardSubscriber {
             starting_position: self.position.starting_position(),
             ..Default::default()
         };
-        let call = || self.kinesis.subscribe_with(&input, Buffers::Small);
+        let call = || self.kinesis.subscribe_with(&input, Sharing::Dedicated);
         let mut attempts = 0;
         loop {
             match retrying(self.patience, call).await {

@@ -4,10 +4,10 @@
 
 use std::time::Duration;
 
+use anabranch_transfer::{ReceiveError, StallTimer};
 use axum::body::{Body, Bytes};
 use bytes::BytesMut;
 use http_body::Body as _;
-use http_body_util::BodyExt;
 use tokio::time::timeout;
 
 use crate::http::admission::{BodyBudget, BodyPermit};
@@ -40,7 +40,7 @@ pub(crate) enum BodyError {
     Broken,
 }
 
-/// Reads `body` to its end within `time_limit`.
+/// Reads `body` to its end. It may take any time over a slow link, unless it stalls or trickles for `time_limit`.
 pub(crate) async fn read(
     mut body: Body,
     budget: &BodyBudget,
@@ -48,9 +48,7 @@ pub(crate) async fn read(
 ) -> Result<AdmittedBody, BodyError> {
     let length = content_length(&body)?;
     let read = match admit(budget, length).await {
-        Ok(permit) => timeout(time_limit, collect(&mut body, budget, permit, length))
-            .await
-            .unwrap_or(Err(BodyError::TooSlow)),
+        Ok(permit) => collect(&mut body, budget, permit, length, time_limit).await,
         Err(error) => Err(error),
     };
     // A client that is still sending would see a broken connection instead of the response.
@@ -62,15 +60,13 @@ pub(crate) async fn read(
 
 /// Reads `body` and keeps nothing, so that its connection can take the next request.
 pub(crate) async fn discard(mut body: Body, time_limit: Duration) {
-    let reading = async {
-        let mut bytes = 0;
-        while bytes <= BODY_BYTES_MAX
-            && let Some(Ok(frame)) = body.frame().await
-        {
-            bytes += frame.data_ref().map_or(0, Bytes::len);
-        }
-    };
-    let _ = timeout(time_limit, reading).await;
+    let mut timer = StallTimer::start(time_limit);
+    let mut bytes = 0;
+    while bytes <= BODY_BYTES_MAX
+        && let Ok(Some(piece)) = timer.next_piece(&mut body).await
+    {
+        bytes += piece.len();
+    }
 }
 
 /// The `Content-Length` of the body, or 0 without one.
@@ -92,18 +88,19 @@ async fn collect(
     budget: &BodyBudget,
     mut permit: BodyPermit,
     mut admitted: usize,
+    time_limit: Duration,
 ) -> Result<AdmittedBody, BodyError> {
+    let mut timer = StallTimer::start(time_limit);
     let mut first: Option<Bytes> = None;
     let mut gathered = BytesMut::new();
     loop {
-        let frame = match timeout(STALL_MAX, body.frame()).await {
-            Ok(Some(frame)) => frame,
-            Ok(None) => break,
+        let data = match timeout(STALL_MAX, timer.next_piece(body)).await {
+            Ok(Ok(Some(data))) => data,
+            Ok(Ok(None)) => break,
+            Ok(Err(ReceiveError::Broken(_))) => return Err(BodyError::Broken),
+            Ok(Err(ReceiveError::Stalled { .. })) => return Err(BodyError::TooSlow),
             Err(_) if budget.is_used_up() => return Err(BodyError::TooSlow),
             Err(_) => continue,
-        };
-        let Ok(data) = frame.map_err(|_| BodyError::Broken)?.into_data() else {
-            continue;
         };
         let held = first.as_ref().map_or(gathered.len(), Bytes::len) + data.len();
         if held > BODY_BYTES_MAX {
@@ -191,6 +188,19 @@ mod tests {
             let refused = read(body, &budget, TIMEOUT).await;
             assert_eq!(refused.expect_err("no room"), BodyError::Busy);
             assert_eq!(is_read.await, Ok(()));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_body_may_take_longer_than_the_timeout_unless_it_trickles() {
+        let budget = BodyBudget::new(4 << 20);
+        for (piece_bytes, expected) in [(10_000, Ok(1_000_000)), (100, Err(BodyError::TooSlow))] {
+            let pieces = stream::iter(0..100).then(move |_| async move {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+                Ok::<_, std::convert::Infallible>(Bytes::from(vec![0; piece_bytes]))
+            });
+            let body = read(Body::from_stream(pieces), &budget, TIMEOUT).await;
+            assert_eq!(body.map(|body| body.bytes.len()), expected);
         }
     }
 

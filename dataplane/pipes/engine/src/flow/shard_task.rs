@@ -31,6 +31,8 @@ const CHUNK_BYTES: usize = 1 << 20;
 const PLAN_SILENCE: Duration = Duration::from_secs(1);
 /// The timeout of the question whether the shard has more records. The subscription waits meanwhile.
 const ASK_TIMEOUT: Duration = Duration::from_secs(5);
+/// The buffers of a subscription to a mirror's source grow with the link, typically up to 2 MiB.
+const DISTANT_SUBSCRIPTION_WEIGHT: usize = 8;
 
 pub(crate) struct ShardTask {
     pub(crate) run: Arc<Run>,
@@ -78,7 +80,7 @@ impl ShardTask {
 
         let mut events = read(self.position.clone());
         let budget = share(&run);
-        let _subscription = budget.hold(Use::Subscription, 1);
+        let _subscription = budget.hold(Use::Subscription, self.subscription_weight());
         let mut admitted = None;
         let mut backoff = RETRY_BACKOFF;
         let mut had_records = false;
@@ -140,6 +142,14 @@ impl ShardTask {
                     return Err(Stop::Problem(problem));
                 }
             }
+        }
+    }
+
+    /// How many subscriptions to the own server take as much memory as the reader of this shard.
+    fn subscription_weight(&self) -> usize {
+        match &self.run.pipe().source {
+            Some(source) if source.consumer_arn.is_some() => DISTANT_SUBSCRIPTION_WEIGHT,
+            _ => 1,
         }
     }
 

@@ -9,24 +9,23 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use anabranch_client::{CallError, Kinesis, Position, ShardEvent, ShardSubscriber, timestamp};
+use anabranch_client::{
+    CallError, Kinesis, PendingResponse, Position, ShardEvent, ShardSubscriber, timestamp,
+};
 use anabranch_crds::pipe::PipeSource;
 use anabranch_wire::shapes::{GetRecordsInput, GetRecordsOutput, GetShardIteratorOutput, Record};
-use anabranch_wire::{Action, ErrorKind, Text};
+use anabranch_wire::{Action, ErrorKind, Text, Timestamp};
 use futures_util::StreamExt as _;
 use futures_util::stream::{BoxStream, iter, unfold};
 use tokio::time::{Instant, sleep_until, timeout};
 
-/// AWS allows five calls a second for each shard, which all consumers share.
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// The largest response of `GetRecords`.
-const RESPONSE_BYTES_MAX: usize = 10 << 20;
-/// A shard of AWS takes 1 MiB a second. So a reader that is at most this far behind gets at most [`RECENT_BYTES`].
-const RECENT_MILLIS: i64 = 3_000;
-const RECENT_BYTES: usize = 3 << 20;
+use crate::mirror::pace::{POLL_INTERVAL, Pace, Poll};
+
+/// The least memory that is reserved for a response.
+const ANNOUNCED_BYTES_MIN: usize = 64 << 10;
 /// The throttled calls in a row that are not reported. After its largest response, AWS throttles a shard for five seconds.
 const THROTTLED_MAX: u32 = 10;
-/// The same for other transient errors, such as a connection that the server has closed.
+/// The same for other transient errors, such as a connection that the server has closed. A timeout is reported at once.
 const FAILURES_MAX: u32 = 2;
 /// How long a source may search for the first record after a time.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -73,8 +72,10 @@ pub(crate) fn read(
         position: without_zeros(position),
         iterator: None,
         next_call: Instant::now(),
-        read_until: 0,
+        pace: Pace::new(),
+        expected_bytes: ANNOUNCED_BYTES_MIN,
         announced: 0,
+        call: None,
         failures: 0,
         events: VecDeque::new(),
     };
@@ -184,6 +185,14 @@ impl EventTimes {
     }
 }
 
+/// A call of `GetRecords` whose response has begun to arrive.
+struct Call {
+    response: PendingResponse,
+    started: Instant,
+    /// The same time by the clock of the own server.
+    asked: i64,
+}
+
 struct Poller {
     servers: Servers,
     arn: String,
@@ -192,9 +201,12 @@ struct Poller {
     position: Position,
     iterator: Option<String>,
     next_call: Instant,
-    read_until: i64,
-    /// The memory that the caller has reserved for the next response.
+    pace: Pace,
+    /// The likely size of the next response, or the true size of the one in `call`.
+    expected_bytes: usize,
+    /// The memory that the caller has reserved for that response.
     announced: usize,
+    call: Option<Call>,
     /// The calls in a row that have failed.
     failures: u32,
     events: VecDeque<ShardEvent>,
@@ -206,26 +218,25 @@ impl Poller {
             if let Some(event) = self.events.pop_front() {
                 return Ok(event);
             }
-            sleep_until(self.next_call).await;
-            // The reader may have fallen behind while its caller waited for memory.
-            let is_recent = now(&self.servers.own) - self.read_until <= RECENT_MILLIS;
-            let bytes = if is_recent {
-                RECENT_BYTES
-            } else {
-                RESPONSE_BYTES_MAX
-            };
-            if self.announced < bytes {
+            if self.call.is_none() {
+                sleep_until(self.next_call).await;
+            }
+            // The memory is reserved before the call, so that a blocked mirror asks for nothing. If the response is larger than
+            // expected, its body waits for a new reservation.
+            if self.announced < self.expected_bytes {
+                let bytes = self.expected_bytes;
                 self.release();
                 self.announced = bytes;
                 self.events.push_back(ShardEvent::Announced { bytes });
                 continue;
             }
 
-            self.next_call = Instant::now() + POLL_INTERVAL;
-            let asked = now(&self.servers.own);
-            match self.get_records().await {
-                Ok(output) => self.take(output, asked),
-                Err(error) => self.tolerate(error)?,
+            let step = match self.call.take() {
+                None => self.start_call().await,
+                Some(call) => self.finish_call(call).await,
+            };
+            if let Err(error) = step {
+                self.tolerate(error)?;
             }
         }
     }
@@ -262,7 +273,10 @@ impl Poller {
         search().await.unwrap_or(Ok(oldest))
     }
 
-    async fn get_records(&mut self) -> Result<GetRecordsOutput, CallError> {
+    async fn start_call(&mut self) -> Result<(), CallError> {
+        let started = Instant::now();
+        let asked = now(&self.servers.own);
+        self.next_call = started + POLL_INTERVAL;
         if self.iterator.is_none() {
             self.iterator = self.new_iterator().await?;
         }
@@ -270,15 +284,44 @@ impl Poller {
         let input = GetRecordsInput {
             shard_iterator: self.iterator.clone().unwrap_or_default(),
             stream_arn: Some(self.arn.clone()),
+            limit: Some(self.pace.limit()),
             ..GetRecordsInput::default()
         };
-        source.call_once(Action::GetRecords, &input).await
+        let response = source.start_call(Action::GetRecords, &input).await?;
+        self.expected_bytes = self.expected_bytes.max(response.bytes());
+        self.call = Some(Call {
+            response,
+            started,
+            asked,
+        });
+        Ok(())
+    }
+
+    async fn finish_call(&mut self, call: Call) -> Result<(), CallError> {
+        let response_bytes = call.response.bytes();
+        let output: GetRecordsOutput = self.servers.source.finish_call(call.response).await?;
+        let records = &output.records;
+        let bytes: usize = records.iter().map(metered_bytes).sum();
+        let last = records.last();
+        let last_arrival = last.and_then(|record| record.approximate_arrival_timestamp);
+        let interval = self.pace.after(Poll {
+            records: records.len() as u64,
+            bytes: bytes as u64,
+            last_arrival: last_arrival.map(Timestamp::as_millis),
+            took: call.started.elapsed(),
+        });
+        self.next_call = call.started + interval;
+        // Not every server announces the length of a response.
+        let size = response_bytes.max(bytes);
+        self.expected_bytes = (size + size / 4).max(ANNOUNCED_BYTES_MIN);
+        self.take(output, call.asked);
+        Ok(())
     }
 
     fn take(&mut self, output: GetRecordsOutput, asked: i64) {
         let mut records = output.records;
         let behind = output.millis_behind_latest.unwrap_or(0);
-        self.read_until = read_until(asked, &records, behind, self.servers.skew());
+        let until = read_until(asked, &records, behind, self.servers.skew());
         if let Position::Time(start) = self.position {
             let is_earlier = |record: &&Record| {
                 let arrival = record.approximate_arrival_timestamp;
@@ -301,21 +344,23 @@ impl Poller {
         self.failures = 0;
         self.events.push_back(ShardEvent::Records(records));
         self.events.push_back(match self.iterator {
-            Some(_) => ShardEvent::ReadUntil(self.read_until),
+            Some(_) => ShardEvent::ReadUntil(until),
             None => ShardEvent::Ended {
                 children: output.child_shards.unwrap_or_default(),
             },
         });
     }
 
-    /// Returns the error, unless the next call may succeed.
+    /// Returns the error, unless the next call may succeed. After an error, the caller starts a new reader, which asks for little.
     fn tolerate(&mut self, error: CallError) -> Result<(), CallError> {
         let failures_max = if error.is(ErrorKind::ExpiredIteratorException) {
             self.iterator = None;
             FAILURES_MAX
         } else if error.is_throttling() {
+            self.pace.throttled();
             THROTTLED_MAX
-        } else if error.is_transient() {
+        } else if error.is_transient() && !error.is_timeout() {
+            self.pace.failed();
             FAILURES_MAX
         } else {
             0
@@ -329,6 +374,11 @@ impl Poller {
     }
 }
 
+/// The bytes of a record that count against the limits of its shard.
+fn metered_bytes(record: &Record) -> usize {
+    record.data.len() + record.partition_key.as_deref().map_or(0, str::len)
+}
+
 fn without_zeros(position: Position) -> Position {
     let trimmed = |number: &str| format!("{:0>1}", number.trim_start_matches('0'));
     match position {
@@ -340,8 +390,6 @@ fn without_zeros(position: Position) -> Position {
 
 #[cfg(test)]
 mod tests {
-    use anabranch_wire::Timestamp;
-
     use super::*;
 
     #[tokio::test(start_paused = true)]

@@ -6,9 +6,10 @@ use std::time::Duration;
 use anabranch_crds::pipe::{HttpHeader, TargetTls};
 use anabranch_domain::with_causes;
 use anabranch_pipes_records::{DeliveryError, Rejection, shorten};
+use anabranch_transfer::{PROGRESS_BYTES, ReceiveError, StallTimer, UploadProgress, drain_time};
 use bytes::Bytes;
 use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, LOCATION};
-use reqwest::{Client, Method, RequestBuilder, StatusCode, Url};
+use reqwest::{Body, Client, Method, RequestBuilder, StatusCode, Url};
 
 use super::client::{CONNECT_TIMEOUT, build, client_builder};
 use super::secrets_in_errors::{without_secrets, without_signed_request};
@@ -145,7 +146,10 @@ impl HttpEndpoint {
     /// to the URL of a webhook may trigger it.
     pub(crate) async fn probe(&self) -> Result<(), DeliveryError> {
         let request = self.client.head(self.origin());
-        exchange(request, CONNECT_TIMEOUT).await.map(drop)
+        let progress = UploadProgress::default();
+        self.exchange(request, &progress, CONNECT_TIMEOUT)
+            .await
+            .map(drop)
     }
 
     /// Returns the response, whatever its status.
@@ -158,10 +162,12 @@ impl HttpEndpoint {
                 .await?;
         }
         let request = self.client.get(self.url.clone()).headers(headers);
-        Ok(self.without_secrets(exchange(request, timeout).await?))
+        self.exchange(request, &UploadProgress::default(), timeout)
+            .await
     }
 
-    /// Returns the response, whatever its status. The headers of the manifest replace those in `headers`.
+    /// Returns the response, whatever its status. The headers of the manifest replace those in `headers`. `timeout` limits each wait
+    /// for progress, and not the whole request.
     pub(crate) async fn post(
         &self,
         headers: HeaderMap,
@@ -185,15 +191,63 @@ impl HttpEndpoint {
                 .sign(&Method::POST, self.url.as_str(), &mut headers, &body)
                 .await?;
         }
-        let body = match send_by {
-            Some(deadline) => {
-                headers.insert(reqwest::header::CONTENT_LENGTH, body.len().into());
-                reqwest::Body::wrap_stream(futures_util::stream::iter(chunks_by(body, deadline)))
+        let limit = timeout + drain_time(body.len());
+        let progress = UploadProgress::default();
+        let request = |headers: HeaderMap| self.client.post(self.url.clone()).headers(headers);
+        if let Some(deadline) = send_by {
+            headers.insert(reqwest::header::CONTENT_LENGTH, body.len().into());
+            let chunks = Body::wrap_stream(futures_util::stream::iter(chunks_by(body, deadline)));
+            let followed = request(headers).body(Body::wrap(progress.follow(chunks)));
+            return self.exchange(followed, &progress, limit).await;
+        }
+        // `reqwest` follows a redirect only with a plain body, whose progress is invisible.
+        if body.len() > PROGRESS_BYTES {
+            let upload = Body::wrap(progress.follow(Body::from(body.clone())));
+            let followed = request(headers.clone()).body(upload);
+            let response = self.exchange(followed, &progress, limit).await?;
+            if !matches!(response.status.as_u16(), 307 | 308) {
+                return Ok(response);
             }
-            None => body.into(),
+        }
+        self.exchange(request(headers).body(body), &progress, limit)
+            .await
+    }
+
+    /// Sends a request, and reads its response. Fails if either makes no progress for `limit`.
+    async fn exchange(
+        &self,
+        request: RequestBuilder,
+        progress: &UploadProgress,
+        limit: Duration,
+    ) -> Result<HttpResponse, DeliveryError> {
+        let late = |what: &str| {
+            DeliveryError::Target(format!("{}: {what} {} s", self.origin(), limit.as_secs()))
         };
-        let request = self.client.post(self.url.clone()).headers(headers);
-        Ok(self.without_secrets(exchange(request.body(body), timeout).await?))
+        let sent = progress.unless_stalled(limit, request.send()).await;
+        let mut response = sent
+            .ok_or_else(|| late("no response within"))?
+            .map_err(failure)?;
+        let status = response.status();
+        let headers = std::mem::take(response.headers_mut());
+
+        let mut incoming = Body::from(response);
+        let mut timer = StallTimer::start(limit);
+        let mut body = Vec::new();
+        while body.len() < RESPONSE_BYTES_MAX {
+            match timer.next_piece(&mut incoming).await {
+                Ok(Some(piece)) => body.extend_from_slice(&piece),
+                Ok(None) => break,
+                Err(ReceiveError::Broken(error)) => return Err(failure(error)),
+                Err(ReceiveError::Stalled { .. }) => {
+                    return Err(late("the response has stalled for"));
+                }
+            }
+        }
+        Ok(self.without_secrets(HttpResponse {
+            status,
+            headers,
+            body,
+        }))
     }
 
     /// Removes the secrets of the request from an error response. Its body becomes the error of the pipe, and some servers repeat the
@@ -225,7 +279,7 @@ fn chunks_by(
     const CHUNK_BYTES: usize = 64 << 10;
     (0..body.len()).step_by(CHUNK_BYTES).map(move |start| {
         if tokio::time::Instant::now() >= deadline {
-            return Err("the request was not sent in time");
+            return Err("the request was not sent in time: over a slow link, lower batch.size");
         }
         Ok(body.slice(start..body.len().min(start + CHUNK_BYTES)))
     })
@@ -235,24 +289,6 @@ impl fmt::Debug for HttpEndpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.origin())
     }
-}
-
-pub(super) async fn exchange(
-    request: RequestBuilder,
-    timeout: Duration,
-) -> Result<HttpResponse, DeliveryError> {
-    let mut response = request.timeout(timeout).send().await.map_err(failure)?;
-    let mut body = Vec::new();
-    while body.len() < RESPONSE_BYTES_MAX
-        && let Some(chunk) = response.chunk().await.map_err(failure)?
-    {
-        body.extend_from_slice(&chunk);
-    }
-    Ok(HttpResponse {
-        status: response.status(),
-        headers: std::mem::take(response.headers_mut()),
-        body,
-    })
 }
 
 /// Classifies a failed request. The message names only the origin, because the path of a webhook is often its token.

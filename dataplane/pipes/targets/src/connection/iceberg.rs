@@ -33,7 +33,7 @@ use super::{AwsSigner, Connector, S3Stores, connection_failure, misconfigured};
 /// The header that asks the catalog for temporary credentials for the object store.
 const ACCESS_DELEGATION: &str = "header.X-Iceberg-Access-Delegation";
 const AUTH_TYPE: &str = "rest.auth.type";
-/// How long the catalog may take to respond.
+/// How long the catalog may take to respond, and pause within a response. A table with many snapshots has megabytes of metadata.
 const TIMEOUT: Duration = Duration::from_mins(1);
 /// The lifetime of a token without `expires_in`.
 const TOKEN_LIFETIME: Duration = Duration::from_mins(10);
@@ -96,7 +96,7 @@ impl Connector<'_> {
             .redirect(redirects)
             .connect_timeout(CONNECT_TIMEOUT)
             .pool_idle_timeout(POOL_IDLE_MAX)
-            .timeout(TIMEOUT)
+            .read_timeout(TIMEOUT)
             .build()
             .map_err(|error| misconfigured(with_causes(&error)))?;
 

@@ -21,6 +21,7 @@ mod vended_keys;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anabranch_aws::IdentitySource;
 use anabranch_crds::Secrets;
@@ -42,6 +43,9 @@ pub use self::source::{SourceClient, source_problem};
 pub(crate) use self::tls::connection_failure;
 pub(crate) use self::vended_keys::VendedKeys;
 pub(crate) use anabranch_aws::{aws_endpoint, cause, is_aws_region};
+
+/// How long a batch may take while its requests make progress. Many shards can share a slow link.
+pub(crate) const BATCH_TIME_MAX: Duration = Duration::from_hours(1);
 
 /// What the connections of all pipes take from the process.
 #[derive(Debug)]

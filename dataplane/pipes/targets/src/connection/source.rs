@@ -1,6 +1,7 @@
 //! The client for the source of a mirror, and the words for its errors.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use anabranch_aws::is_aws_region;
 use anabranch_client::{CallError, Credentials, Endpoint, Kinesis};
@@ -12,6 +13,9 @@ use anabranch_wire::{Codec, ErrorKind};
 use super::aws::AwsCredentials;
 use super::secrets_in_errors::without_signed_request;
 use super::{Connections, Connector, misconfigured};
+
+/// How long the source may be silent before the state of the mirror says so.
+const TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Calls the server that has the source of a mirror.
 #[derive(Debug)]
@@ -43,8 +47,9 @@ impl SourceClient {
             session_token: None,
         };
         // Not every server understands CBOR.
-        let kinesis =
-            Kinesis::with_tls(endpoint, Some(tls), region, no_keys).with_codec(Codec::Json);
+        let kinesis = Kinesis::with_tls(endpoint, Some(tls), region, no_keys)
+            .with_codec(Codec::Json)
+            .with_timeout(TIMEOUT);
         Ok(Self {
             kinesis: Arc::new(kinesis),
             credentials,

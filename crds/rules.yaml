@@ -366,6 +366,18 @@
 - kind: Pipe
   spec: {<<: *mirror, source: {arn: *source, consumerArn: a}}
   refused: "consumerArn must be the ARN of a consumer of the stream in arn, as RegisterStreamConsumer returns it"
+- {kind: Pipe, spec: {<<: *mirror, source: {arn: *source, roleArn: &role "arn:aws:iam::123456789012:role/team/mirror", externalId: "a:b"}}}
+- kind: Pipe
+  spec: {<<: *mirror, source: {arn: *source, roleArn: "arn:aws:iam::123456789012:user/mirror"}}
+  refused: "roleArn must look like arn:aws:iam::123456789012:role/mirror"
+- kind: Pipe
+  spec: {<<: *mirror, source: {arn: *source, roleArn: *role, externalId: a b}}
+  refused: "externalId must have 2 to 1224 characters, each one of a-z, A-Z, 0-9 and _+=,.@:/-"
+- {kind: Pipe, spec: {<<: *mirror, source: {arn: *source, externalId: ab}}, refused: "externalId requires roleArn: set it, or remove externalId"}
+- {kind: Pipe, spec: {<<: *mirror, to: {stream: {name: orders, create: true}}}}
+- kind: Pipe
+  spec: {stream: orders, to: {stream: {name: copy, create: true}}}
+  refused: "only a pipe with source creates its stream: remove to.stream.create"
 - {kind: Pipe, spec: {stream: orders, to: {webhook: {}}}, refused: a webhook needs exactly one of url and urlFrom}
 - {kind: Pipe, spec: {stream: orders, to: {http: {url: "http://a", headers: [{name: A}]}}}, refused: a header needs exactly one of value and valueFrom}
 - kind: Pipe

@@ -356,13 +356,19 @@ impl FunctionTarget {
 fn stream(spec: &PipeSpec) -> Result<&str, InvalidSpec> {
     let has_one = spec.stream.is_empty() == spec.source.is_some();
     check(has_one, "spec.stream", refusal::STREAM_OR_SOURCE)?;
+    let target = spec.to.stream.as_ref();
     let Some(source) = &spec.source else {
+        let omits_create = target.is_none_or(|target| target.create.is_none());
+        check(
+            omits_create,
+            "spec.to.stream.create",
+            refusal::CREATE_NEEDS_SOURCE,
+        )?;
         let is_stream = is_api_name(&spec.stream);
         check(is_stream, "spec.stream", refusal::PIPE_STREAM)?;
         return Ok(&spec.stream);
     };
     source.check()?;
-    let target = spec.to.stream.as_ref();
     let is_local = target.is_some_and(|target| target.endpoint.is_none());
     check(is_local, "spec.to", refusal::MIRROR_TARGET)?;
     Ok(&source.arn)

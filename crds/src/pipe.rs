@@ -27,7 +27,7 @@ pub use mapping::{
 };
 use serde::{Deserialize, Serialize};
 pub use source::PipeSource;
-pub use status::PipeStatus;
+pub use status::{PipeStatus, TargetDifference};
 pub use target::{
     Compression, FileFormat, IcebergTarget, NewTable, PipeTarget, RedshiftTarget, S3Location,
     S3Target, TableCompression,
@@ -95,6 +95,7 @@ use crate::refusal;
 .message(refusal::FAILURES_INTO_SOURCE))]
 #[x_kube(validation = Rule::new("has(self.stream) != has(self.source)").message(refusal::STREAM_OR_SOURCE))]
 #[x_kube(validation = Rule::new("!has(self.source) || has(self.to.stream) && !has(self.to.stream.endpoint)").message(refusal::MIRROR_TARGET))]
+#[x_kube(validation = Rule::new("has(self.source) || !has(self.to.stream) || !has(self.to.stream.create)").message(refusal::CREATE_NEEDS_SOURCE))]
 pub struct PipeSpec {
     /// Name of the stream in the Kinesis API. A pipe has either `stream` or `source`.
     // A mirror must not have this member. Release 0.3 requires it, and so never takes a mirror for a pipe of a local stream.

@@ -199,6 +199,17 @@ pub const SOURCE_ARN: &str =
     "arn must look like arn:aws:kinesis:eu-central-1:123456789012:stream/orders";
 /// `Pipe.spec.source.consumerArn`.
 pub const SOURCE_CONSUMER: &str = "consumerArn must be the ARN of a consumer of the stream in arn, as RegisterStreamConsumer returns it";
+/// `Pipe.spec.source.roleArn`.
+pub const SOURCE_ROLE: &str = "roleArn must look like arn:aws:iam::123456789012:role/mirror";
+/// `Pipe.spec.source.externalId`.
+pub const EXTERNAL_ID: &str =
+    "externalId must have 2 to 1224 characters, each one of a-z, A-Z, 0-9 and _+=,.@:/-";
+/// `Pipe.spec.source.externalId` without a role.
+pub const EXTERNAL_ID_NEEDS_ROLE: &str =
+    "externalId requires roleArn: set it, or remove externalId";
+/// `Pipe.spec.to.stream.create`.
+pub const CREATE_NEEDS_SOURCE: &str =
+    "only a pipe with source creates its stream: remove to.stream.create";
 /// `Pipe.spec.from`.
 pub const PIPE_FROM: &str = "from must be TrimHorizon, Latest, a time with Z or an offset such as 2026-01-31T12:00:00Z, a date, or a sequence number. For a time ago, use `anabranch pipe move`";
 /// `Pipe.spec.parallelism`.

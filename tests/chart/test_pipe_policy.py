@@ -39,6 +39,7 @@ USERS = {
     "reader": READER,
     "tenant": [*READER, rule("get", "secrets", "mine"), rule("use", "serviceaccounts", "other")],
     "mover": [rule("create", "datastreams/records", "mine"), rule("get", "secrets", "mine")],
+    "founder": [rule("create", "datastreams/records", "mine"), rule("get", "secrets", "mine"), rule("create", "datastreams")],
     "editor": [rule("get", "secrets"), rule("get", "configmaps"), rule("create", "pods")],
 }
 
@@ -185,12 +186,21 @@ def test_the_role_of_the_workers_needs_a_permission(denial, use):
     assert [create(denial, user, signing_targets()[use]) for user in ("author", "editor")] == ["", ""]
 
 
-@pytest.mark.parametrize("where", [{}, {"endpoint": URL}], ids=["AWS", "endpoint"])
+@pytest.mark.parametrize("where", [{}, {"endpoint": URL}, {"roleArn": "arn:aws:iam::1:role/a"}], ids=["AWS", "endpoint", "role"])
 def test_a_mirror_needs_its_target_and_either_its_secret_or_the_role_of_the_workers(denial, where):
     assert create(denial, "mover", mirror(credentials="mine", **where)) == ""
     assert "you need `use` on serviceaccounts/anabranch-worker" in create(denial, "mover", mirror(**where))
     assert "you need `create` on datastreams/records" in create(denial, "tenant", mirror(credentials="mine", **where))
     assert [create(denial, user, mirror(**where)) for user in ("author", "editor")] == ["", ""]
+
+
+def test_a_mirror_creates_its_target_only_for_an_author_who_may_create_streams(denial):
+    def creating(value: bool) -> dict:
+        return mirror(credentials="mine") | {"to": {"stream": {"name": "mine", "create": value}}}
+
+    assert "creates the stream mine: you need `create` on datastreams" in create(denial, "mover", creating(True))
+    assert create(denial, "mover", creating(False)) == ""
+    assert [create(denial, user, creating(True)) for user in ("founder", "editor")] == ["", ""]
 
 
 def test_an_iceberg_catalog_can_ask_for_the_role_of_the_workers(denial):

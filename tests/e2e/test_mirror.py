@@ -23,8 +23,7 @@ def first_site(cluster: Cluster, installation: Installation) -> Iterator[Install
 def test_a_mirror_reads_its_secret_and_continues_after_its_worker_dies(
     first_site: Installation, installation: Installation
 ) -> None:
-    for site in (first_site, installation):
-        site.stream("mirrored", 2)
+    first_site.stream("mirrored", 2)
     url, key, secret = first_site.access()
     arn = first_site.kinesis().describe_stream_summary(StreamName="mirrored")["StreamDescriptionSummary"]["StreamARN"]
     source = {"arn": arn, "endpoint": url, "credentials": "first-site"}
@@ -33,6 +32,13 @@ def test_a_mirror_reads_its_secret_and_continues_after_its_worker_dies(
     installation.until("the missing Secret is named", lambda: "the Secret first-site does not exist" in status().get("state", ""))
     keys = (f"--from-literal=AWS_ACCESS_KEY_ID={key}", f"--from-literal=AWS_SECRET_ACCESS_KEY={secret}")
     installation.kubectl("create", "secret", "generic", "first-site", *keys)
+
+    # The workers may create streams, but the author of a Pipe may not be allowed to.
+    messages = lambda: [it["message"] for it in status().get("targetDifferences", [])]  # noqa: E731
+    installation.until("the missing target is named", lambda: "set to.stream.create" in "".join(messages()))
+    installation.kubectl("patch", "pipe", "mirror", "--type=merge", '--patch={"spec": {"to": {"stream": {"create": true}}}}')
+    installation.until("the target is created", lambda: status().get("state") == "running" and not messages(), 120)
+    assert installation.get("datastream", "mirrored")["spec"]["shards"] == 2
 
     first, second = ([str(number) for number in range(start, start + 100)] for start in (0, 100))
     put(first_site, "mirrored", *first)

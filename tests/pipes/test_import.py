@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import datetime
 import json
+import os
+import shutil
 import subprocess
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from pipes import kpl
-from pipes.mirrors import Mirror, OtherSite, create, split
+from pipes.mirrors import MIRROR, Mirror, OtherSite, create, split
+from pipes.sources import SETUP
 from pipes.test_catalog import apply
 
 import pytest
@@ -36,8 +39,9 @@ def server() -> Iterator[Server]:
         yield running
 
 
-def run(server: Server, *arguments: str | Path) -> subprocess.CompletedProcess[str]:
-    return subprocess.run([binary(), *arguments, "--endpoint-url", server.endpoint], capture_output=True, text=True, timeout=90)
+def run(server: Server, *arguments: str | Path, **env: str) -> subprocess.CompletedProcess[str]:
+    command = [binary(), *arguments, "--endpoint-url", server.endpoint]
+    return subprocess.run(command, capture_output=True, text=True, timeout=90, env={**os.environ, **env})
 
 
 def scan(leases: dict[str, str], member: int = 0) -> dict:
@@ -84,6 +88,59 @@ def test_wrong_input_is_refused_with_the_reason(site, server, tmp_path):
     huge = run(server, "consumers", "import", "app", "--leases", file.name, "-f", tmp_path / "mirror.yaml")
     assert "larger than 64 MiB" in huge.stderr
     assert "at least 3 characters" in run(server, "consumers", "import", "ab", "--leases", "none", "-f", "none").stderr
+
+
+def import_as_user(mirror: Mirror, home: Path, *options: str | Path, **env: str) -> subprocess.CompletedProcess[str]:
+    """The environment has the user's key for the server here, which the source does not know."""
+    (home / "leases.json").write_text(json.dumps(scan({FIRST: "TRIM_HORIZON", SECOND: "TRIM_HORIZON"})))
+    user = {"AWS_ACCESS_KEY_ID": "AKIAHERE000000000000", "AWS_SECRET_ACCESS_KEY": "here", "PATH": str(home)}
+    files = {"AWS_SHARED_CREDENTIALS_FILE": str(home / "credentials"), "AWS_CONFIG_FILE": str(home / "config")}
+    arguments = ("consumers", "import", k.unique_name("app"), "--leases", home / "leases.json", *options)
+    return run(mirror.server, *arguments, **(user | files | {"HOME": str(home)} | env))
+
+
+def test_the_user_reads_the_source_with_a_profile_and_chooses_the_mirror_by_name(site, server, tmp_path):
+    mirror, other = Mirror(site, server), Mirror(site, server)
+    apply(server, mirror.manifest())
+    without_secrets = tmp_path / "mirrors.yaml"
+    without_secrets.write_text("---\n".join(it.manifest().split("---\n")[1] for it in (mirror, other)))
+    keys = f"aws_access_key_id = {MIRROR.access_key}\naws_secret_access_key = {MIRROR.secret_key}\n"
+    (tmp_path / "credentials").write_text(f"[work]\n{keys}")
+    named = ("--mirror", mirror.name)
+    cases = [
+        ((*named, "--source-profile", "work"), {}, ""),
+        ((*named, "-f", without_secrets), {"AWS_PROFILE": "work"}, ""),
+        (named, {"AWS_ACCESS_KEY_ID": MIRROR.access_key, "AWS_SECRET_ACCESS_KEY": MIRROR.secret_key}, ""),
+        (named, {}, "AWS_ACCESS_KEY_ID: DescribeStreamSummary: UnrecognizedClientException"),
+        ((*named, "--source-profile", "play"), {"AWS_PROFILE": "work"}, "found no keys for the profile"),
+        (("-f", without_secrets), {}, "choose one with --mirror"),
+        (("-f", without_secrets, "--mirror", "none"), {}, "the file has no Pipe none"),
+        (("--mirror", "none"), {}, "no mirror none"),
+        ((), {}, "--mirror <NAME>"),
+    ]
+    homes = [tmp_path / str(number) for number in range(len(cases))]
+    for home in homes:
+        home.mkdir()
+        shutil.copy(tmp_path / "credentials", home)
+    with ThreadPoolExecutor(len(cases)) as pool:
+        results = list(pool.map(lambda home, case: import_as_user(mirror, home, *case[0], **case[1]), homes, cases))
+    for (options, _, reason), done in zip(cases, results, strict=True):
+        assert (done.returncode == 0) == (not reason) and reason in done.stderr, (options, done.stderr)
+
+
+@pytest.mark.nightly
+@pytest.mark.skipif(not shutil.which("micromamba"), reason="version 2 of the aws CLI comes from conda-forge")
+def test_the_aws_cli_resolves_a_profile_that_has_no_keys_in_a_file(site, server, tmp_path):
+    prefix = subprocess.check_output([SETUP / "conda.sh", "conda/awscli-2", "awscli=2"], text=True).strip()
+    (tmp_path / "aws").symlink_to(Path(prefix) / "bin/aws")
+    keys = {"Version": 1, "AccessKeyId": MIRROR.access_key, "SecretAccessKey": MIRROR.secret_key}
+    (tmp_path / "keys.json").write_text(json.dumps(keys))
+    (tmp_path / "config").write_text(f"[profile work]\ncredential_process = /bin/cat {tmp_path / 'keys.json'}\n")
+    mirror = Mirror(site, server)
+    apply(server, mirror.manifest())
+    for options, env in [(("--source-profile", "work"), {}), ((), {"AWS_PROFILE": "work"})]:
+        done = import_as_user(mirror, tmp_path, "--mirror", mirror.name, *options, **env)
+        assert done.returncode == 0, done.stderr
 
 
 @pytest.mark.nightly

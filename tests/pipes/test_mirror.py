@@ -193,6 +193,28 @@ def test_a_worker_that_outlives_a_loss_in_its_target_reports_it(site, tmp_path, 
 
 
 @pytest.mark.nightly
+def test_the_status_asks_for_a_move_after_the_source_was_restored(tmp_path):
+    with OtherSite() as site, Server() as server:
+        mirror = Mirror(site, server, shards=1)
+        apply(server, mirror.manifest())
+        site.stop()
+        shutil.copytree(site.data_dir, tmp_path / "backup")
+        site.start()
+        mirror.write()
+        mirror.wait_for_copies()
+        site.stop()
+        site.data_dir = tmp_path / "restored"
+        subprocess.run([binary(), "restore", tmp_path / "backup", "--data-dir", site.data_dir], check=True, timeout=60)
+        site.start()
+        mirror.wait_for("the source rejects the position")
+        status = run(server, "status", mirror.target).stdout
+        assert "Move the mirror" in status and "by itself" not in status, status
+        anabranch(server, "pipe", "move", mirror.name, "--to", "trim-horizon")
+        mirror.write()
+        mirror.wait_for_copies()
+
+
+@pytest.mark.nightly
 def test_the_lookups_of_many_mirrors_use_no_quota_of_their_target(site):
     with Server(limits=True) as server:
         there, names = owner(site), [k.unique_name("mirror") for _ in range(10)]

@@ -67,6 +67,11 @@ pub struct StreamTarget {
     #[schemars(length(max = 128))]
     #[x_kube(validation = Rule::new("self.matches('^[a-zA-Z0-9_.-]{1,128}$')").message(refusal::PIPE_STREAM))]
     pub name: String,
+    /// Whether a mirror creates the stream with the settings of its source, if it is missing. A mirror does not replace a stream that
+    /// was deleted. Defaults to true on a single server. In a cluster it defaults to false, and true requires the permission to create
+    /// the `DataStream`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub create: Option<bool>,
     /// URL of the Kinesis API with the stream, such as `https://kinesis.eu-central-1.amazonaws.com`. Defaults to the server
     /// of the pipe.
     #[serde(default, skip_serializing_if = "Option::is_none")]

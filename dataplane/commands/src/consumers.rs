@@ -2,6 +2,7 @@
 
 mod import;
 mod leases;
+mod source_keys;
 mod unprocessed;
 
 use std::collections::BTreeSet;
@@ -51,7 +52,8 @@ Examples:
   Continue in the copy of a mirror, near the checkpoints at its source:
     aws dynamodb scan --table-name billing --consistent-read --output json \\
       > leases.json
-    anabranch consumers import billing --leases leases.json -f mirror.yaml";
+    anabranch consumers import billing --leases leases.json \\
+      --mirror orders-from-aws";
 
 #[derive(Debug, Subcommand)]
 enum ConsumersCommand {

@@ -18,6 +18,7 @@ use anabranch_wire::Timestamp;
 use clap::Args;
 use serde_json::json;
 
+use crate::pipe::wait::target_differences;
 use crate::table::{LagCells, counted, level_prefix, pipe_table, state_with_lag, table};
 
 /// Show what the streams do, and what is wrong
@@ -350,6 +351,7 @@ fn pipes(pipes: &[Pipe], problems: &[Problem]) -> String {
         });
         let notes = mirror_source(pipe)
             .into_iter()
+            .chain(target_differences(pipe).map(str::to_owned))
             .chain(pipe_totals(pipe))
             .chain(waiting_at)
             .chain(error)

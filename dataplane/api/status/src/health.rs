@@ -46,6 +46,7 @@ pub(crate) fn problems(facts: &Facts<'_>) -> Vec<Problem> {
     problems.extend(facts.pipes.iter().filter_map(expiring_letters));
     problems.extend(facts.pipes.iter().filter_map(mirror_loss));
     problems.extend(facts.pipes.iter().filter_map(mirror_behind));
+    problems.extend(facts.pipes.iter().flat_map(severe_differences));
     problems.extend(write_load(facts));
     let retention = Duration::from_secs(u64::from(facts.retention_hours) * 3_600);
     problems.extend(
@@ -103,6 +104,23 @@ fn mirror_loss(pipe: &Pipe) -> Option<Problem> {
             .to_owned(),
         screen: Screen::Pipes,
         name: Some(pipe.pipe_name.clone()),
+    })
+}
+
+/// The other differences can be intended, so they do not make the target unhealthy.
+fn severe_differences(pipe: &Pipe) -> impl Iterator<Item = Problem> {
+    let name = &pipe.pipe_name;
+    let differences = pipe.mirror.iter().flat_map(|it| &it.target_differences);
+    let severe = differences.filter(|difference| difference.is_severe);
+    severe.map(move |difference| Problem {
+        level: Level::Warning,
+        text: format!("Mirror {name}: {}.", difference.message),
+        advice: format!(
+            "Set {} of this stream to {}.",
+            difference.field, difference.source
+        ),
+        screen: Screen::Pipes,
+        name: Some(name.clone()),
     })
 }
 
@@ -258,6 +276,11 @@ fn pipe(pipe: &Pipe) -> Option<Problem> {
         (
             format!("Pipe {name}: {state}."),
             "Start a worker, or check that the workers reach the server. `anabranch pipe delete` removes a pipe that is not needed.",
+        )
+    } else if pipe.mirror.as_ref().is_some_and(|it| it.needs_move) {
+        (
+            format!("Pipe {name}: {state}."),
+            "The source has lost records, for example in a restore. Move the mirror to a time before that loss.",
         )
     } else if pipe.waiting_at.is_some() {
         (

@@ -140,7 +140,8 @@ pub fn pipes(
         }
         let rate = health.rate.clone().filter(|_| silence.is_some());
         Pipe {
-            mirror: MirrorLag::of(name, &health, entries, now).map(|lag| mirror_shape(lag, now)),
+            mirror: MirrorLag::of(name, &health, entries, now)
+                .map(|lag| mirror_shape(lag, &health, now)),
             phase,
             error: silence.and_then(|_| error_of(&health)),
             error_since: silence.and(health.since),
@@ -188,17 +189,20 @@ fn uncounted_rejections(pipe: &str, reported: Option<PipeCounts>, entries: &Pipe
     reported.map_or(0, |counts| stored.saturating_sub(rejected(counts)))
 }
 
-fn mirror_shape(lag: MirrorLag, now: Timestamp) -> Mirror {
+fn mirror_shape(lag: MirrorLag, health: &StoredPipeHealth, now: Timestamp) -> Mirror {
     let recent = now.minus(LOSS_SHOWN_FOR).as_millis().cast_signed();
     Mirror {
         has_recent_loss: lag.progress.lost_at.is_some_and(|at| at > recent),
         source: lag.progress.source,
+        endpoint: lag.progress.endpoint,
         started_at: lag.progress.started_at,
         copied_since: lag.progress.copied_since,
         copied_until: lag.progress.copied_until,
         lost_at: lag.progress.lost_at,
         importable_since: lag.progress.importable_since,
         lag_seconds: lag.seconds,
+        target_differences: health.target_differences.clone(),
+        needs_move: health.needs_move,
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Times are in milliseconds since 1970, and rates are per second.
 
-use anabranch_pipe_api::pipe_state::{PipeCounts, PipePhase, RecordId};
+use anabranch_pipe_api::pipe_state::{PipeCounts, PipePhase, RecordId, TargetDifference};
 use serde::{Deserialize, Serialize};
 
 /// The severity of a problem.
@@ -392,6 +392,9 @@ impl Pipe {
 pub struct Mirror {
     /// The ARN of the source.
     pub source: String,
+    /// The URL of the source. `None` for AWS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<String>,
     /// When the mirror began to copy, or was last moved.
     pub started_at: Option<i64>,
     /// The mirror has passed every record that arrived at the source between these times. 0 is the start of the source.
@@ -406,6 +409,12 @@ pub struct Mirror {
     pub has_recent_loss: bool,
     /// The age of `copied_until`, rounded up. `None` if it is unknown.
     pub lag_seconds: Option<u64>,
+    /// The settings in which the target does not fit the source. They are known only while the mirror runs.
+    #[serde(default)]
+    pub target_differences: Vec<TargetDifference>,
+    /// Whether the source rejects the position of the mirror, so that only a move lets it continue.
+    #[serde(default)]
+    pub needs_move: bool,
 }
 
 /// The dead letters of a pipe. They are either in a stream or in a bucket.

@@ -10,10 +10,10 @@ use anabranch_client::command::{
     ClientArgs, Failure, Outcome, Output, OutputArgs, parse_duration, print_json, print_line,
 };
 use anabranch_client::{Kinesis, list_shards, rfc3339, stream_summary};
-use anabranch_crds::Manifests;
 use anabranch_crds::pipe::PipeSource;
+use anabranch_crds::{Manifests, Secrets};
 use anabranch_pipe_api::pipe_state::MirrorProgress;
-use anabranch_pipes::{Connections, SourceClient, source_problem};
+use anabranch_pipes::{SourceClient, source_problem};
 use anabranch_status::shapes::{Consumer, ConsumerKind, Pipe};
 use anabranch_user_files::read_text;
 use anabranch_wire::Timestamp;
@@ -23,8 +23,10 @@ use clap::Args;
 use serde_json::{Value, json};
 
 use super::leases::{Checkpoint, Leases};
+use super::source_keys::connect_to_source;
 use super::unprocessed::unprocessed;
 use super::{WatchArgs, list, reset_stopped};
+use crate::admin::status_of_pipes;
 use crate::pipe::wait::{rejected_records, wait_for_mirror};
 use crate::table::counted;
 
@@ -46,9 +48,15 @@ pub(super) struct ImportArgs {
     /// Its lease table at the source, as `aws dynamodb scan` prints it
     #[arg(long, value_name = "FILE")]
     leases: PathBuf,
-    /// YAML file with the running mirror, and the Secrets for its source
+    /// Name of the running mirror. It is not needed if --file has only one
+    #[arg(long, value_name = "NAME", required_unless_present = "file")]
+    mirror: Option<String>,
+    /// YAML file with the mirror, for its role, its TLS settings or its Secret [default: ask the server for the source]
     #[arg(long, short, value_name = "FILE")]
-    file: PathBuf,
+    file: Option<PathBuf>,
+    /// AWS profile that reads the source [default: the Secret in --file, or else the first of your AWS credentials that it accepts]
+    #[arg(long, value_name = "NAME")]
+    source_profile: Option<String>,
     /// How long to wait for the mirror to catch up, and then for the source
     #[arg(long, value_name = "TIME", default_value = "5m", value_parser = parse_duration)]
     wait: Duration,
@@ -66,23 +74,18 @@ pub(super) async fn run(args: ImportArgs) -> Result<Outcome, Failure> {
             "the name of the application is that of its lease table, so it needs at least 3 characters",
         ));
     }
-    let manifests =
-        Manifests::read_files(std::slice::from_ref(&args.file)).map_err(anyhow::Error::new)?;
-    let mut mirrors = manifests
-        .pipes
-        .iter()
-        .filter_map(|pipe| Some((pipe, pipe.source.as_ref()?)));
-    let (Some((desired, source)), None) = (mirrors.next(), mirrors.next()) else {
-        return Err(Failure::usage(
-            "the file must have exactly one Pipe with a source",
-        ));
+    let kinesis = args.client.connect()?;
+    let name = args.mirror.as_deref();
+    let mirror = match &args.file {
+        Some(file) => ChosenMirror::in_file(file, name)?,
+        None => ChosenMirror::on_server(&kinesis, name.unwrap_or_default()).await?,
     };
+    let source = &mirror.source;
     let arn = &source.arn;
-    let stream = desired.local_stream();
+    let stream = mirror.target.as_str();
     let leases =
         read_leases(&args.leases, arn).with_context(|| args.leases.display().to_string())?;
 
-    let kinesis = args.client.connect()?;
     let consumer = &args.consumer;
     if !leases.can_be_created
         && find_application(&kinesis, consumer, stream)
@@ -93,7 +96,7 @@ pub(super) async fn run(args: ImportArgs) -> Result<Outcome, Failure> {
         return Err(anyhow!("{consumer} reads several streams or uses the port to Go, so it must create its own leases: {advice}").into());
     }
     // Afterwards all processed records are copied, so the repeats can be counted.
-    let pipe = wait_for_mirror(&kinesis, &desired.name, args.wait).await?;
+    let pipe = wait_for_mirror(&kinesis, &mirror.name, args.wait).await?;
     if pipe.stream_name != stream
         || pipe
             .mirror
@@ -102,14 +105,13 @@ pub(super) async fn run(args: ImportArgs) -> Result<Outcome, Failure> {
     {
         return Err(anyhow!(
             "the running {} has another source or target than the file",
-            desired.name
+            mirror.name
         )
         .into());
     }
 
-    let connections = Connections::from_process();
-    let client =
-        SourceClient::new(source, &manifests.secrets, &connections).map_err(anyhow::Error::msg)?;
+    let profile = args.source_profile.as_deref();
+    let client = connect_to_source(source, &mirror.secrets, profile).await?;
     let target = stream_summary(&kinesis, stream).await?;
     let reading = read_source(&client, source, &leases, &kinesis, &pipe);
     let Backlog {
@@ -159,6 +161,66 @@ pub(super) async fn run(args: ImportArgs) -> Result<Outcome, Failure> {
     Ok(Outcome::Done)
 }
 
+/// The mirror in whose target the application starts.
+struct ChosenMirror {
+    name: String,
+    source: PipeSource,
+    target: String,
+    secrets: Secrets,
+}
+
+impl ChosenMirror {
+    fn in_file(file: &Path, name: Option<&str>) -> Result<Self, Failure> {
+        let manifests = Manifests::read_files(&[file.to_owned()]).map_err(anyhow::Error::new)?;
+        let mirrors: Vec<_> = manifests
+            .pipes
+            .iter()
+            .filter(|pipe| name.is_none_or(|name| pipe.name == name))
+            .filter_map(|pipe| Some((pipe, pipe.source.as_ref()?)))
+            .collect();
+        let problem = match (mirrors.as_slice(), name) {
+            (&[(pipe, source)], _) => {
+                return Ok(Self {
+                    name: pipe.name.clone(),
+                    source: source.clone(),
+                    target: pipe.local_stream().to_owned(),
+                    secrets: manifests.secrets.clone(),
+                });
+            }
+            ([], Some(name)) => format!("the file has no Pipe {name} with a source"),
+            ([], None) => "the file has no Pipe with a source".to_owned(),
+            (several, _) => {
+                let names: Vec<_> = several.iter().map(|(pipe, _)| pipe.name.as_str()).collect();
+                format!(
+                    "the file has the mirrors {}: choose one with --mirror",
+                    names.join(", ")
+                )
+            }
+        };
+        Err(Failure::usage(problem))
+    }
+
+    /// The status has the source, and needs no access to manifests.
+    async fn on_server(kinesis: &Kinesis, name: &str) -> Result<Self, Failure> {
+        let mut pipes = status_of_pipes(kinesis).await?.into_iter();
+        let Some(Pipe {
+            mirror: Some(mirror),
+            stream_name,
+            ..
+        }) = pipes.find(|pipe| pipe.pipe_name == name)
+        else {
+            return Err(anyhow!("no mirror {name}: `anabranch pipe list` lists the pipes").into());
+        };
+        let source = json!({ "arn": mirror.source, "endpoint": mirror.endpoint });
+        Ok(Self {
+            name: name.to_owned(),
+            source: serde_json::from_value(source).context("read the source of the mirror")?,
+            target: stream_name,
+            secrets: Secrets::default(),
+        })
+    }
+}
+
 /// What an application still has to process at the source.
 struct Backlog {
     now: Timestamp,
@@ -178,14 +240,15 @@ async fn read_source(
     let arn = &source.arn;
     let of_source = |error| anyhow!(source_problem(arn, &error));
     let remote = client.kinesis().await.map_err(of_source)?;
-    let summary = stream_summary(&remote, arn).await.map_err(of_source)?;
+    let control = client.control();
+    let summary = stream_summary(control, arn).await.map_err(of_source)?;
     let time_of = |server: &Kinesis| {
         let time = server.server_time().map(|time| Timestamp(time.earliest));
         time.context("a server does not tell its time in the header Date")
     };
     // A record that the reads below miss arrives after this time.
-    let now = agreed_time(time_of(&remote)?, time_of(local)?)?;
-    let shards = list_shards(&remote, arn).await.map_err(of_source)?;
+    let now = agreed_time(time_of(control)?, time_of(local)?)?;
+    let shards = list_shards(control, arn).await.map_err(of_source)?;
     let checkpoints = leases.in_shards(&shards)?;
     let found = unprocessed(&remote, arn, &checkpoints).await?;
 

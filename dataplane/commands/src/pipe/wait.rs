@@ -42,6 +42,9 @@ pub(super) async fn run(args: WaitArgs) -> Result<Outcome, Failure> {
     let kinesis = args.client.connect()?;
     let pipe = wait_for(&kinesis, &args.pipe, args.wait, Expected::AnyPipe).await?;
     print_line(&format!("{} has caught up", args.pipe))?;
+    for difference in target_differences(&pipe) {
+        print_message(&format!("warning: {difference}"));
+    }
     let gaps = [possible_loss(&pipe), rejected_records(&pipe)];
     let mut outcome = Outcome::Done;
     for gap in gaps.into_iter().flatten() {
@@ -49,6 +52,12 @@ pub(super) async fn run(args: WaitArgs) -> Result<Outcome, Failure> {
         outcome = Outcome::Partly;
     }
     Ok(outcome)
+}
+
+/// A sentence about each setting in which the target of a mirror does not fit its source.
+pub(crate) fn target_differences(pipe: &Pipe) -> impl Iterator<Item = &str> {
+    let differences = pipe.mirror.iter().flat_map(|it| &it.target_differences);
+    differences.map(|difference| difference.message.as_str())
 }
 
 /// A sentence about expired records. For a mirror, it is about the last loss on either side since the mirror began or was moved.

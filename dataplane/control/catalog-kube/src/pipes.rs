@@ -216,6 +216,7 @@ impl Pipes {
             "rate": status.rate,
             "lastError": status.last_error,
             "functionReplicas": status.function_replicas,
+            "targetDifferences": (!status.target_differences.is_empty()).then_some(&status.target_differences),
             "conditions": status.conditions,
         } });
         let params = PatchParams::default();

@@ -189,6 +189,26 @@ pub struct StoredPipeHealth {
     /// Only for a mirror. Its `stream` is its target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mirror: Option<MirrorProgress>,
+    /// Only for a mirror that runs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub target_differences: Vec<TargetDifference>,
+    /// Whether the source of a mirror rejects its position, so that only a move lets it continue.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub needs_move: bool,
+}
+
+/// A setting in which the target of a mirror does not fit its source.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct TargetDifference {
+    /// The field of a `DataStream`, such as `maxRecordSize`. It is `streamName` if the target does not exist.
+    pub field: String,
+    pub source: String,
+    pub target: String,
+    /// Whether the difference can block a record, or break the order of a partition key.
+    pub is_severe: bool,
+    /// The difference and what follows from it, in one sentence.
+    pub message: String,
 }
 
 /// Which records of its source a mirror has copied. Times are milliseconds since 1970. A record that the mirror has filtered out,
@@ -198,6 +218,9 @@ pub struct StoredPipeHealth {
 pub struct MirrorProgress {
     /// The ARN of the source.
     pub source: String,
+    /// `source.endpoint` of the manifest, as scheme, host and port. `None` for AWS, and from release 0.4.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<String>,
     /// The generation of the lease. After a move, the times start again.
     pub generation: u64,
     /// The creation time of the source. `None` until the source has responded.

@@ -45,6 +45,10 @@ const STRICTER: &[(&str, &str)] = &[
     ),
     ("Record.AnabranchMisrouted made up", "only pipes receive it"),
     (
+        "Record.AnabranchExplicitHashKey made up",
+        "a mirror needs it, and the SDKs ignore it",
+    ),
+    (
         "StreamDescription.RetentionPeriodHours min",
         "the same shape as the input's",
     ),

@@ -1,9 +1,14 @@
-//! What only a mirror does beside its shards: it makes sure that its source is still the same stream and that its target still has
-//! the copies, and reports how far it has copied.
+//! What only a mirror does beside its shards: it makes sure that its source is still the same stream and that its target fits and
+//! still has the copies, and reports how far it has copied.
 
+pub(crate) mod creation;
+mod description;
+pub(crate) mod hash_keys;
 pub(crate) mod own_stream;
 mod pace;
+pub(crate) mod quota;
 pub(crate) mod resent;
+pub(crate) mod settings;
 pub(crate) mod source_reader;
 mod target;
 pub(crate) mod witnesses;
@@ -18,6 +23,8 @@ use anabranch_wire::Text;
 use anabranch_wire::shapes::StreamDescriptionSummary;
 use tokio::time::sleep;
 
+use self::description::{Landmark, SourceDescription};
+use self::quota::Account;
 use self::target::check_target;
 pub(crate) use self::target::identify_target;
 use crate::mirror::witnesses::Witnesses;
@@ -26,15 +33,12 @@ use crate::pipe::tasks::Stop;
 use crate::status::report::{Cause, SourceFacts, WAITING_FOR_SOURCE};
 use crate::worker::spread::open_shards;
 
-/// The pause between two checks. AWS allows 20 descriptions a second for each account. The pause is no whole number of seconds, so
-/// that the `Date` headers of the checks narrow the time of the source.
+/// The pause between two checks. It is no whole number of seconds, so that the `Date` headers of the checks narrow the time of
+/// the source.
 const CHECK_INTERVAL: Duration = Duration::from_millis(2_120);
 /// The shortest pause for each shard of the target that has a witness. That limits the lookups of an idle mirror.
 const PAUSE_PER_SHARD: Duration = Duration::from_millis(5);
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(10);
-/// The shards of the source are listed only if the copied time is older than this. It is less than [`CHECK_INTERVAL`], so an idle
-/// source is listed at each check.
-const LIST_AFTER_MILLIS: i64 = 2_000;
 
 /// Why a pipe stops after a call to the server of the stream that it reads.
 pub(crate) fn read_failure(pipe: &DesiredPipe, error: CallError) -> Stop {
@@ -43,10 +47,6 @@ pub(crate) fn read_failure(pipe: &DesiredPipe, error: CallError) -> Stop {
     }
     let problem = source_problem(&pipe.stream, &error);
     Stop::Problem(format!("{WAITING_FOR_SOURCE}: {problem}"))
-}
-
-fn created(summary: &StreamDescriptionSummary) -> i64 {
-    summary.stream_creation_timestamp.as_millis()
 }
 
 fn check_interval(run: &Run) -> Duration {
@@ -63,9 +63,9 @@ struct FailedCheck {
 /// Watches the source and the target of one run.
 pub(crate) struct SourceWatch {
     run: Arc<Run>,
-    /// The creation time of the stream that the run reads.
-    created: i64,
-    retention_hours: i64,
+    source: Arc<SourceDescription>,
+    /// From the last list of shards that was of the stream that the run reads.
+    landmark: Option<Landmark>,
     /// The time from which the pipe reads all shards.
     start: i64,
     /// The witnesses after the last check.
@@ -76,13 +76,14 @@ impl SourceWatch {
     /// Reports what the source has lost since the last run. That has to come before this run moves the copied time on.
     pub(crate) fn new(
         run: &Arc<Run>,
-        summary: &StreamDescriptionSummary,
+        quota: Arc<Account>,
+        summary: StreamDescriptionSummary,
         start: &Position,
     ) -> Self {
         let watch = Self {
             run: Arc::clone(run),
-            created: created(summary),
-            retention_hours: summary.retention_period_hours.into(),
+            source: Arc::new(SourceDescription::new(run, quota, summary)),
+            landmark: None,
             start: match start.in_shard("") {
                 // A sequence number has its time in whole seconds.
                 Position::Time(time) if start.shard().is_some() => time.as_millis() + 1_000,
@@ -97,6 +98,12 @@ impl SourceWatch {
 
     pub(crate) async fn run(mut self) -> Result<(), Stop> {
         let run = Arc::clone(&self.run);
+        run.tasks.spawn(Arc::clone(&self.source).follow());
+        // The run has just described its source. If this list fails, the first check describes it again.
+        let listing = run.services.shards(&run.pipe().stream);
+        let listed = run.tasks.unless_stopped(listing).await?;
+        self.landmark = Landmark::of(&listed.unwrap_or_default());
+
         let place = run.report.new_place();
         let mut has_failed = false;
         loop {
@@ -119,22 +126,17 @@ impl SourceWatch {
     async fn check(&mut self) -> Result<Option<FailedCheck>, Stop> {
         let run = Arc::clone(&self.run);
         let arn = &run.pipe().stream;
-        let listed = self.note_open_shards().await;
-        // Some servers apply an iterator to a later stream of the same name. So the time counts only if the stream is still the
-        // same afterwards.
-        let copied_until = run.journal.ledger().finished_until();
-        let described = run.services.summary(arn).await;
-        let checked = check_target(&run).await;
+        let listed_at = self.list_shards().await?;
+        // Some servers apply an iterator to a later stream of the same name. So no time counts after that of the list, which was
+        // still of the same stream.
+        let finished_until = run.journal.ledger().finished_until();
+        let checked = check_target(&run, &self.source.last()).await;
         self.store_witnesses().await?;
-        if let Ok(summary) = &described {
-            if created(summary) != self.created {
-                let problem = "the source was deleted and created again";
-                return Err(Stop::Problem(problem.to_owned()));
-            }
-            self.retention_hours = summary.retention_period_hours.into();
+        if let Ok(listed_at) = listed_at {
+            let copied_until = finished_until.min(Some(listed_at));
             self.report(copied_until.filter(|_| checked.is_ok()));
         }
-        if let Err(error) = described.and(listed) {
+        if let Err(error) = listed_at {
             return Ok(Some(FailedCheck {
                 cause: Cause::Source,
                 problem: source_problem(arn, &error),
@@ -156,26 +158,32 @@ impl SourceWatch {
         Ok(())
     }
 
-    /// Lets the empty responses of the open shards count up to now. A response with records needs no list.
-    async fn note_open_shards(&self) -> Result<(), CallError> {
+    /// Lets the empty responses of the open shards count up to now, and returns that time. Stops the run if the source is another
+    /// stream.
+    async fn list_shards(&mut self) -> Result<Result<i64, CallError>, Stop> {
         let run = &self.run;
         let asked = run.services.server_now();
-        let copied_until = run.journal.ledger().finished_until();
-        if copied_until > Some(asked - LIST_AFTER_MILLIS) {
-            return Ok(());
+        let listed = match run.services.shards(&run.pipe().stream).await {
+            Ok(listed) => listed,
+            Err(error) => return Ok(Err(error)),
+        };
+        let is_same = self.landmark.as_ref().is_some_and(|it| it.is_in(&listed));
+        if !is_same && let Err(error) = self.source.confirm().await? {
+            return Ok(Err(error));
         }
-        let listed = run.services.shards(&run.pipe().stream).await?;
+        self.landmark = Landmark::of(&listed);
         for shard in open_shards(&listed) {
             run.journal.ledger().was_open_at(&Text::from(shard), asked);
         }
-        Ok(())
+        Ok(Ok(asked))
     }
 
     fn report(&self, copied_until: Option<i64>) {
+        let source = self.source.last();
         let facts = SourceFacts {
             now: self.run.services.server_now(),
-            created: self.created,
-            retention_hours: self.retention_hours,
+            created: source.stream_creation_timestamp.as_millis(),
+            retention_hours: source.retention_period_hours.into(),
             start: self.start,
             copied_until,
         };

@@ -23,6 +23,7 @@ use anabranch_wire::{Action, ErrorKind, Timestamp};
 use async_trait::async_trait;
 use futures_util::StreamExt as _;
 use futures_util::stream::{BoxStream, unfold};
+use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use crate::failed::dead_letters::{self, DeadLetters};
@@ -62,6 +63,16 @@ pub(crate) trait Services: Debug + Send + Sync {
 
     /// Describes a stream of the pipe's own server.
     async fn target_summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError>;
+
+    /// See [`Environment::creates_targets`].
+    fn creates_targets(&self) -> bool {
+        false
+    }
+
+    /// Creates the `DataStream` of this manifest on the pipe's own server. Fails if the stream exists.
+    async fn create_stream(&self, _manifest: Value) -> Result<(), CallError> {
+        Ok(())
+    }
 
     /// Whether a stream of the pipe's own server has this copy, or had it until it expired.
     async fn target_has(&self, stream: &str, witness: Witness) -> Result<bool, CallError>;
@@ -154,6 +165,12 @@ impl RealServices {
         }
     }
 
+    /// The client that describes the streams. Unlike a subscription, its responses tell the time of their server.
+    fn control(&self) -> &Arc<Kinesis> {
+        let remote = self.remote.as_ref();
+        remote.map_or(&self.kinesis, |remote| remote.client.control())
+    }
+
     async fn iterator(&self, stream: &str, shard: &str, at: Position) -> Result<String, CallError> {
         let input = at.shard_iterator_input(stream, shard);
         let output: GetShardIteratorOutput =
@@ -173,12 +190,23 @@ impl Services for RealServices {
     }
 
     fn source_time(&self) -> Option<RangeInclusive<i64>> {
-        let time = self.kinesis.server_time()?;
+        let time = self.control().server_time()?;
         Some(time.earliest..=time.latest)
     }
 
     async fn target_summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError> {
         stream_summary(&self.environment.kinesis, stream).await
+    }
+
+    fn creates_targets(&self) -> bool {
+        self.environment.creates_targets
+    }
+
+    async fn create_stream(&self, manifest: Value) -> Result<(), CallError> {
+        let input = json!({ "Manifests": [manifest], "CreateOnly": true });
+        let own = &self.environment.kinesis;
+        own.call_without_output(Operation::APPLY_MANIFESTS, &input)
+            .await
     }
 
     async fn target_has(&self, stream: &str, witness: Witness) -> Result<bool, CallError> {
@@ -218,20 +246,24 @@ impl Services for RealServices {
     }
 
     async fn summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError> {
-        let Some(remote) = &self.remote else {
+        if self.remote.is_none() {
             return stream_summary(&self.kinesis, stream).await;
-        };
-        // A mirror asks every few seconds. That also renews the keys of its readers, and makes retries unnecessary.
-        let kinesis = remote.client.kinesis().await?;
+        }
+        // Each call of a mirror needs its own turn in the quota, so there is no retry here.
         let input = StreamAddress::of(stream).summary_input();
-        let output: DescribeStreamSummaryOutput = kinesis
+        let output: DescribeStreamSummaryOutput = self
+            .control()
             .call_once(Action::DescribeStreamSummary, &input)
             .await?;
         Ok(output.stream_description_summary)
     }
 
     async fn shards(&self, stream: &str) -> Result<Vec<Shard>, CallError> {
-        list_shards(&self.kinesis, stream).await
+        if let Some(remote) = &self.remote {
+            // A mirror asks every few seconds, which renews the keys of all its calls.
+            remote.client.kinesis().await?;
+        }
+        list_shards(self.control(), stream).await
     }
 
     async fn start_in(&self, start: &StreamStart, shard: &str) -> Result<Position, CallError> {
@@ -251,6 +283,7 @@ impl Services for RealServices {
         if let Some(remote) = &self.remote {
             let servers = source_reader::Servers {
                 source: Arc::clone(&self.kinesis),
+                source_clock: Arc::clone(self.control()),
                 own: Arc::clone(&self.environment.kinesis),
             };
             return source_reader::read(servers, &remote.source, shard, from);

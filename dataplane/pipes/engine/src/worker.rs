@@ -25,6 +25,7 @@ use tracing::{info, warn};
 
 use crate::failed::listing;
 use crate::memory::budget::Budget;
+use crate::mirror::quota::DescribeQuotas;
 use crate::pipe::configured::ConfiguredPipe;
 use crate::pipe::expiry::OriginTask;
 use crate::pipe::pipe_task::PipeTask;
@@ -69,6 +70,7 @@ pub struct Worker {
     state: PipeState,
     services: Arc<dyn Services>,
     budget: Arc<Budget>,
+    quotas: Arc<DescribeQuotas>,
     tasks: JoinSet<()>,
     running: BTreeMap<String, Running>,
     /// The tasks that read a page of dead letters, by pipe.
@@ -152,6 +154,7 @@ impl Worker {
             state,
             services,
             budget: Arc::new(budget),
+            quotas: Arc::default(),
             tasks: JoinSet::new(),
             running: BTreeMap::new(),
             listings: BTreeMap::new(),
@@ -315,6 +318,7 @@ impl Worker {
 
         let names = pipes.keys().map(String::as_str).collect();
         let workers = self.liveness.workers(&self.group, &state.levels);
+        self.quotas.share_between(workers.all.len());
         let changes = assign(&self.id, &names, &state.leases, &workers);
         self.update_running(&pipes, &before, &changes.keep, &workers);
         self.join(&pipes, &workers);
@@ -720,6 +724,7 @@ impl Worker {
                 state: self.state.clone(),
                 services: Arc::clone(&self.services),
                 budget: Arc::clone(&self.budget),
+                quotas: Arc::clone(&self.quotas),
                 report,
                 replay: orders,
                 paused: self.paused.subscribe(),

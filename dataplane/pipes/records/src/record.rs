@@ -35,6 +35,8 @@ pub struct UserRecord {
     pub approximate_arrival_timestamp: Option<Timestamp>,
     /// A member of an aggregate has its own.
     pub partition_key: Option<Text>,
+    /// The explicit hash key that a mirror gives to the copy.
+    pub hash_key: Option<Text>,
     pub data: Blob,
     /// Whether decoding has changed the data. Release 0.2 could not read such data as JSON.
     pub is_decoded: bool,
@@ -68,6 +70,7 @@ impl UserRecord {
             is_last: true,
             approximate_arrival_timestamp: record.approximate_arrival_timestamp,
             partition_key: record.partition_key,
+            hash_key: None,
             data: record.data,
             is_decoded: false,
             is_transformed: false,

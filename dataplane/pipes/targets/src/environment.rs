@@ -13,6 +13,8 @@ pub struct Environment {
     /// The client that calls functions.
     pub http: reqwest::Client,
     pub connections: Connections,
+    /// The default of `to.stream.create`. It is false if the author of a pipe may have fewer permissions than the process.
+    pub creates_targets: bool,
     /// The memory that the process may use, in bytes.
     pub memory_limit: usize,
     /// Returns the URL of a pipe's function, without a path.

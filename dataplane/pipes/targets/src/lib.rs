@@ -37,7 +37,8 @@ mod webhook;
 
 pub use alertmanager::AlertmanagerTarget;
 pub use connection::{
-    Connections, Connector, SecretMask, SourceClient, s3_failure, source_problem,
+    Connections, Connector, SecretMask, SourceClient, is_rejected_position, s3_failure,
+    source_problem,
 };
 pub use earlier_releases::is_former_lease;
 pub use environment::{Environment, http_client};

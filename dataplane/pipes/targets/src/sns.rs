@@ -11,9 +11,7 @@ use reqwest::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 use ring::digest::{SHA256, digest};
 use serde::Deserialize;
 
-use crate::connection::{
-    AwsSigner, Connector, HttpEndpoint, HttpResponse, aws_endpoint, without_signed_request,
-};
+use crate::connection::{AwsSigner, Connector, HttpEndpoint, HttpResponse, without_signed_request};
 use crate::one_by_one::{CAPABILITIES, TIMEOUT, send_each};
 use crate::request_id::request_id;
 
@@ -56,7 +54,7 @@ impl SnsTarget {
         let url = sns
             .endpoint
             .clone()
-            .unwrap_or_else(|| aws_endpoint("sns", region));
+            .unwrap_or_else(|| connector.aws_endpoints().service("sns", region));
         let credentials = connector.aws(sns.credentials.as_deref(), region)?;
         let endpoint = connector.endpoint(&url, &[], sns.tls.as_ref())?;
         Ok(Self {

@@ -337,8 +337,8 @@ impl OtherServer {
             .as_deref()
             .or_else(|| region_in_host(endpoint.host()));
         let secret = stream.credentials.as_deref();
-        let credentials =
-            connector.kinesis_keys(&endpoint, secret, region.unwrap_or(FORMER_REGION))?;
+        let sts_regions = vec![region.unwrap_or(FORMER_REGION).to_owned()];
+        let credentials = connector.kinesis_keys(&endpoint, secret, sts_regions)?;
         Ok(Self {
             region: region.map(str::to_owned),
             endpoint,

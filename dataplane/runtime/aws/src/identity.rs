@@ -13,8 +13,8 @@ use reqwest::header::HeaderValue;
 use reqwest::{Client, ClientBuilder, RequestBuilder};
 use serde::Deserialize;
 
+use crate::AwsEndpoints;
 use crate::error_response::shorten;
-use crate::{aws_endpoint, is_aws_region};
 
 /// The rest of a response is not read.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
@@ -72,7 +72,7 @@ pub enum IdentitySource {
         token_file: String,
         role: String,
         session: String,
-        endpoint: Option<String>,
+        endpoints: AwsEndpoints,
     },
     /// EKS Pod Identity, or the role of an ECS task.
     Container {
@@ -98,9 +98,53 @@ struct TemporaryKeys {
     expiration: Option<String>,
 }
 
+impl TemporaryKeys {
+    fn with_lifetime(self) -> (AwsKeys, Duration) {
+        let expiration = self
+            .expiration
+            .and_then(|text| text.parse::<Timestamp>().ok());
+        let lifetime = expiration.map_or(Duration::from_mins(15), |end| {
+            Duration::try_from(end.duration_since(Timestamp::now())).unwrap_or_default()
+        });
+        let keys = AwsKeys {
+            access_key_id: self.access_key_id,
+            secret_access_key: self.secret_access_key,
+            session_token: self.session_token,
+        };
+        (keys, lifetime.max(LIFETIME_MIN))
+    }
+}
+
+/// An IAM role that other credentials assume.
+/// Source: <https://docs.aws.amazon.com/STS/latest/APIReference/API_AssumeRole.html>
+#[derive(Debug)]
+pub struct Role {
+    pub arn: String,
+    pub external_id: Option<String>,
+}
+
+impl Role {
+    /// The body of `AssumeRole`. The keys last an hour, which is the most that STS gives to a caller that is a role itself.
+    pub fn request_body(&self) -> String {
+        let external_id = self.external_id.iter().map(|id| ("ExternalId", id));
+        form_urlencoded::Serializer::new(String::new())
+            .append_pair("Action", "AssumeRole")
+            .append_pair("Version", "2011-06-15")
+            .append_pair("RoleArn", &self.arn)
+            .append_pair("RoleSessionName", "anabranch")
+            .extend_pairs(external_id)
+            .finish()
+    }
+
+    /// Sends a signed request with [`Self::request_body`]. Returns new keys and their lifetime.
+    pub async fn assume(request: RequestBuilder) -> Result<(AwsKeys, Duration), IdentityError> {
+        Ok(call_sts(request).await?.with_lifetime())
+    }
+}
+
 #[derive(Deserialize)]
 struct StsResponse {
-    #[serde(rename = "AssumeRoleWithWebIdentityResult")]
+    #[serde(rename = "AssumeRoleWithWebIdentityResult", alias = "AssumeRoleResult")]
     result: StsResult,
 }
 
@@ -123,7 +167,7 @@ impl IdentitySource {
                 role,
                 session: variable("AWS_ROLE_SESSION_NAME")
                     .unwrap_or_else(|| "anabranch".to_owned()),
-                endpoint: variable("AWS_ENDPOINT_URL_STS"),
+                endpoints: AwsEndpoints::discover(&environment),
             };
         }
 
@@ -166,19 +210,11 @@ impl IdentitySource {
                 token_file,
                 role,
                 session,
-                endpoint,
+                endpoints,
             } => {
-                // The region comes from a manifest, which must not choose the host that gets the token.
-                let region = if is_aws_region(region) {
-                    region
-                } else {
-                    "us-east-1"
-                };
-                let url = endpoint
-                    .clone()
-                    .unwrap_or_else(|| aws_endpoint("sts", region));
                 let token = read_token(token_file).await?;
-                assume_role(build(client())?.post(url), role, session, &token).await?
+                let request = build(client())?.post(endpoints.sts(region));
+                exchange_token(request, role, session, &token).await?
             }
             Self::Container {
                 url,
@@ -201,19 +237,7 @@ impl IdentitySource {
             }
             Self::Missing => return Err(IdentityError::Missing(None)),
         };
-
-        let expiration = keys
-            .expiration
-            .and_then(|text| text.parse::<Timestamp>().ok());
-        let lifetime = expiration.map_or(Duration::from_mins(15), |end| {
-            Duration::try_from(end.duration_since(Timestamp::now())).unwrap_or_default()
-        });
-        let credentials = AwsKeys {
-            access_key_id: keys.access_key_id,
-            secret_access_key: keys.secret_access_key,
-            session_token: keys.session_token,
-        };
-        Ok((credentials, lifetime.max(LIFETIME_MIN)))
+        Ok(keys.with_lifetime())
     }
 }
 
@@ -236,7 +260,7 @@ async fn read_token(path: &str) -> Result<String, IdentityError> {
     Ok(token.trim().to_owned())
 }
 
-async fn assume_role(
+async fn exchange_token(
     request: RequestBuilder,
     role: &str,
     session: &str,
@@ -249,9 +273,11 @@ async fn assume_role(
         .append_pair("RoleSessionName", session)
         .append_pair("WebIdentityToken", token)
         .finish();
-    let request = request
-        .header("content-type", "application/x-www-form-urlencoded")
-        .body(form);
+    call_sts(request.body(form)).await
+}
+
+async fn call_sts(request: RequestBuilder) -> Result<TemporaryKeys, IdentityError> {
+    let request = request.header("content-type", "application/x-www-form-urlencoded");
     let body = read_response(request, STS_TIMEOUT).await?;
     let response: StsResponse = quick_xml::de::from_str(&body).map_err(|_| no_keys())?;
     Ok(response.result.keys)

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use anabranch_catalog::pipes::PipeObject;
 use anabranch_catalog_kube::Pipes;
 use anabranch_crds::condition::{ConditionType, ConditionUpdate, Reason};
+use anabranch_crds::pipe::TargetDifference;
 use anabranch_crds::{PipeStatus, Time};
 use anabranch_pipe_api::pipe_state::error_without_content;
 use anabranch_pipes::{FunctionScaler, PipeHealth, PipePhase, PipeReport, Reports};
@@ -111,6 +112,7 @@ impl StatusWriter {
             .map(|error| error_without_content(error));
         let conditions = conditions(&health);
         let status = PipeStatus {
+            target_differences: target_differences(&health),
             state: Some(health.state),
             rate: health.rate.or_else(|| object.status.rate.clone()),
             last_error,
@@ -127,6 +129,19 @@ impl StatusWriter {
         }
         Ok(())
     }
+}
+
+fn target_differences(health: &PipeHealth) -> Vec<TargetDifference> {
+    let differences = health.target_differences.iter().cloned();
+    differences
+        .map(|difference| TargetDifference {
+            field: difference.field,
+            source: difference.source,
+            target: difference.target,
+            is_severe: difference.is_severe,
+            message: difference.message,
+        })
+        .collect()
 }
 
 fn conditions(health: &PipeHealth) -> [ConditionUpdate; 2] {

@@ -57,6 +57,7 @@ async fn run_until_stop(options: &WorkerOptions, kinesis: Arc<Kinesis>) -> anyho
         kinesis: Arc::clone(&kinesis),
         http: http_client()?,
         connections: anabranch_pipes::Connections::from_process().without_files(),
+        creates_targets: false,
         memory_limit: memory_limit::of_pipes()?,
         function_url: Box::new(move |pipe| {
             format!("http://{}.{namespace}", function_object_name(pipe))

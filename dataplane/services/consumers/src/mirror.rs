@@ -48,6 +48,7 @@ impl MirrorLag {
             Some(lease) if lease.generation == stored.generation => stored.clone(),
             _ => MirrorProgress {
                 source: stored.source.clone(),
+                endpoint: stored.endpoint.clone(),
                 ..MirrorProgress::default()
             },
         };

@@ -2,12 +2,12 @@
 
 use anabranch_domain::catalog::{Shard, Stream};
 use anabranch_domain::sequence_number::SequenceNumberText;
-use anabranch_domain::{SequenceNumber, ShardId, Timestamp};
+use anabranch_domain::{HashKey, SequenceNumber, ShardId, Timestamp};
 use anabranch_shard_api::{ReadBatch, StoredRecord};
 use anabranch_store::entry::EntryError;
 use anabranch_wire::misrouted::is_marked;
 use anabranch_wire::shapes::{ChildShard, HashKeyRange};
-use anabranch_wire::{BorrowedRecord, Codec, RecordsEncoder, Text};
+use anabranch_wire::{Aggregate, BorrowedRecord, Codec, RecordsEncoder, Text};
 use bytes::BytesMut;
 use serde::Serialize;
 
@@ -34,7 +34,7 @@ impl NumberTexts {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Recipient {
     Consumer,
-    /// A pipe is told which aggregates to skip. It cannot see their mark, because the API returns no explicit hash keys.
+    /// A pipe is told which aggregates to skip. It cannot see their mark, because the API returns no explicit hash key of an aggregate.
     Pipe,
 }
 
@@ -63,6 +63,11 @@ pub(crate) fn encode(
             partition_key: record.partition_key,
             is_encrypted: record.is_encrypted(),
             is_misrouted: recipient == Recipient::Pipe && is_misrouted(&record),
+            // The key of an aggregate can be a mark, and its members have their own.
+            explicit_hash_key: record
+                .explicit_hash_key
+                .filter(|_| !Aggregate::has_magic(record.data))
+                .map(HashKey::value),
         });
     }
     encoder.finish();

@@ -28,6 +28,7 @@ pub struct BorrowedRecord<'a> {
     pub partition_key: Option<&'a str>,
     pub is_encrypted: bool,
     pub is_misrouted: bool,
+    pub explicit_hash_key: Option<u128>,
 }
 
 /// Appends a response to a buffer, and fills its list `Records` one by one.
@@ -97,7 +98,8 @@ impl<'a> RecordsEncoder<'a> {
     fn write<W: Writer>(&self, mut writer: W, record: &BorrowedRecord<'_>) -> W {
         let optional_members = usize::from(record.partition_key.is_some())
             + usize::from(record.is_encrypted)
-            + usize::from(record.is_misrouted);
+            + usize::from(record.is_misrouted)
+            + usize::from(record.explicit_hash_key.is_some());
         writer.separate(self.pushed == 0);
         writer.begin_map(3 + optional_members);
         writer.text("SequenceNumber");
@@ -114,6 +116,9 @@ impl<'a> RecordsEncoder<'a> {
         }
         if record.is_misrouted {
             next_member(&mut writer, "AnabranchMisrouted").boolean(true);
+        }
+        if let Some(key) = record.explicit_hash_key {
+            next_member(&mut writer, "AnabranchExplicitHashKey").text(&key.to_string());
         }
         writer.end_map();
         writer
@@ -143,6 +148,7 @@ mod tests {
             partition_key: [None, Some("key"), Some("\"\u{e4}\n")][number % 3],
             is_encrypted: number % 2 == 1,
             is_misrouted: number % 5 == 1,
+            explicit_hash_key: (number % 7 == 1).then_some(u128::MAX),
         }
     }
 
@@ -154,6 +160,7 @@ mod tests {
             partition_key: record.partition_key.map(Into::into),
             encryption_type: record.is_encrypted.then(|| "KMS".into()),
             is_misrouted: record.is_misrouted.then_some(true),
+            explicit_hash_key: record.explicit_hash_key.map(|key| key.to_string().into()),
         }
     }
 

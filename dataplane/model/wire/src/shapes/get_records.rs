@@ -2,7 +2,7 @@
 
 use crate::blob::Blob;
 use crate::schema::kinesis::{
-    BOOLEAN_OBJECT, DATA, ENCRYPTION_TYPE, GET_RECORDS_INPUT_LIMIT, MILLIS_BEHIND_LATEST,
+    BOOLEAN_OBJECT, DATA, ENCRYPTION_TYPE, GET_RECORDS_INPUT_LIMIT, HASH_KEY, MILLIS_BEHIND_LATEST,
     PARTITION_KEY, SEQUENCE_NUMBER, SHARD_ITERATOR, STREAM_ARN, STREAM_ID, TIMESTAMP,
 };
 use crate::schema::{Length, Shape, Structured as _};
@@ -49,6 +49,8 @@ structure! {
         encryption_type: Option<Text> = "EncryptionType": ENCRYPTION_TYPE,
         /// Not on AWS, and only for pipes: an aggregate whose members the KPL has sent again.
         is_misrouted: Option<bool> = "AnabranchMisrouted": BOOLEAN_OBJECT,
+        /// Not on AWS: the explicit hash key of a record that is no aggregate. A mirror gives it to the copy.
+        explicit_hash_key: Option<Text> = "AnabranchExplicitHashKey": HASH_KEY,
     }
 }
 

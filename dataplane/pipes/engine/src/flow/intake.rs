@@ -293,6 +293,7 @@ fn with_data(record: &UserRecord, data: Blob) -> UserRecord {
         is_last: record.is_last,
         approximate_arrival_timestamp: record.approximate_arrival_timestamp,
         partition_key: record.partition_key.clone(),
+        hash_key: record.hash_key.clone(),
         is_encrypted: record.is_encrypted,
         data,
         ..UserRecord::default()

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anabranch_client::{CallError, Position, ShardEvent};
 use anabranch_domain::Backoff;
-use anabranch_pipes_targets::source_problem;
+use anabranch_pipes_targets::{is_rejected_position, source_problem};
 use anabranch_wire::shapes::{ChildShard, Record};
 use anabranch_wire::{Aggregate, ErrorKind};
 use futures_util::StreamExt as _;
@@ -17,6 +17,7 @@ use crate::flow::lane::ShardHandle;
 use crate::flow::retry::RETRY_BACKOFF;
 use crate::flow::route::{Route, share};
 use crate::memory::budget::{Held, Share, Use, memory};
+use crate::mirror::hash_keys::CopyPlacement;
 use crate::mirror::read_failure;
 use crate::mirror::resent::ResentMembers;
 use crate::pipe::expiry::{Expiry, note_gap};
@@ -44,6 +45,8 @@ pub(crate) struct ShardTask {
     pub(crate) expiry: Option<Expiry>,
     /// Only for a mirror. The own server marks such aggregates.
     pub(crate) resent: Option<ResentMembers>,
+    /// Only for a mirror.
+    pub(crate) placement: Option<CopyPlacement>,
 }
 
 /// How much of a response the lanes have got.
@@ -161,7 +164,12 @@ impl ShardTask {
             return Err(read_failure(pipe, error));
         }
         let problem = source_problem(&pipe.stream, &error);
-        self.run.report.trouble(self.place, Cause::Source, &problem);
+        let cause = if is_rejected_position(&error) {
+            Cause::Position
+        } else {
+            Cause::Source
+        };
+        self.run.report.trouble(self.place, cause, &problem);
         self.run.pause(backoff).await
     }
 
@@ -204,8 +212,14 @@ impl ShardTask {
         if record.is_misrouted != Some(true) {
             let intake = &self.run.intake;
             let before = found.len();
+            let hash_key = self.placement.as_ref().and_then(|placement| {
+                placement.hash_key(&record, &mut self.run.report.witnesses.lock().spread_keys)
+            });
             let mut filtered = 0;
             let unreadable = intake.split(&self.shard.id, record, found, |_, _| filtered += 1);
+            for decoded in &mut found[before..] {
+                decoded.record.hash_key.clone_from(&hash_key);
+            }
             filtered += u64::from(intake.keeps_whole() && found.len() == before);
             self.run.report.filtered(filtered);
             skipped.unreadable.add(unreadable);

@@ -60,6 +60,7 @@ impl LocalFunctions {
             kinesis: Arc::clone(kinesis),
             http: http_client()?,
             connections: Connections::from_process(),
+            creates_targets: true,
             memory_limit: memory_limit::of_pipes()?,
             function_url: self.urls(),
         })

@@ -15,9 +15,9 @@ use crate::worker::spread::{open_shards, parents};
 /// The KPL gives this partition key to all aggregates. Other libraries take that of the first member, and resend nothing.
 const KPL_KEY: Option<&str> = Some("a");
 
-type HashKeys = RangeInclusive<u128>;
+pub(super) type HashKeys = RangeInclusive<u128>;
 
-fn hash_keys(shard: &Shard) -> Option<HashKeys> {
+pub(super) fn hash_keys(shard: &Shard) -> Option<HashKeys> {
     let range = &shard.hash_key_range;
     Some(range.starting_hash_key.parse().ok()?..=range.ending_hash_key.parse().ok()?)
 }

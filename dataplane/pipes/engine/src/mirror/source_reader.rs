@@ -39,6 +39,8 @@ type Event = Result<ShardEvent, CallError>;
 #[derive(Clone)]
 pub(crate) struct Servers {
     pub(crate) source: Arc<Kinesis>,
+    /// The client of the source that follows its clock.
+    pub(crate) source_clock: Arc<Kinesis>,
     pub(crate) own: Arc<Kinesis>,
 }
 
@@ -46,7 +48,7 @@ impl Servers {
     /// The most by which the clock of the source is ahead.
     fn skew(&self) -> i64 {
         let own = now(&self.own);
-        let source = self.source.server_time();
+        let source = self.source_clock.server_time();
         source.map_or(0, |source| source.latest - own)
     }
 }

@@ -1,10 +1,13 @@
-//! Asks the target of a mirror whether it still has the copies that it has acknowledged, and reports a loss.
+//! Asks the target of a mirror whether it still has the copies that it has acknowledged, and reports a loss. Also reports the
+//! settings in which the target does not fit the source.
 
 use anabranch_client::CallError;
-use anabranch_wire::ErrorKind;
+use anabranch_wire::shapes::StreamDescriptionSummary;
 use futures_util::StreamExt as _;
 use futures_util::stream::iter;
 
+use crate::mirror::creation::{find_target, missing_target};
+use crate::mirror::settings::differences;
 use crate::mirror::witnesses::{LossCause, TargetLoss, TargetStream, Witness, Witnesses};
 use crate::pipe::run::Run;
 
@@ -15,12 +18,16 @@ const HOUR_MILLIS: i64 = 3_600_000;
 const EXPIRY_MARGIN_MILLIS: i64 = 30_000;
 
 /// Reports a loss if the target is not the stream that has the earlier copies, or too many of them are unchecked.
-pub(crate) async fn identify_target(run: &Run) -> Result<(), CallError> {
+pub(crate) async fn identify_target(
+    run: &Run,
+    source: &StreamDescriptionSummary,
+) -> Result<(), CallError> {
     let name = run.pipe().local_stream();
-    let summary = match run.services.target_summary(name).await {
-        Err(error) if error.is(ErrorKind::ResourceNotFoundException) => None,
-        found => Some(found?),
-    };
+    let summary = find_target(run).await?;
+    run.report.compared_target(match &summary {
+        Some(target) => differences(source, target),
+        None => vec![missing_target(run, source)],
+    });
     let mut witnesses = run.report.witnesses.lock();
     if let Some(summary) = &summary {
         let retention = i64::from(summary.retention_period_hours) * HOUR_MILLIS;
@@ -41,8 +48,11 @@ pub(crate) async fn identify_target(run: &Run) -> Result<(), CallError> {
 }
 
 /// If this succeeds, the target has all copies that it had acknowledged before the call, or their loss is reported.
-pub(super) async fn check_target(run: &Run) -> Result<(), CallError> {
-    identify_target(run).await?;
+pub(super) async fn check_target(
+    run: &Run,
+    source: &StreamDescriptionSummary,
+) -> Result<(), CallError> {
+    identify_target(run, source).await?;
     let shards = run.report.witnesses.lock().by_shard();
     let mut answers = iter(shards)
         .map(|known| has_copies_in_shard(run, known))

@@ -18,6 +18,8 @@ use anabranch_pipe_api::pipe_state::MirrorProgress;
 use anabranch_pipes_targets::AcknowledgedCopy;
 use serde::{Deserialize, Serialize};
 
+use super::hash_keys::SpreadKeys;
+
 /// Witnesses pile up while the target takes copies but answers no lookup. An entry of the state has room for 16,000.
 const WITNESSES_MAX: usize = 14_000;
 /// The last witness of a shard is looked up until it has this age. `consumers import` relies on no older copy.
@@ -86,6 +88,9 @@ pub(crate) struct Witnesses {
     importable_since: Option<i64>,
     /// The last loss. It takes the place of the witnesses before it, so a crash cannot hide it.
     loss: Option<TargetLoss>,
+    /// They decide where copies go, so they are stored with the positions of those copies too.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) spread_keys: SpreadKeys,
 }
 
 type ByShard = BTreeMap<ShardId, Vec<Witness>>;
@@ -120,6 +125,7 @@ impl Witnesses {
             Ordering::Equal => {
                 self.stream = stored.stream.or(self.stream.take());
                 self.importable_since = self.importable_since.max(stored.importable_since);
+                self.spread_keys.extend(stored.spread_keys);
                 for witness in stored.copies.into_values().flatten() {
                     insert(&mut self.copies, witness);
                 }
@@ -147,6 +153,12 @@ impl Witnesses {
     pub(crate) fn replace_stream(&mut self, present: Option<TargetStream>) -> bool {
         let known = std::mem::replace(&mut self.stream, present);
         known.is_some() && known != self.stream
+    }
+
+    /// Whether the mirror has had a target with this name since it began or was moved. After a deletion, only the loss shows that.
+    pub(crate) fn has_had_stream(&self, name: &str) -> bool {
+        let known = self.stream.as_ref();
+        known.map_or(self.loss.is_some(), |stream| stream.name == name)
     }
 
     /// Forgets the copies from before `horizon`, which the target need not have.

@@ -20,6 +20,8 @@ use crate::flow::blame::Evidence;
 use crate::flow::intake::Intake;
 use crate::flow::retry::RETRY_BACKOFF;
 use crate::memory::budget::Budget;
+use crate::mirror::creation::create_target;
+use crate::mirror::quota::DescribeQuotas;
 use crate::mirror::{SourceWatch, identify_target, read_failure};
 use crate::pipe::configured::ConfiguredPipe;
 use crate::pipe::run::{Run, within};
@@ -55,6 +57,7 @@ pub(crate) struct PipeTask {
     pub(crate) state: PipeState,
     pub(crate) services: Arc<dyn Services>,
     pub(crate) budget: Arc<Budget>,
+    pub(crate) quotas: Arc<DescribeQuotas>,
     pub(crate) report: Arc<PipeReport>,
     pub(crate) replay: watch::Receiver<Option<ReplayOrder>>,
     /// The pipes that are paused by command.
@@ -137,6 +140,10 @@ impl PipeTask {
         tasks: &Arc<Tasks>,
         is_restart: bool,
     ) -> Result<Started, Stop> {
+        // The start of a mirror describes its source. The wait for that turn is no trouble.
+        if let Some(source) = &self.configured.pipe.source {
+            self.quotas.of(source).turn().await;
+        }
         let mut starting = Box::pin(self.start(tasks, is_restart));
         if let Ok(started) = timeout(START_QUIET, &mut starting).await {
             return started;
@@ -199,9 +206,11 @@ impl PipeTask {
         let run = self.open(&input, Arc::new(journal), tasks).await?;
 
         let start = parse_start(&self.lease.start).map_err(Stop::Problem)?;
-        if pipe.source.is_some() {
-            identify_target(&run).await?;
-            tasks.spawn(SourceWatch::new(&run, &input.summary, &start).run());
+        if let Some(source) = &pipe.source {
+            create_target(&run, &input.summary).await?;
+            identify_target(&run, &input.summary).await?;
+            let quota = self.quotas.of(source);
+            tasks.spawn(SourceWatch::new(&run, quota, input.summary.clone(), &start).run());
         }
         let mut shards = Shards::new(
             Arc::clone(&run),

@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep};
 use crate::flow::lane::ShardHandle;
 use crate::flow::route::{FileLane, Route};
 use crate::flow::shard_task::ShardTask;
+use crate::mirror::hash_keys::{CopyPlacement, Sightings};
 use crate::mirror::read_failure;
 use crate::mirror::resent::{ResentMembers, closed_ranges};
 use crate::pipe::expiry::{self, Expiry};
@@ -62,6 +63,8 @@ pub(crate) struct Shards {
     /// Whether a shard may become ready without a signal.
     polls: bool,
     files: Option<FileLane>,
+    /// Only a mirror adds to them.
+    sightings: Arc<Sightings>,
     /// The task of a shard sends its ID when it has finished the shard.
     ended_sender: mpsc::UnboundedSender<Text>,
     ended: mpsc::UnboundedReceiver<Text>,
@@ -74,6 +77,7 @@ struct Ready {
     position: Position,
     expiry: Option<Expiry>,
     resent: Option<ResentMembers>,
+    placement: Option<CopyPlacement>,
 }
 
 impl Shards {
@@ -99,6 +103,7 @@ impl Shards {
             opened_before: BTreeSet::new(),
             polls: false,
             files: None,
+            sightings: Arc::default(),
             ended_sender,
             ended,
         }
@@ -351,7 +356,15 @@ impl Shards {
                 }
                 let expiry = Expiry::new(listing, first(id)).filter(|_| !is_mirror);
                 let resent = closed.clone().and_then(|it| ResentMembers::of(listing, it));
-                ready.push(self.open(shard, resume, stored, expiry, resent).await?);
+                let position = self.open(&shard, &resume, stored, expiry.as_ref()).await?;
+                ready.push(Ready {
+                    shard,
+                    resume,
+                    position,
+                    expiry,
+                    resent,
+                    placement: CopyPlacement::of(listing, &self.sightings).filter(|_| is_mirror),
+                });
             }
         }
         self.polls = (is_waiting && self.layout.is_some()) || self.is_newer_than(listed);
@@ -379,14 +392,14 @@ impl Shards {
         Ok(Some(InTarget { checkpoint, target }))
     }
 
+    /// Adds a shard to the ledger, and returns where it continues.
     async fn open(
         &self,
-        shard: ShardHandle,
-        resume: Resume,
+        shard: &ShardHandle,
+        resume: &Resume,
         stored: Option<&StoredPosition>,
-        expiry: Option<Expiry>,
-        resent: Option<ResentMembers>,
-    ) -> Result<Ready, Stop> {
+        expiry: Option<&Expiry>,
+    ) -> Result<Position, Stop> {
         let position = match resume.floor() {
             Some(floor) if floor.within.is_some() => {
                 Position::At(floor.sequence_number.to_string())
@@ -406,17 +419,9 @@ impl Shards {
             .journal
             .ledger()
             .open(&shard.id, start, resume.clone(), stored);
-        let expected = expiry
-            .as_ref()
-            .and_then(|expiry| expiry.expected(&position));
+        let expected = expiry.and_then(|expiry| expiry.expected(&position));
         self.run.journal.ledger().expect(&shard.id, expected);
-        Ok(Ready {
-            shard,
-            resume,
-            position,
-            expiry,
-            resent,
-        })
+        Ok(position)
     }
 
     /// Starts the tasks that read the shards.
@@ -432,6 +437,7 @@ impl Shards {
                 position: ready.position,
                 expiry: ready.expiry,
                 resent: ready.resent,
+                placement: ready.placement,
                 place: run.report.new_place(),
             };
             let ended = self.ended_sender.clone();

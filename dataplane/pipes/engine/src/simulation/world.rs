@@ -161,6 +161,7 @@ impl World {
             partition_key: Some(Text::from(key.to_string())),
             encryption_type: None,
             is_misrouted: None,
+            explicit_hash_key: None,
         });
         self.changed.notify_waiters();
     }

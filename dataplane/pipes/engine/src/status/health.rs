@@ -1,7 +1,7 @@
 //! The state of a pipe in words, as its status, the log and the command line show it.
 
 pub use anabranch_pipe_api::pipe_state::PipePhase;
-use anabranch_pipe_api::pipe_state::{RecordId, StateSentence};
+use anabranch_pipe_api::pipe_state::{RecordId, StateSentence, TargetDifference};
 
 /// The state of a pipe in words.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,6 +31,10 @@ pub struct PipeHealth {
     pub blocked: Option<RecordId>,
     /// The record at which the pipe waits for its target. A user can skip it.
     pub waiting_at: Option<RecordId>,
+    /// Only for a mirror that runs.
+    pub target_differences: Vec<TargetDifference>,
+    /// Whether the source of a mirror rejects its position.
+    pub needs_move: bool,
 }
 
 impl PipeHealth {
@@ -50,6 +54,8 @@ impl PipeHealth {
             last_error: None,
             blocked: None,
             waiting_at: None,
+            target_differences: Vec::new(),
+            needs_move: false,
         }
     }
 

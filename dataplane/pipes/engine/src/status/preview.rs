@@ -11,6 +11,7 @@ use anabranch_client::{
     CallError, Kinesis, Position, ReadOptions, ShardEvent, ShardReader, StreamStart, list_shards,
     select_shards, stream_summary,
 };
+use anabranch_crds::DesiredPipe;
 use anabranch_crds::desired_pipe::Target as Spec;
 use anabranch_pipe_api::pipe_state::{COLUMNS, single_line};
 use anabranch_pipes_records::{
@@ -20,14 +21,16 @@ use anabranch_pipes_targets::{
     Environment, ShardStates, SourceClient, StoredEntry, source_problem,
 };
 use anabranch_wire::content::{EXCERPT_BYTES_MAX, Excerpt, Members};
-use anabranch_wire::shapes::Record;
+use anabranch_wire::shapes::{Record, StreamDescriptionSummary};
 use anabranch_wire::{Blob, ErrorKind, Text};
 use async_trait::async_trait;
 use serde_json::Value;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::flow::intake::{Decoded, Intake};
+use crate::mirror::creation::stated_creation;
 use crate::mirror::own_stream::check_elsewhere;
+use crate::mirror::settings::{Settings, differences};
 use crate::pipe::configured::ConfiguredPipe;
 use crate::pipe::open::{open_target, open_transform};
 use crate::progress::state::PipeState;
@@ -135,16 +138,17 @@ async fn preview_with_secrets(
         .map_err(|error| error.to_string())?;
     let mut warnings = check_destinations(configured, environment, declared_streams).await?;
 
-    let kinesis = &server_of_stream(configured, environment).await?;
+    let StreamServer { control, data } = &server_of_stream(configured, environment).await?;
     let problem = |error: CallError| match pipe.source {
         Some(_) => source_problem(&pipe.stream, &error),
         None => error.to_string(),
     };
-    let summary = stream_summary(kinesis, &pipe.stream)
+    let summary = stream_summary(control, &pipe.stream)
         .await
         .map_err(problem)?;
     if pipe.source.is_some() {
-        check_elsewhere(kinesis, &summary, &environment.kinesis).await?;
+        check_elsewhere(data, &summary, &environment.kinesis).await?;
+        warnings.extend(compare_target(pipe, environment, declared_streams, &summary).await);
     }
 
     let preview = PipePreview {
@@ -160,11 +164,11 @@ async fn preview_with_secrets(
         "Latest" => Position::TrimHorizon,
         from => parse_start(from)?,
     };
-    let known = list_shards(kinesis, &pipe.stream).await.map_err(problem)?;
+    let known = list_shards(control, &pipe.stream).await.map_err(problem)?;
     let mut left = count;
     let start = StreamStart::new(&pipe.stream, start);
     for shard in select_shards(start.position(), &known) {
-        let from = start.in_shard(kinesis, &shard.shard_id).await;
+        let from = start.in_shard(data, &shard.shard_id).await;
         let options = ReadOptions {
             stream: pipe.stream.clone(),
             from: from.map_err(problem)?,
@@ -172,7 +176,7 @@ async fn preview_with_secrets(
             poll_interval: Duration::ZERO,
             consumer_arn: None,
         };
-        let mut reader = ShardReader::start(Arc::clone(kinesis), options, &shard.shard_id);
+        let mut reader = ShardReader::start(Arc::clone(data), options, &shard.shard_id);
         while left > 0
             && let ShardEvent::Records(records) = reader.next().await.map_err(problem)?
         {
@@ -192,17 +196,57 @@ async fn preview_with_secrets(
     Ok(warnings)
 }
 
-/// The server with the stream that the pipe reads.
+/// The clients of the server with the stream that the pipe reads. See [`SourceClient`].
+struct StreamServer {
+    control: Arc<Kinesis>,
+    data: Arc<Kinesis>,
+}
+
 async fn server_of_stream(
     configured: &ConfiguredPipe,
     environment: &Environment,
-) -> Result<Arc<Kinesis>, String> {
+) -> Result<StreamServer, String> {
     let Some(source) = &configured.pipe.source else {
-        return Ok(Arc::clone(&environment.kinesis));
+        return Ok(StreamServer {
+            control: Arc::clone(&environment.kinesis),
+            data: Arc::clone(&environment.kinesis),
+        });
     };
     let client = SourceClient::new(source, &configured.secrets, &environment.connections)
         .map_err(|error| error.to_string())?;
-    client.kinesis().await.map_err(|error| error.to_string())
+    Ok(StreamServer {
+        data: client.kinesis().await.map_err(|error| error.to_string())?,
+        control: Arc::clone(client.control()),
+    })
+}
+
+/// Warnings about the target of a mirror: where it does not fit the source, or how the mirror would create it.
+async fn compare_target(
+    pipe: &DesiredPipe,
+    environment: &Environment,
+    declared_streams: &[String],
+    source: &StreamDescriptionSummary,
+) -> Vec<String> {
+    let name = pipe.local_stream();
+    let is_declared = declared_streams.iter().any(|declared| declared == name);
+    match stream_summary(&environment.kinesis, name).await {
+        Ok(target) => {
+            let found = differences(source, &target).into_iter();
+            found.map(|difference| difference.message).collect()
+        }
+        Err(error) if error.is(ErrorKind::ResourceNotFoundException) && !is_declared => {
+            let spec = Settings::of(source).spec();
+            let condition = match stated_creation(pipe) {
+                Some(_) => "",
+                None => ", but in a cluster only with to.stream.create",
+            };
+            vec![format!(
+                "the stream {name} does not exist: a new mirror creates it with {spec}{condition}"
+            )]
+        }
+        // The check of the destinations has reported it.
+        Err(_) => Vec::new(),
+    }
 }
 
 /// Fails if the pipe would write to a bucket, or to a stream of this server, that does not exist. Returns warnings.
@@ -215,6 +259,8 @@ async fn check_destinations(
         Spec::Stream(stream) if stream.endpoint.is_none() => Some(&stream.name),
         _ => None,
     };
+    let pipe = &configured.pipe;
+    let created = target.filter(|_| pipe.source.is_some() && stated_creation(pipe) != Some(false));
     let mut warnings = Vec::new();
     for name in target.into_iter().chain(&configured.pipe.failure_stream) {
         let Err(error) = stream_summary(&environment.kinesis, name).await else {
@@ -227,6 +273,7 @@ async fn check_destinations(
             Some(ErrorKind::ResourceNotFoundException) if declared_streams.contains(name) => {
                 warnings.push(format!("the stream {name} does not exist yet"));
             }
+            Some(ErrorKind::ResourceNotFoundException) if created == Some(name) => {}
             Some(ErrorKind::ResourceNotFoundException) => {
                 return Err(format!("the stream {name} does not exist: create it"));
             }

@@ -17,7 +17,7 @@ use std::time::{Duration, SystemTime};
 
 use anabranch_crds::DesiredPipe;
 use anabranch_pipe_api::pipe_state::{
-    MirrorProgress, PAUSED_STATE, RecordId, STARTING, single_line,
+    MirrorProgress, PAUSED_STATE, RecordId, STARTING, TargetDifference, single_line,
 };
 use anabranch_pipes_records::mapping::UnmappedSummary;
 use anabranch_pipes_records::shorten;
@@ -108,6 +108,7 @@ struct Facts {
     mirror_target: String,
     /// The retention of a mirror's source when it last responded.
     source_retention_hours: Option<i64>,
+    target_differences: Vec<TargetDifference>,
 }
 
 /// The last sample of `Facts::batch_time`.
@@ -155,6 +156,8 @@ pub(crate) enum Cause {
     Stream,
     /// The source of a mirror cannot be read.
     Source,
+    /// The source of a mirror rejects its position.
+    Position,
 }
 
 /// Why a shard does not continue.
@@ -198,6 +201,7 @@ impl PipeReport {
     pub(crate) fn stopped(&self, problem: Option<String>) {
         let mut facts = self.facts.lock();
         facts.troubles.clear();
+        facts.target_differences.clear();
         facts.unmapped_by_target = UnmappedSummary::default();
         facts.has_started = false;
         facts.is_paused = false;
@@ -248,6 +252,7 @@ impl PipeReport {
             state: health.state_without_content(),
             last_error: None,
             unmapped_fields: None,
+            target_differences: Vec::new(),
             ..health
         }
     }
@@ -442,6 +447,10 @@ impl PipeReport {
         self.lost(pipe, &what);
     }
 
+    pub(crate) fn compared_target(&self, differences: Vec<TargetDifference>) {
+        self.facts.lock().target_differences = differences;
+    }
+
     /// Reports what the witnesses of a mirror have shown.
     pub(crate) fn saw_target(&self, pipe: &str) {
         let witnesses = self.witnesses.lock();
@@ -568,7 +577,7 @@ impl PipeReport {
             .min_by_key(|trouble| {
                 let rank = match trouble.cause {
                     Cause::Record(_) => 0,
-                    Cause::Configuration => 1,
+                    Cause::Configuration | Cause::Position => 1,
                     Cause::Target | Cause::Stream | Cause::Source => 2,
                 };
                 (rank, trouble.waiting_at.is_none())
@@ -604,6 +613,7 @@ impl PipeReport {
             records_per_second: per_minute.map(per_second),
             last_error: blocking.or_else(|| facts.last_error.line()),
             blocked,
+            target_differences: facts.target_differences.clone(),
             ..state
         };
         for (worker, share) in &facts.others {
@@ -640,7 +650,9 @@ impl Trouble {
             Cause::Target => (PipePhase::TargetUnavailable, for_target()),
             Cause::Configuration => (PipePhase::NotRunning, for_target()),
             Cause::Stream => (PipePhase::NotRunning, "waiting for the stream".to_owned()),
-            Cause::Source => (PipePhase::NotRunning, WAITING_FOR_SOURCE.to_owned()),
+            Cause::Source | Cause::Position => {
+                (PipePhase::NotRunning, WAITING_FOR_SOURCE.to_owned())
+            }
         };
         // Gateways before release 0.5 withhold only what follows `since TIME: `, so the summary keeps this form.
         let summary = format!("{what} since {}", rfc3339_seconds(self.since));
@@ -648,6 +660,7 @@ impl Trouble {
             state: format!("{summary}: {}", self.error),
             since: Some(anabranch_client::timestamp(self.since).as_millis()),
             waiting_at: self.waiting_at.clone(),
+            needs_move: self.cause == Cause::Position,
             ..PipeHealth::new(phase, &summary)
         }
     }

@@ -1,24 +1,26 @@
 //! Finds the AWS credentials of a target, and signs requests with them.
 
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
-use anabranch_aws::{AwsKeys, IdentityError, IdentitySource, Renewing};
+use anabranch_aws::{AwsEndpoints, AwsKeys, IdentityError, IdentitySource, Renewing, Role};
 use anabranch_client::{Credentials, Endpoint};
 use anabranch_pipes_records::DeliveryError;
 use anabranch_wire::sigv4::{AmzDate, Scope, Signer};
+use futures_util::future::BoxFuture;
 use reqwest::Method;
 use reqwest::header::{HeaderMap, HeaderValue};
 use ring::digest::{SHA256, digest};
 
-use super::client::client_builder;
+use super::client::{build, client_builder};
+use super::secrets_in_errors::without_signed_request;
 use super::tls::{TlsMaterial, Verification};
 use super::{Connector, misconfigured};
 
 const NO_CREDENTIALS: &str =
     "no AWS credentials: set credentials to the name of a Secret, or give the workers an IAM role";
 
-/// Keys from a Secret, or temporary keys of the process. Clones share the temporary keys.
+/// Keys from a Secret, or temporary keys of the process or of a role. Clones share the temporary keys.
 #[derive(Clone, Debug)]
 pub(crate) struct AwsCredentials(Arc<Keys>);
 
@@ -26,9 +28,21 @@ pub(crate) struct AwsCredentials(Arc<Keys>);
 enum Keys {
     Fixed(AwsKeys),
     Temporary {
-        source: Arc<IdentitySource>,
-        region: String,
+        issuer: Box<Issuer>,
+        /// The regions of STS, in the order in which they are tried.
+        regions: Vec<String>,
         current: Renewing<AwsKeys>,
+    },
+}
+
+/// Where temporary keys come from.
+#[derive(Debug)]
+enum Issuer {
+    Process(Arc<IdentitySource>),
+    Role {
+        role: Role,
+        caller: AwsCredentials,
+        endpoints: AwsEndpoints,
     },
 }
 
@@ -39,11 +53,19 @@ impl Connector<'_> {
         secret: Option<&str>,
         region: &str,
     ) -> Result<AwsCredentials, DeliveryError> {
+        self.secret_or_identity(secret, vec![region.to_owned()])
+    }
+
+    pub(super) fn secret_or_identity(
+        &self,
+        secret: Option<&str>,
+        sts_regions: Vec<String>,
+    ) -> Result<AwsCredentials, DeliveryError> {
         let Some(name) = secret else {
             if *self.connections.identity == IdentitySource::Missing {
                 return Err(misconfigured(NO_CREDENTIALS));
             }
-            return Ok(self.aws_identity(region));
+            return Ok(self.identity_in(sts_regions));
         };
         let entry = |key| self.entry(name, key).map(|value| value.trim().to_owned());
         Ok(AwsCredentials::fixed(Credentials {
@@ -60,13 +82,13 @@ impl Connector<'_> {
         &self,
         endpoint: &Endpoint,
         secret: Option<&str>,
-        region: &str,
+        sts_regions: Vec<String>,
     ) -> Result<AwsCredentials, DeliveryError> {
         if secret.is_none() && endpoint.is_loopback() && !self.has_aws_role() {
             let placeholder = Credentials::discover(|_| None, true).map_err(misconfigured)?;
             return Ok(AwsCredentials::fixed(placeholder));
         }
-        self.aws(secret, region)
+        self.secret_or_identity(secret, sts_regions)
     }
 
     /// Whether the process has a role other than that of its node.
@@ -75,15 +97,39 @@ impl Connector<'_> {
     }
 
     pub(super) fn aws_identity(&self, region: &str) -> AwsCredentials {
-        AwsCredentials(Arc::new(Keys::Temporary {
-            source: Arc::clone(&self.connections.identity),
-            region: region.to_owned(),
-            current: Renewing::default(),
-        }))
+        self.identity_in(vec![region.to_owned()])
+    }
+
+    fn identity_in(&self, sts_regions: Vec<String>) -> AwsCredentials {
+        let issuer = Issuer::Process(Arc::clone(&self.connections.identity));
+        AwsCredentials::temporary(issuer, sts_regions)
+    }
+
+    /// The keys of `role`, which `caller` assumes.
+    pub(super) fn assume(
+        &self,
+        role: Role,
+        caller: AwsCredentials,
+        sts_regions: Vec<String>,
+    ) -> AwsCredentials {
+        let issuer = Issuer::Role {
+            role,
+            caller,
+            endpoints: self.aws_endpoints().clone(),
+        };
+        AwsCredentials::temporary(issuer, sts_regions)
     }
 }
 
 impl AwsCredentials {
+    fn temporary(issuer: Issuer, regions: Vec<String>) -> Self {
+        Self(Arc::new(Keys::Temporary {
+            issuer: Box::new(issuer),
+            regions,
+            current: Renewing::default(),
+        }))
+    }
+
     pub(crate) fn fixed(credentials: Credentials) -> Self {
         Self(Arc::new(Keys::Fixed(AwsKeys {
             access_key_id: credentials.access_key_id,
@@ -96,19 +142,10 @@ impl AwsCredentials {
         let keys = match &*self.0 {
             Keys::Fixed(keys) => keys.clone(),
             Keys::Temporary {
-                source,
-                region,
+                issuer,
+                regions,
                 current,
-            } => {
-                let fetch = async {
-                    let tls = TlsMaterial::default().config(Verification::ChainAndName)?;
-                    source
-                        .fetch(region, || client_builder(tls.clone()))
-                        .await
-                        .map_err(identity_failure)
-                };
-                current.get(fetch).await?
-            }
+            } => current.get(issuer.fetch(regions)).await?,
         };
         let keys = keys.checked().map_err(identity_failure)?;
         Ok(Credentials {
@@ -116,6 +153,70 @@ impl AwsCredentials {
             secret_access_key: keys.secret_access_key,
             session_token: keys.session_token,
         })
+    }
+}
+
+/// Temporary keys and their lifetime.
+type Issued = Result<(AwsKeys, Duration), DeliveryError>;
+
+impl Issuer {
+    /// Boxed, because the request for a role needs the keys of its caller, which can be temporary too.
+    fn fetch<'a>(&'a self, regions: &'a [String]) -> BoxFuture<'a, Issued> {
+        Box::pin(async move {
+            let mut issued = Err(misconfigured(NO_CREDENTIALS));
+            for region in regions {
+                issued = self.fetch_in(region).await;
+                if issued.is_ok() {
+                    break;
+                }
+            }
+            issued
+        })
+    }
+
+    async fn fetch_in(&self, region: &str) -> Issued {
+        let tls = TlsMaterial::default().config(Verification::ChainAndName)?;
+        match self {
+            Self::Process(source) => {
+                let fetching = source.fetch(region, || client_builder(tls.clone()));
+                fetching.await.map_err(identity_failure)
+            }
+            Self::Role {
+                role,
+                caller,
+                endpoints,
+            } => {
+                let url = endpoints.sts(region);
+                let body = role.request_body();
+                let mut headers = HeaderMap::new();
+                let signer = AwsSigner::new(caller.clone(), region, "sts");
+                signer
+                    .sign(&Method::POST, &url, &mut headers, body.as_bytes())
+                    .await?;
+                let request = build(client_builder(tls))?
+                    .post(url)
+                    .headers(headers)
+                    .body(body);
+                Role::assume(request)
+                    .await
+                    .map_err(|error| role_failure(role, &error))
+            }
+        }
+    }
+}
+
+fn role_failure(role: &Role, error: &IdentityError) -> DeliveryError {
+    let text = error.to_string();
+    let problem = format!(
+        "cannot assume {}: {}",
+        role.arn,
+        without_signed_request(&text)
+    );
+    match error {
+        IdentityError::Unavailable(_) => DeliveryError::Target(problem),
+        IdentityError::Missing(_) | IdentityError::Configuration(_) => misconfigured(format!(
+            "{problem}: check source.externalId, and the trust policy of the role"
+        )),
     }
 }
 

@@ -23,7 +23,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anabranch_aws::IdentitySource;
+use anabranch_aws::{AwsEndpoints, IdentitySource};
 use anabranch_crds::Secrets;
 use anabranch_crds::pipe::SecretKey;
 use anabranch_pipes_records::DeliveryError;
@@ -39,10 +39,10 @@ pub use self::s3::s3_failure;
 pub(crate) use self::s3::{PROBE, S3Stores, is_not_implemented};
 pub use self::secret_mask::SecretMask;
 pub(crate) use self::secrets_in_errors::{without_catalog_details, without_signed_request};
-pub use self::source::{SourceClient, source_problem};
+pub use self::source::{SourceClient, is_rejected_position, source_problem};
 pub(crate) use self::tls::connection_failure;
 pub(crate) use self::vended_keys::VendedKeys;
-pub(crate) use anabranch_aws::{aws_endpoint, cause, is_aws_region};
+pub(crate) use anabranch_aws::{cause, is_aws_region};
 
 /// How long a batch may take while its requests make progress. Many shards can share a slow link.
 pub(crate) const BATCH_TIME_MAX: Duration = Duration::from_hours(1);
@@ -51,16 +51,18 @@ pub(crate) const BATCH_TIME_MAX: Duration = Duration::from_hours(1);
 #[derive(Debug)]
 pub struct Connections {
     identity: Arc<IdentitySource>,
+    endpoints: AwsEndpoints,
     /// Whether a manifest may name files of the process.
     reads_files: bool,
 }
 
 impl Connections {
-    /// Reads the environment variables that name the AWS identity of the process.
+    /// Reads the environment variables that name the AWS identity of the process, and its choice of endpoints.
     pub fn from_process() -> Self {
-        let identity = IdentitySource::discover(|name| std::env::var(name).ok());
+        let environment = |name: &str| std::env::var(name).ok();
         Self {
-            identity: Arc::new(identity),
+            identity: Arc::new(IdentitySource::discover(environment)),
+            endpoints: AwsEndpoints::discover(environment),
             reads_files: true,
         }
     }
@@ -91,6 +93,10 @@ impl<'a> Connector<'a> {
             connections,
             is_former_pipe: false,
         }
+    }
+
+    pub(crate) fn aws_endpoints(&self) -> &'a AwsEndpoints {
+        &self.connections.endpoints
     }
 
     pub(crate) fn secret(&self, key: &SecretKey) -> Result<&'a str, DeliveryError> {

@@ -97,6 +97,7 @@ impl Service {
             kinesis: Arc::new(kinesis.expect("a client")),
             http: crate::http_client().expect("a client"),
             connections: crate::Connections::from_process(),
+            creates_targets: false,
             memory_limit: 1 << 30,
             function_url: Box::new(move |_| url.clone()),
         });

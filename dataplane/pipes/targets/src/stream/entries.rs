@@ -63,7 +63,7 @@ pub(super) fn entries(records: &[UserRecord]) -> Vec<Entry<'_>> {
             entries.push(Entry {
                 offset,
                 partition_key: Cow::Borrowed(&record.partition_key),
-                hash_key: None,
+                hash_key: record.hash_key.as_ref().and_then(|text| text.parse().ok()),
                 data: Cow::Borrowed(&record.data),
             });
         }

@@ -165,6 +165,8 @@ impl PipeReport {
             counts: Some(counts),
             dead_letters,
             mirror: self.mirror_into(pipe.local_stream()),
+            target_differences: health.target_differences,
+            needs_move: health.needs_move,
         }
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The sequence numbers of another server do not count records, so a loss is known only as a span of time.
 
-use anabranch_client::rfc3339;
+use anabranch_client::{Endpoint, rfc3339};
 use anabranch_crds::DesiredPipe;
 use anabranch_pipe_api::pipe_state::{MirrorProgress, StoredPipeHealth};
 use anabranch_wire::Timestamp;
@@ -49,15 +49,21 @@ pub(super) fn resumed(
     generation: u64,
     health: StoredPipeHealth,
 ) -> Option<MirrorProgress> {
-    let source = &pipe.source.as_ref()?.arn;
+    let source = pipe.source.as_ref()?;
     let stored = health
         .mirror
-        .filter(|stored| stored.source == *source && stored.generation == generation);
+        .filter(|stored| stored.source == source.arn && stored.generation == generation);
     let mut progress = stored.unwrap_or_else(|| MirrorProgress {
-        source: source.clone(),
+        source: source.arn.clone(),
         generation,
         ..MirrorProgress::default()
     });
+    // The other parts of a URL are not used, and can have a password.
+    let endpoint = source
+        .endpoint
+        .as_ref()
+        .and_then(|url| url.parse::<Endpoint>().ok());
+    progress.endpoint = endpoint.as_ref().map(ToString::to_string);
     if health.stream != pipe.local_stream() {
         progress.copied_until = None;
     }

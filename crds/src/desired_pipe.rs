@@ -41,6 +41,8 @@ pub struct DesiredPipe {
     pub applied_at: Option<i64>,
     /// Whether the pipe is stopped.
     pub is_paused: bool,
+    /// Whether the pipe waits for its first failover.
+    pub has_standby: bool,
     /// `None`: the default of the target.
     pub decode: Option<Decoding>,
     /// The path of the list for [`Decoding::JsonList`]. `None`: the record is the list.
@@ -157,6 +159,7 @@ impl DesiredPipe {
             latest_at: None,
             applied_at: None,
             is_paused: spec.paused,
+            has_standby: spec.standby,
             decode: spec.decode,
             list: spec.list.clone(),
             filter: spec.filter.clone(),

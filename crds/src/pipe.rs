@@ -123,6 +123,11 @@ pub struct PipeSpec {
     #[serde(default)]
     pub paused: bool,
 
+    /// Whether the pipe waits for `anabranch failover`, because a pipe with its name runs at the other site. After the first
+    /// failover of the pipe, the last failover decides which site runs it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub standby: bool,
+
     /// How the data of each record is decoded, before `filter` and `transform`. `Json` decompresses gzip, zlib and zstd, removes a
     /// byte order mark, and splits JSON objects that follow each other. `JsonList` also makes an object of each element of `list`.
     /// `Debezium` applies change events as upserts and deletions. `CloudWatchLogs` makes an object of each log event from a

@@ -1,87 +1,177 @@
-"""The commands of "Fail over to a second site" work as shown, and an application that follows them gets every record."""
+"""The commands of "Fail over to a second site" work as shown under load and over a slow link. No consumer misses a record."""
 
 from __future__ import annotations
 
 import re
+import threading
 import time
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
+from pipes.stand_ins import StandIn, accept, manifests
+from pipes.test_catalog import apply
+from pipes.test_mirror_libraries import Kcl
 
 import pytest
+from botocore.exceptions import BotoCoreError, ClientError
+from harness.slow_link import MBIT, SlowLink
 
 from docs.pages import ANY_CREDENTIALS, Shell, blocks
 from harness import kinesis as k
 from harness.server import Server
 from harness.waiting import eventually
 
+RECORD = re.compile(r"order-\d+")
 
-def process(server: Server) -> set[bytes]:
-    """Reads after the checkpoints of `billing`, and stores new ones."""
-    kinesis, dynamodb = k.client(server), k.client(server, "dynamodb")
-    found = set()
-    for lease in dynamodb.scan(TableName="billing")["Items"]:
-        position = {"StartingSequenceNumber": lease["checkpoint"]["S"]}
-        iterator = k.iterator(kinesis, "orders", lease["leaseKey"]["S"], "AFTER_SEQUENCE_NUMBER", **position)
-        for record in kinesis.get_records(ShardIterator=iterator)["Records"]:
-            found.add(record["Data"])
-            lease["checkpoint"]["S"] = record["SequenceNumber"]
-        dynamodb.put_item(TableName="billing", Item=lease)
-    return found
+
+@contextmanager
+def repeating(step: Callable[[], None]) -> Iterator[None]:
+    """Repeats a step in a thread. Its site may be killed meanwhile."""
+    stop = threading.Event()
+
+    def run() -> None:
+        while not stop.wait(0.1):
+            with suppress(BotoCoreError, ClientError):
+                step()
+
+    thread = threading.Thread(target=run)
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
+
+
+class Clients:
+    """A producer, a KCL application and the worker of a queue, which run at one site at a time."""
+
+    def __init__(self, folder: Path):
+        self.folder = folder
+        #: When each record was acknowledged.
+        self.written: dict[str, float] = {}
+        self.by_queue: Counter[str] = Counter()
+        self.applications: list[Kcl] = []
+        self._sent = 0
+
+    def by_application(self) -> Counter[str]:
+        return Counter(data.decode() for application in self.applications for _, data in application.seen())
+
+    def producing(self, server: Server):
+        kinesis = k.client(server, retries={"total_max_attempts": 1})
+
+        def put() -> None:
+            batch = [f"order-{self._sent + key}" for key in range(10)]
+            self._sent += len(batch)
+            records = [{"PartitionKey": f"key-{key}", "Data": data} for key, data in enumerate(batch)]
+            assert not kinesis.put_records(StreamName="orders", Records=records)["FailedRecordCount"]
+            self.written |= dict.fromkeys(batch, time.time())
+
+        return repeating(put)
+
+    @contextmanager
+    def consuming(self, server: Server) -> Iterator[Kcl]:
+        kinesis = k.client(server, retries={"total_max_attempts": 1})
+        arn = kinesis.list_queues()["QueueSummaries"][0]["QueueARN"]
+
+        def work() -> None:
+            if records := kinesis.receive_queue_records(QueueARN=arn, WaitTimeSeconds=1, Limit=100)["QueueRecords"]:
+                self.by_queue.update(it["Data"].decode() for it in records)
+                entries = [{"ReceiptHandle": it["ReceiptHandle"]} for it in records]
+                kinesis.acknowledge_queue_records(QueueARN=arn, Entries=entries)
+
+        scratch = self.folder / f"kcl-{len(self.applications)}"
+        scratch.mkdir()
+        started = time.monotonic()
+        with Kcl(server, scratch) as application, repeating(work):
+            self.applications.append(application)
+            eventually(application.seen, seconds=180, what="the first record", details=application.log_tail)
+            print(f"start {len(self.applications)} of the KCL: the first record after {time.monotonic() - started:.1f} s")
+            yield application
+
+
+def stored(server: Server) -> Counter[str]:
+    return Counter(it["Data"].decode() for records in k.read_stream(k.client(server), "orders").values() for it in records)
 
 
 @pytest.mark.nightly
 def test_no_record_is_missing_after_a_failover_and_the_way_back(tmp_path: Path) -> None:
-    page = blocks("docs/operate/second-site.md")
-    functions, manifest, prepare, fail_over, copy_the_rest, opposite_mirror, move_application, turn_around = page
-    written: set[bytes] = set()
+    functions, *streams, audit_manifest, apply_audit, status, fail_over, look, fail_back = blocks("docs/operate/second-site.md")
+    clients, audit = Clients(tmp_path), StandIn(accept)
+    by_pipe = lambda: Counter(RECORD.findall(" ".join(it.body.decode() for it in audit.requests)))  # noqa: E731
+    consumers = {"application": clients.by_application, "pipe": by_pipe, "queue": lambda: clients.by_queue}
 
-    def write(server: Server) -> set[bytes]:
-        new = {b"%d" % (len(written) + index) for index in range(10)}
-        k.client(server).put_records(StreamName="orders", Records=[{"PartitionKey": it.decode(), "Data": it} for it in new])
-        written.update(new)
-        return new
+    def wait_for_consumers(records: set[str]) -> None:
+        for name, seen in consumers.items():
+            missing = lambda: sorted(records - seen().keys())  # noqa: B023, E731
+            eventually(lambda: not missing(), seconds=120, what=f"each record at the {name}", details=missing)  # noqa: B023
 
-    with Server(data_dir=tmp_path / "first") as first, Server(data_dir=tmp_path / "second") as second:
-        replace = {"127.0.0.1:4567": f"127.0.0.1:{first.port}", "127.0.0.1:4568": f"127.0.0.1:{second.port}"}
+    def span(records: set[str], end: float) -> float:
+        return end - min((clients.written.get(it, end) for it in records), default=end)
+
+    def run_for(seconds: int) -> None:
+        """Until the producer has written for this long."""
+        end = time.time() + seconds
+        eventually(lambda: max(clients.written.copy().values(), default=0) > end, seconds=seconds + 60, what="the load")
+
+    with ExitStack() as stack:
+        first, second = (stack.enter_context(Server(data_dir=tmp_path / name)) for name in ("first", "second"))
+        to_first, to_second = (stack.enter_context(SlowLink(it.port, 10 * MBIT, 0.2)) for it in (first, second))
+        replace = {
+            "endpoint: http://127.0.0.1:4567": f"endpoint: {to_first.endpoint}",
+            "endpoint: http://127.0.0.1:4568": f"endpoint: {to_second.endpoint}",
+            "127.0.0.1:4567": f"127.0.0.1:{first.port}",
+            "127.0.0.1:4568": f"127.0.0.1:{second.port}",
+            "http://127.0.0.1:8080": audit.url,
+        }
+        env = {**ANY_CREDENTIALS, "AWS_ENDPOINT_URL": first.endpoint}
+        shell = stack.enter_context(Shell(tmp_path, replace=replace, env=env, seconds=180))
+        stack.callback(audit.close)
         k.client(first).create_stream(StreamName="orders", ShardCount=3)
         k.wait_active(k.client(first), "orders")
-        with Shell(tmp_path, replace=replace, env={**ANY_CREDENTIALS, "AWS_ENDPOINT_URL": first.endpoint}) as shell:
+        apply(first, manifests({"audit": {"stream": "orders", "to": {"webhook": {"url": audit.url}}}}))
+        shell.run_block(functions)
+        assert shell.run("first queue create jobs --stream orders").returncode == 0
 
-            def run(command: str) -> str:
-                done = shell.run(command)
-                assert done.returncode == 0, done.stdout
-                return done.stdout
-
-            for block in (functions, manifest, prepare):
+        with clients.producing(first), clients.consuming(first):
+            for block in (*streams, audit_manifest, apply_audit, status):
                 shell.run_block(block)
-            run("first consumers reset billing --stream orders --to trim-horizon --create")
-            copied = write(first)
-            run("second pipe wait from-first")
-            run("second pipe pause from-first")
-            eventually(lambda: "paused (" in run("second pipe list"), what="the pause")
-            write(first)
+            run_for(45)
+            to_first.silence()
+            run_for(2)
             first.kill()
             lost = time.time()
-            run("second pipe resume from-first")
+        late = clients.written.keys() - stored(second).keys()
+        assert late
 
-            assert "has not caught up" in shell.run("second pipe wait from-first --wait 1s").stdout
-            shell.run_block(fail_over)
-            seen = process(second)
-            assert seen == copied
-            write(second)
-            lag = re.compile(r'anabranch_mirror_lag_seconds\{pipe="from-first",stream="orders"\} (\d+)')
-            eventually(lambda: any(int(it) > 10 for it in lag.findall(second.metrics())), what="a growing lag")
-            away = time.time() - lost
-            assert int(lag.findall(second.metrics())[0]) >= away
+        started = time.monotonic()
+        shell.run_block(fail_over)
+        print(f"the failover took {time.monotonic() - started:.1f} s")
+        with clients.consuming(second):
+            with clients.producing(second):
+                run_for(10)
+                repeats = {name: {it for it, count in seen().items() if count > 1} for name, seen in consumers.items()}
+                first.start()
+                to_first.repair()
+                shell.run_block(look)
+                run_for(20)
+            stopped = time.time()
+            wait_for_consumers(set(clients.written))
+        before = {name: seen().copy() for name, seen in consumers.items()}
 
-            first.start()
-            shell.run_block(copy_the_rest)
-            shell.run_block(opposite_mirror)
-            seen |= process(second)
-            write(second)
-            shell.run_block(move_application)
-            write(second)
-            shell.run_block(turn_around)
-            last = write(first)
-            assert seen | process(first) == written
-            run("second pipe wait from-first")
-            assert process(second) >= last
+        shell.run_block(fail_back)
+        with clients.producing(first), clients.consuming(first):
+            run_for(5)
+            wait_for_consumers(set(clients.written))
+
+        assert shell.run("second pipe wait orders-from-first").returncode == 0
+        for site in (first, second):
+            assert stored(site).keys() >= clients.written.keys()
+        # Only the mirror that was killed may repeat copies, and it had none to make.
+        assert set(stored(first).values()) == set(stored(second).values()) == {1}
+        for name, seen in consumers.items():
+            again = (seen() - before[name]).keys() & before[name].keys()
+            there, back = span(repeats[name], lost), span(again, stopped)
+            print(f"the {name} has repeated {there:.0f} s at the failover, and {back:.0f} s on the way back")
+            assert max(there, back) < 45, "the consumer has started again from the beginning"

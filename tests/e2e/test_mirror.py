@@ -1,7 +1,9 @@
-"""A mirror in a cluster copies a stream of another installation."""
+"""A mirror in a cluster copies a stream of another installation, and consumers fail over between the two."""
 
 from __future__ import annotations
 
+import json
+import subprocess
 from collections.abc import Iterator
 
 import pytest
@@ -9,14 +11,18 @@ import pytest
 from e2e.installation import Installation, make_namespace, release
 from e2e.test_pipes import put, records
 from harness.cluster import Cluster
+from harness.consumers import drain, process
+from harness.kinesis import unique_name
+from harness.server import binary
 
 
 @pytest.fixture
 def first_site(cluster: Cluster, installation: Installation) -> Iterator[Installation]:
     """The installation of all stories has loaded the image."""
-    make_namespace(cluster, "first-site")
-    yield release(cluster, "first-site")
-    cluster.kubectl("delete", "namespace", "first-site", "--wait=false")
+    namespace = unique_name("first-site")
+    make_namespace(cluster, namespace)
+    yield release(cluster, namespace)
+    cluster.kubectl("delete", "namespace", namespace, "--wait=false")
 
 
 @pytest.mark.nightly
@@ -48,3 +54,100 @@ def test_a_mirror_reads_its_secret_and_continues_after_its_worker_dies(
     put(first_site, "mirrored", *second)
     installation.until("another worker continues", lambda: set(records(installation, "mirrored")) == {*first, *second}, 120)
     installation.until("the lag is known", lambda: "<1m" in installation.kubectl("get", "pipe", "mirror"), 120)
+
+
+def mirror_of(source: Installation, target: Installation, name: str) -> dict:
+    """The spec of a mirror at `target`, whose Secret this creates."""
+    url, key, secret = source.access()
+    keys = (f"--from-literal=AWS_ACCESS_KEY_ID={key}", f"--from-literal=AWS_SECRET_ACCESS_KEY={secret}")
+    target.kubectl("create", "secret", "generic", name, *keys)
+    arn = source.kinesis().describe_stream_summary(StreamName="orders")["StreamDescriptionSummary"]["StreamARN"]
+    return {"source": {"arn": arn, "endpoint": url, "credentials": name}, "to": {"stream": {"name": "orders"}}}
+
+
+def command(site: Installation, *arguments: str) -> str:
+    url, key, secret = site.access()
+    env = {"AWS_ACCESS_KEY_ID": key, "AWS_SECRET_ACCESS_KEY": secret, "AWS_REGION": "us-east-1"}
+    line = [binary(), *arguments, "--endpoint-url", url]
+    done = subprocess.run(line, env=env, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=240)
+    assert done.returncode == 0, done
+    return done.stdout
+
+
+@pytest.mark.nightly
+def test_consumers_fail_over_between_two_namespaces_and_back_while_the_manifests_are_applied(
+    first_site: Installation, installation: Installation
+) -> None:
+    first, second = first_site, installation
+    for site in (first, second):
+        site.stream("orders", 2)
+        site.stream("audited", 1)
+    audit = {"stream": "orders", "to": {"stream": {"name": "audited"}}}
+    pipes = [
+        (first, "from-second", mirror_of(second, first, "other-site")),
+        (second, "from-first", mirror_of(first, second, "other-site")),
+        (first, "audit", audit),
+        (second, "audit", audit | {"standby": True}),
+    ]
+
+    def sync() -> None:
+        for site, name, spec in pipes:
+            site.pipe(name, spec)
+        for site in (first, second):
+            site.apply("Queue", "jobs", {"stream": "orders", "startingPosition": {"type": "TrimHorizon"}})
+
+    written: set[str] = set()
+    by_application: set[bytes] = set()
+    by_queue: set[bytes] = set()
+
+    def write(site: Installation, name: str) -> None:
+        new = [f"{name}-{number}" for number in range(20)]
+        put(site, "orders", *new)
+        written.update(new)
+
+    def consume(site: Installation) -> None:
+        def has_all() -> bool:
+            by_application.update(process(site.kinesis(), site.client("dynamodb"), "billing"))
+            by_queue.update(drain(site.kinesis(), "jobs"))
+            by_pipe = {*records(first, "audited"), *records(second, "audited")}
+            return by_pipe == written and by_application == by_queue == {it.encode() for it in written}
+
+        site.until("each consumer has each record", has_all, 120)
+
+    def cut_off(site: Installation, is_cut: bool) -> None:
+        selector = {"cut-off": "true" if is_cut else None}
+        site.kubectl("patch", "service", "anabranch", "--type=merge", f"--patch={json.dumps({'spec': {'selector': selector}})}")
+
+    try:
+        sync()
+        command(first, "consumers", "reset", "billing", "--stream", "orders", "--to", "trim-horizon", "--create")
+        write(first, "early")
+        consume(first)
+        known = "application billing, pipe audit, queue jobs"
+        second.until("the positions are known", lambda: known in command(second, "status", "orders"), 180)
+        assert records(second, "audited") == []
+
+        write(first, "late")
+        cut_off(first, True)
+        first.kubectl("delete", "pod", "--selector", "app.kubernetes.io/component=gateway", "--grace-period=0", "--force")
+        assert "has taken 3 consumers" in command(second, "failover")
+        sync()
+        write(second, "outage")
+        second.until("the pipe runs here", lambda: "outage-19" in records(second, "audited"), 120)
+
+        cut_off(first, False)
+        first.kubectl("rollout", "status", "deployment/anabranch-gateway", "--timeout=180s")
+        first.until("the Service responds", lambda: first.kinesis().list_streams(), 120)
+        first.until("the pipe stands by", lambda: "standing by" in command(first, "pipe", "list"), 180)
+        consume(second)
+        assert "has taken 3 consumers" in command(first, "failover", "--wait", "3m")
+        sync()
+        second.until("the pipe stands by again", lambda: "standing by" in command(second, "pipe", "list"))
+        write(first, "back")
+        consume(first)
+        command(second, "pipe", "wait", "from-first")
+        for site in (first, second):
+            assert set(records(site, "orders")) == written
+        assert "back-0" not in records(second, "audited")
+    finally:
+        second.kubectl("delete", "--ignore-not-found", "queue/jobs", "secret/other-site")

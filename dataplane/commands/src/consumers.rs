@@ -88,10 +88,10 @@ struct ResetArgs {
 }
 
 #[derive(Debug, Args)]
-struct WatchArgs {
+pub(crate) struct WatchArgs {
     /// How long to watch whether a worker still renews its leases: longer than a third of its failover time
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = parse_duration)]
-    watch: Duration,
+    pub(crate) watch: Duration,
 }
 
 pub async fn run(args: ConsumersArgs) -> Result<Outcome, Failure> {
@@ -111,7 +111,10 @@ pub async fn run(args: ConsumersArgs) -> Result<Outcome, Failure> {
     Ok(Outcome::Done)
 }
 
-async fn list(kinesis: &Kinesis, stream: Option<&str>) -> Result<Vec<Consumer>, Failure> {
+pub(crate) async fn list(
+    kinesis: &Kinesis,
+    stream: Option<&str>,
+) -> Result<Vec<Consumer>, Failure> {
     let input = match stream {
         Some(stream) => json!({ "StreamName": stream }),
         None => json!({}),

@@ -13,6 +13,7 @@ pub mod channels;
 pub mod completions;
 pub mod consumers;
 mod documents;
+pub mod failover;
 pub mod get;
 pub mod kubectl;
 pub mod manifests;

@@ -193,6 +193,7 @@ mod tests {
             partition_key: Some("river".into()),
             encryption_type: None,
             is_misrouted: None,
+            omitted_copies: None,
             explicit_hash_key: None,
         }
     }

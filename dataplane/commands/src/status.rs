@@ -352,6 +352,7 @@ fn pipes(pipes: &[Pipe], problems: &[Problem]) -> String {
         let notes = mirror_source(pipe)
             .into_iter()
             .chain(target_differences(pipe).map(str::to_owned))
+            .chain(source_positions(pipe))
             .chain(pipe_totals(pipe))
             .chain(waiting_at)
             .chain(error)
@@ -376,6 +377,25 @@ fn mirror_source(pipe: &Pipe) -> Option<String> {
             .map(|at| format!("found at {} that records may be lost", time(at))),
     ];
     Some(parts.into_iter().flatten().collect::<Vec<_>>().join(", "))
+}
+
+/// What a failover would know about the consumers of a mirror's source.
+fn source_positions(pipe: &Pipe) -> Option<String> {
+    let mirror = pipe.mirror.as_ref()?;
+    let Some(positions) = &mirror.positions else {
+        let note = "no positions of consumers yet: the key for the source needs kinesis:ListStreamConsumers";
+        return mirror.can_carry_positions.then(|| note.to_owned());
+    };
+    let consumers = positions.consumers.iter();
+    let names: Vec<_> = consumers
+        .map(|it| format!("{} {}", it.kind, it.name))
+        .collect();
+    let age = group_digits(positions.age_seconds);
+    Some(if names.is_empty() {
+        format!("the source had no consumers {age} s ago")
+    } else {
+        format!("positions from {age} s ago of {}", names.join(", "))
+    })
 }
 
 /// What has become of the records of a pipe.

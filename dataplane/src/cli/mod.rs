@@ -13,8 +13,8 @@ use std::process::ExitCode;
 
 use anabranch_client::command::{Failure, Outcome, block_on};
 use anabranch_commands::{
-    bench, channels, completions, consumers, get, kubectl, manifests, pipe, put, queue, records,
-    reshard, shards, status, streams, support_bundle, tail,
+    bench, channels, completions, consumers, failover, get, kubectl, manifests, pipe, put, queue,
+    records, reshard, shards, status, streams, support_bundle, tail,
 };
 use anabranch_server::maintenance::{backup, check, restore};
 use anabranch_server::{cluster, runtime, standalone};
@@ -99,6 +99,7 @@ enum Command {
     Queue(Box<queue::QueueArgs>),
     Channels(channels::ChannelsArgs),
     Consumers(consumers::ConsumersArgs),
+    Failover(failover::FailoverArgs),
     Shards(shards::ShardsArgs),
     Reshard(reshard::ReshardArgs),
     Bench(bench::BenchArgs),
@@ -205,6 +206,7 @@ fn run(command: Command) -> Result<Outcome, Failure> {
         Command::Shards(args) => block_on(shards::run(args)),
         Command::Channels(args) => block_on(channels::run(args)),
         Command::Consumers(args) => block_on(consumers::run(args)),
+        Command::Failover(args) => block_on(failover::run(args)),
         Command::Queue(args) => block_on(queue::run(*args)),
         Command::Pipe(args) => runtime::build(None)?.block_on(pipe::run(*args)),
         Command::Reshard(args) => block_on(reshard::run(args)),

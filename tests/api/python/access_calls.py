@@ -29,16 +29,19 @@ FOR_EVERY_CALLER |= {"anabranch:ApplyManifests", "anabranch:DeleteManifests", "a
 #: The operations that need another action than their own.
 ACTIONS = {
     "anabranch:CheckRecord": "kinesis:GetRecords",
+    "anabranch:DescribePositions": "kinesis:ListStreamConsumers",
     "anabranch:DescribeReplay": "anabranch:UpdatePipe",
     "anabranch:DescribeShardStatus": "kinesis:DescribeStreamSummary",
     "anabranch:DescribeStreamHistory": "kinesis:DescribeStreamSummary",
     "anabranch:DescribeStreamStatus": "kinesis:DescribeStreamSummary",
     "anabranch:DiscardDeadLetters": "anabranch:UpdatePipe",
+    "anabranch:FailOver": "anabranch:UpdatePipe",
     "anabranch:ListConsumers": "kinesis:ListStreamConsumers",
     "anabranch:ListDeadLetters": "kinesis:GetRecords",
     "anabranch:ReplayDeadLetters": "anabranch:UpdatePipe",
     "anabranch:ResetConsumer": "dynamodb:BatchWriteItem",
     "anabranch:SearchRecords": "kinesis:GetRecords",
+    "anabranch:StorePositions": "anabranch:WritePipeState",
 }
 #: Values that pass the constraints of members, and that change little or fail after the permission was checked.
 VALUES = {
@@ -68,10 +71,17 @@ OPTIONS = {
     "anabranch:DeleteManifests": {"Objects": []},
     "anabranch:GetManifests": {"Kind": "DataStream"},
     "anabranch:ApplyPipes": {"Pipes": [], "Secrets": {}},
+    "anabranch:DescribePositions": {"TargetOriginId": 0},
     "anabranch:DescribeShardStatus": {"ShardId": SHARD},
     "anabranch:ListPipeState": {"Prefixes": VALUES["Prefixes"]},
     "anabranch:ResetConsumer": {"Position": "TrimHorizon"},
     "anabranch:SearchRecords": {"From": "TrimHorizon"},
+    "anabranch:StorePositions": {
+        "MirrorName": "other",
+        "TargetName": "other",
+        "AskedAt": 0,
+        "Report": {"OriginId": 0, "Time": 0, "Consumers": []},
+    },
     "anabranch:WritePipeState": {"Entries": {"skip/other": None}},
 }
 

@@ -48,6 +48,7 @@ impl Manifest<'_> {
             source: None,
             from: "Latest".to_owned(),
             paused: false,
+            standby: false,
             decode: has_header.then_some(Decoding::GlueSchemaRegistry),
             list: None,
             filter: Vec::new(),

@@ -54,6 +54,12 @@ impl Operation {
     pub const LIST_CONSUMERS: Self = Self::own("ListConsumers");
     /// Moves a stopped consumer to another position.
     pub const RESET_CONSUMER: Self = Self::own("ResetConsumer");
+    /// Returns the positions of a stream's consumers, for a mirror.
+    pub const DESCRIBE_POSITIONS: Self = Self::own("DescribePositions");
+    /// Stores the positions that a mirror has got from its source.
+    pub const STORE_POSITIONS: Self = Self::own("StorePositions");
+    /// Takes the consumers of a mirror's source.
+    pub const FAIL_OVER: Self = Self::own("FailOver");
 
     /// Returns leases and positions of pipes.
     pub const LIST_PIPE_STATE: Self = Self::own(pipe_state::LIST_PIPE_STATE);

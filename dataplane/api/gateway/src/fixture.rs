@@ -53,6 +53,7 @@ pub(crate) fn services(pods: PodAddresses) -> Services {
         states,
         shards,
         lags: anabranch_consumers::LagCache::default(),
+        positions: anabranch_consumers::PositionCache::default(),
         invocation_ids: crate::InvocationIds::default(),
         responses: crate::ResponseBudget::new(1 << 20),
         failed_puts: crate::FailedPuts::default(),

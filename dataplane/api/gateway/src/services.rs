@@ -6,7 +6,7 @@ use std::time::Duration;
 use anabranch_catalog::pipes::PipeCatalog;
 use anabranch_catalog::{Catalog, StatusSource};
 use anabranch_channels::Channels;
-use anabranch_consumers::{ConsumerLag, LagCache, measure};
+use anabranch_consumers::{ConsumerLag, LagCache, PositionCache, measure};
 use anabranch_domain::Timestamp;
 use anabranch_domain::catalog::Snapshot;
 use anabranch_domain::health::GatewayReport;
@@ -59,6 +59,8 @@ pub struct Services {
     pub queues: Arc<Queues>,
     /// The lag of all consumers, for the console.
     pub lags: LagCache,
+    /// The positions of all consumers, for the mirrors of other sites.
+    pub positions: PositionCache,
     /// Whether clients can use the DynamoDB API.
     pub offers_tables: bool,
     /// Rate limits of control-plane calls.

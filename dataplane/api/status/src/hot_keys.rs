@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 
 use anabranch_domain::catalog::{Shard, Stream};
+use anabranch_domain::copy_mark;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::{HashKey, ShardId};
 use anabranch_shard_api::{Freshness, ReadFrom, ReadLimits, ReadMode, Reader, ReplicaSelector};
@@ -158,8 +159,7 @@ async fn recent_keys(
         let Some(partition_key) = record.partition_key else {
             continue;
         };
-        let hash_key = record
-            .explicit_hash_key
+        let hash_key = copy_mark::explicit_hash_key(record.explicit_hash_key, Some(partition_key))
             .unwrap_or_else(|| HashKey::of_partition_key(partition_key));
         keys.entry(hash_key)
             .or_insert_with(|| partition_key.to_owned());

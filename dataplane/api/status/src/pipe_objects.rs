@@ -25,6 +25,7 @@ pub fn with_pipe_objects(reported: Vec<Pipe>, objects: &[PipeObject]) -> Vec<Pip
             error: None,
             error_since: None,
             is_paused: false,
+            is_standby: false,
             has_lost_worker: false,
             lag: None,
             rate: None,

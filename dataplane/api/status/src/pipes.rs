@@ -8,6 +8,7 @@ use std::time::Duration;
 use anabranch_consumers::{ConsumerLag, Kind, MirrorLag, WaitingLetters};
 use anabranch_domain::Timestamp;
 use anabranch_pipe_api::dead_letters::Handled;
+use anabranch_pipe_api::failover::{CarriedPositions, PositionKind, Role, SOURCE_CONSUMERS};
 use anabranch_pipe_api::pipe_state::{
     HEALTH, LEASES, PAUSED, PipeCounts, PipeEntries, PipeLease, PipePhase, StateSentence,
     StoredDeadLetters, StoredPipeHealth, TOTALS, WORKERS, single_line,
@@ -16,7 +17,9 @@ use anabranch_wire::versioned_json::{Unreadable, decode};
 
 use self::earlier_releases::{phase_of, records_per_second};
 use crate::overview::shape;
-use crate::shapes::{Consumer, ConsumerKind, DeadLetterSummary, Level, Mirror, Pipe};
+use crate::shapes::{
+    Consumer, ConsumerKind, DeadLetterSummary, Level, Mirror, Pipe, SourceConsumer, SourcePositions,
+};
 
 /// A worker without a heartbeat for this time has crashed. Workers write one every 3 s, by their own clocks.
 const LOST_AFTER: Duration = Duration::from_secs(20);
@@ -26,6 +29,8 @@ const LATE_AFTER: Duration = Duration::from_secs(5);
 const LOSS_SHOWN_FOR: Duration = Duration::from_mins(15);
 /// The state of a pipe whose lease no running worker has.
 const NO_WORKER: &str = "no worker runs this pipe, so its records wait";
+/// The state of a pipe that the other site runs.
+const STANDBY: &str = "standing by";
 
 /// The state of a pipe as users see it, and how bad it is.
 struct Verdict {
@@ -64,8 +69,8 @@ fn dead_letters(
     }
 }
 
-/// The pipes in `entries`, which has those with the prefixes `handled/`, `health/`, `lease/`, `paused/`, `totals/` and `worker/`.
-/// `retention` gives the retention period of a stream.
+/// The pipes in `entries`, which has those with the prefixes `handled/`, `health/`, `lease/`, `paused/`, `pipe-role/`,
+/// `source-consumers/`, `totals/` and `worker/`. `retention` gives the retention period of a stream.
 pub fn pipes(
     entries: &PipeEntries,
     lags: &[ConsumerLag],
@@ -84,8 +89,9 @@ pub fn pipes(
         Some((name, key, value))
     });
     let pipes = stored.map(|(name, key, value)| {
-        let health: StoredPipeHealth =
+        let mut health: StoredPipeHealth =
             decode(key, value).unwrap_or_else(|error| unreadable(&error));
+        let is_standby = note_standby(name, &mut health, entries);
         let key = format!("{LEASES}{name}");
         let lease = entries
             .get(&key)
@@ -141,7 +147,7 @@ pub fn pipes(
         let rate = health.rate.clone().filter(|_| silence.is_some());
         Pipe {
             mirror: MirrorLag::of(name, &health, entries, now)
-                .map(|lag| mirror_shape(lag, &health, now)),
+                .map(|lag| mirror_shape(lag, &health, entries, now)),
             phase,
             error: silence.and_then(|_| error_of(&health)),
             error_since: silence.and(health.since),
@@ -150,6 +156,7 @@ pub fn pipes(
             target: health.target,
             level,
             is_paused,
+            is_standby,
             has_lost_worker: lease.is_ok() && silence.is_none(),
             state: single_line(&state),
             lag: lag.and_then(ConsumerLag::total).map(shape),
@@ -189,9 +196,50 @@ fn uncounted_rejections(pipe: &str, reported: Option<PipeCounts>, entries: &Pipe
     reported.map_or(0, |counts| stored.saturating_sub(rejected(counts)))
 }
 
-fn mirror_shape(lag: MirrorLag, health: &StoredPipeHealth, now: Timestamp) -> Mirror {
+/// Returns whether the pipe waits for a failover. Its worker reports that as a pause, so this corrects the state in `health`.
+fn note_standby(pipe: &str, health: &mut StoredPipeHealth, entries: &PipeEntries) -> bool {
+    let key = Role::key(PositionKind::Pipe, &health.stream, pipe);
+    let is_standby = Role::is_standby(Role::stored(entries, &key), health.has_standby);
+    if is_standby && health.phase == Some(PipePhase::Paused) {
+        STANDBY.clone_into(&mut health.state);
+    }
+    is_standby
+}
+
+fn source_positions(
+    mirror: &str,
+    entries: &PipeEntries,
+    now: Timestamp,
+) -> Option<SourcePositions> {
+    let key = format!("{SOURCE_CONSUMERS}{mirror}");
+    let carried: CarriedPositions = decode(&key, entries.get(&key)?).ok()?;
+    let consumers = carried
+        .report
+        .consumers
+        .iter()
+        .map(|consumer| SourceConsumer {
+            kind: consumer.kind,
+            name: consumer.name.clone(),
+            start: carried.start_of(consumer),
+        });
+    // After the clock was set back, the positions do not count as new.
+    let age = now.as_millis().cast_signed().abs_diff(carried.asked_at);
+    Some(SourcePositions {
+        age_seconds: age.div_ceil(1_000),
+        consumers: consumers.collect(),
+    })
+}
+
+fn mirror_shape(
+    lag: MirrorLag,
+    health: &StoredPipeHealth,
+    entries: &PipeEntries,
+    now: Timestamp,
+) -> Mirror {
     let recent = now.minus(LOSS_SHOWN_FOR).as_millis().cast_signed();
     Mirror {
+        can_carry_positions: lag.progress.source_origin_id.is_some(),
+        positions: source_positions(&lag.pipe, entries, now),
         has_recent_loss: lag.progress.lost_at.is_some_and(|at| at > recent),
         source: lag.progress.source,
         endpoint: lag.progress.endpoint,

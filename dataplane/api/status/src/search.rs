@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anabranch_domain::catalog::{Shard, Stream};
+use anabranch_domain::copy_mark;
 use anabranch_domain::sequence_number::ClientSequenceNumber;
 use anabranch_domain::{HashKey, SequenceNumber, ShardId, Timestamp};
 use anabranch_shard_api::{
@@ -473,12 +474,13 @@ fn shape(
         .partition_key
         .as_deref()
         .map(|key| String::from_utf8_lossy(key).into_owned());
+    let explicit_hash_key = copy_mark::explicit_hash_key(record.explicit_hash_key, own.as_deref());
     FoundRecord {
         shard_id: shard.id.to_string(),
         sequence_number: number.to_string(),
         sub_sequence_number: part.sub_sequence_number,
         partition_key: part.partition_key.map(str::to_owned).or(own),
-        explicit_hash_key: record.explicit_hash_key.map(|key| key.to_string()),
+        explicit_hash_key: explicit_hash_key.map(|key| key.to_string()),
         arrived_at: record.arrival.as_millis(),
         size: decoded.size,
         data: base64_simd::STANDARD.encode_to_string(&decoded.shown),

@@ -2,6 +2,7 @@
 //!
 //! Times are in milliseconds since 1970, and rates are per second.
 
+use anabranch_pipe_api::failover::PositionKind;
 use anabranch_pipe_api::pipe_state::{PipeCounts, PipePhase, RecordId, TargetDifference};
 use serde::{Deserialize, Serialize};
 
@@ -321,6 +322,9 @@ pub struct Pipe {
     #[serde(default)]
     pub error_since: Option<i64>,
     pub is_paused: bool,
+    /// Whether the pipe waits for a failover, because the other site runs it.
+    #[serde(default)]
+    pub is_standby: bool,
     /// Whether the pipe has run, and no running worker has its lease now.
     #[serde(default)]
     pub has_lost_worker: bool,
@@ -382,7 +386,8 @@ impl Pipe {
 
     pub(crate) fn has_unknown_lag(&self) -> bool {
         let mirror = self.mirror.as_ref();
-        mirror.map_or(self.lag.is_none(), |mirror| mirror.lag_seconds.is_none())
+        let is_unknown = mirror.map_or(self.lag.is_none(), |mirror| mirror.lag_seconds.is_none());
+        is_unknown && !self.is_standby
     }
 }
 
@@ -415,6 +420,29 @@ pub struct Mirror {
     /// Whether the source rejects the position of the mirror, so that only a move lets it continue.
     #[serde(default)]
     pub needs_move: bool,
+    /// Whether the source is an Anabranch that can tell the positions of its consumers.
+    #[serde(default)]
+    pub can_carry_positions: bool,
+    /// `None` until the source has told them.
+    #[serde(default)]
+    pub positions: Option<SourcePositions>,
+}
+
+/// Where the consumers of a mirror's source were when the source last responded.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct SourcePositions {
+    pub age_seconds: u64,
+    pub consumers: Vec<SourceConsumer>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct SourceConsumer {
+    pub kind: PositionKind,
+    pub name: String,
+    /// The time in the target from which the consumer would continue. 0 stands for the oldest record.
+    pub start: i64,
 }
 
 /// The dead letters of a pipe. They are either in a stream or in a bucket.

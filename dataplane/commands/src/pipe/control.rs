@@ -145,7 +145,7 @@ async fn send(
     print_line(&match update.is_paused.filter(|_| is_unchanged) {
         Some(true) => format!("{pipe} is paused already"),
         Some(false) => format!(
-            "nothing changed: no command has paused {pipe}. If its manifest has `paused`, change that"
+            "nothing changed: no command has paused {pipe}. If its manifest has `paused`, change that. If it stands by, `anabranch failover` starts it"
         ),
         None => format!("{pipe} {effect} within seconds"),
     })?;

@@ -52,7 +52,7 @@ const FREE_FORM: [&str; 10] = [
 ];
 
 /// The states that quote no error.
-const PLAIN_STATES: [&str; 3] = ["paused", "running", "starting"];
+const PLAIN_STATES: [&str; 4] = ["paused", "running", "standing by", "starting"];
 
 /// The reasons of events and conditions whose messages Kubernetes writes without the output or the environment of a container.
 const PLAIN_REASONS: [&str; 8] = [

@@ -24,6 +24,7 @@
 //! |---|---|
 //! | Is this name, ARN or key valid? | [`names`] |
 //! | Which shard does a hash key belong to? | [`hash_key`] |
+//! | Is a record a copy from another site? | [`copy_mark`] |
 //! | Which streams exist, and which changes are allowed? | [`catalog`] |
 //! | Which shards are parents, children or neighbours? | [`lineage`] |
 //! | What is the next step of a split or merge? | [`reshard`] |
@@ -44,6 +45,7 @@
 mod backoff;
 pub mod backup;
 pub mod catalog;
+pub mod copy_mark;
 mod error_text;
 pub mod feature_level;
 pub mod hash_key;

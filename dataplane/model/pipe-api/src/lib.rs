@@ -4,6 +4,7 @@
 
 pub mod check_record;
 pub mod dead_letters;
+pub mod failover;
 pub mod failure_record;
 pub mod pipe_limits;
 pub mod pipe_state;

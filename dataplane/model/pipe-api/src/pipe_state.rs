@@ -186,6 +186,9 @@ pub struct StoredPipeHealth {
     /// `None` if the pipe keeps no dead letters with their records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dead_letters: Option<StoredDeadLetters>,
+    /// The field `standby` of the manifest.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_standby: bool,
     /// Only for a mirror. Its `stream` is its target.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mirror: Option<MirrorProgress>,
@@ -225,6 +228,9 @@ pub struct MirrorProgress {
     pub generation: u64,
     /// The creation time of the source. `None` until the source has responded.
     pub source_created: Option<i64>,
+    /// The origin ID of the source. `None` unless it is an Anabranch of release 0.5 or later.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_origin_id: Option<i64>,
     /// When the mirror first reached the source, by the worker's clock. No copy in the target is older.
     pub started_at: Option<i64>,
     /// The mirror has left out no record that arrived at the source from this time on. 0 stands for the whole stream. The time rises

@@ -96,6 +96,7 @@ fn get_records(codec: Codec, stored: &[Blob]) -> Vec<u8> {
             partition_key: Some("key-00000001"),
             is_encrypted: false,
             is_misrouted: false,
+            omitted_copies: None,
             explicit_hash_key: None,
         });
     }

@@ -44,6 +44,7 @@ fn record() -> Record {
         partition_key: Some(Text::from("clé \"1\"\n")),
         encryption_type: None,
         is_misrouted: None,
+        omitted_copies: None,
         explicit_hash_key: None,
     }
 }

@@ -46,7 +46,31 @@ const STRICTER: &[(&str, &str)] = &[
     ("Record.AnabranchMisrouted made up", "only pipes receive it"),
     (
         "Record.AnabranchExplicitHashKey made up",
-        "a mirror needs it, and the SDKs ignore it",
+        "only mirrors receive it",
+    ),
+    (
+        "Record.AnabranchOmittedCopies made up",
+        "only mirrors receive it",
+    ),
+    (
+        "DescribeStreamSummaryInput.AnabranchWantsOriginId made up",
+        "only mirrors send it",
+    ),
+    (
+        "StreamDescriptionSummary.AnabranchOriginId made up",
+        "only mirrors receive it",
+    ),
+    (
+        "GetRecordsInput.AnabranchMirrorTarget made up",
+        "only mirrors send it",
+    ),
+    (
+        "SubscribeToShardInput.AnabranchMirrorTarget made up",
+        "only mirrors send it",
+    ),
+    (
+        "PutRecordsInput.AnabranchCopiedFrom made up",
+        "only mirrors send it",
     ),
     (
         "StreamDescription.RetentionPeriodHours min",

@@ -4,8 +4,10 @@
 pub(crate) mod creation;
 mod description;
 pub(crate) mod hash_keys;
+pub(crate) mod origins;
 pub(crate) mod own_stream;
 mod pace;
+pub(crate) mod positions;
 pub(crate) mod quota;
 pub(crate) mod resent;
 pub(crate) mod settings;
@@ -183,6 +185,7 @@ impl SourceWatch {
         let facts = SourceFacts {
             now: self.run.services.server_now(),
             created: source.stream_creation_timestamp.as_millis(),
+            origin_id: source.origin_id,
             retention_hours: source.retention_period_hours.into(),
             start: self.start,
             copied_until,

@@ -13,11 +13,12 @@ use anabranch_crds::pipe::PipeSource;
 use anabranch_domain::SequenceNumber;
 use anabranch_pipe_api::check_record::{CheckRecordInput, CheckRecordOutput};
 use anabranch_pipe_api::dead_letters::{LetterPage, PageQuery};
+use anabranch_pipe_api::failover::{DescribePositionsInput, PositionReport, StorePositionsInput};
 use anabranch_pipes_records::{DeliveryError, Source, Target, Transform};
 use anabranch_pipes_targets::{Environment, ShardStates, SourceClient};
 use anabranch_wire::shapes::{
-    DescribeStreamSummaryOutput, GetRecordsInput, GetRecordsOutput, GetShardIteratorOutput, Shard,
-    StreamDescriptionSummary, SubscribeToShardInput,
+    DescribeStreamSummaryInput, DescribeStreamSummaryOutput, GetRecordsInput, GetRecordsOutput,
+    GetShardIteratorOutput, Shard, StreamDescriptionSummary, SubscribeToShardInput,
 };
 use anabranch_wire::{Action, ErrorKind, Timestamp};
 use async_trait::async_trait;
@@ -27,6 +28,7 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 
 use crate::failed::dead_letters::{self, DeadLetters};
+use crate::mirror::origins::Origins;
 use crate::mirror::witnesses::Witness;
 use crate::mirror::{own_stream, source_reader};
 use crate::pipe::configured::ConfiguredPipe;
@@ -125,6 +127,16 @@ pub(crate) trait Services: Debug + Send + Sync {
         Ok(())
     }
 
+    /// Asks the source of a mirror for the positions of its consumers. `None` if it cannot tell them.
+    async fn source_positions(&self) -> Result<Option<PositionReport>, CallError> {
+        Ok(None)
+    }
+
+    /// Stores those positions on the pipe's own server.
+    async fn store_positions(&self, _input: &StorePositionsInput) -> Result<(), CallError> {
+        Ok(())
+    }
+
     /// Fails if a bucket of the pipe is missing, or its store does not know the keys.
     async fn check_buckets(&self, _configured: &ConfiguredPipe) -> Result<(), DeliveryError> {
         Ok(())
@@ -154,6 +166,7 @@ pub(crate) struct RealServices {
 struct Remote {
     source: PipeSource,
     client: SourceClient,
+    origins: Arc<Origins>,
 }
 
 impl RealServices {
@@ -179,6 +192,13 @@ impl RealServices {
     }
 }
 
+fn with_origin_id(stream: &str) -> DescribeStreamSummaryInput {
+    DescribeStreamSummaryInput {
+        wants_origin_id: Some(true),
+        ..StreamAddress::of(stream).summary_input()
+    }
+}
+
 #[async_trait]
 impl Services for RealServices {
     fn now(&self) -> i64 {
@@ -195,7 +215,15 @@ impl Services for RealServices {
     }
 
     async fn target_summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError> {
-        stream_summary(&self.environment.kinesis, stream).await
+        let own = &self.environment.kinesis;
+        let output: DescribeStreamSummaryOutput = own
+            .call(Action::DescribeStreamSummary, &with_origin_id(stream))
+            .await?;
+        let summary = output.stream_description_summary;
+        if let Some(remote) = &self.remote {
+            remote.origins.saw_target(&summary);
+        }
+        Ok(summary)
     }
 
     fn creates_targets(&self) -> bool {
@@ -241,21 +269,24 @@ impl Services for RealServices {
             remote: Some(Remote {
                 source: source.clone(),
                 client,
+                origins: Arc::default(),
             }),
         }))
     }
 
     async fn summary(&self, stream: &str) -> Result<StreamDescriptionSummary, CallError> {
-        if self.remote.is_none() {
+        let Some(remote) = &self.remote else {
             return stream_summary(&self.kinesis, stream).await;
-        }
+        };
         // Each call of a mirror needs its own turn in the quota, so there is no retry here.
-        let input = StreamAddress::of(stream).summary_input();
+        let input = with_origin_id(stream);
         let output: DescribeStreamSummaryOutput = self
             .control()
             .call_once(Action::DescribeStreamSummary, &input)
             .await?;
-        Ok(output.stream_description_summary)
+        let summary = output.stream_description_summary;
+        remote.origins.saw_source(&summary);
+        Ok(summary)
     }
 
     async fn shards(&self, stream: &str) -> Result<Vec<Shard>, CallError> {
@@ -285,6 +316,7 @@ impl Services for RealServices {
                 source: Arc::clone(&self.kinesis),
                 source_clock: Arc::clone(self.control()),
                 own: Arc::clone(&self.environment.kinesis),
+                origins: Arc::clone(&remote.origins),
             };
             return source_reader::read(servers, &remote.source, shard, from);
         }
@@ -378,6 +410,27 @@ impl Services for RealServices {
 
     async fn check_elsewhere(&self, summary: &StreamDescriptionSummary) -> Result<(), String> {
         own_stream::check_elsewhere(&self.kinesis, summary, &self.environment.kinesis).await
+    }
+
+    async fn source_positions(&self) -> Result<Option<PositionReport>, CallError> {
+        let Some(remote) = &self.remote else {
+            return Ok(None);
+        };
+        let Some(target_origin_id) = remote.origins.mirror_target() else {
+            return Ok(None);
+        };
+        let input = DescribePositionsInput {
+            stream_name: remote.source.stream_name().to_owned(),
+            target_origin_id,
+        };
+        let asking = (self.control()).call_once(Operation::DESCRIBE_POSITIONS, &input);
+        asking.await.map(Some)
+    }
+
+    async fn store_positions(&self, input: &StorePositionsInput) -> Result<(), CallError> {
+        let own = &self.environment.kinesis;
+        own.call_without_output(Operation::STORE_POSITIONS, input)
+            .await
     }
 
     async fn check_buckets(&self, configured: &ConfiguredPipe) -> Result<(), DeliveryError> {

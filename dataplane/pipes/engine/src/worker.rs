@@ -307,7 +307,9 @@ impl Worker {
             .heartbeat(&self.group, &self.id, now, reports)
             .await?;
 
-        let state = Arc::new(self.state.shared().await?);
+        let mut state = self.state.shared().await?;
+        state.pause_standby(pipes.values().map(|configured| &configured.pipe));
+        let state = Arc::new(state);
         let before = std::mem::replace(&mut self.seen, Arc::clone(&state));
         if before.paused != state.paused {
             self.paused.send_replace(state.paused.clone());

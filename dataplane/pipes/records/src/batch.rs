@@ -12,6 +12,8 @@ pub struct Source {
     pub pipe: String,
     pub stream_arn: String,
     pub region: String,
+    /// Only for a mirror of another Anabranch: the origin ID of its source, with which the copies are marked.
+    pub origin_id: Option<i64>,
 }
 
 impl Source {
@@ -21,6 +23,7 @@ impl Source {
             pipe: pipe.name.clone(),
             stream_arn: stream.stream_arn.clone(),
             region: region.unwrap_or_default().to_owned(),
+            origin_id: stream.origin_id,
         }
     }
 }

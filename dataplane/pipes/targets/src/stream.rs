@@ -153,6 +153,7 @@ impl StreamTarget {
             stream_name: Some(self.stream.clone()),
             records: requests.collect(),
             wants_leadership: self.states.is_some().then_some(true),
+            copied_from: batch.source.origin_id,
             ..PutRecordsInput::default()
         };
 

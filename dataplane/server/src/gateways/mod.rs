@@ -11,7 +11,7 @@ use std::time::Duration;
 use anabranch_catalog::pipes::PipeCatalog;
 use anabranch_catalog::{Catalog, HandoverCatalog, StatusSource};
 use anabranch_channels::Channels;
-use anabranch_consumers::LagCache;
+use anabranch_consumers::{LagCache, PositionCache};
 use anabranch_gateway::{
     CallRates, FailedPuts, InvocationIds, LongCalls, Metrics, ResponseBudget, RoutineChanges,
     Services, Subscriptions, TokenKeys, reseal_pipe_state, store_positions,
@@ -112,6 +112,7 @@ pub fn assemble(parts: ServiceParts, metrics: &Registry) -> anyhow::Result<Arc<S
         offers_tables: parts.offers_tables,
         calls: parts.calls,
         lags: LagCache::default(),
+        positions: PositionCache::default(),
         failed_puts: FailedPuts::default(),
         invocation_ids: InvocationIds::default(),
         long_calls: LongCalls::default(),

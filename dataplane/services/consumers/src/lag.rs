@@ -116,7 +116,7 @@ pub(crate) async fn measure_given(
     Ok(measure_with(snapshot, shards, health, &leases, clock.now()).await)
 }
 
-async fn measure_with(
+pub(crate) async fn measure_with(
     snapshot: &Snapshot,
     shards: &dyn ShardClient,
     health: &ClusterHealth,
@@ -158,8 +158,8 @@ async fn measure_with(
     measured
 }
 
-/// The stream that an application reads: the only one that fits, or the one that contains the last processed record of
-/// a shard. `None` if that does not decide.
+/// The stream that an application reads: the only one that fits, or the one that contains the last processed records of
+/// the shards. `None` if that does not decide.
 pub async fn select_stream<'a>(
     application: &Application<'a>,
     shards: &dyn ShardClient,
@@ -167,13 +167,14 @@ pub async fn select_stream<'a>(
     if let [stream] = application.streams[..] {
         return Some(stream);
     }
+    let mut candidates = application.streams.clone();
     for (id, lease) in &application.leases {
         let Checkpoint::Record(checkpoint) = Checkpoint::of(lease) else {
             continue;
         };
         let checkpoint = checkpoint.number()?;
         let mut containing = Vec::new();
-        for &stream in &application.streams {
+        for &stream in &candidates {
             let Some(shard) = stream.shards.get(id) else {
                 continue;
             };
@@ -186,8 +187,10 @@ pub async fn select_stream<'a>(
                 containing.push(stream);
             }
         }
-        if let [stream] = containing[..] {
-            return Some(stream);
+        match containing[..] {
+            [] => {}
+            [stream] => return Some(stream),
+            _ => candidates = containing,
         }
     }
     None

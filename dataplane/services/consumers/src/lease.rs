@@ -11,12 +11,16 @@ use anabranch_wire::lease::Lease;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 /// The request to the tables that returns all leases, as a JSON array of [`ListedLease`].
 pub const LIST_LEASES: &str = "ListLeases";
 
 /// The request to the tables that stores the positions of enhanced fan-out consumers, a JSON array of [`Lease`].
 pub const STORE_POSITIONS: &str = "StorePositions";
+
+/// The attribute in which a reset notes the stream of a lease. The Kinesis Client Library keeps attributes that it does not know.
+pub const STREAM_ATTRIBUTE: &str = "anabranchStream";
 
 /// A lease with what the tables know about its consumer. It is not stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +31,12 @@ pub struct ListedLease {
     /// if the start is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pipe_start: Option<String>,
+    /// The attribute [`STREAM_ATTRIBUTE`] of the item.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reset_for: Option<String>,
+    /// The last processed member of the record at the checkpoint, if that record is aggregated.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member: Option<u64>,
 }
 
 impl From<Lease> for ListedLease {
@@ -34,7 +44,22 @@ impl From<Lease> for ListedLease {
         Self {
             lease,
             pipe_start: None,
+            reset_for: None,
+            member: None,
         }
+    }
+}
+
+impl ListedLease {
+    /// The lease in an item of the table `application`. `None` if the item is something else.
+    pub fn of_item(application: &str, item: &Value) -> Option<Self> {
+        let member = item["checkpointSubSequenceNumber"]["N"].as_str();
+        Some(Self {
+            lease: Lease::of_item(application, item)?,
+            pipe_start: None,
+            reset_for: item[STREAM_ATTRIBUTE]["S"].as_str().map(str::to_owned),
+            member: member.and_then(|text| text.parse().ok()),
+        })
     }
 }
 

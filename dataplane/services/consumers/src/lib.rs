@@ -12,6 +12,7 @@
 //!
 //! **Invariant:** a measurement only reads. What it reports is the same in every process.
 
+mod aggregates;
 mod application;
 mod cache;
 mod dead_letters;
@@ -21,13 +22,17 @@ mod lease;
 mod metrics;
 mod mirror;
 mod monitor;
+mod positions;
 
 pub use anabranch_wire::lease::Lease;
 pub use application::{Application, Kind, applications};
 pub use cache::LagCache;
 pub use dead_letters::WaitingLetters;
 pub use lag::{ConsumerLag, Lag, ShardLag, known_lags, measure, select_stream};
-pub use lease::{Checkpoint, LIST_LEASES, LeaseKey, ListedLease, STORE_POSITIONS, leases};
+pub use lease::{
+    Checkpoint, LIST_LEASES, LeaseKey, ListedLease, STORE_POSITIONS, STREAM_ATTRIBUTE, leases,
+};
 pub use metrics::ConsumerMetrics;
 pub use mirror::MirrorLag;
 pub use monitor::ConsumerMonitor;
+pub use positions::{PositionCache, SiteConsumers};

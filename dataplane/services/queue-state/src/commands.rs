@@ -2,8 +2,8 @@
 
 use anabranch_queues::IN_FLIGHT_MAX;
 use anabranch_queues::protocol::{
-    Action, Entry, Handle, Outcome, Response, Rewind, Settle, ShardCursor, Take, Taken, Trim,
-    Watermark,
+    Action, Cursor, Entry, Handle, Move, Outcome, Response, Rewind, Settle, ShardCursor, Take,
+    Taken, Trim, Watermark,
 };
 use anabranch_shard_api::StateError;
 
@@ -376,6 +376,46 @@ pub(crate) fn rewind(edit: &mut Edit<'_>, rewind: &Rewind) -> Executed {
                     *place = None;
                 }
             }
+        }
+    }
+    Ok(Response::default())
+}
+
+/// Moves each cursor that has to move, and begins a new epoch of it.
+pub(crate) fn move_cursors(edit: &mut Edit<'_>, command: &Move) -> Executed {
+    for ShardCursor { shard, cursor, .. } in &command.cursors {
+        let first = if cursor.is_closed {
+            u64::MAX
+        } else {
+            cursor.next
+        };
+        for id in edit.pages_from(*shard, 0) {
+            for (ordinal, place) in edit.page(id)?.slots(id) {
+                let is_dead = place.as_ref().is_some_and(|slot| slot.is_dead);
+                let is_forgotten = if ordinal < first {
+                    !is_dead
+                } else {
+                    command.may_go_back
+                };
+                if is_forgotten {
+                    *place = None;
+                }
+            }
+        }
+
+        let own = edit.cursor(*shard);
+        let epoch = own.epoch.wrapping_add(1);
+        let is_behind = own.next < first && !own.is_drained();
+        if cursor.is_closed && is_behind {
+            // The dead letters of the shard are before its known end.
+            own.next = own.end;
+            own.is_closed = true;
+            own.epoch = epoch;
+        } else if !cursor.is_closed && (is_behind || command.may_go_back) {
+            *own = Cursor {
+                epoch,
+                ..cursor.clone()
+            };
         }
     }
     Ok(Response::default())

@@ -182,6 +182,7 @@ impl Machine {
             Command::Abandon(token) => commands::abandon(edit, *token),
             Command::Trim(trim) => commands::trim(edit, trim),
             Command::Rewind(rewind) => commands::rewind(edit, rewind),
+            Command::Move(cursors) => commands::move_cursors(edit, cursors),
             Command::Describe(_) if command.detail() == Some(Detail::Cursors) => {
                 commands::list_cursors(edit)
             }

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use anabranch_domain::Timestamp;
 use anabranch_queues::protocol::{
-    Action, Command, Cursor, Detail, Entry, Extension, Handle, Identity, Mark, OPERATION, Open,
-    Outcome, Request, Response, Retain, Rewind, Settle, ShardCursor, Status, Take, Taken, Trim,
-    Watermark,
+    Action, Command, Cursor, Detail, Entry, Extension, Handle, Identity, Mark, Move, OPERATION,
+    Open, Outcome, Request, Response, Retain, Rewind, Settle, ShardCursor, Status, Take, Taken,
+    Trim, Watermark,
 };
 use anabranch_queues::{IN_FLIGHT_MAX, STATE_BYTES_MAX, STATE_BYTES_RESERVED};
 use anabranch_shard_api::StateRequest;
@@ -437,6 +437,71 @@ fn ordinals_that_a_shard_uses_again_are_delivered_again() {
     assert_eq!(watermark(&mut replica, 2), [2, 3, 4, 5]);
     assert_eq!(replica.settle(lost, Action::Acknowledge, 0), Outcome::Done);
     assert_eq!(replica.describe().normal.in_flight, 6);
+}
+
+fn move_to(replica: &mut Replica, cursor: Cursor, may_go_back: bool) -> Response {
+    let cursors = vec![ShardCursor {
+        cursor,
+        ..ShardCursor::default()
+    }];
+    replica.send(Command::Move(Move {
+        cursors,
+        may_go_back,
+    }));
+    replica.restart();
+    replica.describe()
+}
+
+fn at(ordinal: u64) -> Cursor {
+    Cursor {
+        next: ordinal,
+        end: ordinal,
+        ..Cursor::default()
+    }
+}
+
+/// A queue that has delivered four records. The first is a dead letter, and the third is acknowledged.
+fn with_dead_letter() -> Replica {
+    let mut replica = Replica::opened();
+    for _ in 0..2 {
+        let mut take = replica.take_of(&[1], 1, 0);
+        take.max_receive_count = Some(1);
+        replica.send(Command::Take(take));
+    }
+    let taken = replica.take(4, 10, HOUR);
+    assert_eq!(ordinals(&taken), [1, 2, 3]);
+    replica.settle(taken[1].handle, Action::Acknowledge, 0);
+    replica
+}
+
+#[test]
+fn a_move_forward_passes_records_but_keeps_dead_letters_and_later_acknowledgements() {
+    let mut replica = with_dead_letter();
+    let state = move_to(&mut replica, at(2), false);
+    assert_eq!(state.normal.in_flight, 1);
+    assert_eq!(ordinals(&replica.take(5, 10, HOUR)), [4]);
+
+    let state = move_to(&mut replica, at(7), false);
+    assert_eq!(state.normal.in_flight, 0);
+    assert_eq!(ordinals(&replica.take(9, 10, HOUR)), [7, 8]);
+
+    let closed = Cursor {
+        is_closed: true,
+        ..Cursor::default()
+    };
+    let state = move_to(&mut replica, closed, false);
+    assert!(state.cursors[0].cursor.is_drained());
+    assert_eq!(state.normal.in_flight, 0);
+    assert_eq!(state.dead.visible, 1);
+    assert_eq!(state.expired, 0);
+}
+
+#[test]
+fn a_move_back_delivers_acknowledged_records_again() {
+    let mut replica = with_dead_letter();
+    let state = move_to(&mut replica, at(2), true);
+    assert_eq!(state.dead.visible, 1);
+    assert_eq!(ordinals(&replica.take(4, 10, HOUR)), [2, 3]);
 }
 
 #[test]

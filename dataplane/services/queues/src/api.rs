@@ -55,6 +55,15 @@ pub enum Settlement {
     Visibility(Duration),
 }
 
+/// Where a queue may move.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Direction {
+    /// The queue keeps what it knows about the records after the new position.
+    Forward,
+    /// The queue delivers all records after the new position, also those that were acknowledged.
+    Any,
+}
+
 /// A received record, and what to do with it.
 #[derive(Clone, Copy, Debug)]
 pub struct SettleEntry {

@@ -15,9 +15,10 @@ use crate::protocol::{Command, Detail, Response, ShardCursor, Take, Trim};
 use crate::queues::{CONCURRENT_SHARDS, CachedBacklog, Queues, with_deadline};
 use crate::watermarks::Observed;
 
-/// A measurement that has asked more shards than this is reused for `CACHE_AGE_MAX`.
+/// A measurement that has asked more shards than this is reused for `BACKLOG_AGE_MAX`.
 const UNCACHED_SHARDS_MAX: usize = 16;
-const CACHE_AGE_MAX: Duration = Duration::from_secs(2);
+/// A [`Backlog`] was measured at most this long ago.
+pub const BACKLOG_AGE_MAX: Duration = Duration::from_secs(2);
 
 /// The part of a backlog that only its shard knows.
 struct ShardBacklog {
@@ -142,7 +143,7 @@ impl Queues {
 
     fn cached_backlog(&self, queue: &Queue) -> Option<Backlog> {
         let mut cache = self.backlogs.lock();
-        cache.retain(|_, cached| cached.measured_at.elapsed() < CACHE_AGE_MAX);
+        cache.retain(|_, cached| cached.measured_at.elapsed() < BACKLOG_AGE_MAX);
         cache.get(&queue.uid).map(|cached| cached.backlog)
     }
 

@@ -25,6 +25,7 @@ mod losses;
 mod marks;
 mod metrics;
 mod monitor;
+mod moving;
 mod opening;
 mod path;
 pub mod protocol;
@@ -36,9 +37,10 @@ mod watching;
 mod watermarks;
 
 pub use api::{
-    Backlog, Delivery, IN_FLIGHT_MAX, Limit, Measured, QueueError, Receive, STATE_BYTES_MAX,
-    STATE_BYTES_RESERVED, SettleEntry, Settlement,
+    Backlog, Delivery, Direction, IN_FLIGHT_MAX, Limit, Measured, QueueError, Receive,
+    STATE_BYTES_MAX, STATE_BYTES_RESERVED, SettleEntry, Settlement,
 };
+pub use backlog::BACKLOG_AGE_MAX;
 pub use metrics::QueueMetrics;
 pub use monitor::QueueMonitor;
 pub use path::{Path, PerPath};

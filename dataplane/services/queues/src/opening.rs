@@ -97,21 +97,30 @@ impl Queues {
         self.check_start_has_come(queue)?;
 
         let start = Start::of(stream, queue, self.clock.now());
-        let requests: Vec<_> = stream
-            .shards
-            .values()
-            .filter(|shard| shard.status != ShardStatus::Creating)
-            .map(|shard| self.first_cursor(stream, shard, start.from))
-            .collect();
-        let cursors = stream::iter(requests).buffered(CONCURRENT_SHARDS);
         let open = Open {
             began: start.began.as_millis(),
             created: queue.created.max(stream.created).as_millis(),
-            cursors: cursors.try_collect().await?,
+            cursors: self.cursors_at(stream, start.from).await?,
         };
         let response = self.command(stream, queue, Command::Open(open)).await?;
         info!(stream = %stream.name, queue = %queue.name, "queue opened");
         Ok(Timestamp::from_millis(response.began))
+    }
+
+    /// The cursors of a queue that begins at `from`.
+    pub(crate) async fn cursors_at(
+        &self,
+        stream: &Stream,
+        from: ReadFrom,
+    ) -> Result<Vec<ShardCursor>, QueueError> {
+        let requests: Vec<_> = stream
+            .shards
+            .values()
+            .filter(|shard| shard.status != ShardStatus::Creating)
+            .map(|shard| self.first_cursor(stream, shard, from))
+            .collect();
+        let cursors = stream::iter(requests).buffered(CONCURRENT_SHARDS);
+        cursors.try_collect().await
     }
 
     async fn first_cursor(

@@ -135,7 +135,7 @@ impl Cursor {
 pub struct Request {
     #[prost(message, required, tag = 1)]
     pub queue: Identity,
-    #[prost(oneof = "Command", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10")]
+    #[prost(oneof = "Command", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11")]
     pub command: Option<Command>,
 }
 
@@ -163,6 +163,8 @@ pub enum Command {
     Rewind(Rewind),
     #[prost(message, tag = 10)]
     Retain(Retain),
+    #[prost(message, tag = 11)]
+    Move(Move),
 }
 
 impl Command {
@@ -376,6 +378,17 @@ impl Rewind {
 pub struct Marks {
     #[prost(message, repeated, tag = 1)]
     pub marks: Vec<Mark>,
+}
+
+/// Passes the records before the given cursors, without counting them as expired. Dead letters among them stay.
+#[derive(Clone, PartialEq, Message)]
+pub struct Move {
+    /// As in [`Open`]: a closed cursor passes its whole shard.
+    #[prost(message, repeated, tag = 1)]
+    pub cursors: Vec<ShardCursor>,
+    /// Whether all records after the cursors count as never delivered.
+    #[prost(bool, tag = 2)]
+    pub may_go_back: bool,
 }
 
 /// Names the queues of the catalog. The state of any other queue is removed after a day. [`Request::queue`] is ignored.

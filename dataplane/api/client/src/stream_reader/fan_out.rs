@@ -28,6 +28,8 @@ pub struct ShardSubscriber {
     consumer_arn: String,
     shard: String,
     position: Position,
+    /// See [`SubscribeToShardInput::mirror_target`].
+    mirror_target: Option<i64>,
     /// How long calls are repeated while the server is unavailable.
     patience: Duration,
     open: Option<OpenSubscription>,
@@ -102,12 +104,18 @@ impl ShardSubscriber {
             consumer_arn: consumer_arn.to_owned(),
             shard: shard.to_owned(),
             position: from,
+            mirror_target: None,
             patience: Duration::ZERO,
             open: None,
             conflicts: 0,
             millis_behind: None,
             children: None,
         }
+    }
+
+    /// Sets [`SubscribeToShardInput::mirror_target`] from the next subscription on.
+    pub const fn set_mirror_target(&mut self, origin_id: Option<i64>) {
+        self.mirror_target = origin_id;
     }
 
     /// `MillisBehindLatest` of the last event. `None` before the first event, and after the last one of a closed shard.
@@ -175,6 +183,7 @@ impl ShardSubscriber {
             consumer_arn: self.consumer_arn.clone(),
             shard_id: self.shard.clone(),
             starting_position: self.position.starting_position(),
+            mirror_target: self.mirror_target,
             ..Default::default()
         };
         let call = || self.kinesis.subscribe_with(&input, Sharing::Dedicated);

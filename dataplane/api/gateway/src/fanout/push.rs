@@ -54,6 +54,7 @@ pub(crate) struct Push {
     /// The stream at the start of the subscription.
     pub stream: Arc<KinesisStream>,
     pub consumer: Arc<Consumer>,
+    pub recipient: Recipient,
     pub shard: Arc<Shard>,
     pub from: Resume,
     /// Chooses the replica to read from.
@@ -322,14 +323,9 @@ impl PushState {
             millis_behind_latest: records::millis_behind_latest(batch, push.services.now()),
             child_shards: is_last.then(|| self.child_shards()),
         };
-        let recipient = if push.consumer.is_registered() {
-            Recipient::Consumer
-        } else {
-            Recipient::Pipe
-        };
         let mut frame = begin_subscribe_to_shard_event(push.codec);
         let out = frame.buffer();
-        match records::encode(out, push.codec, &event, &push.shard, batch, recipient) {
+        match records::encode(out, push.codec, &event, &push.shard, batch, push.recipient) {
             Ok(counted_bytes) => self.count_sent(batch, counted_bytes),
             Err(damaged) => {
                 error!(shard = %push.shard.id, %damaged, "stored records are corrupt");

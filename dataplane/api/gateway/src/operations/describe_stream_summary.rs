@@ -2,6 +2,7 @@
 
 use anabranch_access::Caller;
 use anabranch_domain::catalog::{Account, Stream};
+use anabranch_domain::copy_mark::OriginId;
 use anabranch_wire::ApiError;
 use anabranch_wire::shapes::{
     DescribeStreamSummaryInput, DescribeStreamSummaryOutput, StreamDescriptionSummary,
@@ -20,8 +21,12 @@ pub(crate) fn execute(
     let address = StreamAddress::new(input.stream_name.as_ref(), input.stream_arn.as_ref());
     let stream = addressing::stream(&snapshot, address)?;
     let channels = super::channels::count(services, Some(&stream));
+    let mut summary = summarize(&snapshot.account, &stream, channels);
+    if input.wants_origin_id == Some(true) {
+        summary.origin_id = Some(OriginId::of(&stream).to_number());
+    }
     Ok(DescribeStreamSummaryOutput {
-        stream_description_summary: summarize(&snapshot.account, &stream, channels),
+        stream_description_summary: summary,
     })
 }
 
@@ -44,5 +49,6 @@ fn summarize(account: &Account, stream: &Stream, channels: usize) -> StreamDescr
         channel_count: Some(render::count(channels)),
         record_distribution_strategy: Some(stream.record_distribution.as_ref().to_owned()),
         queue_count: Some(render::count(stream.queues.len())),
+        origin_id: None,
     }
 }

@@ -65,7 +65,7 @@ pub(crate) async fn execute(
         &output,
         &shard,
         &batch,
-        Recipient::Consumer,
+        Recipient::asking_with(input.mirror_target),
     );
     let counted_bytes = encoded.map_err(|damaged| {
         error!(stream = %stream.name, shard = %shard.id, %damaged, "stored records are corrupt");

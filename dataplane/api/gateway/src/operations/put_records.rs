@@ -4,6 +4,7 @@
 //! Source: <https://docs.aws.amazon.com/kinesis/latest/APIReference/API_PutRecords.html>
 
 use anabranch_domain::catalog::Stream;
+use anabranch_domain::copy_mark::OriginId;
 use anabranch_domain::{AccountId, ShardId};
 use anabranch_shard_api::messages::STORAGE_LOW_MESSAGE;
 use anabranch_wire::shapes::{PutRecordsInput, PutRecordsOutput, PutRecordsResultEntry};
@@ -53,10 +54,11 @@ fn validate(
     let sizes = input.records.iter().map(|entry| &entry.data);
     put::check_sizes(stream, places.zip(sizes))?;
     put::check_keys(stream, &input.records)?;
+    let origin = input.copied_from.map(OriginId::from_number);
     let mut request_bytes = 0;
     let mut records = Vec::with_capacity(input.records.len());
     for (place, entry) in input.records.into_iter().enumerate() {
-        let record = put::parse_record(
+        let mut record = put::parse_record(
             services,
             stream,
             entry.partition_key,
@@ -64,6 +66,9 @@ fn validate(
             entry.data,
             RecordPlace::InBatch(place),
         )?;
+        if let Some(origin) = origin {
+            record.record.explicit_hash_key = Some(origin.mark(record.hash_key));
+        }
         request_bytes += record.record.data.len() as u64;
         records.push(record);
     }

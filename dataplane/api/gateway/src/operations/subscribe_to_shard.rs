@@ -12,6 +12,7 @@ use tokio::time::Instant;
 
 use crate::fanout::{EventStream, Push, SubscriptionKey, TooManySubscriptions};
 use crate::request::position::{FoundShard, PositionContext, RequestedPosition, Start};
+use crate::request::records::Recipient;
 use crate::request::{addressing, checkpoint, position, put};
 use crate::services::Services;
 
@@ -85,6 +86,11 @@ pub(crate) async fn execute(
         .open(key, now)
         .map_err(too_many_subscriptions)?;
     let push = Push {
+        recipient: if consumer.is_registered() {
+            Recipient::asking_with(input.mirror_target)
+        } else {
+            Recipient::Pipe
+        },
         started_at,
         selector: ReplicaSelector::for_consumer(
             &stream,

@@ -9,7 +9,9 @@
 
 use std::collections::BTreeSet;
 
-use anabranch_consumers::{Application, Kind, Lease, applications, leases, select_stream};
+use anabranch_consumers::{
+    Application, Kind, Lease, STREAM_ATTRIBUTE, applications, leases, select_stream,
+};
 use anabranch_domain::catalog::{Shard, Snapshot, Stream};
 use anabranch_domain::lineage::ShardFilter;
 use anabranch_domain::{SequenceNumber, Timestamp};
@@ -31,6 +33,8 @@ use crate::services::Services;
 const BATCH_MAX: usize = 25;
 /// The key of the library's lease tables.
 const KCL_KEY: &str = "leaseKey";
+/// The key of the item with which a worker of version 3 of the library becomes the leader.
+const LEADER_LOCK: &str = "Leader";
 /// The key of the lease tables of the port to Go.
 const GO_KEY: &str = "ShardID";
 
@@ -47,7 +51,7 @@ pub(super) struct ResetConsumerInput {
 }
 
 #[derive(Clone, Copy, Deserialize)]
-enum Position {
+pub(super) enum Position {
     TrimHorizon,
     Latest,
     /// Milliseconds since 1970.
@@ -66,9 +70,8 @@ pub(super) async fn reset(
         .map_err(|error| tables_unavailable(&error))?;
     let mut candidates = applications(&snapshot, &leases);
     candidates.retain(|candidate| candidate.name == name && candidate.kind == Kind::LeaseTable);
-    let is_new = candidates.is_empty();
-    if is_new {
-        candidates.push(new_application(services, access, &snapshot, &input)?);
+    if candidates.is_empty() {
+        candidates.push(new_application(access, &snapshot, &input)?);
     }
     if let Some(stream) = &input.stream_name {
         for application in &mut candidates {
@@ -94,30 +97,7 @@ pub(super) async fn reset(
         .table(name)
         .unless_denied_by(access.stream_named(stream_name));
     access.require(TableOperation::BatchWriteItem.permission(), &table)?;
-    let starts = starts(services, stream, input.position).await?;
-    let count = starts.len();
-    let request = json!({ "TableName": name });
-    let description = match call(
-        services,
-        application,
-        TableOperation::DescribeTable,
-        &request,
-    )
-    .await
-    {
-        Err(_) if is_new => create_table(services, application).await?,
-        described => described?,
-    };
-    if description["Table"]["KeySchema"][0]["AttributeName"] == GO_KEY {
-        check_expired(application, services.now())?;
-        let items = items_for_go(services, stream, &starts).await?;
-        write(services, application, GO_KEY, items).await?;
-    } else {
-        let item =
-            |start: &Start<'_>| item(application, start.shard, &start.checkpoint, services.now());
-        let items = starts.iter().map(item).collect();
-        write(services, application, KCL_KEY, items).await?;
-    }
+    let count = replace_leases(services, application, stream, input.position).await?;
     // The permission for the table does not reveal which streams exist.
     let may_know = input.stream_name.is_some()
         || [Action::DescribeStreamSummary, Action::ListStreamConsumers]
@@ -126,9 +106,64 @@ pub(super) async fn reset(
     Ok(json!({ "StreamName": may_know.then_some(stream_name), "ShardCount": count }))
 }
 
+/// Moves `application` to `position` in `stream`, and returns the number of shards that it starts in. Creates the lease table of
+/// an application without leases, if that is missing.
+pub(super) async fn replace_leases(
+    services: &Services,
+    application: &Application<'_>,
+    stream: &Stream,
+    position: Position,
+) -> Result<usize, ApiError> {
+    if !services.offers_tables {
+        return Err(invalid_argument(
+            "The lease tables of this server are off (--tables off).",
+        ));
+    }
+    let starts = starts(services, stream, position).await?;
+    let request = json!({ "TableName": application.name });
+    let described = call(
+        services,
+        application,
+        TableOperation::DescribeTable,
+        &request,
+    );
+    let description = match described.await {
+        Err(_) if application.leases.is_empty() => create_table(services, application).await?,
+        described => described?,
+    };
+    if description["Table"]["KeySchema"][0]["AttributeName"] == GO_KEY {
+        check_expired(application, services.now())?;
+        let items = items_for_go(services, stream, &starts).await?;
+        write(services, application, GO_KEY, items).await?;
+    } else {
+        let item = |start: &Start<'_>| item(application, stream, start, services.now());
+        let items = starts.iter().map(item).collect();
+        write(services, application, KCL_KEY, items).await?;
+        release_leader_lock(services, application).await?;
+    }
+    Ok(starts.len())
+}
+
+/// A new worker would watch the lock of a stopped leader for two minutes before it assigns a lease.
+async fn release_leader_lock(
+    services: &Services,
+    application: &Application<'_>,
+) -> Result<(), ApiError> {
+    let operation = TableOperation::DeleteItem;
+    // Versions 3.0 to 3.4 keep the lock in a table of its own. Without that table, the call fails and there is no lock.
+    let table = format!("{}-CoordinatorState", application.name);
+    let request = json!({ "TableName": table, "Key": { "key": { "S": LEADER_LOCK } } });
+    let _ = call(services, application, operation, &request).await;
+
+    let request =
+        json!({ "TableName": application.name, "Key": { KCL_KEY: { "S": LEADER_LOCK } } });
+    call(services, application, operation, &request)
+        .await
+        .map(drop)
+}
+
 /// The application that `input` creates, if it may create one.
 fn new_application<'a>(
-    services: &Services,
     access: &Access<'_>,
     snapshot: &'a Snapshot,
     input: &'a ResetConsumerInput,
@@ -147,11 +182,6 @@ fn new_application<'a>(
         Action::ListShards.permission(),
         &access.stream_named(stream_name),
     )?;
-    if !services.offers_tables {
-        return Err(invalid_argument(
-            "The lease tables of this server are off (--tables off).",
-        ));
-    }
     let stream = find_stream(snapshot, stream_name)?;
     // A stream that is being created has no open shard, and an application without leases starts at its initial position.
     if !stream.is_serving() {
@@ -268,20 +298,24 @@ async fn items_for_go(
 /// A lease without an owner, as the library stores it.
 fn item(
     application: &Application<'_>,
-    shard: &Shard,
-    checkpoint: &SequenceNumber,
+    stream: &Stream,
+    start: &Start<'_>,
     now: Timestamp,
 ) -> Value {
+    let Start { shard, checkpoint } = start;
     let key = application.lease_key(shard.id);
     let mut item = json!({
         KCL_KEY: { "S": key },
         // A worker that still runs loses its lease, because the counter differs.
         "leaseCounter": { "N": now.as_millis().to_string() },
         "checkpoint": { "S": checkpoint.to_string() },
-        "checkpointSubSequenceNumber": { "N": "0" },
+        // All members of an aggregated record are before the new position.
+        "checkpointSubSequenceNumber": { "N": i32::MAX.to_string() },
         "ownerSwitchesSinceCheckpoint": { "N": "0" },
         "startingHashKey": { "S": shard.range.start().to_string() },
         "endingHashKey": { "S": shard.range.end().to_string() },
+        // Streams that were created in the same second have equal shards, so nothing else may tell them apart.
+        STREAM_ATTRIBUTE: { "S": stream.name.as_str() },
     });
     // An application with several streams reads both parts of the key from attributes of their own.
     if let Some((stream, shard_id)) = key.rsplit_once(':') {

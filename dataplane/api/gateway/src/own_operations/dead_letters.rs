@@ -3,7 +3,6 @@
 //! Reading them needs the permission for `GetRecords`. The others need that for `UpdatePipe`, which can repeat and skip records too.
 
 mod bucket;
-mod entries;
 mod stream;
 
 use std::collections::BTreeSet;
@@ -20,6 +19,7 @@ use anabranch_wire::versioned_json::{Unreadable, decode};
 use anabranch_wire::{Action, ApiError, ErrorKind};
 use serde_json::json;
 
+use super::entries;
 use super::{OwnOperation, find_stream, pipes};
 use crate::access::Access;
 use crate::pipe_content;

@@ -6,6 +6,8 @@ mod check_record;
 mod consumer_reset;
 mod consumers;
 mod dead_letters;
+mod entries;
+mod failover;
 mod manifests;
 mod pipe_catalog;
 mod pipe_write;
@@ -21,6 +23,7 @@ use anabranch_pipe_api::check_record::CheckRecordInput;
 use anabranch_pipe_api::dead_letters::{
     DescribeReplayInput, HandleDeadLettersInput, ListDeadLettersInput,
 };
+use anabranch_pipe_api::failover::{DescribePositionsInput, FailOverInput, StorePositionsInput};
 use anabranch_pipe_api::pipe_state::UpdatePipeInput;
 use anabranch_status::SearchInput;
 use anabranch_wire::dynamodb::TableOperation;
@@ -118,6 +121,11 @@ operations! {
         needs: input.declare(access, call.name),
         run: input.run(services, access).await,
     }
+    DescribePositions: Reads {
+        input: parse::<DescribePositionsInput>(body),
+        needs: call.on_stream(Audit::Never, Action::ListStreamConsumers, &input.stream_name),
+        run: output(&failover::describe_positions(services, &input).await?),
+    }
     DescribeReplay: Reads {
         input: parse::<DescribeReplayInput>(body),
         needs: call.on_pipe(Audit::Never, dead_letters::HANDLE, &input.pipe_name),
@@ -142,6 +150,14 @@ operations! {
         input: parse::<HandleDeadLettersInput>(body),
         needs: call.on_pipe(call.audited(), dead_letters::HANDLE, &input.pipe_name),
         run: output(&dead_letters::discard(services, access, &input).await?),
+    }
+    FailOver: Writes {
+        input: parse::<FailOverInput>(body),
+        needs: {
+            let audit = if input.dry_run { Audit::Never } else { call.audited() };
+            call.on_pipe(audit, OwnOperation::UpdatePipe.permission(), &input.pipe_name)
+        },
+        run: output(&failover::fail_over(services, access, &input).await?),
     }
     GetManifests: Reads {
         input: parse(body).map(ManifestRequest::Get),
@@ -195,6 +211,14 @@ operations! {
         input: parse::<SearchInput>(body),
         needs: call.on_stream(call.audited(), Action::GetRecords, &input.stream_name),
         run: output(&records::search(services, access, input).await?),
+    }
+    StorePositions: Writes {
+        input: parse::<StorePositionsInput>(body),
+        needs: {
+            let audit = Audit::Routine(input.mirror_name.clone().into_bytes());
+            Declaration::new(call.name, audit, OwnOperation::WritePipeState.permission(), access.all_streams())
+        },
+        run: output(&failover::store_positions(services, input).await?),
     }
     UpdatePipe: Writes {
         input: parse::<UpdatePipeInput>(body),

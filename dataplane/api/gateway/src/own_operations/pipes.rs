@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anabranch_consumers::ConsumerLag;
 use anabranch_domain::names::TABLES_STREAM;
+use anabranch_pipe_api::failover::{PIPE_ROLES, SOURCE_CONSUMERS};
 use anabranch_pipe_api::pipe_state::{
     HANDLED, HEALTH, LEASES, ListPipeStateInput, ListPipeStateOutput, PAUSED, PipeEntries, TOTALS,
     UPDATE_PIPE, UpdatePipeInput, WINDOWS, WORKERS,
@@ -94,9 +95,18 @@ pub(crate) async fn reports(
     // A request would create the stream of the state.
     if services.snapshot().streams.contains_key(TABLES_STREAM) {
         let input = ListPipeStateInput {
-            prefixes: [HANDLED, HEALTH, LEASES, PAUSED, TOTALS, WORKERS]
-                .map(str::to_owned)
-                .into(),
+            prefixes: [
+                HANDLED,
+                HEALTH,
+                LEASES,
+                PAUSED,
+                PIPE_ROLES,
+                SOURCE_CONSUMERS,
+                TOTALS,
+                WORKERS,
+            ]
+            .map(str::to_owned)
+            .into(),
         };
         let body = serde_json::to_vec(&input).unwrap_or_default();
         entries = pipe_content::list(services, body.into()).await?.entries;

@@ -1,6 +1,7 @@
 //! Encodes stored records for `GetRecords` and `SubscribeToShard`.
 
 use anabranch_domain::catalog::{Shard, Stream};
+use anabranch_domain::copy_mark::{self, OriginId};
 use anabranch_domain::sequence_number::SequenceNumberText;
 use anabranch_domain::{HashKey, SequenceNumber, ShardId, Timestamp};
 use anabranch_shard_api::{ReadBatch, StoredRecord};
@@ -34,8 +35,44 @@ impl NumberTexts {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Recipient {
     Consumer,
-    /// A pipe is told which aggregates to skip. It cannot see their mark, because the API returns no explicit hash key of an aggregate.
+    /// A pipe is told which aggregates to skip. It cannot see their mark, because the API returns no explicit hash keys.
     Pipe,
+    /// A mirror into this stream gets the explicit hash keys, and no copy from its own target.
+    Mirror(OriginId),
+}
+
+impl Recipient {
+    /// The sender of a request with this member.
+    pub(crate) fn asking_with(mirror_target: Option<i64>) -> Self {
+        mirror_target.map_or(Self::Consumer, |id| Self::Mirror(OriginId::from_number(id)))
+    }
+
+    fn has_original_of(self, record: &StoredRecord<'_>) -> bool {
+        matches!(self, Self::Mirror(target) if target.is_origin_of(record.explicit_hash_key))
+    }
+}
+
+/// The copies that a response leaves out. The last of them stays without its content, so that the mirror's position passes them.
+#[derive(Default)]
+struct OmittedCopies {
+    count: usize,
+    last_ordinal: Option<u64>,
+}
+
+impl OmittedCopies {
+    fn of(batch: &ReadBatch, recipient: Recipient) -> Result<Self, EntryError> {
+        let mut omitted = Self::default();
+        if matches!(recipient, Recipient::Mirror(_)) {
+            for record in batch.records() {
+                let record = record?;
+                if recipient.has_original_of(&record) {
+                    omitted.count += 1;
+                    omitted.last_ordinal = Some(record.ordinal);
+                }
+            }
+        }
+        Ok(omitted)
+    }
 }
 
 /// Appends `response` to `out`, with the records of `batch` in its empty list. Returns the size of their data and partition keys,
@@ -48,11 +85,21 @@ pub(crate) fn encode(
     batch: &ReadBatch,
     recipient: Recipient,
 ) -> Result<u64, EntryError> {
-    let mut encoder =
-        RecordsEncoder::begin(out, codec, response, batch.len(), batch.stored_bytes());
+    let omitted = OmittedCopies::of(batch, recipient)?;
+    let count = batch.len() - omitted.count.saturating_sub(1);
+    let mut encoder = RecordsEncoder::begin(out, codec, response, count, batch.stored_bytes());
     let mut counted_bytes = 0;
     for record in batch.records() {
-        let record = record?;
+        let mut record = record?;
+        let is_omitted = recipient.has_original_of(&record);
+        if is_omitted {
+            if omitted.last_ordinal != Some(record.ordinal) {
+                continue;
+            }
+            record.data = &[];
+            record.partition_key = None;
+            record.explicit_hash_key = None;
+        }
         let number =
             SequenceNumber::record(shard.created, shard.id, record.ordinal, record.arrival);
         counted_bytes += record.data.len() + record.partition_key.map_or(0, str::len);
@@ -63,17 +110,24 @@ pub(crate) fn encode(
             partition_key: record.partition_key,
             is_encrypted: record.is_encrypted(),
             is_misrouted: recipient == Recipient::Pipe && is_misrouted(&record),
-            // The key of an aggregate can be a mark, and its members have their own.
-            explicit_hash_key: record
-                .explicit_hash_key
-                .filter(|_| !Aggregate::has_magic(record.data))
-                .map(HashKey::value),
+            explicit_hash_key: match recipient {
+                Recipient::Mirror(_) => key_for_copy(&record),
+                Recipient::Consumer | Recipient::Pipe => None,
+            },
+            omitted_copies: is_omitted.then(|| render::count(omitted.count).into()),
         });
     }
     encoder.finish();
     // The size of a batch from a pod includes the unread parts of its entries, and the memory budget counts only the length.
     out.shrink_to(2 * out.len());
     Ok(counted_bytes as u64)
+}
+
+/// The explicit hash key that a mirror gives to its copy. The members of an aggregate have their own.
+fn key_for_copy(record: &StoredRecord<'_>) -> Option<u128> {
+    copy_mark::explicit_hash_key(record.explicit_hash_key, record.partition_key)
+        .filter(|_| !Aggregate::has_magic(record.data))
+        .map(HashKey::value)
 }
 
 fn is_misrouted(record: &StoredRecord<'_>) -> bool {

@@ -29,6 +29,7 @@ pub struct BorrowedRecord<'a> {
     pub is_encrypted: bool,
     pub is_misrouted: bool,
     pub explicit_hash_key: Option<u128>,
+    pub omitted_copies: Option<i64>,
 }
 
 /// Appends a response to a buffer, and fills its list `Records` one by one.
@@ -99,7 +100,8 @@ impl<'a> RecordsEncoder<'a> {
         let optional_members = usize::from(record.partition_key.is_some())
             + usize::from(record.is_encrypted)
             + usize::from(record.is_misrouted)
-            + usize::from(record.explicit_hash_key.is_some());
+            + usize::from(record.explicit_hash_key.is_some())
+            + usize::from(record.omitted_copies.is_some());
         writer.separate(self.pushed == 0);
         writer.begin_map(3 + optional_members);
         writer.text("SequenceNumber");
@@ -119,6 +121,9 @@ impl<'a> RecordsEncoder<'a> {
         }
         if let Some(key) = record.explicit_hash_key {
             next_member(&mut writer, "AnabranchExplicitHashKey").text(&key.to_string());
+        }
+        if let Some(count) = record.omitted_copies {
+            next_member(&mut writer, "AnabranchOmittedCopies").integer(count);
         }
         writer.end_map();
         writer
@@ -149,6 +154,7 @@ mod tests {
             is_encrypted: number % 2 == 1,
             is_misrouted: number % 5 == 1,
             explicit_hash_key: (number % 7 == 1).then_some(u128::MAX),
+            omitted_copies: (number % 11 == 1).then_some(300),
         }
     }
 
@@ -161,6 +167,7 @@ mod tests {
             encryption_type: record.is_encrypted.then(|| "KMS".into()),
             is_misrouted: record.is_misrouted.then_some(true),
             explicit_hash_key: record.explicit_hash_key.map(|key| key.to_string().into()),
+            omitted_copies: record.omitted_copies,
         }
     }
 

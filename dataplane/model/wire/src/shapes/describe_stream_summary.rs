@@ -1,9 +1,10 @@
 //! `DescribeStreamSummary`: describes a stream without its shards.
 
 use crate::schema::kinesis::{
-    CHANNEL_COUNT_OBJECT, CONSUMER_COUNT_OBJECT, ENCRYPTION_TYPE, KEY_ID, MAX_RECORD_SIZE_IN_KIB,
-    QUEUE_COUNT_OBJECT, RECORD_DISTRIBUTION_STRATEGY, RETENTION_PERIOD_HOURS, SHARD_COUNT_OBJECT,
-    STREAM_ARN, STREAM_ID, STREAM_NAME, STREAM_STATUS, TIMESTAMP,
+    BOOLEAN_OBJECT, CHANNEL_COUNT_OBJECT, CONSUMER_COUNT_OBJECT, ENCRYPTION_TYPE, KEY_ID,
+    MAX_RECORD_SIZE_IN_KIB, QUEUE_COUNT_OBJECT, RECORD_DISTRIBUTION_STRATEGY,
+    RETENTION_PERIOD_HOURS, SHARD_COUNT_OBJECT, STREAM_ARN, STREAM_ID, STREAM_NAME, STREAM_STATUS,
+    TIMESTAMP,
 };
 use crate::schema::{Shape, Structured as _};
 use crate::shapes::enhanced_metrics::ENHANCED_MONITORING_LIST;
@@ -18,6 +19,8 @@ structure! {
         stream_name: Option<String> = "StreamName": STREAM_NAME,
         stream_arn: Option<String> = "StreamARN": STREAM_ARN,
         stream_id: Option<String> = "StreamId": STREAM_ID,
+        /// Not on AWS, which ignores unknown members: a mirror asks for [`StreamDescriptionSummary::origin_id`].
+        wants_origin_id: Option<bool> = "AnabranchWantsOriginId": BOOLEAN_OBJECT,
     }
 }
 
@@ -52,7 +55,10 @@ structure! {
         /// `USER_PARTITION_KEY`, or `AUTO`: the service selects the shard.
         record_distribution_strategy: Option<String> = "RecordDistributionStrategy": RECORD_DISTRIBUTION_STRATEGY,
         queue_count: Option<i32> = "QueueCount": QUEUE_COUNT_OBJECT,
+        /// Not on AWS: identifies the stream among those of all sites.
+        origin_id: Option<i64> = "AnabranchOriginId": ORIGIN_ID,
     }
 }
 
+pub(super) static ORIGIN_ID: Shape = Shape::long_from(0);
 static STREAM_DESCRIPTION_SUMMARY: Shape = Shape::Structure(StreamDescriptionSummary::structure);

@@ -8,6 +8,7 @@ use crate::schema::kinesis::{
 use crate::schema::{Length, Shape, Structured as _};
 use crate::shapes::ChildShard;
 use crate::shapes::child_shard::CHILD_SHARD_LIST;
+use crate::shapes::describe_stream_summary::ORIGIN_ID;
 use crate::structure::structure;
 use crate::text::Text;
 use crate::timestamp::Timestamp;
@@ -22,6 +23,8 @@ structure! {
         stream_id: Option<String> = "StreamId": STREAM_ID,
         /// Checks the request without executing it.
         dry_run: Option<bool> = "DryRun": BOOLEAN_OBJECT,
+        /// Not on AWS: the origin ID of a mirror's target. The response leaves out the copies from that stream.
+        mirror_target: Option<i64> = "AnabranchMirrorTarget": ORIGIN_ID,
     }
 }
 
@@ -49,10 +52,13 @@ structure! {
         encryption_type: Option<Text> = "EncryptionType": ENCRYPTION_TYPE,
         /// Not on AWS, and only for pipes: an aggregate whose members the KPL has sent again.
         is_misrouted: Option<bool> = "AnabranchMisrouted": BOOLEAN_OBJECT,
-        /// Not on AWS: the explicit hash key of a record that is no aggregate. A mirror gives it to the copy.
+        /// Not on AWS, and only for mirrors: the explicit hash key of a record that is no aggregate.
         explicit_hash_key: Option<Text> = "AnabranchExplicitHashKey": HASH_KEY,
+        /// Not on AWS, and only for mirrors: this record has no content, and stands for so many copies that the response leaves out.
+        omitted_copies: Option<i64> = "AnabranchOmittedCopies": OMITTED_COPIES,
     }
 }
 
+static OMITTED_COPIES: Shape = Shape::long_from(1);
 static RECORD: Shape = Shape::Structure(Record::structure);
 pub(super) static RECORD_LIST: Shape = Shape::list(Length::ANY, &RECORD);

@@ -6,6 +6,7 @@ use crate::schema::kinesis::{
     POSITIVE_INTEGER_OBJECT, SEQUENCE_NUMBER, SHARD_ID, STREAM_ARN, STREAM_ID, STREAM_NAME,
 };
 use crate::schema::{Length, Shape, Structured as _};
+use crate::shapes::describe_stream_summary::ORIGIN_ID;
 use crate::structure::structure;
 use crate::text::Text;
 
@@ -20,6 +21,8 @@ structure! {
         dry_run: Option<bool> = "DryRun": BOOLEAN_OBJECT,
         /// Not on AWS: a mirror asks for [`PutRecordsResultEntry::leadership`].
         wants_leadership: Option<bool> = "AnabranchWantsLeadership": BOOLEAN_OBJECT,
+        /// Not on AWS: the origin ID of the stream from which a mirror copies the records.
+        copied_from: Option<i64> = "AnabranchCopiedFrom": ORIGIN_ID,
     }
 }
 

@@ -6,6 +6,7 @@ use crate::schema::kinesis::{
 };
 use crate::schema::{Shape, Structured as _};
 use crate::shapes::child_shard::CHILD_SHARD_LIST;
+use crate::shapes::describe_stream_summary::ORIGIN_ID;
 use crate::shapes::get_records::RECORD_LIST;
 use crate::shapes::{ChildShard, Record};
 use crate::structure::structure;
@@ -20,6 +21,8 @@ structure! {
         starting_position: StartingPosition = "StartingPosition": STARTING_POSITION,
         /// Checks the request without executing it.
         dry_run: Option<bool> = "DryRun": BOOLEAN_OBJECT,
+        /// Not on AWS: the origin ID of a mirror's target. The response leaves out the copies from that stream.
+        mirror_target: Option<i64> = "AnabranchMirrorTarget": ORIGIN_ID,
     }
 }
 

@@ -168,6 +168,7 @@ async fn put(kinesis: &Arc<Kinesis>, letter: &DeadLetter) -> Result<(), String> 
         pipe: String::new(),
         stream_arn: letter.stream_arn.clone(),
         region: String::new(),
+        origin_id: None,
     };
 
     let mut rest = &letter.records[..];

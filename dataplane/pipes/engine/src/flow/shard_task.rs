@@ -205,6 +205,9 @@ impl ShardTask {
 
     /// Adds the user records of `record` to `found`, and counts those that it skips.
     fn take_in(&self, mut record: Record, found: &mut Vec<Decoded>) {
+        if record.omitted_copies.is_some() {
+            return;
+        }
         let skipped = &self.run.report.skipped;
         if let Some(resent) = &self.resent {
             resent.remove(&mut record, skipped);

@@ -103,6 +103,10 @@ impl SourceDescription {
             let problem = "the source was deleted and created again";
             return Err(Stop::Problem(problem.to_owned()));
         }
+        // After a restore or an upgrade of the source, the copies need another mark.
+        if summary.origin_id != last.origin_id {
+            return Err(Stop::Reassigned);
+        }
         *last = summary;
         Ok(Ok(()))
     }

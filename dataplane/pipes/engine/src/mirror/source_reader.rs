@@ -19,6 +19,7 @@ use futures_util::StreamExt as _;
 use futures_util::stream::{BoxStream, iter, unfold};
 use tokio::time::{Instant, sleep_until, timeout};
 
+use crate::mirror::origins::Origins;
 use crate::mirror::pace::{POLL_INTERVAL, Pace, Poll};
 
 /// The least memory that is reserved for a response.
@@ -42,6 +43,7 @@ pub(crate) struct Servers {
     /// The client of the source that follows its clock.
     pub(crate) source_clock: Arc<Kinesis>,
     pub(crate) own: Arc<Kinesis>,
+    pub(crate) origins: Arc<Origins>,
 }
 
 impl Servers {
@@ -112,6 +114,8 @@ fn subscribe(subscriber: ShardSubscriber, servers: Servers) -> BoxStream<'static
         times: EventTimes::default(),
     };
     let steps = unfold(reader, |mut reader| async move {
+        let mirror_target = reader.servers.origins.mirror_target();
+        reader.subscriber.set_mirror_target(mirror_target);
         let event = reader.subscriber.next().await;
         let progress = match &event {
             Ok(ShardEvent::Records(records)) => reader.progress(records),
@@ -287,6 +291,7 @@ impl Poller {
             shard_iterator: self.iterator.clone().unwrap_or_default(),
             stream_arn: Some(self.arn.clone()),
             limit: Some(self.pace.limit()),
+            mirror_target: self.servers.origins.mirror_target(),
             ..GetRecordsInput::default()
         };
         let response = source.start_call(Action::GetRecords, &input).await?;
@@ -307,7 +312,7 @@ impl Poller {
         let last = records.last();
         let last_arrival = last.and_then(|record| record.approximate_arrival_timestamp);
         let interval = self.pace.after(Poll {
-            records: records.len() as u64,
+            records: records.iter().map(stands_for).sum(),
             bytes: bytes as u64,
             last_arrival: last_arrival.map(Timestamp::as_millis),
             took: call.started.elapsed(),
@@ -374,6 +379,12 @@ impl Poller {
         }
         Ok(())
     }
+}
+
+/// The records at the source that `record` stands for. Copies that the source leaves out count against the `Limit` too.
+fn stands_for(record: &Record) -> u64 {
+    let omitted = record.omitted_copies.map(i64::unsigned_abs);
+    omitted.map_or(1, |count| count.clamp(1, u32::MAX.into()))
 }
 
 /// The bytes of a record that count against the limits of its shard.

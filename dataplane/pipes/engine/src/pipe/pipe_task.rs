@@ -21,6 +21,7 @@ use crate::flow::intake::Intake;
 use crate::flow::retry::RETRY_BACKOFF;
 use crate::memory::budget::Budget;
 use crate::mirror::creation::create_target;
+use crate::mirror::positions::carry_positions;
 use crate::mirror::quota::DescribeQuotas;
 use crate::mirror::{SourceWatch, identify_target, read_failure};
 use crate::pipe::configured::ConfiguredPipe;
@@ -211,6 +212,7 @@ impl PipeTask {
             identify_target(&run, &input.summary).await?;
             let quota = self.quotas.of(source);
             tasks.spawn(SourceWatch::new(&run, quota, input.summary.clone(), &start).run());
+            tasks.spawn(carry_positions(Arc::clone(&run)));
         }
         let mut shards = Shards::new(
             Arc::clone(&run),

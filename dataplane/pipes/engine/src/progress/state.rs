@@ -8,7 +8,9 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use anabranch_client::{CallError, Kinesis, Operation, timestamp};
+use anabranch_crds::DesiredPipe;
 use anabranch_pipe_api::dead_letters::{HANDLED_BEFORE, Handled};
+use anabranch_pipe_api::failover::{PIPE_ROLES, Role, SOURCE_CONSUMERS};
 pub(crate) use anabranch_pipe_api::pipe_state::TOTALS;
 use anabranch_pipe_api::pipe_state::{
     COLUMNS, FILES, HANDLED, HEALTH, IDENTITIES, LEASES, LETTER_PAGES, LETTER_QUERIES,
@@ -109,8 +111,10 @@ pub(crate) struct SharedState {
     pub stored_leases: BTreeMap<String, Value>,
     /// The leases that are missing in `leases`, because this release cannot read them.
     pub unreadable: BTreeMap<String, Unreadable>,
-    /// The pipes that were paused by command.
+    /// The pipes that were paused by command, and those that [stand by](Self::pause_standby).
     pub paused: BTreeSet<String>,
+    /// What the last failover of a pipe means for this site.
+    roles: BTreeMap<String, Role>,
     /// The sequence numbers of records to skip, by pipe.
     pub skipped: BTreeMap<String, String>,
     /// The replays without a result, by pipe.
@@ -205,6 +209,7 @@ impl PipeState {
             LEVELS,
             LEASES,
             PAUSED,
+            PIPE_ROLES,
             SKIPPED,
             REPLAYS,
             LAYOUTS,
@@ -428,6 +433,7 @@ impl PipeState {
         let others = [
             LEASES,
             PAUSED,
+            PIPE_ROLES,
             SKIPPED,
             HEALTH,
             REVISIONS,
@@ -439,6 +445,7 @@ impl PipeState {
             VERSIONS,
             ORIGINS,
             WITNESSES,
+            SOURCE_CONSUMERS,
             HANDLED,
             HANDLED_BEFORE,
             LETTER_QUERIES,
@@ -557,6 +564,10 @@ impl SharedState {
                 }
                 LETTER_QUERIES => state.letter_queries.extend([(name, value)]),
                 PAUSED => state.paused.extend([name]),
+                PIPE_ROLES => {
+                    let role = decode(&key, &value).ok();
+                    state.roles.extend(role.map(|role| (name, role)));
+                }
                 SKIPPED => {
                     if let Some(sequence_number) = value.as_str() {
                         state.skipped.insert(name, sequence_number.to_owned());
@@ -613,6 +624,16 @@ impl SharedState {
             .map(|(pipe, identity)| (pipe, identity.uid))
             .collect();
         state
+    }
+
+    /// Counts the pipes that wait for a failover as paused.
+    pub(crate) fn pause_standby<'a>(&mut self, pipes: impl Iterator<Item = &'a DesiredPipe>) {
+        for pipe in pipes {
+            let role = self.roles.get(&pipe.name).copied();
+            if Role::is_standby(role, pipe.has_standby) {
+                self.paused.insert(pipe.name.clone());
+            }
+        }
     }
 
     /// Takes an entry with counts, whose `name` begins with `PIPE/SHARE`. An entry that cannot be read counts nothing.

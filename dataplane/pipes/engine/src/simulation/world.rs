@@ -162,6 +162,7 @@ impl World {
             encryption_type: None,
             is_misrouted: None,
             explicit_hash_key: None,
+            omitted_copies: None,
         });
         self.changed.notify_waiters();
     }

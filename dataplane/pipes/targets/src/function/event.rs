@@ -182,6 +182,7 @@ mod tests {
             pipe: "score".to_owned(),
             stream_arn: "arn:aws:kinesis:us-east-2:123456789012:stream/lambda-stream".to_owned(),
             region: "us-east-2".to_owned(),
+            origin_id: None,
         }
     }
 
@@ -275,6 +276,7 @@ mod tests {
             pipe: "p".repeat(52),
             stream_arn: format!("arn:aws-us-gov:kinesis:{region}:123456789012:stream/{stream}"),
             region,
+            origin_id: None,
         };
         for (key, bytes) in [("k", 0), ("\u{1}", 1), ("\"", 700), ("é", 1 << 20)] {
             let record = UserRecord {

@@ -130,6 +130,7 @@ async fn no_call_waits_while_a_pod_is_free_and_each_runs_once() {
                         pipe: "score".to_owned(),
                         stream_arn: "arn:aws:kinesis:us-east-1:1:stream/s".to_owned(),
                         region: "us-east-1".to_owned(),
+                        origin_id: None,
                     };
                     for round in 0..2 {
                         let event = vec![lane, round];

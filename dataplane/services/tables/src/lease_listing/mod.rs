@@ -38,7 +38,7 @@ impl LeaseListing {
                 // Every lease format contains `checkpoint` or `Checkpoint`, so other items are skipped without parsing.
                 Some(StoredKey::Item { table }) if memmem::find(value, b"heckpoint").is_some() => {
                     let item = serde_json::from_slice(value).ok();
-                    of_tables.extend(item.and_then(|item| Lease::of_item(table, &item)));
+                    of_tables.extend(item.and_then(|item| ListedLease::of_item(table, &item)));
                 }
                 Some(StoredKey::Position) => {
                     listed.extend(decode_position(value).map(ListedLease::from));
@@ -53,7 +53,7 @@ impl LeaseListing {
         }
 
         self.renewals.remove_stopped_owners(&mut of_tables, now);
-        listed.splice(..0, of_tables.into_iter().map(ListedLease::from));
+        listed.splice(..0, of_tables);
         let body =
             serde_json::to_vec(&listed).map_err(|error| StateError::Failed(error.to_string()))?;
         Ok(Output::without_changes(body.into()).into())
@@ -91,8 +91,8 @@ fn of_pipe(mut lease: Lease, values: &Values, workers: &HashSet<&str>) -> Option
     let mut candidates = writer.into_iter().chain(pipe_owner);
     lease.owner = candidates.find(|worker| workers.contains(worker.as_str()));
     Some(ListedLease {
-        lease,
         pipe_start: Some(pipe_lease.map(|it| it.start).unwrap_or_default()),
+        ..lease.into()
     })
 }
 

@@ -5,8 +5,8 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use anabranch_consumers::ListedLease;
 use anabranch_domain::Timestamp;
-use anabranch_wire::lease::Lease;
 
 /// The KCL renews a lease three times in its `failoverTimeMillis`, which is 10 s by default.
 pub(crate) const STOPPED_AFTER: Duration = Duration::from_mins(1);
@@ -23,16 +23,17 @@ struct LeaseId {
 
 #[derive(Debug)]
 struct Renewal {
-    /// The value of [`Lease::renewal`].
+    /// The member `renewal` of the lease.
     value: String,
     first_seen: Timestamp,
 }
 
 impl Renewals {
     /// Takes all leases of all tables, and removes the owners that no longer renew them.
-    pub(crate) fn remove_stopped_owners(&mut self, leases: &mut [Lease], now: Timestamp) {
+    pub(crate) fn remove_stopped_owners(&mut self, leases: &mut [ListedLease], now: Timestamp) {
         let mut before = std::mem::take(&mut self.0);
-        for lease in leases.iter_mut().filter(|it| it.owner.is_some()) {
+        let leases = leases.iter_mut().map(|listed| &mut listed.lease);
+        for lease in leases.filter(|it| it.owner.is_some()) {
             let id = LeaseId {
                 table: lease.application.clone(),
                 key: lease.key.clone(),

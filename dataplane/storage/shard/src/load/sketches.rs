@@ -3,6 +3,7 @@
 //! It counts the *offered* load, before throttling, and samples it: at most 8 records of one append, each weighted for
 //! its neighbours. Hashing the keys is the most expensive step, and a shard gets many appends.
 
+use anabranch_domain::copy_mark;
 use anabranch_domain::load_sketch::LoadSketch;
 use anabranch_domain::quota::ShardLimits;
 use anabranch_domain::{HashKey, HashKeyRange, Record, Timestamp};
@@ -69,9 +70,9 @@ impl SampledSketch {
 /// `None` for a record without a key, which the service assigns to any shard with capacity.
 fn hash_key(record: &Record) -> Option<HashKey> {
     let of_partition_key = |key: &str| HashKey::of_partition_key(key);
-    record
-        .explicit_hash_key
-        .or_else(|| record.partition_key.as_deref().map(of_partition_key))
+    let partition_key = record.partition_key.as_deref();
+    copy_mark::explicit_hash_key(record.explicit_hash_key, partition_key)
+        .or_else(|| partition_key.map(of_partition_key))
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use anabranch_wire::{ApiError, ErrorKind};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::entries;
+use crate::own_operations::entries;
 use crate::request::errors::invalid_argument;
 use crate::services::Services;
 

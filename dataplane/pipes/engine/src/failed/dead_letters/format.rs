@@ -214,6 +214,7 @@ mod tests {
             pipe: "p".to_owned(),
             stream_arn: "arn:aws:kinesis:us-east-1:000000000000:stream/s".to_owned(),
             region: "us-east-1".to_owned(),
+            origin_id: None,
         };
         let records = [UserRecord {
             shard: Text::from("shardId-000000000001"),

@@ -164,6 +164,7 @@ impl PipeReport {
             target_detail: target::detail(&pipe.target),
             counts: Some(counts),
             dead_letters,
+            has_standby: pipe.has_standby,
             mirror: self.mirror_into(pipe.local_stream()),
             target_differences: health.target_differences,
             needs_move: health.needs_move,

@@ -18,6 +18,7 @@ const EXPIRY_MARGIN_MILLIS: i64 = 60_000;
 pub(crate) struct SourceFacts {
     pub(crate) now: i64,
     pub(crate) created: i64,
+    pub(crate) origin_id: Option<i64>,
     pub(crate) retention_hours: i64,
     /// The time from which the pipe reads all shards. 0 for the oldest record.
     pub(crate) start: i64,
@@ -84,6 +85,7 @@ pub(super) fn observe(progress: &mut MirrorProgress, facts: SourceFacts) -> Opti
             after.unwrap_or_default()
         ));
     }
+    progress.source_origin_id = facts.origin_id;
     progress.started_at.get_or_insert(facts.now);
 
     let horizon = facts.now - facts.retention_hours * HOUR_MILLIS;
@@ -121,6 +123,7 @@ mod tests {
         SourceFacts {
             now: hour * HOUR_MILLIS,
             created: 100 * HOUR_MILLIS,
+            origin_id: None,
             retention_hours: 24,
             start: 0,
             copied_until: copied_until_hour.map(|hour| hour * HOUR_MILLIS),

@@ -106,12 +106,7 @@ pub fn pipes(
         // A manifest with `paused` leaves no other trace.
         let is_paused =
             entries.contains_key(&format!("{PAUSED}{name}")) || phase == Some(PipePhase::Paused);
-        let lag = lags.iter().find(|lag| {
-            let stream = lag.stream.as_ref();
-            lag.kind == Kind::Pipe
-                && lag.consumer == name
-                && stream.is_some_and(|stream| stream.as_str() == health.stream)
-        });
+        let lag = lag_of(name, &health.stream, lags);
         let Verdict {
             mut level,
             mut state,
@@ -179,6 +174,13 @@ pub fn pipes(
         }
     });
     pipes.collect()
+}
+
+fn lag_of<'a>(pipe: &str, stream: &str, lags: &'a [ConsumerLag]) -> Option<&'a ConsumerLag> {
+    lags.iter().find(|lag| {
+        let is_of_stream = lag.stream.as_ref().is_some_and(|it| it.as_str() == stream);
+        lag.kind == Kind::Pipe && lag.consumer == pipe && is_of_stream
+    })
 }
 
 /// How many more rejected records are stored with the positions of a pipe than its worker has `reported`.

@@ -304,6 +304,7 @@ pub struct ConsumerShard {
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Pipe {
     pub pipe_name: String,
     pub stream_name: String,

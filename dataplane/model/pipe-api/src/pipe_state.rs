@@ -134,6 +134,7 @@ pub enum PipePhase {
 /// What a pipe does, as its worker last stored it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[expect(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct StoredPipeHealth {
     pub stream: String,
     /// Such as `postgresql`.

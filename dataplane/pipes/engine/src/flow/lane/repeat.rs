@@ -58,6 +58,7 @@ fn copy(record: &UserRecord) -> UserRecord {
         shard: record.shard.clone(),
         sequence_number: Text::from(record.sequence_number.as_str()),
         partition_key: record.partition_key.as_deref().map(Text::from),
+        hash_key: record.hash_key.as_deref().map(Text::from),
         data: Blob::from(record.data.0.to_vec()),
         prepared: None,
         parsed: Parsed::default(),

@@ -15,11 +15,11 @@ from pipes.test_mirror_libraries import Kcl
 
 import pytest
 from botocore.exceptions import BotoCoreError, ClientError
-from harness.slow_link import MBIT, SlowLink
 
 from docs.pages import ANY_CREDENTIALS, Shell, blocks
 from harness import kinesis as k
 from harness.server import Server
+from harness.slow_link import MBIT, SlowLink
 from harness.waiting import eventually
 
 RECORD = re.compile(r"order-\d+")

@@ -19,12 +19,12 @@ from pipes.test_formats import listed
 from pipes.workers import call
 
 import pytest
-from harness.slow_link import SlowLink
 
 from harness import kinesis as k
 from harness.clock import Clock, needs_faketime
 from harness.consumers import drain, process
 from harness.server import Server, binary
+from harness.slow_link import SlowLink
 from harness.waiting import eventually
 
 #: A consumer starts this many seconds before its position.

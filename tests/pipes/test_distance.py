@@ -29,14 +29,25 @@ ROUND_TRIP = 0.2
 def fill(kinesis, stream: str, size: int) -> list[bytes]:
     """Writes about `size` bytes as fast as the stream allows, and returns the records."""
     records = [os.urandom(RECORD_BYTES) for _ in range(size // RECORD_BYTES)]
-    for number, data in enumerate(records):
-        entries = [{"PartitionKey": str(number), "Data": data}]
-        eventually(lambda: not kinesis.put_records(StreamName=stream, Records=entries)["FailedRecordCount"], what="a put")  # noqa: B023
+    pending = [{"PartitionKey": str(number), "Data": data} for number, data in enumerate(records)]
+
+    def put_some() -> bool:
+        call = pending[:50]
+        results = kinesis.put_records(StreamName=stream, Records=call)["Records"]
+        pending[:50] = [entry for entry, result in zip(call, results, strict=True) if "ErrorCode" in result]
+        return not pending
+
+    eventually(put_some, what="all puts")
     return records
 
 
 def data_of(kinesis, stream: str) -> list[bytes]:
     return sorted(record["Data"] for records in k.read_stream(kinesis, stream).values() for record in records)
+
+
+def copied_until(mirror: Mirror) -> float:
+    """Unlike `Mirror.copied_until`, this does not read the large target."""
+    return (mirror.listed().get("Mirror", {}).get("CopiedUntil") or 0) / 1000
 
 
 @contextlib.contextmanager
@@ -80,9 +91,8 @@ def test_a_backlog_passes_a_slow_link_once(server, start_pipe):
         mirror = Mirror(site, server, shards=4)
         records = fill(mirror.there, mirror.name, 36 * MIB)
         start_pipe(mirror.manifest(endpoint=link.endpoint))
-        eventually(lambda: "Mirror" in mirror.listed(), what="the start of the worker")
-        waited = run(server, "pipe", "wait", mirror.name, "--wait", "85s")
-        assert waited.returncode == 0, waited.stderr
+        written = time.time()
+        eventually(lambda: copied_until(mirror) > written, seconds=180, what="the copies", details=mirror.listed)
         assert data_of(mirror.here, mirror.target) == sorted(records)
         assert link.to_client.carried < 1.4 * 36 * MIB
 
@@ -98,8 +108,7 @@ def test_a_mirror_catches_up_with_a_full_shard_across_an_ocean(server, start_pip
             start_pipe(mirror.manifest(endpoint=link.endpoint))
 
             def has_caught_up() -> bool:
-                until = (mirror.listed().get("Mirror", {}).get("CopiedUntil") or 0) / 1000
-                return until > max(began + 10, time.time() - 5)
+                return copied_until(mirror) > max(began + 10, time.time() - 5)
 
             eventually(has_caught_up, seconds=120, what="a lag of a few seconds", details=mirror.listed)
 

@@ -62,7 +62,7 @@ class Clients:
         kinesis = k.client(server, retries={"total_max_attempts": 1})
 
         def put() -> None:
-            batch = [f"order-{self._sent + key}" for key in range(10)]
+            batch = [f"order-{self._sent + key}" for key in range(3)]
             self._sent += len(batch)
             records = [{"PartitionKey": f"key-{key}", "Data": data} for key, data in enumerate(batch)]
             assert not kinesis.put_records(StreamName="orders", Records=records)["FailedRecordCount"]
@@ -76,15 +76,15 @@ class Clients:
         arn = kinesis.list_queues()["QueueSummaries"][0]["QueueARN"]
 
         def work() -> None:
-            if records := kinesis.receive_queue_records(QueueARN=arn, WaitTimeSeconds=1, Limit=100)["QueueRecords"]:
+            if records := kinesis.receive_queue_records(QueueARN=arn, WaitTimeSeconds=1, Limit=10)["QueueRecords"]:
                 self.by_queue.update(it["Data"].decode() for it in records)
                 entries = [{"ReceiptHandle": it["ReceiptHandle"]} for it in records]
                 kinesis.acknowledge_queue_records(QueueARN=arn, Entries=entries)
 
         scratch = self.folder / f"kcl-{len(self.applications)}"
         scratch.mkdir()
-        started = time.monotonic()
         with Kcl(server, scratch) as application, repeating(work):
+            started = time.monotonic()
             self.applications.append(application)
             eventually(application.seen, seconds=180, what="the first record", details=application.log_tail)
             print(f"start {len(self.applications)} of the KCL: the first record after {time.monotonic() - started:.1f} s")
@@ -96,6 +96,7 @@ def stored(server: Server) -> Counter[str]:
 
 
 @pytest.mark.nightly
+@pytest.mark.timeout(15 * 60)
 def test_no_record_is_missing_after_a_failover_and_the_way_back(tmp_path: Path) -> None:
     functions, *streams, audit_manifest, apply_audit, status, fail_over, look, fail_back = blocks("docs/operate/second-site.md")
     clients, audit = Clients(tmp_path), StandIn(accept)

@@ -36,7 +36,7 @@ def drain(kinesis, queue: str) -> list[bytes]:
     """Receives and acknowledges records until a receive is empty."""
     (arn,) = [it["QueueARN"] for it in kinesis.list_queues()["QueueSummaries"] if it["QueueName"] == queue]
     found = []
-    while records := kinesis.receive_queue_records(QueueARN=arn, WaitTimeSeconds=1, Limit=100)["QueueRecords"]:
+    while records := kinesis.receive_queue_records(QueueARN=arn, WaitTimeSeconds=1, Limit=10)["QueueRecords"]:
         found += [it["Data"] for it in records]
         kinesis.acknowledge_queue_records(QueueARN=arn, Entries=[{"ReceiptHandle": it["ReceiptHandle"]} for it in records])
     return found

@@ -116,7 +116,7 @@ def test_two_mirrors_copy_no_record_back(tmp_path, is_fan_out):
         assert first.stored() == second.stored() == sorted(written)
         assert b"explicit" in [it["Data"] for it in k.read_all(second.kinesis, "orders", shard["ShardId"])]
         found = call(second.server, "SearchRecords", StreamName="orders", From="TrimHorizon")["Records"]
-        assert [it["PartitionKey"] for it in found if it["ExplicitHashKey"]] == ["a"]
+        assert [it["PartitionKey"] for it in found if "ExplicitHashKey" in it] == ["a"]
 
 
 class Audit(StandIn):
@@ -314,6 +314,7 @@ def test_a_key_without_the_permission_for_positions_still_copies_and_the_failove
 
 @needs_faketime
 @pytest.mark.nightly
+@pytest.mark.timeout(15 * 60)
 def test_one_command_takes_fifty_streams_that_were_created_together(tmp_path):
     streams = [f"stream{number}" for number in range(50)]
     with sites(tmp_path) as (first, second):

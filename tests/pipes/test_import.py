@@ -20,6 +20,7 @@ import pytest
 
 from harness import kinesis as k
 from harness.clock import Clock, needs_faketime
+from harness.forward_proxy import ForwardProxy
 from harness.server import Server, binary
 from harness.waiting import eventually
 
@@ -96,7 +97,10 @@ def import_as_user(mirror: Mirror, home: Path, *options: str | Path, **env: str)
     user = {"AWS_ACCESS_KEY_ID": "AKIAHERE000000000000", "AWS_SECRET_ACCESS_KEY": "here", "PATH": str(home)}
     files = {"AWS_SHARED_CREDENTIALS_FILE": str(home / "credentials"), "AWS_CONFIG_FILE": str(home / "config")}
     arguments = ("consumers", "import", k.unique_name("app"), "--leases", home / "leases.json", *options)
-    return run(mirror.server, *arguments, **(user | files | {"HOME": str(home)} | env))
+    # A command that mistakes the source for AWS stays on this machine.
+    with ForwardProxy({}) as proxy:
+        network = {"HTTPS_PROXY": proxy.url, "https_proxy": proxy.url, "NO_PROXY": "", "no_proxy": ""}
+        return run(mirror.server, *arguments, **(user | files | network | {"HOME": str(home)} | env))
 
 
 def test_the_user_reads_the_source_with_a_profile_and_chooses_the_mirror_by_name(site, server, tmp_path):

@@ -110,8 +110,9 @@ pub(super) async fn run(args: ImportArgs) -> Result<Outcome, Failure> {
         .into());
     }
 
-    let profile = args.source_profile.as_deref();
-    let client = connect_to_source(source, &mirror.secrets, profile).await?;
+    let client = mirror
+        .connect(&pipe, args.source_profile.as_deref())
+        .await?;
     let target = stream_summary(&kinesis, stream).await?;
     let reading = read_source(&client, source, &leases, &kinesis, &pipe);
     let Backlog {
@@ -166,7 +167,8 @@ struct ChosenMirror {
     name: String,
     source: PipeSource,
     target: String,
-    secrets: Secrets,
+    /// `None` if the mirror is not from a file.
+    secrets: Option<Secrets>,
 }
 
 impl ChosenMirror {
@@ -184,7 +186,7 @@ impl ChosenMirror {
                     name: pipe.name.clone(),
                     source: source.clone(),
                     target: pipe.local_stream().to_owned(),
-                    secrets: manifests.secrets.clone(),
+                    secrets: Some(manifests.secrets.clone()),
                 });
             }
             ([], Some(name)) => format!("the file has no Pipe {name} with a source"),
@@ -211,13 +213,29 @@ impl ChosenMirror {
         else {
             return Err(anyhow!("no mirror {name}: `anabranch pipe list` lists the pipes").into());
         };
-        let source = json!({ "arn": mirror.source, "endpoint": mirror.endpoint });
+        let source = json!({ "arn": mirror.source });
         Ok(Self {
             name: name.to_owned(),
             source: serde_json::from_value(source).context("read the source of the mirror")?,
             target: stream_name,
-            secrets: Secrets::default(),
+            secrets: None,
         })
+    }
+
+    /// `caught_up` is the status after the wait. An earlier one lacks the endpoint if no worker has reported the mirror yet.
+    async fn connect(
+        &self,
+        caught_up: &Pipe,
+        profile: Option<&str>,
+    ) -> anyhow::Result<SourceClient> {
+        if let Some(secrets) = &self.secrets {
+            return connect_to_source(&self.source, secrets, profile).await;
+        }
+        let source = PipeSource {
+            endpoint: caught_up.mirror.as_ref().and_then(|it| it.endpoint.clone()),
+            ..self.source.clone()
+        };
+        connect_to_source(&source, &Secrets::default(), profile).await
     }
 }
 

@@ -5,7 +5,7 @@
 //! AWS tells only the shard. A hash key from the range of that shard would change when the source reshards, and the later copies of
 //! a partition key could overtake the earlier ones. So a partition key keeps its own hash, until it shows up in two shards whose
 //! ranges do not overlap. That proves that its records have different hash keys, and that the source has no order for it as a whole.
-//! Such a key is a *spread key*, and its copies get the first hash key of their source shard.
+//! Such a key is a *spread key*, and its copies get the middle hash key of their source shard.
 //!
 //! By then, the first of the two shards has copies at the hash of the partition key. So it stays there, and the shard whose range
 //! has that hash takes its place.
@@ -28,7 +28,7 @@ const SPREAD_KEYS_MAX: usize = 100;
 /// A partition key that is busy enough to need several shards comes again long before this many others.
 const SIGHTINGS_MAX: usize = 4_096;
 
-/// For the hash of each spread key, the first hash key of the source shard whose copies stay at that hash.
+/// For the hash of each spread key, the middle of the source shard whose copies stay at that hash.
 pub(crate) type SpreadKeys = BTreeMap<HashKey, HashKey>;
 
 /// For the hashes of recent partition keys, the range of the source shard that last had a record with the key.
@@ -71,7 +71,7 @@ impl CopyPlacement {
         let chosen = match &record.partition_key {
             Some(key) => self.of_partition_key(HashKey::of_partition_key(key), spread)?,
             // A target that places records by their keys would reject it otherwise.
-            None => HashKey::new(*self.range.start()),
+            None => middle(&self.range),
         };
         Some(Text::from(chosen.to_string()))
     }
@@ -80,11 +80,11 @@ impl CopyPlacement {
         if !spread.contains_key(&hash) && spread.len() < SPREAD_KEYS_MAX {
             let before = self.sightings.replace(hash, self.range.clone())?;
             if before.end() < self.range.start() || self.range.end() < before.start() {
-                spread.insert(hash, HashKey::new(*before.start()));
+                spread.insert(hash, middle(&before));
             }
         }
         let staying = *spread.get(&hash)?;
-        let own = HashKey::new(*self.range.start());
+        let own = middle(&self.range);
         if own == staying {
             None
         } else if self.range.contains(&hash.value()) {
@@ -93,6 +93,11 @@ impl CopyPlacement {
             Some(own)
         }
     }
+}
+
+/// Servers round the boundaries of even shards differently, so the first hash key of a shard can belong to its neighbour in the target.
+fn middle(range: &HashKeys) -> HashKey {
+    HashKey::new(range.start().midpoint(*range.end()))
 }
 
 #[cfg(test)]

@@ -1,15 +1,17 @@
-"""A mirror uses little of the quotas of its source's account, and can assume a role there."""
+"""A mirror uses little of the quotas of its source's account, calls the hosts of that account, and can assume a role there."""
 
 from __future__ import annotations
 
 import contextlib
 import datetime
+import json
 import re
+import ssl
 import time
 from collections.abc import Iterator
 from pipes.mirrors import MIRROR, Mirror, OtherSite, create, manifest, owner
 from pipes.programs import PipeProcess
-from pipes.stand_ins import Answer, Moto, Request, StandIn
+from pipes.stand_ins import Answer, Authority, Moto, Request, StandIn, forward
 from pipes.test_formats import listed
 from pipes.workers import call
 from urllib.parse import parse_qsl
@@ -18,6 +20,7 @@ import pytest
 
 from harness import kinesis as k
 from harness.credentials import Key
+from harness.forward_proxy import ForwardProxy
 from harness.server import Server
 from harness.waiting import eventually
 
@@ -52,7 +55,7 @@ def sts(monkeypatch) -> Iterator[StandIn]:
         yield running
 
 
-@pytest.mark.parametrize("caller", ["Secret", "workers"])
+@pytest.mark.parametrize("caller", ["Secret", pytest.param("workers", marks=pytest.mark.nightly)])
 def test_a_mirror_assumes_its_role_in_the_region_of_the_worker_and_renews_it(
     site, server, start_pipe, sts, caller, monkeypatch, tmp_path
 ):
@@ -96,6 +99,35 @@ def test_a_role_of_moto_reads_the_stream_of_its_own_account(server, start_pipe, 
         monkeypatch.setenv("AWS_ENDPOINT_URL_STS", moto.url)
         start_pipe(manifest(name, {"arn": arn, "endpoint": moto.endpoint, "roleArn": role, "externalId": "a:b"}))
         eventually(lambda: listed(server, name).get("Counts", {}).get("Delivered") == 1, what="the copy")
+
+
+def test_each_call_goes_to_its_host_of_the_account(site, server, start_pipe, monkeypatch, tmp_path):
+    """The proxy leads all hosts of AWS to one server on loopback, which passes the calls on to the source."""
+    control, data = (f"000000000000.{plane}-kinesis-fips.us-east-1.amazonaws.com" for plane in ("control", "data"))
+    authority = Authority(tmp_path)
+    signed = ["-CA", "ca.crt", "-CAkey", "ca.key", "-addext", "basicConstraints=CA:FALSE"]
+    authority.issue("aws", "/CN=aws", *signed, "-addext", f"subjectAltName=DNS:{control},DNS:{data}")
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(tmp_path / "aws.crt", tmp_path / "aws.key")
+    trust = {"ca": (tmp_path / "ca.crt").read_text()}
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "trust"}, "stringData": trust}
+
+    mirror = Mirror(site, server)
+    mirror.write()
+    aws = StandIn(lambda request: forward(request, site.port), tls)
+    with contextlib.closing(aws), ForwardProxy({443: aws.server_port}) as proxy:
+        for name, value in {"HTTPS_PROXY": proxy.url, "https_proxy": proxy.url, "NO_PROXY": "", "no_proxy": ""}.items():
+            monkeypatch.setenv(name, value)
+        monkeypatch.setenv("AWS_USE_FIPS_ENDPOINT", "true")
+        start_pipe(f"{json.dumps(secret)}\n---\n" + mirror.manifest(endpoint=None, tls={"ca": {"name": "trust", "key": "ca"}}))
+        mirror.wait_for_copies()
+    calls = {(it.headers["x-amz-target"].rpartition(".")[2], it.headers["host"]) for it in aws.requests}
+    assert calls - {("DescribePositions", control)} == {
+        ("DescribeStreamSummary", control),
+        ("ListShards", control),
+        ("GetShardIterator", data),
+        ("GetRecords", data),
+    }
 
 
 def descriptions(site: Server, outcome: str = "") -> int:

@@ -131,6 +131,7 @@ def test_a_later_change_of_the_source_is_named(site, server):
     eventually(lambda: "maxRecordSize" in differences(server, mirror.name), what="the difference")
 
 
+@pytest.mark.nightly
 def test_a_deleted_or_unwanted_target_is_not_created(site):
     def wait_for_advice(name: str, text: str) -> None:
         message = lambda: differences(server, name).get("streamName", {}).get("Message", "")  # noqa: E731
@@ -196,7 +197,7 @@ def assert_order_for_any_consumer(kinesis, stream: str, copies: dict[str, list[b
             assert earlier in lineage[later] and (earlier != later or before < after), (key, found)
 
 
-@pytest.mark.parametrize("source", ["site", "kinesalite"])
+@pytest.mark.parametrize("source", ["site", pytest.param("kinesalite", marks=pytest.mark.nightly)])
 def test_explicit_hash_keys_keep_their_spread_and_their_order(request, source, server):
     """Only Anabranch tells hash keys, so only its reshards keep the order of a partition key that is in several shards."""
     running = request.getfixturevalue(source)

@@ -1793,7 +1793,8 @@ spec:
       expression: >-
         [variables.target, variables.target.?staging.orValue({}), variables.target.?aws.orValue({}), variables.spec.?onFailure.s3.orValue({}),
         variables.spec.?source.orValue({})]
-    # Whether the pipe may sign requests with the IAM role of the workers. A Secret of `iceberg` need not have keys for the store.
+    # Whether the pipe may sign requests with the IAM role of the workers, including the request that assumes `source.roleArn`.
+    # A Secret of `iceberg` need not have keys for the store.
     - name: usesWorkerRole
       expression: >-
         (('s3' in variables.spec.to || 'sns' in variables.spec.to || has(variables.target.endpoint)) && !has(variables.target.credentials))
@@ -1873,6 +1874,12 @@ spec:
         || authorizer.group('anabranch.dev').resource('datastreams').subresource('records').namespace(request.namespace).name(variables.target.name).check('create').allowed()
       messageExpression: >-
         'the pipe writes to the stream ' + string(variables.target.name) + ': you need `create` on datastreams/records with this name'
+    - reason: Forbidden
+      expression: >-
+        !variables.spec.to.?stream.create.orValue(false) || variables.readsAllSecrets
+        || authorizer.group('anabranch.dev').resource('datastreams').namespace(request.namespace).check('create').allowed()
+      messageExpression: >-
+        'the pipe creates the stream ' + string(variables.target.name) + ': you need `create` on datastreams'
     - reason: Forbidden
       expression: >-
         !variables.spec.?onFailure.stream.hasValue() || variables.readsAllSecrets

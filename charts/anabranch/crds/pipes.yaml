@@ -330,12 +330,28 @@ spec:
                       identity of the workers.
                     type: string
                   endpoint:
-                    description: URL of the Kinesis API with the stream. Defaults to that of AWS in the region of `arn`.
+                    description: URL of the Kinesis API with the stream. Defaults to the hosts that the AWS SDKs choose for `arn`.
                     maxLength: 2048
                     type: string
                     x-kubernetes-validations:
                     - message: a URL must start with http:// or https://
                       rule: self.matches('^https?://.+')
+                  externalId:
+                    description: The external ID that the trust policy of `roleArn` requires.
+                    maxLength: 1224
+                    type: string
+                    x-kubernetes-validations:
+                    - message: externalId must have 2 to 1224 characters, each one of a-z, A-Z, 0-9 and _+=,.@:/-
+                      rule: self.matches('^[a-zA-Z0-9_+=,.@:/-]{2,}$')
+                  roleArn:
+                    description: |-
+                      ARN of an IAM role that the pipe assumes before it reads, such as `arn:aws:iam::123456789012:role/mirror`. The role must
+                      trust the identity in `credentials`, or else that of the workers.
+                    maxLength: 2048
+                    type: string
+                    x-kubernetes-validations:
+                    - message: roleArn must look like arn:aws:iam::123456789012:role/mirror
+                      rule: self.matches('^arn:[a-z-]+:iam::[0-9]+:role/[!-~]+$')
                   tls:
                     description: A private CA and a client certificate.
                     properties:
@@ -368,6 +384,13 @@ spec:
                 x-kubernetes-validations:
                 - message: consumerArn must be the ARN of a consumer of the stream in arn, as RegisterStreamConsumer returns it
                   rule: '!has(self.consumerArn) || self.consumerArn.startsWith(self.arn + ''/consumer/'')'
+                - message: 'externalId requires roleArn: set it, or remove externalId'
+                  rule: '!has(self.externalId) || has(self.roleArn)'
+              standby:
+                description: |-
+                  Whether the pipe waits for `anabranch failover`, because a pipe with its name runs at the other site. After the first
+                  failover of the pipe, the last failover decides which site runs it.
+                type: boolean
               stream:
                 description: Name of the stream in the Kinesis API. A pipe has either `stream` or `source`.
                 maxLength: 128
@@ -1650,6 +1673,12 @@ spec:
                   stream:
                     description: Another stream, here, on another server or on AWS. Delivery is at least once.
                     properties:
+                      create:
+                        description: |-
+                          Whether a mirror creates the stream with the settings of its source, if it is missing. A mirror does not replace a stream that
+                          was deleted. Defaults to true on a single server. In a cluster it defaults to false, and true requires the permission to create
+                          the `DataStream`.
+                        type: boolean
                       credentials:
                         description: |-
                           Name of a Secret with `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and optionally `AWS_SESSION_TOKEN`, for `endpoint`.
@@ -2190,6 +2219,8 @@ spec:
               rule: has(self.stream) != has(self.source)
             - message: 'a pipe with source requires to.stream without an endpoint: for another target, add a second pipe that reads the copy'
               rule: '!has(self.source) || has(self.to.stream) && !has(self.to.stream.endpoint)'
+            - message: 'only a pipe with source creates its stream: remove to.stream.create'
+              rule: has(self.source) || !has(self.to.stream) || !has(self.to.stream.create)
           status:
             default:
               observedGeneration: -1
@@ -2267,6 +2298,35 @@ spec:
               state:
                 description: What the pipe does, or what is wrong, in one sentence.
                 type: string
+              targetDifferences:
+                description: The settings in which the target of a mirror does not fit its source.
+                items:
+                  description: A setting in which the target of a mirror does not fit its source.
+                  properties:
+                    field:
+                      description: The field of a `DataStream`, such as `maxRecordSize`. It is `streamName` if the target does not exist.
+                      type: string
+                    isSevere:
+                      description: Whether the difference can block a record, or break the order of a partition key.
+                      type: boolean
+                    message:
+                      description: What follows from the difference.
+                      type: string
+                    source:
+                      description: The value at the source.
+                      type: string
+                    target:
+                      description: The value at the target.
+                      type: string
+                  required:
+                  - field
+                  - isSevere
+                  - message
+                  - source
+                  - target
+                  type: object
+                maxItems: 32
+                type: array
             type: object
         required:
         - spec

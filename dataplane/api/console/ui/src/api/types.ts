@@ -251,12 +251,17 @@ export type Merge = {
 
 export type Mirror = {
   Source: string;
+  Endpoint?: string;
   StartedAt: number | null;
   CopiedSince: number | null;
   CopiedUntil: number | null;
   ImportableSince: number | null;
   LostAt: number | null;
   LagSeconds: number | null;
+  TargetDifferences: TargetDifference[];
+  NeedsMove: boolean;
+  CanCarryPositions: boolean;
+  Positions: SourcePositions | null;
 };
 
 export type ObjectName = {
@@ -274,6 +279,7 @@ export type Pipe = {
   Error: string | null;
   ErrorSince: number | null;
   IsPaused: boolean;
+  IsStandby: boolean;
   HasLostWorker: boolean;
   Lag: Lag | null;
   Rate: string | null;
@@ -323,6 +329,8 @@ export type PodStatus = {
 };
 
 export type Position = 'TrimHorizon' | 'Latest' | { Timestamp: number };
+
+export type PositionKind = 'Application' | 'Pipe' | 'Queue';
 
 export type Problem = {
   Level: Level;
@@ -482,6 +490,17 @@ export type Size = {
   UnknownShards: number;
 };
 
+export type SourceConsumer = {
+  Kind: PositionKind;
+  Name: string;
+  Start: number;
+};
+
+export type SourcePositions = {
+  AgeSeconds: number;
+  Consumers: SourceConsumer[];
+};
+
 export type Split = {
   NewStartingHashKey: string;
   Shares: [number, number];
@@ -543,6 +562,14 @@ export type StreamStatus = Rates & {
   HasUnknownLag: boolean;
   Health: Health;
   Queues: QueueStatus[];
+};
+
+export type TargetDifference = {
+  Field: string;
+  Source: string;
+  Target: string;
+  IsSevere: boolean;
+  Message: string;
 };
 
 export type Trial = {

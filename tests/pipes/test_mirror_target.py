@@ -157,6 +157,8 @@ def test_a_deleted_or_unwanted_target_is_not_created(site):
             run(server, "pipe", "resume", name)
             wait_for_advice(name, "does not replace it")
         assert here.list_streams()["StreamNames"] == []
+        run(server, "pipe", "move", name, "--to", "trim-horizon")
+        eventually(lambda: here.list_streams()["StreamNames"] == [name], what="a new target after a move")
 
 
 def put_with_hash_keys(kinesis, stream: str, written: list[bytes], keys: list[tuple[str, int]]) -> None:

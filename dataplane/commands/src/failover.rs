@@ -83,6 +83,7 @@ pub async fn run(args: FailoverArgs) -> Result<Outcome, Failure> {
     if is_text {
         print_line(&report::plan(&plans))?;
     }
+    warn(&report::notes(&plans));
     if !args.dry_run {
         if !args.yes && !is_confirmed()? {
             return Err(anyhow!("nothing changed").into());
@@ -91,9 +92,7 @@ pub async fn run(args: FailoverArgs) -> Result<Outcome, Failure> {
     }
 
     let problems = report::problems(&plans);
-    for line in report::notes(&plans).iter().chain(&problems) {
-        print_message(&format!("warning: {line}"));
-    }
+    warn(&problems);
     if !is_text {
         print_json(&json!(plans))?;
     } else if !args.dry_run {
@@ -104,6 +103,12 @@ pub async fn run(args: FailoverArgs) -> Result<Outcome, Failure> {
     } else {
         Outcome::Partly
     })
+}
+
+fn warn(sentences: &[String]) {
+    for sentence in sentences {
+        print_message(&format!("warning: {sentence}"));
+    }
 }
 
 /// The names of the mirrors of `site`, or of the only site whose consumers are known.

@@ -84,9 +84,16 @@ fn number(role: Option<Role>) -> u64 {
 }
 
 /// The role with which this site takes a consumer from the stream `source_id`.
-pub(super) fn active_role(own: Option<Role>, source: Option<Role>, source_id: i64) -> Role {
+///
+/// The time `now` orders two failovers that do not know of each other. A wrong clock only lets the other one prevail.
+pub(super) fn active_role(
+    own: Option<Role>,
+    source: Option<Role>,
+    source_id: i64,
+    now: u64,
+) -> Role {
     Role {
-        failover: number(own).max(number(source)).saturating_add(1),
+        failover: now.max(number(own).max(number(source)).saturating_add(1)),
         taken_from: Some(source_id),
     }
 }
@@ -179,7 +186,7 @@ mod tests {
             let other = 1 - taker;
             let source = with_role(roles[other]);
             assert_eq!(action(&source, Local::Waiting, roles[taker]), Ok(Move));
-            roles[taker] = Some(active_role(roles[taker], roles[other], ids[other]));
+            roles[taker] = Some(active_role(roles[taker], roles[other], ids[other], 0));
             assert_eq!(action(&source, Local::Running, roles[taker]), Ok(Keep));
             // An outdated report does not make the taker stand by.
             assert_eq!(standby_role(roles[taker], roles[other], ids[taker]), None);
@@ -194,18 +201,19 @@ mod tests {
     }
 
     #[test]
-    fn if_both_sites_have_taken_a_consumer_both_run_it_until_the_next_failover() {
-        let first = Some(active_role(None, None, SECOND));
-        let second = Some(active_role(None, None, FIRST));
-        assert_eq!(standby_role(first, second, FIRST), None);
-        assert_eq!(action(&with_role(second), Local::Running, first), Ok(Move));
-        let first = Some(active_role(first, second, SECOND));
-        assert!(standby_role(second, first, SECOND).is_some());
+    fn the_later_of_two_failovers_prevails_although_it_does_not_know_of_the_earlier_one() {
+        let second = Some(active_role(None, None, FIRST, 100));
+        let first = Some(active_role(None, second, SECOND, 200));
+        // The first site is lost again before the second one learns of the way back.
+        let second = Some(active_role(second, None, FIRST, 300));
+        assert_eq!(standby_role(second, first, SECOND), None);
+        assert_eq!(action(&with_role(first), Local::Running, second), Ok(Keep));
+        assert!(standby_role(first, second, FIRST).is_some());
     }
 
     #[test]
     fn a_third_site_does_not_stand_by() {
-        let second = Some(active_role(None, None, FIRST));
+        let second = Some(active_role(None, None, FIRST, 0));
         assert_eq!(standby_role(None, second, 3), None);
     }
 }

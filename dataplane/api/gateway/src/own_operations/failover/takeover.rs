@@ -1,7 +1,8 @@
 //! `FailOver`: takes the consumers of a mirror's source, with the positions that the mirror has carried. It never calls the source.
 //!
 //! **Invariant:** a consumer gets its active role only after it has moved. So an interrupted call can be repeated, and a repeated
-//! call leaves a consumer alone that has continued here meanwhile.
+//! call does not move a consumer that has continued here meanwhile. It renews the role, because the source may have taken the
+//! consumer back without this site's knowledge.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -116,11 +117,12 @@ impl Takeover<'_> {
         };
         match action(source, self.local(source), self.role(source)) {
             Err(obstacle) => step.problem = Some(obstacle.to_string()),
-            Ok(action @ (FailoverAction::Keep | FailoverAction::Leave)) => step.action = action,
+            Ok(FailoverAction::Leave) => step.action = FailoverAction::Leave,
             Ok(action) => match self.take(source, action, step.start).await {
                 Ok(()) => {
                     step.action = action;
-                    step.problem = self.gap(source).map(str::to_owned);
+                    let gap = self.gap(source).filter(|_| action != FailoverAction::Keep);
+                    step.problem = gap.map(str::to_owned);
                 }
                 Err(error) => step.problem = Some(error.to_string()),
             },
@@ -185,7 +187,7 @@ impl Takeover<'_> {
         if self.input.dry_run {
             return Ok(());
         }
-        if action != FailoverAction::Activate {
+        if matches!(action, FailoverAction::Create | FailoverAction::Move) {
             self.place(source, Destination::new(self.stream, start))
                 .await?;
         }
@@ -193,9 +195,10 @@ impl Takeover<'_> {
         let name = &source.name;
         let stream = self.stream.name.as_str();
         let source_id = self.carried.report.origin_id;
-        let role = active_role(self.role(source), source.role, source_id);
+        let now = self.services.now().as_millis();
+        let role = active_role(self.role(source), source.role, source_id, now);
         let mut written = PipeEntries::from([(Role::key(source.kind, stream, name), json!(role))]);
-        if source.detail == ConsumerDetail::IsPaused {
+        if source.detail == ConsumerDetail::IsPaused && action != FailoverAction::Keep {
             written.insert(format!("{PAUSED}{name}"), json!(true));
         }
         entries::write(self.services, PipeEntries::new(), written).await?;

@@ -251,6 +251,30 @@ def test_consumers_that_stand_by_follow_the_other_site(tmp_path):
 
 
 @needs_faketime
+@pytest.mark.nightly
+def test_a_site_that_returns_empty_before_the_failover_does_not_replace_the_positions(tmp_path):
+    with sites(tmp_path) as (first, second):
+        create(first.kinesis, "orders", 1)
+        first.add_application("billing")
+        first.run("queue", "create", "jobs", "--stream", "orders")
+        second.mirror(first)
+        waiting = first.write("waiting")
+        second.run("pipe", "wait", "mirror-orders")
+        eventually(lambda: second.starts().keys() == {"billing", "jobs"}, what="the positions")
+
+        first.kinesis.delete_stream(StreamName="orders", EnforceConsumerDeletion=True)
+        eventually(lambda: not first.kinesis.list_streams()["StreamNames"], what="the deletion")
+        create(first.kinesis, "orders", 1)
+        for name in ("jobs", "new"):
+            first.run("queue", "create", name, "--stream", "orders")
+        leave_behind(first, second)
+        second.wait_for_positions("new")
+        second.run("failover")
+        assert second.process("billing") == waiting
+        assert set(drain(second.kinesis, "jobs")) == waiting
+
+
+@needs_faketime
 def test_a_running_application_is_left_alone_until_it_stops(tmp_path):
     with sites(tmp_path) as (first, second):
         create(first.kinesis, "orders", 1)

@@ -9,7 +9,7 @@ use crate::table::{counted, table};
 /// A line for each consumer.
 pub(super) fn plan(plans: &[FailoverPlan]) -> String {
     let rows = steps(plans).map(|(plan, step)| {
-        let age = plan.positions_at.map_or(0, |time| plan.time - time);
+        let age = plan.time - step.seen_at;
         vec![
             plan.stream_name.clone(),
             format!("{} {}", step.kind, step.name),
@@ -77,8 +77,13 @@ pub(super) fn notes(plans: &[FailoverPlan]) -> Vec<String> {
 
 pub(super) fn summary(plans: &[FailoverPlan]) -> String {
     let consumers = steps(plans).filter(|(_, step)| is_here(step)).count();
+    let advice = match consumers {
+        _ if !problems(plans).is_empty() => "see the warnings",
+        0 => "is it the site that should take over?",
+        _ => "start the applications and the producers here",
+    };
     format!(
-        "this site has taken {} of {}: start the applications and the producers here",
+        "this site has taken {} of {}: {advice}",
         counted(consumers as u64, "consumer"),
         counted(plans.len() as u64, "stream")
     )

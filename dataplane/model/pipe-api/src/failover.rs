@@ -98,6 +98,13 @@ pub struct PositionReport {
     pub consumers: Vec<ConsumerPosition>,
 }
 
+impl PositionReport {
+    /// The position of the same consumer in this report.
+    fn find(&self, consumer: &ConsumerPosition) -> Option<&ConsumerPosition> {
+        self.consumers.iter().find(|it| it.is(consumer))
+    }
+}
+
 /// The progress of the opposite mirror.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
@@ -114,6 +121,13 @@ pub struct ConsumerPosition {
     pub processed_until: Option<i64>,
     pub role: Option<Role>,
     pub detail: ConsumerDetail,
+}
+
+impl ConsumerPosition {
+    /// Whether both positions are of the same consumer.
+    pub fn is(&self, other: &Self) -> bool {
+        self.kind == other.kind && self.name == other.name
+    }
 }
 
 /// What a failover needs to know about a consumer besides its position.
@@ -181,6 +195,8 @@ pub struct FailoverStep {
     pub kind: PositionKind,
     pub name: String,
     pub action: FailoverAction,
+    /// When the source told the position.
+    pub seen_at: i64,
     /// The consumer has processed all records that arrived here before this time. 0 stands for the oldest record.
     pub start: i64,
     /// Why the consumer is not prepared, or may skip records.

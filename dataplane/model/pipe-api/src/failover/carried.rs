@@ -11,6 +11,8 @@ const MARGIN_MILLIS: i64 = 10_000;
 const JITTER_MILLIS: i64 = 2_000;
 /// A consumer that is behind by less than this is taken to be running.
 const RUNNING_LAG_MAX_MILLIS: i64 = 15_000;
+/// How long the positions in a replaced stream count. Without a failover in this time, the replacement was probably intended.
+const FORMER_KEPT_MILLIS: i64 = 24 * 60 * 60 * 1_000;
 
 /// The entry `source-consumers/PIPE`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +25,19 @@ pub struct CarriedPositions {
     /// The last report. A position that it lacks is that of an earlier report.
     pub report: PositionReport,
     timeline: Timeline,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    former: Vec<FormerConsumer>,
+}
+
+/// A consumer of a stream that the source has lost. A site that returns empty creates its consumers again or not at all, and
+/// neither says what they have processed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct FormerConsumer {
+    consumer: ConsumerPosition,
+    start: i64,
+    seen_at: i64,
+    expires_at: i64,
 }
 
 impl CarriedPositions {
@@ -33,6 +48,7 @@ impl CarriedPositions {
         asked_at: i64,
         mut report: PositionReport,
     ) -> Self {
+        let former = before.as_ref().map(|it| it.former_after(asked_at, &report));
         let before = before.filter(|before| before.report.origin_id == report.origin_id);
         if let Some(before) = &before {
             for consumer in &mut report.consumers {
@@ -55,13 +71,48 @@ impl CarriedPositions {
             asked_at,
             report,
             timeline,
+            former: former.unwrap_or_default(),
         }
+    }
+
+    /// A consumer that has a role at the source has failed over since the loss.
+    fn former_after(&self, asked_at: i64, report: &PositionReport) -> Vec<FormerConsumer> {
+        let mut former = self.former.clone();
+        if self.report.origin_id != report.origin_id {
+            let lost = (self.report.consumers.iter()).filter(|it| self.former(it).is_none());
+            former.extend(lost.map(|consumer| FormerConsumer {
+                consumer: consumer.clone(),
+                start: self.start_of(consumer),
+                seen_at: self.asked_at,
+                expires_at: asked_at.saturating_add(FORMER_KEPT_MILLIS),
+            }));
+        }
+        former.retain(|it| {
+            let role = report.find(&it.consumer).and_then(|now| now.role);
+            asked_at < it.expires_at && role.is_none()
+        });
+        former
+    }
+
+    fn former(&self, consumer: &ConsumerPosition) -> Option<&FormerConsumer> {
+        self.former.iter().find(|it| it.consumer.is(consumer))
+    }
+
+    /// The consumers that a failover takes.
+    pub fn consumers(&self) -> impl Iterator<Item = &ConsumerPosition> {
+        let former = self.former.iter().map(|it| &it.consumer);
+        let missing = former.filter(|it| self.report.find(it).is_none());
+        self.report.consumers.iter().chain(missing)
+    }
+
+    /// When the mirror asked for the position from which `consumer` would continue.
+    pub fn seen_at(&self, consumer: &ConsumerPosition) -> i64 {
+        self.former(consumer).map_or(self.asked_at, |it| it.seen_at)
     }
 
     /// Gives `consumer` its last known position, if the source cannot tell it now.
     fn complete(&self, consumer: &mut ConsumerPosition) {
-        let mut known = self.report.consumers.iter();
-        let known = known.find(|it| it.kind == consumer.kind && it.name == consumer.name);
+        let known = self.report.find(consumer);
         if let Some(known) = known.filter(|_| consumer.processed_until.is_none()) {
             consumer.processed_until = known.processed_until;
             if consumer.detail == ConsumerDetail::IsAmbiguous {
@@ -72,6 +123,9 @@ impl CarriedPositions {
 
     /// The time before which `consumer` has processed all records of the target. 0 if there is no such time.
     pub fn start_of(&self, consumer: &ConsumerPosition) -> i64 {
+        if let Some(former) = self.former(consumer) {
+            return former.start;
+        }
         let position = consumer.processed_until;
         let local = position.and_then(|position| self.timeline.translate(position));
         local.map_or(0, |local| local.saturating_sub(MARGIN_MILLIS).max(0))
@@ -89,7 +143,9 @@ impl CarriedPositions {
         };
         let lag = newest.source.saturating_sub(position);
         let ordinary_start = newest.local.saturating_sub(lag) - MARGIN_MILLIS;
-        lag < RUNNING_LAG_MAX_MILLIS && self.start_of(consumer) < ordinary_start - MARGIN_MILLIS
+        self.former(consumer).is_none()
+            && lag < RUNNING_LAG_MAX_MILLIS
+            && self.start_of(consumer) < ordinary_start - MARGIN_MILLIS
     }
 }
 
@@ -114,7 +170,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::failover::{PositionKind, WayBack};
+    use crate::failover::{PositionKind, Role, WayBack};
 
     /// The clock of the source is this much ahead.
     const SKEW: i64 = 5_000;
@@ -180,14 +236,35 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_position_is_the_last_known_one_of_the_same_stream() {
+    fn an_unknown_position_is_the_last_known_one() {
         let known = [report(100, None, Some(100)), report(200, None, None)];
-        assert_eq!(start(&carried(known.clone())), 90);
-        let of_new_stream = PositionReport {
+        assert_eq!(start(&carried(known)), 90);
+    }
+
+    #[test]
+    fn the_positions_in_a_lost_stream_count_until_a_failover_or_for_a_day() {
+        let of_new_stream = |now| PositionReport {
             origin_id: 8,
-            ..report(300, None, None)
+            ..report(now, None, Some(now))
         };
-        assert_eq!(start(&carried(known.into_iter().chain([of_new_stream]))), 0);
+        let mut empty = of_new_stream(200);
+        empty.consumers.clear();
+        let after = |last: PositionReport| {
+            let carried = carried([report(100, None, Some(100)), empty.clone(), last]);
+            let found = carried.consumers();
+            let times = found.map(|it| (carried.start_of(it), carried.seen_at(it)));
+            times.collect::<Vec<_>>()
+        };
+        assert_eq!(after(empty.clone()), [(90_000, 100_000)]);
+        assert_eq!(after(of_new_stream(300)), [(90_000, 100_000)]);
+        assert_eq!(after(of_new_stream(90_000)), [(89_990_000, 90_000_000)]);
+
+        let mut failed_over = of_new_stream(300);
+        failed_over.consumers[0].role = Some(Role {
+            failover: 1,
+            taken_from: None,
+        });
+        assert_eq!(after(failed_over), [(290_000, 300_000)]);
     }
 
     #[test]

@@ -46,8 +46,7 @@ pub(in crate::own_operations) async fn store_positions(
     }
     let site = measured(services).await?;
     for local in consumers_of(services, &site, stream).await {
-        let is_same = |it: &&&ConsumerPosition| it.kind == local.kind && it.name == local.name;
-        let Some(source) = taken.iter().find(is_same) else {
+        let Some(source) = taken.iter().find(|it| it.is(&local)) else {
             continue;
         };
         let standby = Standby {

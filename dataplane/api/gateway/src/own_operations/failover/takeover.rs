@@ -74,7 +74,7 @@ pub(in crate::own_operations) async fn fail_over(
     plan.positions_at = Some(carried.asked_at);
     plan.caught_up_until = progress.copied_until.min(carried.copied_back_until());
     plan.has_way_back = carried.report.way_back.is_some();
-    for source in &carried.report.consumers {
+    for source in carried.consumers() {
         let step = takeover.step(source).await;
         let is_moved = matches!(step.action, FailoverAction::Create | FailoverAction::Move);
         plan.is_settling |= is_moved && carried.is_settling(source);
@@ -111,6 +111,7 @@ impl Takeover<'_> {
             kind: source.kind,
             name: source.name.clone(),
             action: FailoverAction::Fail,
+            seen_at: self.carried.seen_at(source),
             start: self.carried.start_of(source),
             problem: None,
             is_ambiguous: source.detail == ConsumerDetail::IsAmbiguous,
@@ -122,7 +123,7 @@ impl Takeover<'_> {
                 Ok(()) => {
                     step.action = action;
                     let gap = self.gap(source).filter(|_| action != FailoverAction::Keep);
-                    step.problem = gap.map(str::to_owned);
+                    step.problem = gap.or(self.pause(source)).map(str::to_owned);
                 }
                 Err(error) => step.problem = Some(error.to_string()),
             },
@@ -162,6 +163,14 @@ impl Takeover<'_> {
                 None => Local::Missing,
             },
         }
+    }
+
+    /// Why a pipe that this site has taken does not run.
+    fn pause(&self, source: &ConsumerPosition) -> Option<&'static str> {
+        let key = format!("{PAUSED}{}", source.name);
+        let is_paused = source.kind == PositionKind::Pipe && self.site.entries.contains_key(&key);
+        (is_paused && source.detail != ConsumerDetail::IsPaused)
+            .then_some("it is paused here: run `anabranch pipe resume`")
     }
 
     /// Why this site may lack records that the consumer has not processed.

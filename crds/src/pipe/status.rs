@@ -29,6 +29,7 @@ pub struct PipeStatus {
     pub function_replicas: Option<u32>,
     /// The settings in which the target of a mirror does not fit its source.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[x_kube(merge_strategy = ListMerge::Atomic)]
     #[schemars(length(max = 32))]
     pub target_differences: Vec<TargetDifference>,
     /// `Ready`: all records are being processed. `Blocked`: the target rejects a record, and the pipe does not skip it.

@@ -117,7 +117,8 @@ fn application_of<'a>(
     // A pipe reads a stream that was created again from its start, so it needs no lease.
     streams.retain(|stream| (kind == Kind::Pipe && leases.is_empty()) || fits(stream, &leases));
     let reset_for = members.iter().find_map(|it| it.reset_for.as_deref());
-    let is_reset_for = |stream: &&Arc<Stream>| Some(stream.name.as_str()) == reset_for;
+    let reset_for = reset_for.and_then(|uid| uid.parse().ok());
+    let is_reset_for = |stream: &&Arc<Stream>| Some(stream.uid) == reset_for;
     if streams.iter().any(is_reset_for) {
         streams.retain(is_reset_for);
     }

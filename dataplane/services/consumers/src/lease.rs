@@ -19,7 +19,8 @@ pub const LIST_LEASES: &str = "ListLeases";
 /// The request to the tables that stores the positions of enhanced fan-out consumers, a JSON array of [`Lease`].
 pub const STORE_POSITIONS: &str = "StorePositions";
 
-/// The attribute in which a reset notes the stream of a lease. The Kinesis Client Library keeps attributes that it does not know.
+/// The attribute in which a reset notes the UID of a lease's stream. A name would tell the readers of the table which streams exist.
+/// The Kinesis Client Library keeps attributes that it does not know.
 pub const STREAM_ATTRIBUTE: &str = "anabranchStream";
 
 /// A lease with what the tables know about its consumer. It is not stored.

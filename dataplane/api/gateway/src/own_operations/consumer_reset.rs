@@ -315,7 +315,7 @@ fn item(
         "startingHashKey": { "S": shard.range.start().to_string() },
         "endingHashKey": { "S": shard.range.end().to_string() },
         // Streams that were created in the same second have equal shards, so nothing else may tell them apart.
-        STREAM_ATTRIBUTE: { "S": stream.name.as_str() },
+        STREAM_ATTRIBUTE: { "S": stream.uid.to_string() },
     });
     // An application with several streams reads both parts of the key from attributes of their own.
     if let Some((stream, shard_id)) = key.rsplit_once(':') {

@@ -18,7 +18,8 @@ HARMLESS = {
     "isQuantity(string(self)) && quantity(string(self)).compareTo(quantity('0')) > 0",
     # Only the name of the variable is new.
     "[has(self.split), has(self.merge), has(self.uniform), has(self.boundaries)].exists_one(is_set, is_set)",
-    # They restrict only fields that came with them: sns, webhook, onFailure.s3, apiKey, aws, upsert and indexDate.
+    # They restrict only fields that came with them: create, sns, webhook, onFailure.s3, apiKey, aws, upsert and indexDate.
+    "has(self.source) || !has(self.to.stream) || !has(self.to.stream.create)",
     "self.parallelism == 1 || !(has(self.to.alertmanager) || has(self.to.stream) || has(self.to.s3) || "
     "has(self.to.postgresql) || has(self.to.opensearch) || has(self.to.iceberg) || has(self.to.redshift) || has(self.to.sns))",
     "!has(self.transform) || has(self.to.http) || has(self.to.alertmanager) || has(self.to.stream) || has(self.to.s3) || "

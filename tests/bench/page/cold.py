@@ -43,7 +43,7 @@ def figure(report: Report, system: str, shards: str, load: str, quantity: Quanti
 
 def headline(report: Report) -> str:
     ours, theirs = (figure(report, system, SCATTERED, work.ALL_SHARDS, work.READ_RATE) for system in (OURS, KAFKA))
-    title = f"A cold backlog in {SCATTERED} shards, {report.content['title'].lower()}, disks of {BYTES_PER_SECOND / 1e6:.0f} MB/s"
+    title = f"A cold backlog in {SCATTERED} shards, {report.content['title'].lower()}, limited disks"
     return f"\n| {title} | {ours} MB/s | Kafka: {theirs} MB/s |"
 
 
@@ -54,18 +54,18 @@ def section(run: Run) -> str:
     if len(sizes) > 1:
         raise IncompleteRunError("the cold backlogs differ in size: measure all with the same --scale")
 
-    def line(title: str, shards: str, load: str, quantity: Quantity) -> list[str]:
+    def line(title: str, shards: str, load: str, quantity: Quantity, unit: str = "") -> list[str]:
         return [
             title,
             *(
-                figure(report, system, shards, load, quantity) if shards in report.at(work.KEY, OURS) else "–"
+                figure(report, system, shards, load, quantity) + unit if shards in report.at(work.KEY, OURS) else "–"
                 for report, system in columns
             ),
         ]
 
     counts = sorted(run.single.at(work.KEY, OURS).items(), key=lambda item: int(item[0]))
     body = [
-        line(f"{shards} shards, calls of {result['batch']}: MB/s", shards, work.ALL_SHARDS, work.READ_RATE)
+        line(f"{shards} shards, calls of {result['batch']}", shards, work.ALL_SHARDS, work.READ_RATE, " MB/s")
         for shards, result in counts
     ]
     body += [

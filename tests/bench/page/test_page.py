@@ -145,7 +145,7 @@ def cold_backlog(single: dict) -> dict:
 
 def test_a_cold_backlog_alone_changes_only_its_figures_and_other_runs_keep_them(cold_backlog: dict, single: dict) -> None:
     texts = pages.texts(Run.of([cold_backlog]))
-    assert "| 200 shards, calls of 100: MB/s | 113 | 123 |" in texts[pages.PERFORMANCE]
+    assert "| 200 shards, calls of 100 | 113 MB/s | 123 MB/s |" in texts[pages.PERFORMANCE]
     assert "disk reads/MiB | 15.0 | 15.0 |" in texts[pages.PERFORMANCE]
     assert "| 113 MB/s | Kafka: 123 MB/s |" in texts[pages.README]
     for name, part, write in ((pages.PERFORMANCE, cold.SECTION, cold.page), (pages.README, cold.HEADLINE, cold.readme)):

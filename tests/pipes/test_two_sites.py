@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+import shutil
 import subprocess
 import time
 from collections import Counter
@@ -262,8 +263,9 @@ def test_a_site_that_returns_empty_before_the_failover_does_not_replace_the_posi
         second.run("pipe", "wait", "mirror-orders")
         eventually(lambda: second.starts().keys() == {"billing", "jobs"}, what="the positions")
 
-        first.kinesis.delete_stream(StreamName="orders", EnforceConsumerDeletion=True)
-        eventually(lambda: not first.kinesis.list_streams()["StreamNames"], what="the deletion")
+        first.server.kill()
+        shutil.rmtree(first.server.data_dir)
+        first.server.start()
         create(first.kinesis, "orders", 1)
         for name in ("jobs", "new"):
             first.run("queue", "create", name, "--stream", "orders")

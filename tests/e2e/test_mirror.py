@@ -7,6 +7,7 @@ import subprocess
 from collections.abc import Iterator
 
 import pytest
+from botocore.exceptions import EndpointConnectionError
 
 from e2e.installation import Installation, make_namespace, release
 from e2e.test_pipes import put, records
@@ -14,6 +15,7 @@ from harness.cluster import Cluster
 from harness.consumers import drain, process
 from harness.kinesis import unique_name
 from harness.server import binary
+from harness.waiting import eventually
 
 
 @pytest.fixture
@@ -137,7 +139,7 @@ def test_consumers_fail_over_between_two_namespaces_and_back_while_the_manifests
 
         cut_off(first, False)
         first.kubectl("rollout", "status", "deployment/anabranch-gateway", "--timeout=180s")
-        first.until("the Service responds", lambda: first.kinesis().list_streams(), 120)
+        eventually(first.kinesis().list_streams, seconds=120, what="the Service", tolerated=(EndpointConnectionError,))
         first.until("the pipe stands by", lambda: "standing by" in command(first, "pipe", "list"), 180)
         consume(second)
         assert "has taken 3 consumers" in command(first, "failover", "--wait", "3m")

@@ -33,11 +33,11 @@ impl Period {
 }
 
 /// Whether the `pause` since the last `job` has been long enough.
-fn is_pause_over(job: Period, pause: Period) -> bool {
+fn is_pause_over(job: Period, pause: Period, accepted_loss: u64) -> bool {
     // A shorter pause would not show the rate of undisturbed puts.
     let is_measured = pause.time >= job.time / 4;
     // These are the rates over both periods and over the pause, each multiplied by both durations.
-    let achieved = u128::from(job.bytes + pause.bytes) * pause.time.as_micros();
+    let achieved = u128::from(job.bytes + accepted_loss + pause.bytes) * pause.time.as_micros();
     let undisturbed = u128::from(pause.bytes) * (job.time + pause.time).as_micros();
     let is_rate_kept = pause.is_quiet() || achieved * 100 >= undisturbed * KEPT_PERCENT;
     pause.time >= PAUSE_MAX || (is_measured && is_rate_kept)
@@ -47,6 +47,8 @@ fn is_pause_over(job: Period, pause: Period) -> bool {
 pub(super) struct Slowdown {
     job: Period,
     pause: Period,
+    /// The bytes that the puts may lose without a longer pause.
+    accepted_loss: u64,
     counted_until: Instant,
 }
 
@@ -54,11 +56,9 @@ impl Slowdown {
     /// Call it when a job starts that regroups `job_bytes`.
     pub(super) fn new(job_bytes: u64, now: Instant) -> Self {
         Self {
-            job: Period {
-                time: Duration::ZERO,
-                bytes: job_bytes / 2,
-            },
+            job: Period::default(),
             pause: Period::default(),
+            accepted_loss: job_bytes / 2,
             counted_until: now,
         }
     }
@@ -82,7 +82,7 @@ impl Slowdown {
     }
 
     pub(super) fn allows_job(&self) -> bool {
-        is_pause_over(self.job, self.pause)
+        is_pause_over(self.job, self.pause, self.accepted_loss)
     }
 
     /// Whether there have been almost no puts since the last job.

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use anabranch_client::command::{Failure, Outcome, block_on, parse_bytes};
 use anabranch_client::{Kinesis, list_shards};
-use anabranch_wire::Action;
 use anabranch_wire::shapes::{GetRecordsInput, GetShardIteratorInput};
+use anabranch_wire::{Action, ErrorKind};
 use clap::Args;
 use serde_json::json;
 
@@ -25,6 +25,9 @@ const GET_RECORDS_LIMIT: i32 = 10_000;
 
 /// Consecutive empty responses that count as the end of a shard.
 const EMPTY_RESPONSES_MAX: u32 = 3;
+
+/// After this error, a consumer repeats its call, as the SDKs do.
+const THROTTLED: ErrorKind = ErrorKind::ProvisionedThroughputExceededException;
 
 /// Read whole shards with GetRecords
 ///
@@ -154,7 +157,7 @@ enum Round {
     Done,
     /// The measurement ended.
     Expired,
-    /// The server returned an error, which has been counted.
+    /// The server returned another error than throttling, which has been counted.
     Refused,
 }
 
@@ -210,7 +213,12 @@ impl Consumer<'_> {
                 let ended = Instant::now();
                 if response.status != 200 {
                     self.refused(response.status, response.body);
-                    return Ok(Round::Refused);
+                    if error_type(self.target.codec, response.body) != Some(THROTTLED.name()) {
+                        return Ok(Round::Refused);
+                    }
+                    tokio::time::sleep(ERROR_BACKOFF).await;
+                    iterator = Some(input.shard_iterator);
+                    continue;
                 }
                 let records = self.count(response.body);
                 if records > 0 && self.window.counts(ended) {

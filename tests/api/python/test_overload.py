@@ -3,7 +3,9 @@
 import base64
 import contextlib
 import json
+import os
 import socket
+import subprocess
 import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
@@ -13,13 +15,14 @@ import pytest
 from harness import kinesis as k
 from harness.console import Console
 from harness.load import Connection, Refused
-from harness.server import Server
+from harness.server import REGION, Server, binary
 from harness.traffic import THROTTLED, Producer, spread
 from harness.wire import JSON_TYPE, Wire
 
 MIB = 1 << 20
 #: What a put counts beside its body.
 OVERHEAD = 4096
+THROTTLED_RESPONSES = 'anabranch_overload_throttled_requests_total{cause="responses"}'
 
 
 def metric(server: Server, series: str) -> float:
@@ -59,6 +62,39 @@ def test_consumers_that_do_not_receive_their_responses_stop_no_other():
             stalled = stack.enter_context(begin_request(server, "GetRecords", len(body), body))
             assert stalled.recv(12) == b"HTTP/1.1 200"
         assert 0 < len(Wire(server).json("GetRecords", {"ShardIterator": iterator}).json()["Records"]) < 1_000
+
+
+@contextlib.contextmanager
+def full_of_responses(server: Server):
+    """Yields a stream with one large record, and its iterator. A stalled consumer leaves no memory for a second response."""
+    kinesis, name = k.client(server), k.unique_name()
+    kinesis.create_stream(StreamName=name, ShardCount=1, MaxRecordSizeInKiB=10240)
+    k.wait_active(kinesis, name)
+    shard = kinesis.put_record(StreamName=name, PartitionKey="key", Data=bytes(7 * MIB))["ShardId"]
+    iterator = kinesis.get_shard_iterator(StreamName=name, ShardId=shard, ShardIteratorType="TRIM_HORIZON")["ShardIterator"]
+    body = json.dumps({"ShardIterator": iterator}).encode()
+    with begin_request(server, "GetRecords", len(body), body) as stalled:
+        assert stalled.recv(12) == b"HTTP/1.1 200"
+        yield name, iterator
+
+
+def test_a_response_without_memory_does_not_count_as_read():
+    with Server("--memory-limit=128MiB") as server, full_of_responses(server) as (name, iterator):
+        assert Wire(server).json("GetRecords", {"ShardIterator": iterator}).error[1] == THROTTLED
+        assert metric(server, THROTTLED_RESPONSES) == 1
+        assert metric(server, f'anabranch_stream_get_records_bytes_total{{stream="{name}"}}') == 7 * MIB + len("key")
+
+
+def test_the_load_generator_repeats_a_throttled_read():
+    env = os.environ | {"AWS_ACCESS_KEY_ID": "access", "AWS_SECRET_ACCESS_KEY": "secret", "AWS_REGION": REGION}
+    flags = ["--shards=1", "--keep", "--fill=0", "--consumers=1", "--rounds=1", "--decode", "--output=json"]
+    with Server("--memory-limit=128MiB") as server, ThreadPoolExecutor(1) as thread:
+        with full_of_responses(server) as (name, _):
+            command = [f"{binary()}-bench", "get-records", "--endpoint-url", server.endpoint, "--stream", name, *flags]
+            generator = thread.submit(subprocess.run, command, env=env, stdout=subprocess.PIPE, timeout=60)
+            k.eventually(lambda: metric(server, THROTTLED_RESPONSES), what="a throttled read")
+        report = json.loads(generator.result().stdout)
+        assert (report["records"], list(report["errors"])) == (1, [THROTTLED])
 
 
 def test_a_full_gateway_throttles_new_puts_but_not_the_retry_of_a_stored_one():

@@ -67,12 +67,12 @@ impl ResponseBudget {
         })
     }
 
-    /// Like [`Self::count`]. `None` if `bytes` are large and do not fit beside the others.
-    pub(crate) fn admit(&self, bytes: Bytes) -> Option<Bytes> {
-        let length = bytes.len();
-        let counted = self.count(bytes);
-        let fits = self.unsent.load(Relaxed) <= self.bytes_max.max(length);
-        (fits || length <= SMALL_RESPONSE_BYTES).then_some(counted)
+    /// Makes room for a response of about `bytes`, until it is counted itself. `None` if it is large and does not fit beside the
+    /// others.
+    pub(crate) fn admit(&self, bytes: usize) -> Option<Share> {
+        let share = Share::of(&self.unsent, bytes);
+        let fits = self.unsent.load(Relaxed) <= self.bytes_max.max(bytes);
+        (fits || bytes <= SMALL_RESPONSE_BYTES).then_some(share)
     }
 }
 
@@ -105,14 +105,16 @@ mod tests {
     #[test]
     fn a_large_response_counts_until_its_last_part_is_sent() {
         let budget = ResponseBudget::new(BYTES);
-        let response = Bytes::from(vec![0; 2 * BYTES]);
-        let rest = budget.admit(response.clone()).expect("alone").slice(9..);
-        assert!(budget.admit(response.clone()).is_none());
-        assert!(budget.admit(response.slice(..1_000)).is_some());
+        let room = budget.admit(2 * BYTES).expect("alone");
+        assert!(budget.admit(BYTES).is_none());
+        let rest = budget.count(vec![0; 2 * BYTES].into()).slice(9..);
+        drop(room);
+        assert!(budget.admit(BYTES).is_none());
+        assert!(budget.admit(1_000).is_some());
         assert_eq!(budget.read_limit(BYTES), READ_BYTES_MIN);
         drop(rest);
         assert_eq!(budget.read_limit(BYTES), BYTES / 2);
-        assert!(budget.admit(response).is_some());
+        assert!(budget.admit(2 * BYTES).is_some());
     }
 
     #[test]

@@ -78,6 +78,13 @@ pub struct Services {
 }
 
 impl Services {
+    /// Counts a request that this process has no room for, and returns its error.
+    pub(crate) fn overloaded(&self, kind: ErrorKind, cause: &str) -> ApiError {
+        let throttled = &self.metrics.requests.overload_throttled;
+        throttled.with_label_values(&[cause]).inc();
+        ApiError::new(kind, "Rate exceeded: the server is overloaded.")
+    }
+
     /// The faults of this gateway, apart from those of its links.
     pub fn fault_report(&self, name: String) -> GatewayReport {
         GatewayReport {

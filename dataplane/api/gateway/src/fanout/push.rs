@@ -164,7 +164,7 @@ impl PushState {
             Stage::Pushing => {
                 let stopping = self.stopping.clone();
                 let event = stopping.run_until_cancelled(self.next_event()).await;
-                self.frame(event.unwrap_or(Event::Expired))
+                self.frame(event.unwrap_or(Event::Expired)).await
             }
             Stage::Ended => None,
         }
@@ -279,10 +279,10 @@ impl PushState {
     }
 
     /// Creates the frame of an event.
-    fn frame(&mut self, event: Event) -> Option<Bytes> {
+    async fn frame(&mut self, event: Event) -> Option<Bytes> {
         match event {
             Event::Records(batch) => {
-                let frame = self.event_frame(&batch);
+                let frame = self.event_frame(&batch).await;
                 Some(self.push.services.responses.count(frame))
             }
             Event::Expired => {
@@ -312,7 +312,7 @@ impl PushState {
         }
     }
 
-    fn event_frame(&mut self, batch: &ReadBatch) -> Bytes {
+    async fn event_frame(&mut self, batch: &ReadBatch) -> Bytes {
         let is_last = self.is_last(batch);
         self.continuation = self.continuation_after(batch);
         let push = &self.push;
@@ -325,7 +325,7 @@ impl PushState {
         };
         let mut frame = begin_subscribe_to_shard_event(push.codec);
         let out = frame.buffer();
-        match records::encode(out, push.codec, &event, &push.shard, batch, push.recipient) {
+        match records::encode(out, push.codec, &event, &push.shard, batch, push.recipient).await {
             Ok(counted_bytes) => self.count_sent(batch, counted_bytes),
             Err(damaged) => {
                 error!(shard = %push.shard.id, %damaged, "stored records are corrupt");

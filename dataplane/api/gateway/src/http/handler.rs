@@ -141,7 +141,8 @@ impl Gateway {
         let mut client = Client::of(&parts.headers);
         let put = put_of(head);
         let mut throttle = |PutHead { action, codec }, cause: Overload| {
-            let error = self.throttled(cause.name());
+            let kind = ErrorKind::ProvisionedThroughputExceededException;
+            let error = self.services.overloaded(kind, cause.name());
             summary.action = Some(action);
             summary.error = Some(error.kind);
             protocol::Response::error(codec, &error)
@@ -192,7 +193,7 @@ impl Gateway {
             // Waiting callers would use up the budget. Their requests do not borrow from the body.
             drop((plain, admitted));
         }
-        let output = self.act(&caller, codec, request, client).await;
+        let output = operations::dispatch(&self.services, &caller, codec, request, client).await;
         Ok((codec, output.map_err(refuse)?))
     }
 
@@ -255,37 +256,6 @@ impl Gateway {
             .map_err(|refusal| protocol::signature_refusal(codec, &document, refusal))?;
         let request = decode_within(action, codec, &document, self.bounds)?;
         Ok(Decoded { caller, request })
-    }
-
-    async fn act(
-        &self,
-        caller: &Caller,
-        codec: Codec,
-        request: anabranch_wire::Request,
-        client: Client<'_>,
-    ) -> Result<operations::OperationOutput, ApiError> {
-        let action = request.action();
-        match operations::dispatch(&self.services, caller, codec, request, client).await? {
-            operations::OperationOutput::Body(bytes) if action == Action::GetRecords => {
-                let counted = self
-                    .services
-                    .responses
-                    .admit(bytes)
-                    .ok_or_else(|| self.throttled("responses"))?;
-                Ok(operations::OperationOutput::Body(counted))
-            }
-            output => Ok(output),
-        }
-    }
-
-    /// Counts a request that this process has no room for, and returns its error.
-    fn throttled(&self, cause: &str) -> ApiError {
-        let throttled = &self.services.metrics.requests.overload_throttled;
-        throttled.with_label_values(&[cause]).inc();
-        ApiError::new(
-            ErrorKind::ProvisionedThroughputExceededException,
-            "Rate exceeded: the server is overloaded.",
-        )
     }
 }
 

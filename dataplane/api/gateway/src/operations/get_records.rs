@@ -9,7 +9,7 @@ use anabranch_domain::iterator::{Position, ShardIterator};
 use anabranch_domain::{AccountId, ShardId, Timestamp};
 use anabranch_shard_api::{ReadBatch, ReadError, ReadLimits, Reader};
 use anabranch_wire::shapes::{GetRecordsInput, GetRecordsOutput};
-use anabranch_wire::{Action, ApiError, Codec, ErrorKind};
+use anabranch_wire::{Action, ApiError, Codec, ErrorKind, RecordsEncoder};
 use bytes::Bytes;
 use tracing::error;
 
@@ -58,6 +58,12 @@ pub(crate) async fn execute(
     // its children. The catalog contains these changes before the log contains records that depend on them.
     let FoundShard { stream, shard } = find(services, &iterator)?;
     let output = output_without_records(services, &stream, &shard, &batch, now);
+    let record_bytes = usize::try_from(batch.counted_bytes()).expect("the records are in memory");
+    let bytes = RecordsEncoder::estimate(codec, batch.len(), record_bytes);
+    let Some(room) = services.responses.admit(bytes) else {
+        let kind = ErrorKind::ProvisionedThroughputExceededException;
+        return Err(services.overloaded(kind, "responses"));
+    };
     let mut body = Vec::new();
     let encoded = records::encode(
         &mut body,
@@ -67,12 +73,13 @@ pub(crate) async fn execute(
         &batch,
         Recipient::asking_with(input.mirror_target),
     );
-    let counted_bytes = encoded.map_err(|damaged| {
+    let counted_bytes = encoded.await.map_err(|damaged| {
         error!(stream = %stream.name, shard = %shard.id, %damaged, "stored records are corrupt");
         ApiError::bare(ErrorKind::InternalFailure)
     })?;
     update_metrics(services, &stream, &shard, &batch, counted_bytes, now);
-    Ok(body.into())
+    drop(room);
+    Ok(services.responses.count(body.into()))
 }
 
 /// Finds the stream and shard of an iterator. A new stream with the same name does not match.

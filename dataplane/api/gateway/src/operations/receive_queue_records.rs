@@ -96,18 +96,13 @@ fn respond(
     let output = ReceiveQueueRecordsOutput {
         queue_records: records.collect::<Result<_, _>>()?,
     };
-    let bytes = encode_sized(codec, &output, output.encoded_bytes(codec));
-    services.responses.admit(bytes).ok_or_else(|| {
-        let requests = &services.metrics.requests;
-        requests
-            .overload_throttled
-            .with_label_values(&["responses"])
-            .inc();
-        ApiError::new(
-            ErrorKind::ThrottlingException,
-            "Rate exceeded: the server is overloaded.",
-        )
-    })
+    let bytes = output.encoded_bytes(codec);
+    let Some(_room) = services.responses.admit(bytes) else {
+        return Err(services.overloaded(ErrorKind::ThrottlingException, "responses"));
+    };
+    Ok(services
+        .responses
+        .count(encode_sized(codec, &output, bytes)))
 }
 
 fn render_record(

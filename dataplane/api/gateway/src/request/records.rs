@@ -17,6 +17,10 @@ use super::render;
 /// In recordings of AWS, the newest record comes with a lag of 0 if it has just arrived, and with its age if it is seconds old.
 const FRESH_MILLIS: i64 = 1_000;
 
+/// Encoding gives other tasks a turn after this much data. A gateway often has one thread, and a whole response would hold up all
+/// its puts for more than 10 ms.
+const TURN_BYTES: usize = 128 << 10;
+
 /// Formats sequence numbers as text. One buffer for the whole response saves an allocation per record.
 pub(crate) struct NumberTexts(BytesMut);
 
@@ -77,7 +81,7 @@ impl OmittedCopies {
 
 /// Appends `response` to `out`, with the records of `batch` in its empty list. Returns the size of their data and partition keys,
 /// which counts towards the limits of the shard. Fails if a stored record is corrupt.
-pub(crate) fn encode(
+pub(crate) async fn encode(
     out: &mut Vec<u8>,
     codec: Codec,
     response: &impl Serialize,
@@ -89,7 +93,12 @@ pub(crate) fn encode(
     let count = batch.len() - omitted.count.saturating_sub(1);
     let mut encoder = RecordsEncoder::begin(out, codec, response, count, batch.stored_bytes());
     let mut counted_bytes = 0;
+    let mut turn_end = TURN_BYTES;
     for record in batch.records() {
+        if counted_bytes >= turn_end {
+            turn_end = counted_bytes + TURN_BYTES;
+            tokio::task::yield_now().await;
+        }
         let mut record = record?;
         let is_omitted = recipient.has_original_of(&record);
         if is_omitted {

@@ -43,6 +43,15 @@ pub struct RecordsEncoder<'a> {
 }
 
 impl<'a> RecordsEncoder<'a> {
+    /// The approximate size of a response with `count` records, whose keys and data have `bytes`.
+    pub fn estimate(codec: Codec, count: usize, bytes: usize) -> usize {
+        let encoded_bytes = match codec {
+            Codec::Json => bytes.div_ceil(3) * 4,
+            Codec::Cbor => bytes,
+        };
+        ENVELOPE_BYTES + encoded_bytes + count * RECORD_BYTES
+    }
+
     /// Begins `response` with room for `count` records, whose keys and data have about `bytes`.
     ///
     /// # Panics
@@ -56,15 +65,15 @@ impl<'a> RecordsEncoder<'a> {
         bytes: usize,
     ) -> Self {
         let mut rest = super::write(codec, response, ENVELOPE_BYTES);
-        let (list_start, encoded_bytes): (&[u8], _) = match codec {
-            Codec::Json => (b"\"Records\":[", bytes.div_ceil(3) * 4),
-            Codec::Cbor => (b"\x67Records\x80", bytes),
+        let list_start: &[u8] = match codec {
+            Codec::Json => b"\"Records\":[",
+            Codec::Cbor => b"\x67Records\x80",
         };
         // In both codecs, one byte opens the response.
         let head = rest.split_to(1 + list_start.len());
         assert!(head.ends_with(list_start), "the records come first");
 
-        out.reserve(ENVELOPE_BYTES + encoded_bytes + count * RECORD_BYTES);
+        out.reserve(Self::estimate(codec, count, bytes));
         out.extend_from_slice(&head);
         if codec == Codec::Cbor {
             // The last byte is the length of the empty list.

@@ -570,13 +570,16 @@ fn file_name(now: i64) -> String {
 }
 
 /// Sends a batch to a target with checkpoints. A later worker has to count the batch, so it takes effect only once the journal has
-/// it. Until then, both write at the same time. The outer error ends the lane, and the inner error is the answer of the target.
+/// what that needs. Until then, both write at the same time. The outer error ends the lane, and the inner error is the answer of the
+/// target.
 async fn commit(run: &Run, batch: &Batch<'_>) -> Result<Result<(), DeliveryError>, Stop> {
-    run.journal.ledger().committing(batch.records);
+    let must_store = run.journal.ledger().committing(batch.records);
     let stored = CancellationToken::new();
     let gate = Box::pin(stored.clone().cancelled_owned());
     let storing = async {
-        run.journal.flush().await?;
+        if must_store {
+            run.journal.flush().await?;
+        }
         stored.cancel();
         Ok::<_, Stop>(())
     };

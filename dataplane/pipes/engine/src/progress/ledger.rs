@@ -66,6 +66,8 @@ struct ShardLedger {
     lanes: Vec<LaneMarks>,
     confirmed: Option<Confirmed>,
     unconfirmed: Vec<UnconfirmedBatch>,
+    /// Whether the ordinals give the number of records that were sent since the stored `confirmed`.
+    counts_by_ordinals: bool,
     /// The ordinals that are counted as expired. The ranges do not overlap.
     expired: Vec<Range<u64>>,
     is_ended: bool,
@@ -181,11 +183,12 @@ impl Ledger {
         });
         let mut unconfirmed = stored.map(|it| it.unconfirmed.clone()).unwrap_or_default();
         let in_target = resume.confirmed.as_ref().map(|confirmed| &confirmed.at);
-        if let Some(batch) = unconfirmed
+        let noted = unconfirmed
             .iter()
-            .find(|batch| Some(&batch.end) == in_target)
-        {
-            self.count_delivered(batch.records);
+            .find(|batch| Some(&batch.end) == in_target);
+        let by_ordinals = || ordinals_since(stored?.confirmed.as_ref(), in_target?);
+        if let Some(records) = noted.map(|batch| batch.records).or_else(by_ordinals) {
+            self.count_delivered(records);
             unconfirmed.clear();
         }
         let mut opened = ShardLedger {
@@ -195,6 +198,7 @@ impl Ledger {
             lanes: resume.lanes,
             confirmed: resume.confirmed,
             unconfirmed,
+            counts_by_ordinals: false,
             expired: stored.map(|it| it.expired.clone()).unwrap_or_default(),
             is_ended: false,
             changed: None,
@@ -312,18 +316,31 @@ impl Ledger {
         }
     }
 
-    /// Notes a batch that a target with checkpoints is about to get. If it takes the batch, no later run reads these records.
-    pub(crate) fn committing(&mut self, records: &[UserRecord]) {
-        let Some(last) = records.last() else { return };
+    /// Notes a batch that a target with checkpoints is about to get. If it takes the batch, no later run reads these records,
+    /// but one may have to count them. Returns whether the ledger must be stored first. That is rare if the target gets one record
+    /// for each ordinal.
+    #[must_use]
+    pub(crate) fn committing(&mut self, records: &[UserRecord]) -> bool {
+        let Some(last) = records.last() else {
+            return false;
+        };
         let batch = UnconfirmedBatch {
             end: last.checkpoint(),
             records: records.len() as u64,
         };
+        if let Some(shard) = self.shards.get_mut(&last.shard)
+            && shard.unconfirmed.is_empty()
+            && ordinals_since(shard.confirmed.as_ref(), &batch.end) == Some(batch.records)
+        {
+            return !std::mem::replace(&mut shard.counts_by_ordinals, true);
+        }
         self.change(&last.shard, |shard| {
+            shard.counts_by_ordinals = false;
             shard.unconfirmed.retain(|earlier| earlier.end != batch.end);
             shard.unconfirmed.insert(0, batch);
             shard.unconfirmed.truncate(UNCONFIRMED_MAX);
         });
+        true
     }
 
     /// Notes that a lane has dead-lettered `record`, and has no record before it left.
@@ -482,6 +499,13 @@ fn ordinal(sequence_number: &str) -> Option<u64> {
     number.ok().map(|number| number.ordinal())
 }
 
+/// By how many ordinals `end` is ahead of `confirmed`, if it is.
+fn ordinals_since(confirmed: Option<&Confirmed>, end: &Checkpoint) -> Option<u64> {
+    let start = ordinal(&confirmed?.at.sequence_number)?;
+    let count = ordinal(&end.sequence_number)?.checked_sub(start)?;
+    (count > 0).then_some(count)
+}
+
 /// One write.
 #[derive(Debug)]
 pub(crate) struct Changes {
@@ -549,6 +573,8 @@ impl ShardLedger {
 
 #[cfg(test)]
 mod tests {
+    use anabranch_domain::{ShardId, Timestamp};
+
     use super::*;
 
     fn builder() -> PositionBuilder {
@@ -568,6 +594,60 @@ mod tests {
             ledger.open(&shard, "", Resume::of(None, 1, None), stored.as_ref());
             assert_eq!(ledger.expire(&shard, gap), expected);
             stored = Some(ledger.shards[&shard].entry(&builder(), &shard));
+        }
+    }
+
+    fn record(ordinal: u64) -> UserRecord {
+        let time = Timestamp::from_secs(1_700_000_000);
+        let number = SequenceNumber::record(time, ShardId::new(0).expect("valid"), ordinal, time);
+        UserRecord {
+            shard: "shard".into(),
+            sequence_number: number.text().as_str().into(),
+            is_last: true,
+            ..UserRecord::default()
+        }
+    }
+
+    #[test]
+    fn batches_without_gaps_need_no_write_and_still_count_after_a_crash() {
+        let shard = Text::from("shard");
+        let start = |stored: Option<&StoredPosition>, totals, checkpoint| {
+            let mut ledger = Ledger::new(builder(), None);
+            ledger.count_from(totals);
+            let in_target = InTarget {
+                checkpoint,
+                target: 1,
+            };
+            ledger.open(&shard, "", Resume::of(stored, 1, Some(in_target)), stored);
+            ledger
+        };
+        let (mut stored, mut totals, mut in_target) = (None, ShareTotals::default(), None);
+        let mut ledger = start(None, totals, None);
+        for (ordinals, needs_write) in [
+            (&[0, 1][..], true),
+            (&[2], true),
+            (&[3, 4], false),
+            (&[5], false),
+            // A filter has dropped a record.
+            (&[6, 8], true),
+            (&[9], true),
+            (&[10, 11], false),
+            // An aggregate has two members.
+            (&[12, 12], true),
+        ] {
+            let batch: Vec<_> = ordinals.iter().copied().map(record).collect();
+            assert_eq!(ledger.committing(&batch), needs_write, "{ordinals:?}");
+            if needs_write {
+                stored = Some(ledger.shards[&shard].entry(&builder(), &shard));
+                totals = ledger.totals;
+            }
+            let before_commit = start(stored.as_ref(), totals, in_target);
+            assert_eq!(before_commit.totals, ledger.totals, "{ordinals:?}");
+
+            in_target = batch.last().map(UserRecord::checkpoint);
+            ledger.delivered(0, &batch, true, Some(1));
+            let after_commit = start(stored.as_ref(), totals, in_target.clone());
+            assert_eq!(after_commit.totals, ledger.totals, "{ordinals:?}");
         }
     }
 

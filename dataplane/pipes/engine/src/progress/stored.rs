@@ -34,7 +34,7 @@ pub(crate) struct StoredPosition {
     pub lanes: Vec<LaneMarks>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confirmed: Option<Confirmed>,
-    /// The batches behind `confirmed` that were sent. The target has at most one of them.
+    /// The batches behind `confirmed` that were sent, unless the ordinals give their size. The target has at most one of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unconfirmed: Vec<UnconfirmedBatch>,
     /// The ordinals behind the position that are counted as expired.

@@ -48,6 +48,9 @@ const TRANSFORM_LIMITS: BatchLimits = BatchLimits {
 const PLAN_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// How often a lane checks whether the workers of an earlier release have stopped.
 const UPGRADE_INTERVAL: Duration = Duration::from_secs(1);
+/// How long after a confirmation of its lease a worker may begin commits. The checkpoints of a target do not stop a worker whose
+/// pipe was moved or recreated, because such a pipe has new checkpoints.
+const LEASE_AGE_MAX: Duration = Duration::from_millis(50);
 
 #[derive(Debug)]
 pub(crate) struct Lane {
@@ -577,8 +580,8 @@ async fn commit(run: &Run, batch: &Batch<'_>) -> Result<Result<(), DeliveryError
     let stored = CancellationToken::new();
     let gate = Box::pin(stored.clone().cancelled_owned());
     let storing = async {
-        if must_store {
-            run.journal.flush().await?;
+        if must_store || !run.journal.is_confirmed_within(LEASE_AGE_MAX) {
+            run.journal.confirm_lease().await?;
         }
         stored.cancel();
         Ok::<_, Stop>(())

@@ -23,7 +23,7 @@ use anabranch_pipes_targets::{AcknowledgedCopy, ShardStates, StoredEntry};
 use async_trait::async_trait;
 use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::pipe::tasks::Stop;
 use crate::progress::ledger::{Changes, Ledger};
@@ -142,6 +142,8 @@ pub(crate) struct Journal {
     counter: Counter,
     /// Locked during a write. The callers that wait for the lock share the next write.
     revision: tokio::sync::Mutex<Value>,
+    /// When the last successful write began. The worker had its lease then.
+    written_at: Mutex<Option<Instant>>,
     /// Whether a change of the plan may be stored, although its write has not succeeded.
     is_plan_unknown: AtomicBool,
     /// The stored columns, as last read or written.
@@ -159,6 +161,7 @@ impl Journal {
             ledger: Mutex::new(ledger),
             counter,
             revision: revision.into(),
+            written_at: Mutex::new(None),
             is_plan_unknown: AtomicBool::new(false),
             columns: Value::Null.into(),
             has_witnesses: false,
@@ -221,6 +224,11 @@ impl Journal {
         self.flush().await
     }
 
+    /// Whether a write has shown within the last `age` that the worker has its lease.
+    pub(crate) fn is_confirmed_within(&self, age: Duration) -> bool {
+        self.written_at.lock().is_some_and(|at| at.elapsed() < age)
+    }
+
     /// Writes changes, and the counts with them.
     async fn write(&self, revision: &mut Value, changes: &Changes) -> Result<(), Stop> {
         let mut entries = changes.entries.clone();
@@ -233,7 +241,9 @@ impl Journal {
         if let Some(mirror) = &self.mirror {
             mirror.write_witnesses().await?;
         }
+        let began = Instant::now();
         self.owner.write(revision, None, entries).await?;
+        *self.written_at.lock() = Some(began);
         self.counter.report.totals.lock().own().raise_to(&totals);
         Ok(())
     }

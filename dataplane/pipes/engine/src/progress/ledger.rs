@@ -330,6 +330,7 @@ impl Ledger {
         };
         if let Some(shard) = self.shards.get_mut(&last.shard)
             && shard.unconfirmed.is_empty()
+            && records.iter().all(|it| (it.part, it.piece) == (0, 0))
             && ordinals_since(shard.confirmed.as_ref(), &batch.end) == Some(batch.records)
         {
             return !std::mem::replace(&mut shard.counts_by_ordinals, true);

@@ -90,6 +90,26 @@ fn a_rolling_restart_and_a_pause_repeat_no_record() {
 }
 
 #[test]
+fn a_worker_without_its_lease_commits_no_new_record() {
+    for seed in 1..=10 {
+        in_paused_time(seed, async {
+            let mut simulation = simulation(Kind::Database);
+            simulation.start_worker();
+            simulation.put_for(20).await;
+            simulation.expect(Simulation::check_records).await;
+            let delivered = simulation.delivered();
+
+            // The pause keeps the worker from taking a new lease.
+            (simulation.world.facts().state).insert("paused/p".to_owned(), json!(true));
+            simulation.world.facts().state.remove("lease/p");
+            sleep(Duration::from_millis(50)).await;
+            simulation.put_for(2).await;
+            assert_eq!(simulation.delivered(), delivered, "seed {seed}");
+        });
+    }
+}
+
+#[test]
 fn the_counts_miss_no_record_despite_faults() {
     let seeds = if is_night() { 1..=60 } else { 1..=5 };
     for (seed, kind) in seeds.zip(

@@ -12,12 +12,16 @@ use bytes::Bytes;
 const READ_BYTES_MIN: usize = 64 << 10;
 /// A response of at most this size is never throttled for the memory of others.
 const SMALL_RESPONSE_BYTES: usize = 512 << 10;
+/// Other polls never shorten a poll below this size. A consumer that polls once a second so gets the read limit of an AWS shard.
+const SHARED_POLL_BYTES_MIN: usize = 2 << 20;
 
 #[derive(Debug)]
 pub struct ResponseBudget {
     unsent: Arc<AtomicUsize>,
     /// What subscriptions are reading.
     reserved: Arc<AtomicUsize>,
+    /// The number of [`Poll`]s.
+    polls: AtomicUsize,
     bytes_max: usize,
 }
 
@@ -25,6 +29,12 @@ pub struct ResponseBudget {
 pub(crate) struct Share {
     pub bytes: usize,
     total: Arc<AtomicUsize>,
+}
+
+/// A `GetRecords` call that is being executed.
+pub(crate) struct Poll<'a> {
+    pub bytes_max: usize,
+    polls: &'a AtomicUsize,
 }
 
 struct Counted {
@@ -37,11 +47,22 @@ impl ResponseBudget {
         Self {
             unsent: Arc::default(),
             reserved: Arc::default(),
+            polls: AtomicUsize::new(0),
             bytes_max,
         }
     }
 
-    /// How much of `wanted` a `GetRecords` or a receive may read.
+    /// Concurrent polls divide the budget. Otherwise each would read a full response, and most of those would not be admitted.
+    pub(crate) fn begin_poll(&self, wanted: usize) -> Poll<'_> {
+        let polls = self.polls.fetch_add(1, Relaxed) + 1;
+        let part = (self.bytes_max / 2 / polls).max(SHARED_POLL_BYTES_MIN);
+        Poll {
+            bytes_max: self.read_limit(wanted.min(part)),
+            polls: &self.polls,
+        }
+    }
+
+    /// How much of `wanted` a read may return beside the unsent responses.
     pub(crate) fn read_limit(&self, wanted: usize) -> usize {
         self.limit(wanted, self.unsent.load(Relaxed))
     }
@@ -67,10 +88,14 @@ impl ResponseBudget {
         })
     }
 
-    /// Makes room for a response of about `bytes`, until it is counted itself. `None` if it is large and does not fit beside the
-    /// others.
+    /// Stands for a response of about `bytes` while it is encoded.
+    pub(crate) fn hold(&self, bytes: usize) -> Share {
+        Share::of(&self.unsent, bytes)
+    }
+
+    /// Like [`Self::hold`]. `None` if the response is large and does not fit beside the others.
     pub(crate) fn admit(&self, bytes: usize) -> Option<Share> {
-        let share = Share::of(&self.unsent, bytes);
+        let share = self.hold(bytes);
         let fits = self.unsent.load(Relaxed) <= self.bytes_max.max(bytes);
         (fits || bytes <= SMALL_RESPONSE_BYTES).then_some(share)
     }
@@ -87,6 +112,12 @@ impl Share {
 impl Drop for Share {
     fn drop(&mut self) {
         self.total.fetch_sub(self.bytes, Relaxed);
+    }
+}
+
+impl Drop for Poll<'_> {
+    fn drop(&mut self) {
+        self.polls.fetch_sub(1, Relaxed);
     }
 }
 
@@ -115,6 +146,21 @@ mod tests {
         drop(rest);
         assert_eq!(budget.read_limit(BYTES), BYTES / 2);
         assert!(budget.admit(2 * BYTES).is_some());
+    }
+
+    #[test]
+    fn the_responses_of_twenty_busy_consumers_are_all_admitted() {
+        let budget = ResponseBudget::new(64 * BYTES);
+        let mut polls: Vec<_> = (0..20).map(|_| budget.begin_poll(10 * BYTES)).collect();
+        for poll in &mut polls {
+            *poll = budget.begin_poll(10 * BYTES);
+            assert!(poll.bytes_max >= 2 * BYTES);
+        }
+        let in_base64 = polls.iter().map(|poll| poll.bytes_max / 3 * 4);
+        let admitted: Vec<_> = in_base64.filter_map(|bytes| budget.admit(bytes)).collect();
+        assert_eq!(admitted.len(), 20);
+        drop((polls, admitted));
+        assert_eq!(budget.begin_poll(10 * BYTES).bytes_max, 10 * BYTES);
     }
 
     #[test]

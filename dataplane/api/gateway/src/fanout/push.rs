@@ -20,7 +20,7 @@ use anabranch_wire::event_stream::{
     append_exception, append_initial_response, begin_subscribe_to_shard_event,
 };
 use anabranch_wire::shapes::SubscribeToShardEvent;
-use anabranch_wire::{ApiError, Codec, ErrorKind, Text};
+use anabranch_wire::{ApiError, Codec, ErrorKind, RecordsEncoder, Text};
 use bytes::{Bytes, BytesMut};
 use futures_util::stream::{self, Stream};
 use tokio::time::{Instant, sleep_until};
@@ -282,6 +282,9 @@ impl PushState {
     async fn frame(&mut self, event: Event) -> Option<Bytes> {
         match event {
             Event::Records(batch) => {
+                let bytes =
+                    RecordsEncoder::estimate(self.push.codec, batch.len(), batch.stored_bytes());
+                let _room = self.push.services.responses.hold(bytes);
                 let frame = self.event_frame(&batch).await;
                 Some(self.push.services.responses.count(frame))
             }

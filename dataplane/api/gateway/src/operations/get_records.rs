@@ -38,11 +38,12 @@ pub(crate) async fn execute(
     let now = services.now();
     put::refuse_dry_run(Action::GetRecords, input.dry_run)?;
     let request_limits = services.snapshot().limits.request;
+    let poll = services
+        .responses
+        .begin_poll(bytes_max(request_limits.get_records_bytes));
     let limits = ReadLimits {
         records_max: records_max(input.limit, request_limits.get_records_count),
-        bytes_max: services
-            .responses
-            .read_limit(bytes_max(request_limits.get_records_bytes)),
+        bytes_max: poll.bytes_max,
     };
     let from = checkpoint::start_of(services, &stream, &shard, &iterator).await?;
     let read = services
@@ -64,6 +65,9 @@ pub(crate) async fn execute(
         let kind = ErrorKind::ProvisionedThroughputExceededException;
         return Err(services.overloaded(kind, "responses"));
     };
+    services
+        .shards
+        .charge_read(&stream, &shard, record_bytes as u64, batch.len() as u64);
     let mut body = Vec::new();
     let encoded = records::encode(
         &mut body,
@@ -77,7 +81,7 @@ pub(crate) async fn execute(
         error!(stream = %stream.name, shard = %shard.id, %damaged, "stored records are corrupt");
         ApiError::bare(ErrorKind::InternalFailure)
     })?;
-    update_metrics(services, &stream, &shard, &batch, counted_bytes, now);
+    update_metrics(services, &stream, &batch, counted_bytes, now);
     drop(room);
     Ok(services.responses.count(body.into()))
 }
@@ -148,13 +152,11 @@ fn bytes_max(configured: Option<u64>) -> usize {
 fn update_metrics(
     services: &Services,
     stream: &Stream,
-    shard: &Shard,
     batch: &ReadBatch,
     bytes: u64,
     now: Timestamp,
 ) {
     let records = batch.len() as u64;
-    services.shards.charge_read(stream, shard, bytes, records);
     let of_stream = services.metrics.streams.of(&stream.name);
     of_stream.outgoing_bytes.inc_by(bytes);
     of_stream.outgoing_records.inc_by(records);

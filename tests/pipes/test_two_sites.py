@@ -412,3 +412,30 @@ def test_one_command_takes_fifty_streams_that_were_created_together(tmp_path):
             assert [len(it["Steps"]) for it in plans] == [1] * 50
             assert [target.process(f"app-{stream}", stream) for stream in streams] == waiting
             source.link.repair()
+
+
+@needs_faketime
+@pytest.mark.nightly
+def test_a_site_that_returns_at_once_with_its_clock_ahead_keeps_its_late_records(tmp_path):
+    with sites(tmp_path) as (first, second):
+        for site in (first, second):
+            create(site.kinesis, "orders", 2)
+        second.mirror(first)
+        first.mirror(second)
+        first.add_application("billing")
+        second.wait_for_positions("billing", beyond=5)
+
+        first.link.silence()
+        late = first.write("late")
+        first.server.kill()
+        second.run("failover")
+        assert not second.process("billing")
+
+        first.advance(3600)
+        first.server.start()
+        eventually(lambda: first.starts().get("billing"), seconds=60, what="the position at the second site")
+        # The position must have time to pass the late records, if it is going to.
+        time.sleep(MARGIN)
+        second.server.kill()
+        first.run("failover")
+        assert first.process("billing") == late

@@ -27,6 +27,19 @@ pub struct CarriedPositions {
     timeline: Timeline,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     former: Vec<FormerConsumer>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    jump: Option<ClockJump>,
+}
+
+/// The local clock has jumped ahead of that of the source, for example when this site returned. The records that wait for the opposite
+/// mirror have the times of the old clock, so the old offset applies until that mirror has passed the jump.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct ClockJump {
+    /// The local time minus that of the source, in milliseconds.
+    offset_before: i64,
+    /// By the clock of the source.
+    noticed_at: i64,
 }
 
 /// A consumer of a stream that the source has lost. A site that returns empty creates its consumers again or not at all, and
@@ -49,6 +62,9 @@ impl CarriedPositions {
         mut report: PositionReport,
     ) -> Self {
         let former = before.as_ref().map(|it| it.former_after(asked_at, &report));
+        let jump = before
+            .as_ref()
+            .and_then(|it| it.jump_after(asked_at, &report));
         let before = before.filter(|before| before.report.origin_id == report.origin_id);
         if let Some(before) = &before {
             for consumer in &mut report.consumers {
@@ -62,10 +78,8 @@ impl CarriedPositions {
             let has_clock_gone_back = asked_at < before.asked_at - JITTER_MILLIS;
             before.generation == generation && !has_new_way_back && !has_clock_gone_back
         });
-        let limit = continued.as_ref().and_then(|it| it.local_max(&report));
         let mut timeline = continued.map(|it| it.timeline).unwrap_or_default();
-        if let Some(mut point) = point(asked_at, &report) {
-            point.local = point.local.min(limit.unwrap_or(i64::MAX));
+        if let Some(point) = point(asked_at, &report, jump) {
             timeline.push(point);
         }
         Self {
@@ -74,16 +88,23 @@ impl CarriedPositions {
             report,
             timeline,
             former: former.unwrap_or_default(),
+            jump,
         }
     }
 
-    /// While the opposite mirror is behind, the timeline advances no further than that mirror does. The clock here may have jumped
-    /// since it dated the records that wait, for example when this site returned, and the lag alone would then count them as copied.
-    fn local_max(&self, report: &PositionReport) -> Option<i64> {
-        let copied_until = report.way_back?.copied_until?;
-        let progress = copied_until.saturating_sub(self.report.way_back?.copied_until?);
-        let is_behind = report.time.saturating_sub(copied_until) > MARGIN_MILLIS;
-        is_behind.then_some(self.copied_back_until()?.saturating_add(progress))
+    /// The jump that still counts after `report`.
+    fn jump_after(&self, asked_at: i64, report: &PositionReport) -> Option<ClockJump> {
+        let offset_before = self.asked_at.saturating_sub(self.report.time);
+        let offset = asked_at.saturating_sub(report.time);
+        let new = (offset.saturating_sub(offset_before) > JITTER_MILLIS).then(|| ClockJump {
+            offset_before: self
+                .jump
+                .map_or(offset_before, |it| it.offset_before.min(offset_before)),
+            noticed_at: report.time,
+        });
+        let copied_until = report.way_back.and_then(|it| it.copied_until);
+        new.or(self.jump)
+            .filter(|it| copied_until < Some(it.noticed_at))
     }
 
     /// A consumer that has a role at the source has failed over since the loss.
@@ -167,14 +188,16 @@ impl CarriedPositions {
 /// Each copy that arrived in the target before `asked_at` has an original from before the report, so the consumer has processed it.
 /// But the target can also have records of its own, such as those of an outage. The consumer has seen only those that the
 /// opposite mirror had copied by then.
-fn point(asked_at: i64, report: &PositionReport) -> Option<Point> {
-    let lag_of_way_back = match report.way_back {
-        Some(way_back) => report.time.saturating_sub(way_back.copied_until?).max(0),
-        None => 0,
-    };
+fn point(asked_at: i64, report: &PositionReport, jump: Option<ClockJump>) -> Option<Point> {
+    let mut local = asked_at;
+    if let Some(way_back) = report.way_back {
+        let offset = asked_at.saturating_sub(report.time);
+        let offset = jump.map_or(offset, |it| it.offset_before.min(offset));
+        local = local.min(way_back.copied_until?.saturating_add(offset));
+    }
     Some(Point {
         source: report.time,
-        local: asked_at.saturating_sub(lag_of_way_back),
+        local,
     })
 }
 
@@ -304,10 +327,28 @@ mod tests {
             let report = report(now, Some(copied_back), Some(now));
             CarriedPositions::after(Some(before), 0, (now + 3_600) * 1_000, report)
         };
-        let returned = add(carried([report(200, Some(199), Some(200))]), 900, 199);
-        assert_eq!(start(&returned), 189);
-        let caught_up = add(returned, 910, 909);
-        assert_eq!(start(&caught_up), 3_600 + 899);
+        for back_at in [201, 205, 900] {
+            let mut known = carried([report(200, Some(198), Some(200))]);
+            for now in back_at..back_at + 20 {
+                known = add(known, now, 199);
+                assert_eq!(start(&known), 189, "back at {back_at}, at {now}");
+            }
+            assert_eq!(start(&add(known, 930, 929)), 3_600 + 919);
+        }
+    }
+
+    #[test]
+    fn a_jump_of_the_clock_outlasts_an_unknown_lag_and_a_move_of_the_mirror() {
+        let before = carried([report(200, Some(199), Some(200))]);
+        let mut unknown = report(900, None, Some(900));
+        unknown.way_back = Some(WayBack { copied_until: None });
+        let returned = CarriedPositions::after(Some(before), 0, 4_500_000, unknown);
+        for generation in [0, 1] {
+            let report = report(902, Some(199), Some(902));
+            let after =
+                CarriedPositions::after(Some(returned.clone()), generation, 4_502_000, report);
+            assert_eq!(start(&after), 189);
+        }
     }
 
     #[test]

@@ -110,6 +110,8 @@ def test_a_record_that_blocks_another_worker_is_shown_and_skipped(server, pipes,
     for _ in range(2):
         start_pipe(pipes.manifest)
     with pipes.producing():
+        # During a hand-over of the whole pipe, its positions have two owners too.
+        eventually(lambda: stored(server, f"layout/{pipes.rows}"), seconds=90, what="the layout")
         pipes.wait_for_workers(2, pipes.rows)
     shard = f"shardId-{stored(server, f'layout/{pipes.rows}')['shares'][1]['shards'][0]:012}"
     [keys] = [it["HashKeyRange"] for it in pipes.kinesis.list_shards(StreamName=pipes.stream)["Shards"] if it["ShardId"] == shard]
@@ -124,6 +126,7 @@ def test_a_record_that_blocks_another_worker_is_shown_and_skipped(server, pipes,
 
 
 @pytest.mark.nightly
+@pytest.mark.timeout(3600)
 def test_pipes_continue_through_a_rolling_upgrade_and_a_rollback(server, pipes, start_pipe, monkeypatch):
     def start_old():
         with monkeypatch.context() as old:

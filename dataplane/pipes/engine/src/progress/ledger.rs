@@ -186,7 +186,8 @@ impl Ledger {
         let noted = unconfirmed
             .iter()
             .find(|batch| Some(&batch.end) == in_target);
-        let by_ordinals = || ordinals_since(stored?.confirmed.as_ref(), in_target?);
+        let without_gaps = stored.filter(|it| it.counts_by_ordinals);
+        let by_ordinals = || ordinals_since(without_gaps?.confirmed.as_ref(), in_target?);
         if let Some(records) = noted.map(|batch| batch.records).or_else(by_ordinals) {
             self.count_delivered(records);
             unconfirmed.clear();
@@ -198,7 +199,7 @@ impl Ledger {
             lanes: resume.lanes,
             confirmed: resume.confirmed,
             unconfirmed,
-            counts_by_ordinals: false,
+            counts_by_ordinals: without_gaps.is_some(),
             expired: stored.map(|it| it.expired.clone()).unwrap_or_default(),
             is_ended: false,
             changed: None,
@@ -328,12 +329,16 @@ impl Ledger {
             end: last.checkpoint(),
             records: records.len() as u64,
         };
-        if let Some(shard) = self.shards.get_mut(&last.shard)
+        if let Some(shard) = self.shards.get(&last.shard)
             && shard.unconfirmed.is_empty()
             && records.iter().all(|it| (it.part, it.piece) == (0, 0))
             && ordinals_since(shard.confirmed.as_ref(), &batch.end) == Some(batch.records)
         {
-            return !std::mem::replace(&mut shard.counts_by_ordinals, true);
+            let must_store = !shard.counts_by_ordinals;
+            if must_store {
+                self.change(&last.shard, |shard| shard.counts_by_ordinals = true);
+            }
+            return must_store;
         }
         self.change(&last.shard, |shard| {
             shard.counts_by_ordinals = false;
@@ -567,6 +572,7 @@ impl ShardLedger {
             lanes,
             confirmed: self.confirmed.clone(),
             unconfirmed: self.unconfirmed.clone(),
+            counts_by_ordinals: self.counts_by_ordinals,
             expired: self.expired_behind_position(),
         }
     }
@@ -609,20 +615,39 @@ mod tests {
         }
     }
 
+    /// The ledger of a new run, whose target has `checkpoint`.
+    fn start(
+        stored: Option<&StoredPosition>,
+        totals: ShareTotals,
+        checkpoint: Option<Checkpoint>,
+    ) -> Ledger {
+        let mut ledger = Ledger::new(builder(), None);
+        ledger.count_from(totals);
+        let in_target = InTarget {
+            checkpoint,
+            target: 1,
+        };
+        let resume = Resume::of(stored, 1, Some(in_target));
+        ledger.open(&"shard".into(), "", resume, stored);
+        ledger
+    }
+
+    #[test]
+    fn filtered_records_do_not_count_if_the_target_is_ahead_of_a_restored_state() {
+        let shard = Text::from("shard");
+        let mut ledger = start(None, ShareTotals::default(), None);
+        ledger.delivered(0, &[record(0), record(10)], true, Some(1));
+        let stored = ledger.shards[&shard].entry(&builder(), &shard);
+        let restored = start(Some(&stored), ledger.totals, Some(record(90).checkpoint()));
+        assert_eq!(restored.totals.records.delivered, 2);
+    }
+
     #[test]
     fn batches_without_gaps_need_no_write_and_still_count_after_a_crash() {
         let shard = Text::from("shard");
-        let start = |stored: Option<&StoredPosition>, totals, checkpoint| {
-            let mut ledger = Ledger::new(builder(), None);
-            ledger.count_from(totals);
-            let in_target = InTarget {
-                checkpoint,
-                target: 1,
-            };
-            ledger.open(&shard, "", Resume::of(stored, 1, Some(in_target)), stored);
-            ledger
-        };
-        let (mut stored, mut totals, mut in_target) = (None, ShareTotals::default(), None);
+        let mut stored = None;
+        let mut totals = ShareTotals::default();
+        let mut in_target = None;
         let mut ledger = start(None, totals, None);
         for (ordinals, needs_write) in [
             (&[0, 1][..], true),
@@ -672,6 +697,7 @@ mod tests {
                 position: builder.position("shard", "70"),
                 lanes: Vec::new(),
                 unconfirmed: Vec::new(),
+                counts_by_ordinals: false,
                 expired: Vec::new(),
                 confirmed: at(confirmed).map(|at| Confirmed { at, target: 1 }),
             };

@@ -37,6 +37,9 @@ pub(crate) struct StoredPosition {
     /// The batches behind `confirmed` that were sent, unless the ordinals give their size. The target has at most one of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unconfirmed: Vec<UnconfirmedBatch>,
+    /// Whether the batches behind `confirmed` have one record for each ordinal.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub counts_by_ordinals: bool,
     /// The ordinals behind the position that are counted as expired.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub expired: Vec<Range<u64>>,
@@ -401,6 +404,10 @@ mod tests {
         assert_versioned::<PipeLease>(LEASE);
         assert_versioned::<StoredPosition>(POSITION);
         assert_versioned::<StoredPosition>(POSITION_WITH_MARKS);
+        assert_versioned::<StoredPosition>(&POSITION.replace(
+            r#""is_fan_out""#,
+            r#""counts_by_ordinals":true,"is_fan_out""#,
+        ));
         assert_versioned::<Plan>(PLAN);
         assert_versioned::<Plan>(PLAN_INSIDE);
         let ends = |golden| {

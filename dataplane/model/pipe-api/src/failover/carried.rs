@@ -352,6 +352,15 @@ mod tests {
     }
 
     #[test]
+    fn a_jump_has_golden_bytes() {
+        let before = carried([report(200, Some(199), Some(200))]);
+        let entry = CarriedPositions::after(Some(before), 0, 900_000, report(202, Some(199), None));
+        let jump = json!({ "OffsetBefore": -5_000_000, "NoticedAt": 5_202_000 });
+        assert_eq!(json!(entry)["Jump"], jump);
+        assert_eq!(serde_json::from_value(json!(entry)).ok(), Some(entry));
+    }
+
+    #[test]
     fn the_entry_has_golden_bytes() {
         let stored = json!({
             "Generation": 0,

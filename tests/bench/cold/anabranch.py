@@ -15,7 +15,7 @@ from pathlib import Path
 import boto3
 
 from bench.cold.work import MEMORY_BYTES, PUTS_PER_SECOND, SECONDS_MAX, Work
-from bench.comparison.processes import Process, free_port
+from bench.comparison.processes import HttpProcess, free_port
 from harness.limited_disk import LimitedDisk, limited_disks
 from harness.server import REGION, binary
 
@@ -101,5 +101,5 @@ def single_server(scratch: Path, work: Work) -> Iterator[Anabranch]:
         command = [*disks[0].launcher(), binary(), "standalone", "--listen", f"127.0.0.1:{port}", "--admin-listen", "off"]
         command += ["--data-dir", str(folder / "data"), "--credentials", str(folder / "keys"), "--no-limits"]
         command += ["--memory-limit", str(MEMORY_BYTES), "--log", "warn"]
-        with Process(command, port, folder / "log") as server:
+        with HttpProcess(command, port, folder / "log") as server:
             yield Anabranch(work, disks, folder, server.endpoint, *keys.values())

@@ -14,7 +14,7 @@ import sys
 from dataclasses import dataclass
 from pathlib import Path
 
-from bench.comparison.processes import Process, free_port
+from bench.comparison.processes import HttpProcess, Process, free_port
 
 CACHE = Path(os.environ["ANABRANCH_CACHE"])
 PEERS = CACHE / "peers"
@@ -44,7 +44,7 @@ class Anabranch(Peer):
         keys.chmod(0o600)
         command = [os.environ["ANABRANCH_BIN"], "standalone", "--listen", f"127.0.0.1:{port}", "--admin-listen", "off"]
         command += ["--data-dir", str(scratch / "data"), "--credentials", str(keys), "--no-limits", "--log", "warn"]
-        return Process(command, port, log_of(scratch))
+        return HttpProcess(command, port, log_of(scratch))
 
 
 @dataclass(frozen=True)

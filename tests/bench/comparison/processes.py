@@ -9,7 +9,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from harness.ports import listens
+from harness.ports import http_status, listens
 from harness.waiting import eventually
 
 TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
@@ -90,3 +90,10 @@ class Process:
 
     def _tail(self) -> str:
         return " | ".join(self._log.read_text(errors="replace").splitlines()[-5:])
+
+
+class HttpProcess(Process):
+    """A server that is ready when it responds. Anabranch also listens for a moment before its start, to check its ports."""
+
+    def _is_ready(self) -> bool:
+        return super()._is_ready() and http_status(self.port, "/") is not None

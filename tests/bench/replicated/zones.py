@@ -44,6 +44,8 @@ ZONE_LABEL = "topology.kubernetes.io/zone"
 #: What a generator with one producer prepares, and then sends again and again.
 RECORDS_PER_ZONE = 4_000
 WARM_UP_SECONDS = 4
+#: A consumer that polls misses up to the last second of a run, and the row is valid only if each consumer reads most records.
+RUN_SECONDS_MIN = 5
 
 #: The arguments of `anabranch-bench`.
 Arguments = Sequence[str]
@@ -67,7 +69,8 @@ def measure(bed: Testbed, shards: int, plan: Plan) -> dict:
 
         def run_all(own: Testbed, chosen: Mapping[str, Sequence[Arguments]]) -> dict:
             run(own, shards, WARM_UP_SECONDS, polling)
-            runs = {name: functools.partial(run, own, shards, plan.seconds, load) for name, load in chosen.items()}
+            seconds = max(plan.seconds, RUN_SECONDS_MIN)
+            runs = {name: functools.partial(run, own, shards, seconds, load) for name, load in chosen.items()}
             return take_turns(runs, plan.repetitions)
 
         with installation(bed, NAME, VALUES, shards) as own:

@@ -31,6 +31,8 @@ def pytest_runtest_makereport(item, call):
     outcome = yield
     report = outcome.get_result()
     if report.failed:
+        # Collecting the logs can take minutes, and a time-out within this hook would end the whole run.
+        item.config.hook.pytest_timeout_cancel_timer(item=item)
         arguments = getattr(item, "funcargs", {})
         for cluster in {value for value in arguments.values() if isinstance(value, Cluster)}:
             kept = cluster.keep(item.name)

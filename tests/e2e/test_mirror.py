@@ -122,6 +122,8 @@ def test_consumers_fail_over_between_two_namespaces_and_back_while_the_manifests
 
     try:
         sync()
+        for site in (first, second):
+            site.kubectl("wait", "--for=condition=Ready", "--timeout=90s", "queue/jobs")
         command(first, "consumers", "reset", "billing", "--stream", "orders", "--to", "trim-horizon", "--create")
         write(first, "early")
         consume(first)

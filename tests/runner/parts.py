@@ -145,10 +145,10 @@ PARTS = (
     ),
     sdk("rust", Lane.CPU),
     sdk("go", Lane.CPU),
-    # Stories mostly wait, so four of them fit on two cores.
+    # Each worker keeps an installation, and many stories add one. With more workers, the probes of pods time out on two cores.
     Part(
         "cluster-stories",
-        "tools/setup/pytest.sh 4 e2e -m 'nightly and not exclusive'",
+        "tools/setup/pytest.sh 2 e2e -m 'nightly and not exclusive'",
         Lane.CPU,
         STORIES,
         (*BUILT, "kubernetes"),

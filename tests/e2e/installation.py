@@ -215,9 +215,9 @@ class Installation:
         self.until("an operator leads", lambda: renewed() != before, 90)
         time.sleep(OPERATOR_LOOK_SECONDS)
 
-    def records(self, stream: str) -> dict[str, list[tuple[int, str]]]:
+    def records(self, stream: str, url: str | None = None) -> dict[str, list[tuple[int, str]]]:
         """Everything in the stream, parents before children: for each partition key its records in the order of reading."""
-        kinesis = self.kinesis()
+        kinesis = self.kinesis(url)
         found: dict[str, list[tuple[int, str]]] = {}
         pages = [kinesis.list_shards(StreamName=stream)]
         while token := pages[-1].get("NextToken"):

@@ -64,8 +64,10 @@ def test_what_a_disk_changed_is_repaired_from_another_copy(installation: Install
     until_replaced(installation, "damaged-shards-2")
     kinesis.put_record(StreamName="damaged", PartitionKey="k", Data="one of the two leads")
 
-    found = dict(installation.records("damaged")["k"])
-    assert {number: found.get(number) for number in put} == put
+    # The gateway in the zone of the intact replica reads from that replica, and so meets no damage.
+    for gateway in installation.gateways():
+        found = dict(installation.records("damaged", f"http://{gateway['status']['podIP']}:4567")["k"])
+        assert {number: found.get(number) for number in put} == put
     assert sum(metric(installation, pod, "anabranch_store_replaced_entries") for pod in damaged) > 0
 
 

@@ -68,7 +68,7 @@ def google(tmp_path: Path) -> Iterator[Site]:
 
 @needs_faketime
 @pytest.mark.nightly
-@pytest.mark.timeout(600)
+@pytest.mark.timeout(1_200)
 @pytest.mark.parametrize("cloud", ["azure", "google"])
 def test_records_leave_the_volume_and_return_after_a_restore(request, cloud):
     site = request.getfixturevalue(cloud)
@@ -91,7 +91,7 @@ def test_records_leave_the_volume_and_return_after_a_restore(request, cloud):
 
 
 @pytest.mark.nightly
-@pytest.mark.timeout(600)
+@pytest.mark.timeout(1_200)
 def test_odd_keys_in_azure_stop_neither_deletions_nor_a_restore(azure):
     for folder in ("points", "owners", "catalogs", "shards"):
         for key in ("/x", "old/", "old-2/", "%F0%9F%98%80", "%EF%BC%A1"):

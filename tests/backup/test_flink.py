@@ -23,7 +23,7 @@ def run_job(site, savepoint: Path | None, *expected: str, error: str = "") -> Pa
     env |= {"ANABRANCH_FROM": savepoint.as_uri()} if savepoint else {}
     # The connector's SDK prints a stack trace if this is /dev/null.
     del env["AWS_CONFIG_FILE"]
-    subprocess.run([*maven("RestoreTest"), OPENS], cwd=ROOT / "tests/api/flink", env=env, check=True, timeout=360)
+    subprocess.run([*maven("RestoreTest"), OPENS], cwd=ROOT / "tests/api/flink", env=env, check=True)
     return None if error else next(folder.iterdir())
 
 

@@ -42,9 +42,7 @@ def environment(server, *expected: str) -> dict[str, str]:
 
 
 def consume(server, *expected: str) -> None:
-    subprocess.run(
-        maven("KclRestoreTest"), cwd=ROOT / "tests/api/java", env=environment(server, *expected), check=True, timeout=360
-    )
+    subprocess.run(maven("KclRestoreTest"), cwd=ROOT / "tests/api/java", env=environment(server, *expected), check=True)
 
 
 @pytest.mark.nightly

@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use anabranch_domain::retention::CLOCK_SKEW_MAX;
 use anabranch_domain::{InitialState, ShardUid, Timestamp};
 use anabranch_shard_api::ReadError;
-use anabranch_store::{Reserve, run_blocking};
+use anabranch_store::run_blocking;
 use parking_lot::Mutex;
 use tracing::{debug, warn};
 
@@ -73,7 +73,8 @@ impl Sweeper {
     }
 
     /// Trims entries with a time in the future that no entry follows, so that [`Self::sweep`] cannot tell their age. They
-    /// arrived before they were first seen here. Not for replicated state, whose horizon says nothing about age.
+    /// arrived before they were first seen here. Not for replicated state, whose horizon says nothing about age. The next
+    /// [`Self::sweep`] frees their space.
     pub async fn sweep_future(&self, targets: &[RetentionTarget]) -> Swept {
         let earlier = std::mem::take(&mut *self.future.lock());
         let mut swept = Swept::default();
@@ -112,9 +113,6 @@ impl Sweeper {
                 }
             }
         }
-        if swept.entries > 0 {
-            self.release().await;
-        }
         swept
     }
 
@@ -147,16 +145,8 @@ impl Sweeper {
                 }
             }
         }
-        let store = Arc::clone(self.registry.store());
-        // A commit deletes spare segments when space is low, but a store that refuses puts may have nothing to commit.
-        let is_space_low = || {
-            store
-                .usage()
-                .is_ok_and(|usage| usage.reserve == Reserve::Low)
-        };
-        if swept.entries > 0 || is_space_low() {
-            self.release().await;
-        }
+        // Also if nothing was trimmed: a read or an error may have kept files, and spare ones must go when space is low.
+        self.release().await;
         debug!(?swept, "finished retention round");
         swept
     }

@@ -169,7 +169,8 @@ impl RocksStore {
 
     /// Releases segments without entries. Adds what is left in those with few to `sparse`.
     fn flush_index(&self, sparse: &mut BTreeMap<u64, Remains>) -> Result<(), StoreError> {
-        let reserve = self.reserve.last();
+        // An idle store has no commit that would notice that other files have filled the disk.
+        let reserve = self.reserve.measure().unwrap_or(self.reserve.last());
         // Delete spare segments first, because the flush needs disk space too.
         while self.files.delete_spare(reserve)? {}
         sparse.extend(self.ask(Request::Release)?.into_iter().map(by_segment));

@@ -1,12 +1,13 @@
 //! Tests shards on RocksDB across process crashes.
 
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anabranch_domain::{InitialState, ShardUid, Timestamp};
 use anabranch_shard_api::ReadFrom;
-use anabranch_store::StoreError;
+use anabranch_store::{Family, KeyRange, Order, StoreError};
 use anabranch_store_rocksdb::{RocksOptions, RocksStore};
 use tokio::runtime::Runtime;
 
@@ -140,4 +141,46 @@ fn a_trimmed_shard_keeps_its_ordinals_and_a_deleted_one_does_not() {
             .expect("it reads");
         assert_eq!((deleted.next_ordinal, deleted.end_index), (0, 0));
     });
+}
+
+#[test]
+fn the_next_round_frees_the_files_that_a_read_has_kept() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let files = || dir.path().join("log").read_dir().expect("a log").count();
+    let options = RocksOptions {
+        segment_bytes: 64 << 10,
+        ..RocksOptions::default()
+    };
+    let world = World {
+        store: Arc::new(RocksStore::open(dir.path(), &options).expect("it opens")),
+        ..World::new()
+    };
+    let runtime = Runtime::new().expect("a runtime");
+    let _entered = runtime.enter();
+    let registry = Arc::new(world.registry());
+    let expired = RetentionTarget {
+        shard: ShardUid::from_bits(1),
+        initial_state: INITIAL_STATE,
+        horizon: Timestamp::MAX,
+    };
+    let shard = registry.shard(expired.shard, INITIAL_STATE);
+    for _ in 0..20 {
+        let append = shard.append(records(&[&"x".repeat(50_000)]));
+        runtime.block_on(append).expect("it appends");
+    }
+
+    let sweeper = Sweeper::new(registry);
+    let sweep = || runtime.block_on(sweeper.sweep(&[expired])).entries;
+    let log = KeyRange::prefix(expired.shard.to_bytes());
+    let read = world
+        .store
+        .scan(Family::Log, &log, Order::Forward, &mut |_, _| {
+            assert!(sweep() >= 20);
+            ControlFlow::Break(())
+        });
+    read.expect("it reads");
+    assert!(files() >= 20);
+
+    assert_eq!(sweep(), 0);
+    assert!(files() < 10, "{} files are left", files());
 }

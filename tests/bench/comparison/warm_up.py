@@ -114,7 +114,10 @@ class WarmLoad:
         self._warm_up: WarmUp | None = None
 
     def __call__(self) -> dict:
-        self._warm_up = self._warm_up or until_warm(self._step)
+        if self._warm_up is None:
+            # The first run can install and start a server, so its time does not count.
+            self._load(STEP)
+            self._warm_up = until_warm(self._step)
         return self._load(self._timing) | {"warmUpSeconds": self._warm_up.seconds, "isWarm": self._warm_up.is_complete}
 
     def _step(self) -> Speed:

@@ -1,5 +1,7 @@
 """The rule that ends a warm-up."""
 
+from types import SimpleNamespace
+
 from bench.comparison import runs, warm_up
 from bench.comparison.warm_up import STEP, Speed, Step, Timing, WarmLoad, is_warm
 
@@ -40,3 +42,16 @@ def test_only_runs_after_the_warm_up_are_reported():
 def test_a_report_says_that_the_time_ran_out(monkeypatch):
     monkeypatch.setattr(warm_up, "SECONDS_MAX", 0)
     assert runs.troubles([WarmLoad(lambda _: {"recordsPerSecond": 1}, 1)()]) == "; 1 × run before it was warm"
+
+
+def test_the_installation_of_a_server_is_no_warm_up(monkeypatch):
+    durations = []
+    monkeypatch.setattr(warm_up, "time", SimpleNamespace(monotonic=lambda: sum(durations)))
+
+    def load(timing):
+        durations.append(timing.seconds if durations else 2 * warm_up.SECONDS_MAX)
+        return {"recordsPerSecond": 1, "latencyMs": {"p50": 1}}
+
+    report = WarmLoad(load, 1)()
+    assert report["isWarm"]
+    assert report["warmUpSeconds"] == 2 * warm_up.WINDOW_STEPS_MIN * STEP.seconds

@@ -10,7 +10,7 @@ import re
 from bench.cold import work
 from bench.comparison import runs
 from bench.comparison.shard_aims import OURS, P99, Quantity
-from bench.page.performance import paragraph, table
+from bench.page.performance import paragraph, shortfall, table
 from bench.page.quotes import HEADLINES, replace
 from bench.page.run import IncompleteRunError, Report, Run
 from bench.replicated.work import KAFKA
@@ -38,13 +38,18 @@ def readme(text: str, before: str, run: Run) -> str:
 
 def figure(report: Report, system: str, shards: str, load: str, quantity: Quantity) -> str:
     found = list(report.at(work.KEY, system, shards, load))
-    return runs.number(runs.median(found, quantity.metric)) + runs.troubles(found)
+    text = runs.number(runs.median(found, quantity.metric))
+    if load == work.ALL_SHARDS:
+        text += f" {quantity.unit}"
+    if load in (work.PUTS_ALONE, work.PUTS_BESIDE):
+        text += shortfall(found, work.PUTS_PER_SECOND)
+    return text + runs.troubles(found)
 
 
 def headline(report: Report) -> str:
     ours, theirs = (figure(report, system, SCATTERED, work.ALL_SHARDS, work.READ_RATE) for system in (OURS, KAFKA))
     title = f"A cold backlog in {SCATTERED} shards, {report.content['title'].lower()}, limited disks"
-    return f"\n| {title} | {ours} MB/s | Kafka: {theirs} MB/s |"
+    return f"\n| {title} | {ours} | Kafka: {theirs} |"
 
 
 def section(run: Run) -> str:
@@ -54,19 +59,18 @@ def section(run: Run) -> str:
     if len(sizes) > 1:
         raise IncompleteRunError("the cold backlogs differ in size: measure all with the same --scale")
 
-    def line(title: str, shards: str, load: str, quantity: Quantity, unit: str = "") -> list[str]:
+    def line(title: str, shards: str, load: str, quantity: Quantity) -> list[str]:
         return [
             title,
             *(
-                figure(report, system, shards, load, quantity) + unit if shards in report.at(work.KEY, OURS) else "–"
+                figure(report, system, shards, load, quantity) if shards in report.at(work.KEY, OURS) else "–"
                 for report, system in columns
             ),
         ]
 
     counts = sorted(run.single.at(work.KEY, OURS).items(), key=lambda item: int(item[0]))
     body = [
-        line(f"{shards} shards, calls of {result['batch']}", shards, work.ALL_SHARDS, work.READ_RATE, " MB/s")
-        for shards, result in counts
+        line(f"{shards} shards, calls of {result['batch']}", shards, work.ALL_SHARDS, work.READ_RATE) for shards, result in counts
     ]
     body += [
         line(f"One shard of {SCATTERED}: disk reads/MiB", SCATTERED, work.ONE_SHARD, work.DISK_READS),
@@ -84,6 +88,7 @@ def section(run: Run) -> str:
         f"{BYTES_PER_SECOND / 1e6:.0f} MB a second. Each server has {work.MEMORY_BYTES // work.MIB} MiB of memory, and Kafka its "
         "heap in addition. Neither has TLS or zones. Reading begins when Anabranch has sorted the records by shard, which "
         "[lags on a saturated volume](../deploy/sizing.md#size-the-pods). "
+        f"Puts are due at {work.PUTS_PER_SECOND:,} records/s. "
         f"The figures are {'from one run' if count == 1 else f'medians of {count} runs'} of "
         f"the row `{work.ROW}`, on {machine['processors']} cores of {machine['processor']}."
     )

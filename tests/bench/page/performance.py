@@ -32,9 +32,13 @@ class Line:
     def cell(self, report: Report, system: str = shard_aims.OURS) -> str:
         reports = self.runs(report, system)
         text = Spread.of(reports, self.quantity.metric).text(self.quantity.unit)
-        rate = runs.median(reports, runs.rate)
-        is_too_slow = self.row in ("paced", "fan-out") and rate < 0.95 * PACE
-        return text + (f"; reached only {rate:,.0f} records/s" if is_too_slow else "") + troubles(reports)
+        return text + (shortfall(reports, PACE) if self.row in ("paced", "fan-out") else "") + troubles(reports)
+
+
+def shortfall(reports: Runs, records_per_second: int) -> str:
+    """To append to a latency at a steady rate. Empty if the system kept up."""
+    rate = runs.median(reports, runs.rate)
+    return f"; reached only {rate:,.0f} records/s" if rate < 0.95 * records_per_second else ""
 
 
 def put_records(shards: int) -> Line:

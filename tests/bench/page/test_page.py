@@ -158,6 +158,14 @@ def test_a_cold_backlog_alone_changes_only_its_figures_and_other_runs_keep_them(
         assert write(rest, rest, Run.of([single])) == rest
 
 
+def test_errors_and_a_missed_rate_follow_a_cold_figure_and_its_unit(cold_backlog: dict) -> None:
+    cold_backlog[work.KEY]["anabranch"]["200"][work.ALL_SHARDS][0]["errors"] = {"Throttled": 9}
+    cold_backlog[work.KEY]["Kafka"]["200"][work.PUTS_BESIDE] = runs(700)
+    texts = pages.texts(Run.of([cold_backlog]))
+    assert all("| 113 MB/s; 9 × Throttled |" in texts[name] for name in (pages.PERFORMANCE, pages.README))
+    assert "; reached only 700 records/s |" in texts[pages.PERFORMANCE]
+
+
 def test_a_cold_backlog_is_judged_and_needs_its_peer(cold_backlog: dict) -> None:
     assert [row.met for row in work.rows(cold_backlog[work.KEY])] == [True, False, True, None, False, None]
     cold_backlog[work.KEY]["Kafka"]["200"] = {"failed": "no root"}

@@ -72,7 +72,7 @@ def environment(stage: Stage) -> Path:
     os.environ.pop("KUBECONFIG", None)
     if stage in LONG_STAGES:
         os.environ["ANABRANCH_NIGHTLY"] = "1"
-        # Seconds for a test without a limit of its own. Many tests have ten times as many rounds at night.
+        # Seconds for a test without a limit of its own. In these stages, many tests have ten times as many rounds.
         os.environ.setdefault("PYTEST_TIMEOUT", "1200")
     else:
         # The same cases each time, so that a commit which has passed passes again. The nightly run looks for new ones.

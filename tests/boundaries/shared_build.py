@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Check that the unit tests use the libraries that `make run` has compiled. A second build of them would take minutes."""
+"""Check that the Rust tests use the libraries that `make run` has compiled. A second build of them would take minutes."""
 
 from __future__ import annotations
 
@@ -25,6 +25,9 @@ def main() -> None:
     twice = {name for file, name in of_server.items() if file not in of_tests} & set(of_tests.values())
     if twice:
         sys.exit(f"compiled twice: {', '.join(sorted(twice))}\nAdd the lowest of them to tools/features/Cargo.toml.")
+    of_one_test = libraries("test", "--package", "anabranch-store", "--test", "integration", "--no-run")
+    if twice := {name for file, name in of_one_test.items() if file not in of_tests}:
+        sys.exit(f"compiled again for one test binary: {', '.join(sorted(twice))}\nSee tools/setup/cargo.sh.")
     print(f"the tests share {len(of_server.keys() & of_tests.keys())} libraries with the server")
 
 

@@ -6,18 +6,20 @@ PATH=$("$setup/toolchain.sh"):$PATH
 export CARGO_TARGET_DIR=${CARGO_TARGET_DIR:-${ANABRANCH_CACHE:-$HOME/.cache/anabranch}/target}
 
 profile=dev selects_package=
+features=(--package anabranch-features)
 for argument in "$@"; do
   case $argument in
     --) break ;;
     --release | -r) profile=release ;;
     -p | --package | --package=*) selects_package=1 ;;
+    --test | --test=* | --bin* | --example*) features+=(--test features) ;;
   esac
 done
 # shellcheck source=tools/setup/cargo-env.sh
 . "$setup/cargo-env.sh" "$profile"
 # One package alone would select other features of the dependencies, and compile them again. `cargo run` takes only one package.
 if [ "$profile" = dev ] && [ -n "$selects_package" ] && [[ $1 =~ ^(build|check|clippy|test)$ ]]; then
-  set -- "$1" --package anabranch-features "${@:2}"
+  set -- "$1" "${features[@]}" "${@:2}"
 fi
 # Unless the user has a wrapper, such as sccache.
 [ "$profile" != dev ] || [ "$1" != test ] || export RUSTC_WRAPPER=${RUSTC_WRAPPER:-$setup/rustc.sh}

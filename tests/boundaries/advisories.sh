@@ -1,7 +1,7 @@
 #!/bin/bash
 # Fail if a crate in `Cargo.lock` has a security advisory that `deny.toml` does not list.
 #
-# Exits with 77, which `tests/run` reports as skipped, if the RustSec database cannot be reached.
+# Exits with 77, which `tests/run` reports as skipped except for root, if the RustSec database cannot be reached.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 cache=${ANABRANCH_CACHE:-$HOME/.cache/anabranch}

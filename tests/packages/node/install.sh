@@ -6,9 +6,11 @@ cache=${ANABRANCH_CACHE:-$HOME/.cache/anabranch}
 PATH="$(../../../tools/setup/node.sh):$PATH"
 
 folder="$cache/node/$(sha256sum package.json | cut -c1-16)"
+mkdir -p "$folder"
+exec 9>"$folder/lock"
+flock 9
 if [ ! -e "$folder/.complete" ]; then
   echo "setup: installing with npm: Jest, Vitest and @aws-sdk/client-kinesis" >&2
-  mkdir -p "$folder"
   cp package.json "$folder/"
   (cd "$folder" && npm install --silent --no-audit --no-fund) >&2
   touch "$folder/.complete"

@@ -172,7 +172,7 @@ image: binaries ## Build an OCI image of the release binaries, without a contain
 	@cd tools && python3 -m image
 
 .PHONY: dist
-dist: binaries ## Make the packages of a release: ARCHS=amd64 leaves out arm64, which takes half an hour; ADDRESS=URL IMAGE=NAME
+dist: binaries ## Make the packages of a release: ARCHS=amd64 leaves out arm64, which takes up to an hour; ADDRESS=URL IMAGE=NAME
 	@tools/setup/packages.sh cluster
 	@cd tools && python3 -m dist $(or $(ARCHS),amd64 arm64) $(if $(ADDRESS),--address "$(ADDRESS)") $(if $(IMAGE),--image "$(IMAGE)")
 

@@ -12,7 +12,7 @@ from harness.server import Server
 EMULATOR = ("qemu-aarch64-static", "-L", "/usr/aarch64-linux-gnu")
 
 
-# Compiling takes half an hour, and more on a busy machine.
+# Compiling takes up to an hour, and more on a busy machine.
 @pytest.mark.timeout(2 * 60 * 60)
 def test_arm64(round_trip, monkeypatch):
     built = subprocess.run([Path(__file__).parents[2] / "tools/dist/cross.sh"], check=True, stdout=subprocess.PIPE, text=True)

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 import subprocess
 import urllib.request
 from pathlib import Path
+
+import pytest
 
 from harness import kinesis as k
 from harness.server import Server
@@ -15,6 +18,13 @@ ROOT = Path(__file__).parents[2]
 SETUP = ROOT / "tools/setup"
 #: A build of RocksDB and of all crates on two busy cores.
 BUILD_SECONDS = 3 * 60 * 60
+
+
+@pytest.fixture
+def scratch(tmp_path):
+    """A folder for a large build or download, which pytest would keep."""
+    yield tmp_path
+    shutil.rmtree(tmp_path)
 
 
 def output(*command: str | Path, seconds: float = 300, **options) -> str:
@@ -33,7 +43,7 @@ def plain_environment() -> dict[str, str]:
 def warm_start(profile: str, target: Path) -> dict[str, str]:
     """Copies what the tests have compiled to `target`, and returns the variables with which plain Cargo reuses it.
 
-    A build from nothing takes an hour, half of it for RocksDB. Only the test of `cargo install` pays for that.
+    A build from nothing takes an hour or more, half of it for RocksDB. Only the test of `cargo install` pays for that.
     """
     cached, folder = Path(os.environ["CARGO_TARGET_DIR"]), "debug" if profile == "dev" else "release"
     (target / folder).mkdir(parents=True)

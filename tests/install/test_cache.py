@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -17,10 +16,10 @@ INSTALLERS = {"npm": [ROOT / "tests/packages/node/install.sh"], "dataset": [SETU
 
 @pytest.mark.nightly
 @pytest.mark.parametrize("name", INSTALLERS)
-def test_two_workers_install_once(name, tmp_path):
+def test_two_workers_install_once(name, scratch):
     # The environment with pip takes minutes to make, and is not what this test is about.
-    (tmp_path / "python").symlink_to(Path(os.environ["ANABRANCH_CACHE"]) / "python")
-    environment = {**os.environ, "ANABRANCH_CACHE": str(tmp_path)}
+    (scratch / "python").symlink_to(Path(os.environ["ANABRANCH_CACHE"]) / "python")
+    environment = {**os.environ, "ANABRANCH_CACHE": str(scratch)}
 
     def install(_):
         return subprocess.run(INSTALLERS[name], env=environment, capture_output=True, text=True, timeout=600, check=False)
@@ -32,4 +31,3 @@ def test_two_workers_install_once(name, tmp_path):
     assert first.stdout == second.stdout
     assert Path(first.stdout.strip()).exists()
     assert messages.count("setup: installing with npm") + messages.count("setup: fetching the data set") == 1, messages
-    shutil.rmtree(tmp_path)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import shutil
 import subprocess
 import urllib.error
 import urllib.request
@@ -71,13 +70,6 @@ def test_no_other_package_of_the_repository_has_the_name_to_install():
     members = {package["manifest_path"] for package in metadata["packages"]}
     assert len(found.split()) == 2
     assert {str(ROOT / name) for name in found.split()} <= members
-
-
-@pytest.fixture
-def scratch(tmp_path):
-    """A folder for a build of several GB, which pytest would keep."""
-    yield tmp_path
-    shutil.rmtree(tmp_path)
 
 
 @pytest.mark.nightly

@@ -8,7 +8,7 @@ PATH="$(../../../tools/setup/node.sh):$PATH"
 folder="$cache/node/$(sha256sum package.json | cut -c1-16)"
 mkdir -p "$folder"
 exec 9>"$folder/lock"
-flock 9
+flock --timeout 900 9 || { echo "setup: another process has held $folder/lock for 15 minutes" >&2; exit 1; }
 if [ ! -e "$folder/.complete" ]; then
   echo "setup: installing with npm: Jest, Vitest and @aws-sdk/client-kinesis" >&2
   cp package.json "$folder/"

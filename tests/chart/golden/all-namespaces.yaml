@@ -6,8 +6,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -60,8 +60,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -108,8 +108,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -132,8 +132,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -150,8 +150,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -167,8 +167,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -182,8 +182,8 @@ metadata:
   name: anabranch-token-key
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -203,8 +203,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -219,8 +219,8 @@ metadata:
   name: anabranch-installation
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -237,8 +237,8 @@ metadata:
   name: anabranch-internal-tls
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -251,8 +251,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-view
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -270,8 +270,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-edit
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -298,8 +298,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-operator
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -317,8 +317,8 @@ kind: ClusterRoleBinding
 metadata:
   name: kinesis-anabranch-operator
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -340,8 +340,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -398,8 +398,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -473,8 +473,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -493,8 +493,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -520,8 +520,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -553,8 +553,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -576,8 +576,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -599,8 +599,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -622,8 +622,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -645,8 +645,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -670,8 +670,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -695,8 +695,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -718,8 +718,8 @@ metadata:
   name: anabranch
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -747,8 +747,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -803,7 +803,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: localhost/anabranch:0.5.0
+          image: localhost/anabranch:0.6.0
           imagePullPolicy: IfNotPresent
           command: [anabranch]
           args:
@@ -889,8 +889,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -921,7 +921,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: localhost/anabranch:0.5.0
+          image: localhost/anabranch:0.6.0
           imagePullPolicy: IfNotPresent
           command: [anabranch-operator]
           args:
@@ -946,7 +946,7 @@ spec:
             - {name: ANABRANCH_REBALANCE_AFTER, value: "60"}
             - {name: ANABRANCH_REGION, value: "us-east-1"}
             - {name: ANABRANCH_REPLACE_AFTER, value: "600"}
-            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.5.0"}
+            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.6.0"}
             - {name: ANABRANCH_SHARD_SERVICE_ACCOUNT, value: "anabranch-shard"}
             - {name: ANABRANCH_CERTIFICATES_DIR, value: /run/anabranch/certificates}
             - {name: ANABRANCH_PROMETHEUS_URL, value: "http://prometheus.monitoring:9090"}
@@ -983,7 +983,7 @@ spec:
         - {name: certificates, emptyDir: {medium: Memory, sizeLimit: 16Mi}}
 ---
 # Source: anabranch/templates/zz-notes.yaml
-# anabranch 0.5.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
+# anabranch 0.6.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
 #
 # 1. Create a stream:
 #
@@ -1041,8 +1041,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1068,8 +1068,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1110,8 +1110,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-records-deny
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1176,8 +1176,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-records-warn
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1251,8 +1251,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-shard-pods
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1431,8 +1431,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1676,8 +1676,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1699,8 +1699,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-records-deny
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1722,8 +1722,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-records-warn
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1745,8 +1745,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-shard-pods
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1762,8 +1762,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1784,8 +1784,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1802,8 +1802,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1835,8 +1835,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1863,8 +1863,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-weight: "-5"
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1892,7 +1892,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: upgrade-crds
-          image: localhost/anabranch:0.5.0
+          image: localhost/anabranch:0.6.0
           imagePullPolicy: IfNotPresent
           command: [anabranch-operator]
           args: [apply-crds]

@@ -6,8 +6,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -60,8 +60,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -98,8 +98,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -124,8 +124,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -148,8 +148,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -166,8 +166,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -183,8 +183,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -198,8 +198,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -216,8 +216,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -237,8 +237,8 @@ metadata:
   name: anabranch-token-key
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -258,8 +258,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -274,8 +274,8 @@ metadata:
   name: anabranch-installation
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -292,8 +292,8 @@ metadata:
   name: anabranch-internal-tls
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -307,8 +307,8 @@ metadata:
   name: anabranch-function-defaults
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -323,8 +323,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-view
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -342,8 +342,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-edit
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -370,8 +370,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -428,8 +428,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -503,8 +503,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -523,8 +523,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -550,8 +550,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -583,8 +583,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -606,8 +606,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -637,8 +637,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -660,8 +660,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -683,8 +683,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -706,8 +706,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -731,8 +731,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -756,8 +756,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -779,8 +779,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -802,8 +802,8 @@ metadata:
   name: anabranch
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -831,8 +831,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -887,7 +887,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: localhost/anabranch:0.5.0
+          image: localhost/anabranch:0.6.0
           imagePullPolicy: IfNotPresent
           command: [anabranch]
           args:
@@ -974,8 +974,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1006,7 +1006,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: localhost/anabranch:0.5.0
+          image: localhost/anabranch:0.6.0
           imagePullPolicy: IfNotPresent
           command: [anabranch-operator]
           args:
@@ -1031,7 +1031,7 @@ spec:
             - {name: ANABRANCH_REBALANCE_AFTER, value: "60"}
             - {name: ANABRANCH_REGION, value: "us-east-1"}
             - {name: ANABRANCH_REPLACE_AFTER, value: "600"}
-            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.5.0"}
+            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.6.0"}
             - {name: ANABRANCH_SHARD_SERVICE_ACCOUNT, value: "anabranch-shard"}
             - {name: ANABRANCH_CERTIFICATES_DIR, value: /run/anabranch/certificates}
             - {name: ANABRANCH_PROMETHEUS_URL, value: ""}
@@ -1074,8 +1074,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1107,7 +1107,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: worker
-          image: localhost/anabranch:0.5.0
+          image: localhost/anabranch:0.6.0
           imagePullPolicy: IfNotPresent
           command: [anabranch]
           args:
@@ -1156,7 +1156,7 @@ spec:
               drop: [ALL]
 ---
 # Source: anabranch/templates/zz-notes.yaml
-# anabranch 0.5.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
+# anabranch 0.6.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
 #
 # 1. Create a stream:
 #
@@ -1204,8 +1204,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1231,8 +1231,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1273,8 +1273,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-records-deny
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1339,8 +1339,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-records-warn
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1414,8 +1414,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-shard-pods
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1594,8 +1594,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1839,8 +1839,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1862,8 +1862,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-records-deny
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1885,8 +1885,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-records-warn
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1908,8 +1908,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-shard-pods
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1925,8 +1925,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1947,8 +1947,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1965,8 +1965,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1998,8 +1998,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2029,8 +2029,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/part-of: anabranch
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: anabranch-0.6.0
 spec:
   # Puts fail until the stream is active, and are retried until the deadline.
   restartPolicy: OnFailure
@@ -2045,7 +2045,7 @@ spec:
       type: RuntimeDefault
   initContainers:
     - name: put
-      image: localhost/anabranch:0.5.0
+      image: localhost/anabranch:0.6.0
       imagePullPolicy: IfNotPresent
       command: [anabranch]
       env:
@@ -2070,7 +2070,7 @@ spec:
   containers:
     # Exits after it has received a record.
     - name: get
-      image: localhost/anabranch:0.5.0
+      image: localhost/anabranch:0.6.0
       imagePullPolicy: IfNotPresent
       command: [anabranch]
       env:
@@ -2105,8 +2105,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-weight: "-5"
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2134,7 +2134,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: upgrade-crds
-          image: localhost/anabranch:0.5.0
+          image: localhost/anabranch:0.6.0
           imagePullPolicy: IfNotPresent
           command: [anabranch-operator]
           args: [apply-crds]
@@ -2161,8 +2161,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-weight: "-5"
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch

@@ -6,8 +6,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -60,8 +60,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -102,8 +102,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -128,8 +128,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -152,8 +152,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -171,8 +171,8 @@ metadata:
     example.com/role: backup
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -189,8 +189,8 @@ metadata:
     example.com/role: backup
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -204,8 +204,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -222,8 +222,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -241,8 +241,8 @@ metadata:
   name: anabranch-token-key
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -260,8 +260,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -276,8 +276,8 @@ metadata:
   name: anabranch-installation
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -294,8 +294,8 @@ metadata:
   name: anabranch-internal-tls
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -309,8 +309,8 @@ metadata:
   name: anabranch-function-defaults
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -325,8 +325,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-view
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -344,8 +344,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-edit
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -372,8 +372,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -434,8 +434,8 @@ metadata:
   name: anabranch-operator-backup
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -475,8 +475,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -501,8 +501,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -576,8 +576,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -596,8 +596,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -623,8 +623,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -656,8 +656,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -683,8 +683,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -714,8 +714,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -737,8 +737,8 @@ metadata:
   name: anabranch-operator-backup
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -762,8 +762,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -785,8 +785,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -808,8 +808,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -831,8 +831,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -856,8 +856,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -881,8 +881,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -904,8 +904,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -927,8 +927,8 @@ metadata:
   name: anabranch
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -956,8 +956,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1012,7 +1012,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: localhost/anabranch:0.5.0
+          image: localhost/anabranch:0.6.0
           imagePullPolicy: IfNotPresent
           command: [anabranch]
           args:
@@ -1100,8 +1100,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1132,7 +1132,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: localhost/anabranch:0.5.0
+          image: localhost/anabranch:0.6.0
           imagePullPolicy: IfNotPresent
           command: [anabranch-operator]
           args:
@@ -1157,7 +1157,7 @@ spec:
             - {name: ANABRANCH_REBALANCE_AFTER, value: "60"}
             - {name: ANABRANCH_REGION, value: "us-east-1"}
             - {name: ANABRANCH_REPLACE_AFTER, value: "600"}
-            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.5.0"}
+            - {name: ANABRANCH_SHARD_IMAGE, value: "localhost/anabranch:0.6.0"}
             - {name: ANABRANCH_SHARD_SERVICE_ACCOUNT, value: "anabranch-shard"}
             - {name: ANABRANCH_CERTIFICATES_DIR, value: /run/anabranch/certificates}
             - {name: ANABRANCH_PROMETHEUS_URL, value: ""}
@@ -1225,8 +1225,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1258,7 +1258,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: worker
-          image: localhost/anabranch:0.5.0
+          image: localhost/anabranch:0.6.0
           imagePullPolicy: IfNotPresent
           command: [anabranch]
           args:
@@ -1307,7 +1307,7 @@ spec:
               drop: [ALL]
 ---
 # Source: anabranch/templates/zz-notes.yaml
-# anabranch 0.5.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
+# anabranch 0.6.0 is installed in namespace kinesis with account 000000000000, region us-east-1.
 #
 # 1. Create a stream:
 #
@@ -1355,8 +1355,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1382,8 +1382,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1424,8 +1424,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-records-deny
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1490,8 +1490,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-records-warn
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1565,8 +1565,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-shard-pods
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1745,8 +1745,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1993,8 +1993,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2016,8 +2016,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-records-deny
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2039,8 +2039,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-records-warn
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2062,8 +2062,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-shard-pods
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2079,8 +2079,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2101,8 +2101,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2119,8 +2119,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2152,8 +2152,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2183,8 +2183,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: anabranch
     app.kubernetes.io/part-of: anabranch
-    app.kubernetes.io/version: 0.5.0
-    helm.sh/chart: anabranch-0.5.0
+    app.kubernetes.io/version: 0.6.0
+    helm.sh/chart: anabranch-0.6.0
 spec:
   # Puts fail until the stream is active, and are retried until the deadline.
   restartPolicy: OnFailure
@@ -2199,7 +2199,7 @@ spec:
       type: RuntimeDefault
   initContainers:
     - name: put
-      image: localhost/anabranch:0.5.0
+      image: localhost/anabranch:0.6.0
       imagePullPolicy: IfNotPresent
       command: [anabranch]
       env:
@@ -2224,7 +2224,7 @@ spec:
   containers:
     # Exits after it has received a record.
     - name: get
-      image: localhost/anabranch:0.5.0
+      image: localhost/anabranch:0.6.0
       imagePullPolicy: IfNotPresent
       command: [anabranch]
       env:
@@ -2259,8 +2259,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-weight: "-5"
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2288,7 +2288,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: upgrade-crds
-          image: localhost/anabranch:0.5.0
+          image: localhost/anabranch:0.6.0
           imagePullPolicy: IfNotPresent
           command: [anabranch-operator]
           args: [apply-crds]
@@ -2315,8 +2315,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-weight: "-5"
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch

@@ -6,8 +6,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -60,8 +60,8 @@ metadata:
   name: anabranch-prometheus
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -100,8 +100,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -124,8 +124,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -141,8 +141,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -156,8 +156,8 @@ metadata:
   name: anabranch-token-key
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -174,8 +174,8 @@ metadata:
   name: anabranch-installation
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -183,7 +183,7 @@ metadata:
     app.kubernetes.io/component: installation
 data:
   operator-namespace: anabranch-system
-  shard-image: "localhost/anabranch:0.5.0"
+  shard-image: "localhost/anabranch:0.6.0"
   shard-service-account: anabranch-shard
   image-pull-policy: IfNotPresent
   image-pull-secrets: "registry"
@@ -208,8 +208,8 @@ metadata:
   name: anabranch-prometheus
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -609,8 +609,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -667,8 +667,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -742,8 +742,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -762,8 +762,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -784,8 +784,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -814,8 +814,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -837,8 +837,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -860,8 +860,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -883,8 +883,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -906,8 +906,8 @@ metadata:
   name: anabranch-operator-certificate
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -931,8 +931,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -956,8 +956,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -979,8 +979,8 @@ metadata:
   name: anabranch
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1006,8 +1006,8 @@ metadata:
   name: anabranch-gateway-metrics
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1031,8 +1031,8 @@ metadata:
   name: anabranch-shard-metrics
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1055,8 +1055,8 @@ metadata:
   name: anabranch-prometheus
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1077,8 +1077,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1135,7 +1135,7 @@ spec:
               app.kubernetes.io/component: gateway
       containers:
         - name: gateway
-          image: localhost/anabranch:0.5.0
+          image: localhost/anabranch:0.6.0
           imagePullPolicy: IfNotPresent
           command: [anabranch]
           args:
@@ -1216,8 +1216,8 @@ metadata:
   name: anabranch-prometheus
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1288,7 +1288,7 @@ spec:
         - {name: data, emptyDir: {sizeLimit: 20Gi}}
 ---
 # Source: anabranch/templates/zz-notes.yaml
-# anabranch 0.5.0 is installed in namespace kinesis with account 111122223333, region eu-west-1.
+# anabranch 0.6.0 is installed in namespace kinesis with account 111122223333, region eu-west-1.
 #
 # 1. Create a stream:
 #
@@ -1349,8 +1349,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch

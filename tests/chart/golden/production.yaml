@@ -6,8 +6,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -80,8 +80,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -126,8 +126,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -157,8 +157,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -182,8 +182,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -209,8 +209,8 @@ metadata:
   annotations:
     example.com/role: anabranch
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -229,8 +229,8 @@ metadata:
     example.com/role: anabranch
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -248,8 +248,8 @@ metadata:
     example.com/role: anabranch
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -266,8 +266,8 @@ metadata:
   annotations:
     example.com/role: anabranch
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -282,8 +282,8 @@ metadata:
   name: anabranch-token-key
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -301,8 +301,8 @@ metadata:
   name: anabranch-installation
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -319,8 +319,8 @@ metadata:
   name: anabranch-function-defaults
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -336,8 +336,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-view
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -356,8 +356,8 @@ kind: ClusterRole
 metadata:
   name: kinesis-anabranch-edit
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -385,8 +385,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -444,8 +444,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -520,8 +520,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -542,8 +542,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -576,8 +576,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -600,8 +600,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -632,8 +632,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -656,8 +656,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -680,8 +680,8 @@ metadata:
   name: anabranch-operator-leader
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -706,8 +706,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -732,8 +732,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -756,8 +756,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -782,8 +782,8 @@ metadata:
   annotations:
     example.com/pool: inner
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -819,8 +819,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -975,8 +975,8 @@ metadata:
   name: anabranch-operator
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1099,8 +1099,8 @@ metadata:
   name: anabranch-worker
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1191,8 +1191,8 @@ metadata:
   name: anabranch-gateway
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1216,7 +1216,7 @@ spec:
       stabilizationWindowSeconds: 600
 ---
 # Source: anabranch/templates/zz-notes.yaml
-# anabranch 0.5.0 is installed in namespace kinesis with account 123456789012, region eu-central-1.
+# anabranch 0.6.0 is installed in namespace kinesis with account 123456789012, region eu-central-1.
 #
 # 1. Create a stream:
 #
@@ -1266,8 +1266,8 @@ metadata:
   name: anabranch
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1295,8 +1295,8 @@ metadata:
   name: anabranch
   namespace: kinesis
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1675,8 +1675,8 @@ metadata:
   annotations:
     helm.sh/resource-policy: keep
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1707,8 +1707,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1750,8 +1750,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-records-deny
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1817,8 +1817,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-records-warn
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -1893,8 +1893,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-shard-pods
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2074,8 +2074,8 @@ kind: ValidatingAdmissionPolicy
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2320,8 +2320,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pools
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2344,8 +2344,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-records-deny
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2368,8 +2368,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-records-warn
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2392,8 +2392,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-shard-pods
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2410,8 +2410,8 @@ kind: ValidatingAdmissionPolicyBinding
 metadata:
   name: kinesis-anabranch-pipes
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2433,8 +2433,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2452,8 +2452,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2486,8 +2486,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
     helm.sh/hook-weight: "-10"
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch
@@ -2515,8 +2515,8 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-weight: "-5"
   labels:
-    helm.sh/chart: anabranch-0.5.0
-    app.kubernetes.io/version: "0.5.0"
+    helm.sh/chart: anabranch-0.6.0
+    app.kubernetes.io/version: "0.6.0"
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/part-of: anabranch
     app.kubernetes.io/name: anabranch

@@ -13,11 +13,12 @@ use protox::prost_reflect::{
 };
 
 /// Each schema, and the folder of its current version.
-const SCHEMAS: [(&str, &str); 4] = [
+const SCHEMAS: [(&str, &str); 5] = [
     ("shard.proto", "proto"),
     ("raft.proto", "../raft/proto"),
     ("archive.proto", "proto"),
     ("backup.proto", "proto"),
+    ("path.proto", "proto"),
 ];
 
 fn compile(folder: &Path, schema: &str) -> DescriptorPool {

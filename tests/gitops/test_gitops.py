@@ -19,9 +19,9 @@ from harness.cluster import Cluster
 from harness.traffic import Producer
 from image import anabranch as image
 from releases.archive import built
-from upgrade.test_upgrade import RELEASE, all_run, crd_versions, load_released_image, released_image, take
+from upgrade.test_upgrade import RELEASE, RELEASE_MARKS, all_run, crd_versions, load_released_image, released_image, take
 
-pytestmark = pytest.mark.timeout(3600)
+pytestmark = [pytest.mark.timeout(3600), *RELEASE_MARKS]
 LOCAL = ("image.repository=localhost/anabranch", "image.pullPolicy=Never", "region=us-east-1")
 #: Records a second that a shard accepts: so few that a busy machine can offer more.
 SHARD = 10

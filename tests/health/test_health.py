@@ -135,7 +135,7 @@ def create_table(installation):
 
 
 @pytest.mark.timeout(3600)
-@pytest.mark.parametrize("pods", ["current", "743f1a3"])
+@pytest.mark.parametrize("pods", ["current", pytest.param("743f1a3", marks=pytest.mark.old_release)])
 def test_a_killed_and_a_frozen_pod_are_reported_in_time(installation, pods):
     if pods != "current":
         installation.shard_program = str(archive.built(pods) / "bin" / "anabranch")

@@ -47,6 +47,7 @@ def start_issuer(installation, directory):
 
 
 @pytest.mark.timeout(3600)
+@pytest.mark.old_release
 def test_a_deleted_secret_comes_back_and_the_release_gets_plain_text_again(tmp_path):
     released = archive.built("743f1a3")
     with ApiServer() as api:

@@ -377,6 +377,7 @@ def test_resent_members_have_the_order_of_their_own_shard_at_the_source(site, se
 
 
 @pytest.mark.nightly
+@pytest.mark.old_release
 def test_a_release_without_mirrors_runs_its_other_pipes_and_leaves_the_mirror_alone(site, monkeypatch):
     """The source has the name of a local stream, which that release must not copy."""
     with Server() as server:

@@ -127,6 +127,7 @@ def test_a_record_that_blocks_another_worker_is_shown_and_skipped(server, pipes,
 
 @pytest.mark.nightly
 @pytest.mark.timeout(3600)
+@pytest.mark.old_release
 def test_pipes_continue_through_a_rolling_upgrade_and_a_rollback(server, pipes, start_pipe, monkeypatch):
     def start_old():
         with monkeypatch.context() as old:

@@ -288,6 +288,7 @@ def test_check_reads_format_1_and_does_not_migrate_it(old):
 
 @pytest.mark.nightly
 @pytest.mark.timeout(3600)
+@pytest.mark.old_release
 def test_the_real_old_release_works_until_the_switch_and_refuses_afterwards(old, monkeypatch):
     def old_binary():
         monkeypatch.setenv("ANABRANCH_BIN", str(built("31664f8") / "bin/anabranch"))

@@ -15,7 +15,7 @@ from releases.pods import Pod, Pods, append_request, can_unshare, shard
 from releases.stored_pods import lead
 
 #: The first uses another Raft library.
-RELEASES = ("743f1a3", LAST)
+RELEASES = (pytest.param("743f1a3", marks=pytest.mark.old_release), LAST)
 #: In the release's archive, the first is trimmed, so a new replica needs its snapshot. The second has its whole log.
 SHARDS = (0, 4)
 

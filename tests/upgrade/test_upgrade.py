@@ -26,8 +26,9 @@ HAS_CONSUMERS = RELEASE != "31664f8"
 HAS_QUEUES = RELEASE not in ("31664f8", "743f1a3")
 STREAM, COPY = "orders", "orders-copy"
 THREE = {"replication": {"factor": 3}}
+RELEASE_MARKS = [] if RELEASE == LAST else [pytest.mark.old_release]
 
-pytestmark = pytest.mark.timeout(3600)
+pytestmark = [pytest.mark.timeout(3600), *RELEASE_MARKS]
 
 
 def released_image():

@@ -294,7 +294,8 @@ impl Model {
 
 #[test]
 fn random_operations_agree_with_a_plain_map() {
-    for seed in 0..40 {
+    let is_nightly = std::env::var_os("ANABRANCH_NIGHTLY").is_some();
+    for seed in 0..if is_nightly { 40 } else { 8 } {
         let mut replica = Replica::opened();
         let mut model = Model::default();
         let mut random = fastrand::Rng::with_seed(seed);

@@ -13,7 +13,8 @@ use rocksdb::{DB, Options};
 use tempfile::TempDir;
 
 use crate::support::{
-    append, checksums, content, copy_dir, log_key, open, segments, small_segments, tables, write,
+    append, checksums, content, copy_dir, is_nightly, log_key, open, segments, small_segments,
+    tables, write,
 };
 
 type Content = Vec<(Family, Vec<u8>, Bytes)>;
@@ -186,12 +187,11 @@ fn no_damage_to_any_file_makes_a_check_or_a_refused_start_change_anything() {
     let files = checksums(used.dir.path())
         .into_keys()
         .filter(|it| it.is_file());
-    let is_nightly = std::env::var_os("ANABRANCH_NIGHTLY").is_some();
     let mut refused = 0;
     for (number, file) in files.enumerate() {
         let name = file.strip_prefix(used.dir.path()).expect("below it");
         let some = &DAMAGES[number % DAMAGES.len()..][..1];
-        for how in if is_nightly { &DAMAGES[..] } else { some } {
+        for how in if is_nightly() { &DAMAGES[..] } else { some } {
             let copy = used.copy();
             damage(&copy.path().join(name), how);
             let checked = check(copy.path());

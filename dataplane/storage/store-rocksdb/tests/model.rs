@@ -10,9 +10,8 @@ use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use crate::support::{content, copy_dir, tables, write};
+use crate::support::{content, copy_dir, is_nightly, tables, write};
 
-const SEEDS: u64 = 4;
 const STEPS: usize = 400;
 const SHARDS: usize = 5;
 const VALUE_BYTES_MAX: usize = 40_000;
@@ -38,7 +37,7 @@ struct Log {
 
 #[test]
 fn both_stores_have_the_same_content_after_every_restart() {
-    for seed in 0..SEEDS {
+    for seed in 0..if is_nightly() { 4 } else { 1 } {
         run(seed);
     }
 }

@@ -12,7 +12,7 @@ use anabranch_store_rocksdb::{RocksOptions, RocksStore};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use crate::support::{content, log_key, segments, write, write_and_copy};
+use crate::support::{content, is_nightly, log_key, segments, write, write_and_copy};
 
 const SECTOR_BYTES: usize = 512;
 /// A few entries fill a segment, so that many writes are the first or the last of one.
@@ -21,7 +21,6 @@ const ENTRIES_KEPT: u64 = 5;
 
 #[test]
 fn repeated_power_losses_lose_nothing_acknowledged() {
-    let is_nightly = std::env::var_os("ANABRANCH_NIGHTLY").is_some();
     let options = RocksOptions {
         segment_bytes: SEGMENT_BYTES,
         writes_on_caller: true,
@@ -32,7 +31,7 @@ fn repeated_power_losses_lose_nothing_acknowledged() {
     let mut store = RocksStore::open(dir.path(), &options).expect("a new store");
     let model = MemoryStore::new();
     let mut next = 0;
-    for round in 0..if is_nightly { 600 } else { 150 } {
+    for round in 0..if is_nightly() { 600 } else { 40 } {
         for _ in 0..random.random_range(0..3) {
             let set = append_and_trim(next, &mut random);
             write(&store, set.clone());

@@ -11,7 +11,8 @@ use anabranch_store_rocksdb::{Inspection, RocksOptions, RocksStore, repair};
 use tempfile::TempDir;
 
 use crate::support::{
-    append, checksums, content, copy_dir, entry, log_key, segments, write, write_and_copy,
+    append, checksums, content, copy_dir, entry, is_nightly, log_key, segments, write,
+    write_and_copy,
 };
 
 const ENTRIES: u64 = 8;
@@ -110,7 +111,7 @@ fn a_tail_torn_at_any_byte_loses_only_the_unacknowledged_entry() {
         assert_eq!(whole, ENTRIES);
         let start = (before + VALUE_BYTES).next_multiple_of(8);
         let end = last + VALUE_BYTES;
-        for at in (start..end).step_by(3) {
+        for at in (start..end).step_by(if is_nightly() { 3 } else { 11 }) {
             // What a disk may have there: nothing, or what was there before.
             for rest in [0, 0xab] {
                 let cut = |bytes: &mut Vec<u8>| bytes[at..].fill(rest);
@@ -230,7 +231,7 @@ fn the_loss_of_frames_that_a_start_has_replayed_is_noticed() {
 fn damage_to_acknowledged_entries_is_refused_or_found_by_reads() {
     let crashed = Crashed::new(false, true);
     let end = crashed.values.last().expect("several entries") + VALUE_BYTES;
-    for at in (0..end).step_by(7) {
+    for at in (0..end).step_by(if is_nightly() { 7 } else { 29 }) {
         match crashed.entries_after(|bytes| bytes[at] ^= 1_u8 << (at % 8)) {
             // Some bytes are between two frames.
             Err(StoreError::Corrupt { .. }) | Ok(ENTRIES) => {}

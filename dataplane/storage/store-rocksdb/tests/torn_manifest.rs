@@ -7,7 +7,7 @@ use anabranch_domain::ShardUid;
 use anabranch_store::keys::LogKey;
 use anabranch_store::{Family, Store, StoreError, WriteSet};
 
-use crate::support::{append, checksums, content, copy_dir, open, write};
+use crate::support::{append, checksums, content, copy_dir, is_nightly, open, write};
 
 /// The unit that a disk writes atomically.
 const SECTOR_BYTES: usize = 512;
@@ -63,7 +63,7 @@ fn a_power_loss_during_a_flush_loses_nothing() {
         let found = content_with(dir.path(), &torn).expect("a torn manifest is not damage");
         assert!(found == expected, "without the sectors {lost:b}");
     }
-    for len in (synced..whole.len()).step_by(97) {
+    for len in (synced..whole.len()).step_by(if is_nightly() { 97 } else { 389 }) {
         let found =
             content_with(dir.path(), &whole[..len]).expect("a short manifest is not damage");
         assert!(found == expected, "with {len} bytes");
@@ -92,7 +92,7 @@ fn damage_to_a_manifest_is_refused_if_the_log_does_not_have_the_rest() {
     drop(store);
     let whole = fs::read(manifest(dir.path())).expect("a manifest");
     let mut refused = 0;
-    for at in (0..whole.len()).step_by(331) {
+    for at in (0..whole.len()).step_by(if is_nightly() { 331 } else { 1_327 }) {
         let mut damaged = whole.clone();
         damaged[at] ^= 1 << (at % 8);
         match content_with(dir.path(), &damaged) {

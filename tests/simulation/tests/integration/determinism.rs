@@ -2,6 +2,8 @@
 
 use std::process::{Child, Command, Stdio};
 
+use crate::is_nightly;
+
 fn start(seed: &str) -> Child {
     Command::new(env!("CARGO_BIN_EXE_anabranch-simulation"))
         .args([seed, "--trace"])
@@ -18,10 +20,12 @@ fn trace_of(run: Child) -> String {
 #[test]
 fn a_seed_always_gives_the_same_trace_and_another_seed_a_different_one() {
     // At the same time: neither other processes nor a busy machine may change a trace.
-    let runs = ["6"; 4].map(start);
-    let [first, others @ ..] = runs.map(trace_of);
+    let first = start("6");
+    let repeats = if is_nightly() { 3 } else { 1 };
+    let others: Vec<_> = (0..repeats).map(|_| start("6")).collect();
+    let first = trace_of(first);
     assert!(first.lines().count() > 100, "{first}");
-    for other in others {
+    for other in others.into_iter().map(trace_of) {
         let differs = first
             .lines()
             .zip(other.lines())

@@ -2,3 +2,7 @@
 
 mod determinism;
 mod scenarios;
+
+fn is_nightly() -> bool {
+    std::env::var_os("ANABRANCH_NIGHTLY").is_some()
+}

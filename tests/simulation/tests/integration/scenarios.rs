@@ -2,9 +2,7 @@
 
 use std::process::Command;
 
-fn is_nightly() -> bool {
-    std::env::var_os("ANABRANCH_NIGHTLY").is_some_and(|it| !it.is_empty())
-}
+use crate::is_nightly;
 
 fn holds(scenario: &str, seeds: std::ops::RangeInclusive<u64>) {
     for seed in seeds {
@@ -19,24 +17,25 @@ fn holds(scenario: &str, seeds: std::ops::RangeInclusive<u64>) {
     }
 }
 
+/// Odd seeds have three replicas, and even ones five.
 #[test]
 fn replicas_agree_after_a_power_loss() {
-    holds("power-loss", 1..=4);
+    holds("power-loss", if is_nightly() { 1..=4 } else { 1..=2 });
 }
 
 #[test]
 fn a_rolled_back_volume_loses_no_record() {
-    holds("rollback", 1..=2);
+    holds("rollback", if is_nightly() { 1..=2 } else { 1..=1 });
 }
 
 #[test]
 fn failed_writes_lose_no_record() {
-    holds("failed-writes", 1..=2);
+    holds("failed-writes", if is_nightly() { 1..=2 } else { 1..=1 });
 }
 
 #[test]
 fn replicas_that_leave_records_in_the_bucket_lose_none() {
-    holds("moves", 1..=2);
+    holds("moves", if is_nightly() { 1..=2 } else { 1..=1 });
 }
 
 /// Seed 7 stops a merge between its two parents, and crashes a leader. The ten seeds have each step with and without a crash.

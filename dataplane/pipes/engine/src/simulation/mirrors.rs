@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep};
 
 use super::targets::Fate;
 use super::world::{KEYS, chance, up_to};
-use super::{FAULT_TIME, Kind, Scenario, Simulation, in_paused_time, is_night};
+use super::{FAULT_TIME, Kind, Scenario, Simulation, in_paused_time, is_nightly};
 
 /// Without faults, the stored time is never older than this: a poll, a check of the source, and a heartbeat.
 const LAG_MAX_MILLIS: i64 = 10_000;
@@ -102,7 +102,7 @@ impl Simulation {
 
 #[test]
 fn a_mirror_copies_every_record_and_never_claims_more() {
-    for seed in 1..=if is_night() { 60 } else { 10 } {
+    for seed in 1..=if is_nightly() { 60 } else { 3 } {
         let result = in_paused_time(seed, async { simulation().run_mirror().await });
         assert_eq!(result, Ok(()), "seed {seed}");
     }

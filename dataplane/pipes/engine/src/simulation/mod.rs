@@ -482,8 +482,8 @@ impl Simulation {
     }
 }
 
-fn is_night() -> bool {
-    std::env::var("ANABRANCH_NIGHTLY").is_ok_and(|it| !it.is_empty())
+fn is_nightly() -> bool {
+    std::env::var_os("ANABRANCH_NIGHTLY").is_some()
 }
 
 fn in_paused_time<T>(seed: u64, run: impl Future<Output = T>) -> T {
@@ -505,25 +505,68 @@ fn simulate(seed: u64) -> Result<(Vec<u32>, Option<Kind>), String> {
     })
 }
 
-#[test]
-fn every_record_arrives_despite_faults() {
-    let default = if is_night() { "1..400" } else { "1..100" };
-    let seeds = std::env::var("PIPE_SEEDS").unwrap_or_else(|_| default.to_owned());
+fn default_seeds() -> Vec<u64> {
+    if is_nightly() {
+        (1..=400).collect()
+    } else {
+        // The later seeds have what the first ones lack: mixed workers (25), more full files (34, 39) and failovers.
+        (1..=20).chain([25, 34, 38, 39, 43, 48]).collect()
+    }
+}
+
+fn seeds() -> Vec<u64> {
+    let Ok(seeds) = std::env::var("PIPE_SEEDS") else {
+        return default_seeds();
+    };
     let (first, last) = seeds.split_once("..").unwrap_or((&seeds, &seeds));
     let [first, last] = [first, last].map(|it| it.parse::<u64>().expect("FIRST..LAST"));
+    (first..=last).collect()
+}
+
+#[test]
+fn every_record_arrives_despite_faults() {
+    let seeds = seeds();
+    let simulate_kind = |remainder: u64| {
+        let of_kind = seeds.iter().filter(|seed| **seed % 5 == remainder);
+        of_kind.map(|seed| simulate(*seed)).collect::<Vec<_>>()
+    };
+    let results: Vec<_> = std::thread::scope(|scope| {
+        let threads = [0, 1, 2, 3, 4].map(|it| scope.spawn(move || simulate_kind(it)));
+        threads
+            .into_iter()
+            .flat_map(|thread| thread.join().expect("no simulation panics"))
+            .collect()
+    });
     let mut spread = BTreeSet::new();
-    let results = (first..=last).map(|seed| simulate(seed).map(|(_, kind)| spread.extend(kind)));
-    let failures: Vec<String> = results.filter_map(Result::err).take(10).collect();
+    let mut failures = Vec::new();
+    for result in results {
+        match result {
+            Ok((_, kind)) => spread.extend(kind),
+            Err(failure) => failures.push(failure),
+        }
+    }
+    failures.truncate(10);
     assert!(failures.is_empty(), "{}", failures.join("\n"));
     assert!(
-        last - first < 99 || spread.len() == 5,
+        seeds.len() < 25 || spread.len() == 5,
         "only {spread:?} were spread"
     );
 }
 
 #[test]
+fn the_default_seeds_include_the_rare_scenarios() {
+    let scenario_of = |seed: u64| {
+        fastrand::seed(seed);
+        Scenario::of(seed)
+    };
+    let scenarios: Vec<_> = default_seeds().into_iter().map(scenario_of).collect();
+    assert!(scenarios.iter().any(|it| it.fails_over));
+    assert!(scenarios.iter().any(|it| it.is_mixed));
+}
+
+#[test]
 fn a_seed_repeats_its_run() {
-    for seed in 1..=5 {
+    for seed in 1..=if is_nightly() { 5 } else { 1 } {
         assert_eq!(simulate(seed), simulate(seed));
     }
 }

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use super::targets::Fate;
 use super::world::{KEYS, chance, up_to};
-use super::{Kind, Scenario, Simulation, in_paused_time, is_night};
+use super::{Kind, Scenario, Simulation, in_paused_time, is_nightly};
 
 impl Simulation {
     /// Returns the number of writes before the replay.
@@ -77,7 +77,7 @@ impl Simulation {
 #[test]
 fn a_replay_delivers_each_dead_letter_in_the_order_of_its_key() {
     let mut failures = BTreeMap::new();
-    let seeds = if is_night() { 1..=200 } else { 1..=15 };
+    let seeds = if is_nightly() { 1..=200 } else { 1..=5 };
     for seed in seeds.filter(|seed| Scenario::of(*seed).kind != Kind::Windows) {
         let result = in_paused_time(seed, async {
             let scenario = Scenario {

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use super::targets::Fate;
 use super::world::KEYS;
-use super::{Kind, Scenario, Simulation, in_paused_time, is_night};
+use super::{Kind, Scenario, Simulation, in_paused_time, is_nightly};
 use crate::pipe::configured::ConfiguredPipe;
 
 fn simulation(kind: Kind) -> Simulation {
@@ -91,7 +91,7 @@ fn a_rolling_restart_and_a_pause_repeat_no_record() {
 
 #[test]
 fn a_worker_without_its_lease_commits_no_new_record() {
-    for seed in 1..=10 {
+    for seed in 1..=if is_nightly() { 10 } else { 3 } {
         in_paused_time(seed, async {
             let mut simulation = simulation(Kind::Database);
             simulation.start_worker();
@@ -111,7 +111,7 @@ fn a_worker_without_its_lease_commits_no_new_record() {
 
 #[test]
 fn the_counts_miss_no_record_despite_faults() {
-    let seeds = if is_night() { 1..=60 } else { 1..=5 };
+    let seeds = if is_nightly() { 1..=60 } else { 1..=5 };
     for (seed, kind) in seeds.zip(
         [
             Kind::Function,
@@ -239,7 +239,7 @@ fn only_a_pipe_that_is_created_again_starts_again() {
 
 #[test]
 fn records_that_expire_during_a_pause_are_counted_once_despite_faults() {
-    for seed in 1..=10 {
+    for seed in 1..=if is_nightly() { 10 } else { 3 } {
         in_paused_time(seed, async {
             let mut simulation = simulation(Kind::Database);
             let world = Arc::clone(&simulation.world);

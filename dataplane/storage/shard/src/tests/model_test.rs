@@ -143,8 +143,13 @@ impl Run {
     }
 }
 
+fn cases() -> u32 {
+    let is_nightly = std::env::var_os("ANABRANCH_NIGHTLY").is_some();
+    if is_nightly { 64 } else { 16 }
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(64))]
+    #![proptest_config(ProptestConfig::with_cases(cases()))]
     #[test]
     fn acknowledged_records_exist_once_and_in_order(
         steps in prop::collection::vec(any_step(), 1..25),

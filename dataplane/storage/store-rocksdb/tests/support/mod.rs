@@ -17,6 +17,10 @@ use anabranch_store_rocksdb::{RocksOptions, RocksStore};
 use bytes::Bytes;
 use rocksdb::{DB, Options};
 
+pub(crate) fn is_nightly() -> bool {
+    std::env::var_os("ANABRANCH_NIGHTLY").is_some()
+}
+
 /// Segments that are soon full.
 pub(crate) fn small_segments() -> RocksOptions {
     RocksOptions {

@@ -23,7 +23,8 @@ fn ordinals(witnesses: &Witnesses) -> Vec<u64> {
 /// Other producers write to the shard too, and anything can happen between two lookups.
 #[test]
 fn a_witness_is_missing_exactly_if_a_copy_is() {
-    for seed in 0..1_000 {
+    let is_nightly = std::env::var_os("ANABRANCH_NIGHTLY").is_some();
+    for seed in 0..if is_nightly { 1_000 } else { 200 } {
         let mut random = fastrand::Rng::with_seed(seed);
         let mut witnesses = Witnesses::default();
         // Each record has a checksum of its own.

@@ -181,7 +181,7 @@ impl Faults {
         if SeededRandom::new(state.seed, "catalog away").chance_per_mille(250) {
             kinds.push(FaultKind::CatalogOutage);
         }
-        // Lower seeds that have found errors keep their faults.
+        // The lower seeds, which `make test` runs, keep their faults.
         if state.seed >= 10_000 && SeededRandom::new(state.seed, "partial").chance_per_mille(400) {
             kinds.extend([FaultKind::SilentLinks, FaultKind::HangingDisk]);
         }

@@ -68,12 +68,16 @@ impl Drop for RunningPut<'_> {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use anabranch_domain::ShardId;
-    use anabranch_shard_api::{AppendError, PodAddresses};
+    use anabranch_domain::shard_state::AppendToken;
+    use anabranch_shard_api::{AppendError, Attempt, PodAddresses};
 
     use super::*;
     use crate::fixture::{records, services, two_shards};
     use crate::routing::misrouted::Producer;
+    use crate::routing::{attempt, divide};
 
     fn counted(services: &Services) -> u64 {
         let counters = services.metrics.streams.of(&two_shards().name);
@@ -107,6 +111,23 @@ mod tests {
         assert_eq!(counted(&services), 2);
         let shard = stream.shards[&ShardId::FIRST].uid;
         assert_eq!(services.failed_puts.shards(), [shard].into());
+    }
+
+    /// No pod has an address, so the attempt itself writes nothing.
+    #[tokio::test(start_paused = true)]
+    async fn a_refused_attempt_keeps_its_token_only_after_an_unknown_outcome() {
+        let services = services(PodAddresses::Listed(Vec::new()));
+        let stream = two_shards();
+        let token = AppendToken::from_bits(7);
+        let held = BTreeSet::new();
+        for (kind, expected) in [(Attempt::First, None), (Attempt::Repeated, Some(token))] {
+            let mut tracker = PutTracker::new(records(1), Producer::Other, Vec::new(), None);
+            let mut parts = Vec::new();
+            divide(&stream, None, token, &held, &mut tracker, &mut parts);
+            parts[0].attempt = kind;
+            let unclear = attempt(&services, &stream, None, &mut tracker, parts).await;
+            assert_eq!(unclear.first().map(|it| it.token), expected, "{kind:?}");
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -103,3 +103,28 @@ fn no_transfer_begins_to_a_replica_that_has_never_answered() {
     let error = format!("{:?}", handed.expect_err("it is down"));
     assert!(error.contains("lacks too much of the log"), "{error}");
 }
+
+/// The leader has to ask its followers how far they are before it decides.
+#[test]
+fn the_leader_of_an_idle_group_transfers_its_leadership() {
+    let limits = ShardLimits {
+        idle_after: Duration::from_millis(100),
+        ..ShardLimits::default()
+    };
+    let cluster = Cluster::bootstrapped_with(3, limits);
+    cluster.wait_for_all(&[cluster.append("a")]);
+    let target = cluster.replica(1).node;
+    let begun = Instant::now();
+    // A busy machine can fail an attempt, so each one starts from a stopped group.
+    loop {
+        cluster.wait_until_stopped();
+        let handed = cluster.run(0, move |shard| async move {
+            shard.transfer_leadership_to(target).await
+        });
+        let leads = |shard: Arc<ShardHandle>| async move { shard.group().leadership().is_here() };
+        if handed.is_ok() || cluster.run(1, leads) {
+            return;
+        }
+        assert!(begun.elapsed() < TIME_LIMIT, "{handed:?}");
+    }
+}

@@ -271,8 +271,9 @@ def release_with_kinds(cluster: Cluster, namespace: str, *more: str) -> Installa
     """A release that may be the first of the cluster."""
     # The first installation defines the kinds. Helm would not wait for those of another one.
     with cluster.once("kinds") as is_first:
-        if is_first:
-            return release(cluster, namespace, *more)
+        defines_kinds = is_first
+    if not defines_kinds:
+        cluster.kubectl.until_established("--filename", CHART / "crds")
     return release(cluster, namespace, *more)
 
 
